@@ -40,6 +40,8 @@ typedef float Vector __attribute__((vector_size(kLanes * sizeof(float))));
 #define VSR_LAMBDA __attribute__((always_inline))
 #define VSR_STAGE __attribute__((noinline))  // of a lambda around a product: on its own its sums stay in registers
 
+VSR_INLINE int64_t rounded(int64_t number, int64_t step) { return (number + step - 1) / step * step; }
+
 VSR_INLINE Vector load(const float* from) {
   Vector v;
   std::memcpy(&v, from, sizeof(v));

@@ -21,8 +21,6 @@ constexpr int64_t kSummed = 48;            // tiles that are multiplied together
 constexpr int64_t kGap = 16;               // floats that keep the 36 parts of a buffer from sharing lines of the cache
 constexpr float kNear = 0.70710678f, kFar = 1.41421356f;  // p, 1 / p; their squares are 1/2 and 2
 
-int64_t rounded(int64_t number, int64_t step) { return (number + step - 1) / step * step; }
-
 int64_t strips(const Convolution& c) { return (c.outputs + kStrip - 1) / kStrip; }
 
 int64_t blocks(const Convolution& c) { return (c.side + 2) / 3; }  // of a kernel's side
@@ -164,14 +162,15 @@ void transform_input(const float* from, int64_t row, int64_t column, int64_t cha
   }
 }
 
-// The same for the tile that a block of the kernel sees from a place. Pixels beyond the image, and channels beyond the
-// last vector, are zeros.
+// The same for the tile that a block of the kernel sees from a place. Pixels beyond the image are zeros.
 void read_tile(const Convolution& c, const Place& place, int64_t down, int64_t across, const float* x, float* patch,
                int64_t row, float* to, int64_t step) {
   const int64_t y = place.y - c.side / 2 + down, left = place.x - c.side / 2 + across;
   const float* image = x + place.sample * c.height * c.width * c.inputs;
   const bool inside = y >= 0 && left >= 0 && y + kSide <= c.height && left + kSide <= c.width;
-  if (inside && c.inputs == row) {
+  // The last vector of a pixel may reach into the next ones. No product uses these lanes, but they must be in the image.
+  const int64_t last = (y + kSide - 1) * c.width + left + kSide - 1;
+  if (inside && last * c.inputs + row <= c.height * c.width * c.inputs) {
     transform_input(image + (y * c.width + left) * c.inputs, c.width * c.inputs, c.inputs, c.inputs, to, step);
     return;
   }

@@ -132,6 +132,15 @@ def test_every_network_has_a_small_form_here() -> None:
     assert sorted(SMALL) == NAMES
 
 
+@pytest.mark.parametrize("name", named("restoration", "stereo"))
+@torch.no_grad()
+def test_a_contiguous_input_gives_an_output_that_a_loss_can_view(name: str) -> None:
+    network = build(name)
+    x = inputs(network, batch=1, multiples=(32 // network.size_multiple,) * 2)  # large enough for the compiled kernels
+    assert network(*x).is_contiguous()
+    assert network.train()(*x).is_contiguous()
+
+
 @pytest.mark.parametrize("name", NAMES)
 def test_every_network_declares_its_kind(name: str) -> None:
     network = build(name)

@@ -134,3 +134,10 @@ def test_running_statistics_count_a_batch_once_where_activations_are_computed_tw
     recomputed(norm, x).square().sum().backward()
     torch.testing.assert_close(norm.running_mean, 0.1 * x.detach().mean((0, 2, 3)))
     assert norm.num_batches_tracked == 1
+
+
+@pytest.mark.parametrize("layout", [torch.contiguous_format, torch.channels_last])
+def test_blocks_keep_the_memory_format_of_their_input(layout) -> None:
+    x = torch.rand(2, 4, 20, 20).to(memory_format=layout)
+    for block in (ResidualBlockNoBN(4), ResidualBlockNoBN(4, res_scale=0.1), Upsample(4, 4)):
+        assert block(x).is_contiguous(memory_format=layout)

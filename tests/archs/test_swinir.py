@@ -52,8 +52,9 @@ def test_attention_of_shifted_windows_is_that_of_the_whole_mask(size: tuple[int,
     bias = attention.relative_position_bias_table[attention.relative_position_index].permute(2, 0, 1)
     weights = (q @ k.transpose(2, 3) / 8**0.5 + bias + mask[:, None]).softmax(3)
     expected = attention.proj((weights @ v).transpose(1, 2).flatten(2))
-    got = to_windows(block._shifted(block.norm1(x)).roll((-2, -2), (1, 2)), 4)
+    got = to_windows(attention.in_image(block.norm1(x), 4, 2).roll((-2, -2), (1, 2)), 4)
     torch.testing.assert_close(got, expected, rtol=1e-4, atol=1e-5)
+    torch.testing.assert_close(attention(rolled[-1:], mask[-1]), expected[-1:], rtol=1e-4, atol=1e-5)
 
 
 @pytest.mark.parametrize("upsampler", ["", None, "pixelshuffle", "pixelshuffledirect", "nearest+conv"])

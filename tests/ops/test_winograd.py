@@ -7,6 +7,7 @@ import torch
 import torch.nn.functional as F
 from torch import nn
 from torch.library import opcheck
+from torch.utils.flop_counter import FlopCounterMode
 
 from vsr.ops import library, winograd
 
@@ -90,3 +91,22 @@ def test_the_layer_is_a_plain_convolution_for_unsupported_inputs() -> None:
     with torch.autocast("cpu", torch.bfloat16):
         assert layer(x).dtype == torch.bfloat16
     torch.testing.assert_close(layer(x), plain(x), rtol=1e-4, atol=1e-5)
+
+
+@pytest.mark.parametrize(("factor", "slope"), [(2, 0.1), (3, 1.0)])
+def test_the_layer_shuffles_pixels_as_pytorch_does(factor: int, slope: float) -> None:
+    torch.manual_seed(0)
+    layer, x = winograd.Conv2d(4, 3 * factor**2, 3, padding=1), torch.randn(2, 4, 16, 19, requires_grad=True)
+    out = layer(x, slope, shuffle=factor)
+    expected = F.leaky_relu(F.pixel_shuffle(F.conv2d(x, layer.weight, layer.bias, padding=1), factor), slope)
+    grad = torch.randn(out.shape)
+    got, wanted = ((y, *torch.autograd.grad(y, (x, *layer.parameters()), grad)) for y in (out, expected))
+    torch.testing.assert_close(got, wanted, rtol=1e-4, atol=2e-4)
+
+
+def test_flop_counters_and_function_transforms_see_a_plain_convolution() -> None:
+    layer, x = winograd.Conv2d(4, 5, 3, padding=1), torch.randn(1, 4, 20, 20, requires_grad=True)
+    with FlopCounterMode(display=False) as counter:
+        layer(x)
+    assert counter.get_total_flops() == 2 * 20 * 20 * 4 * 5 * 9
+    torch.testing.assert_close(torch.func.grad(lambda x: layer(x).sum())(x), torch.autograd.grad(layer(x).sum(), x)[0])

@@ -126,9 +126,9 @@ class Upsampler(Network):
         return self.step(self._enlarged, feature, frame)  # type: ignore[no-any-return]
 
     def _enlarged(self, feature: Tensor, frame: Tensor) -> Tensor:
-        out = lrelu(F.pixel_shuffle(self.upconv1(feature), 2)) if self.enlarges_by == 4 else feature
-        out = lrelu(F.pixel_shuffle(self.upconv2(out), last_step(self.enlarges_by)))
-        out = self.conv_last(self.conv_hr(out, slope=0.1))
+        out = self.upconv1(feature, slope=0.1, shuffle=2) if self.enlarges_by == 4 else feature
+        out = self.upconv2(out, slope=0.1, shuffle=last_step(self.enlarges_by))
+        out = self.conv_last(self.conv_hr(out, slope=0.1)).contiguous()
         return out + bilinear_base(frame, 3, out.shape[-1] // frame.shape[-1])
 
 

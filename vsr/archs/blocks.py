@@ -12,7 +12,7 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 from torch.utils.checkpoint import checkpoint
 
-from vsr.ops.winograd import Conv2d
+from vsr.ops.winograd import Conv2d, in_layout_of
 
 
 @torch.no_grad()
@@ -50,7 +50,7 @@ class ResidualBlockNoBN(nn.Module):
     def forward(self, x: Tensor) -> Tensor:
         hidden = self.conv1(x, slope=0.0)
         if self.res_scale == 1:
-            return self.conv2(hidden, add=x)
+            return in_layout_of(x, self.conv2(hidden, add=x))
         return torch.add(x, self.conv2(hidden), alpha=self.res_scale)
 
 
@@ -82,8 +82,14 @@ class Upsample(nn.Sequential):
         steps = [3] if scale == 3 else [2] * (scale.bit_length() - 1)
         layers: list[nn.Module] = []
         for step in steps:
-            layers += [nn.Conv2d(num_feat, step**2 * num_feat, 3, padding=1), nn.PixelShuffle(step)]
+            layers += [Conv2d(num_feat, step**2 * num_feat, 3, padding=1), nn.PixelShuffle(step)]
         super().__init__(*layers)
+
+    def forward(self, x: Tensor) -> Tensor:
+        out, layers = x, list(self)
+        for convolve, shuffle in zip(layers[::2], layers[1::2], strict=True):
+            out = convolve(out, shuffle=shuffle.upscale_factor)
+        return in_layout_of(x, out)
 
 
 def channel_mean(rgb_mean: Sequence[float], channels: int) -> Tensor:

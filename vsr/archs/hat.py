@@ -1,14 +1,13 @@
 """HAT: the hybrid attention transformer for image restoration (Chen et al., CVPR 2023, arXiv:2205.04437).
 
-Shapes: b batch, h w size of the padded image, c = embed_dim, s = window_size, n = s*s pixels of a window,
-m windows, d = c / heads. Transformer blocks work on (b, h, w, c), convolutions on (b, c, h, w).
+Shapes: b batch, h w size of the padded image, c = embed_dim, s = window_size, d = c / heads.
+Transformer blocks work on (b, h, w, c), convolutions on (b, c, h, w).
 """
 
 from collections.abc import Sequence
 from typing import Literal
 
 import torch
-import torch.nn.functional as F
 from torch import Tensor, nn
 
 from vsr.archs.blocks import (
@@ -21,23 +20,15 @@ from vsr.archs.blocks import (
 )
 from vsr.archs.edsr import check_range
 from vsr.archs.rcan import ChannelAttention
-from vsr.archs.swinir import (
-    RGB_MEAN,
-    DropPath,
-    Mlp,
-    attend_shifted,
-    check_groups,
-    check_shares,
-    from_windows,
-    shifted_window_mask,
-    to_windows,
-)
+from vsr.archs.swinir import RGB_MEAN, DropPath, Mlp, check_groups, check_shares
 from vsr.interfaces import Network
+from vsr.ops.window_attention import position_bias, projection, window_attention
+from vsr.ops.winograd import Conv2d, in_layout_of
 from vsr.registry import NETWORKS
 
 
-class Heads(nn.Module):
-    """Common base of both attentions: projections, heads, and a learned bias for each relative position.
+class WindowAttention(nn.Module):
+    """Multi-head attention within each window, with a learned bias for each relative position.
 
     Args:
         dim, num_heads: c, and the number of heads, which must divide it.
@@ -59,7 +50,7 @@ class Heads(nn.Module):
         proj_drop: float = 0.0,
     ) -> None:
         super().__init__()
-        self.num_heads, self.attn_drop = num_heads, attn_drop
+        self.attn_drop = attn_drop
         self.qk_scale = qk_scale or (dim // num_heads) ** -0.5
         self.relative_position_bias_table = nn.Parameter(torch.zeros(positions**2, num_heads))
         nn.init.trunc_normal_(self.relative_position_bias_table, std=0.02)
@@ -67,28 +58,14 @@ class Heads(nn.Module):
         self.proj = nn.Linear(dim, dim)
         self.proj_drop = nn.Dropout(proj_drop)
 
-    def bias(self, index: Tensor) -> Tensor:
-        """Return the bias for the products of queries and keys: (heads, queries, keys)."""
-        return self.relative_position_bias_table.t()[:, index]
-
-    def attend(self, q: Tensor, k: Tensor, v: Tensor, bias: Tensor) -> Tensor:
-        """Map queries (m, n, heads, d) to (m, n, c); ``bias``: (heads, n, keys)."""
-        d = q.shape[3]
-        missing = -d % 8 if q.is_cuda else 0  # fused attention with a bias requires multiples of 8 on GPUs
-        q, k, v = (F.pad(part, (0, missing)).transpose(1, 2) if missing else part.transpose(1, 2) for part in (q, k, v))
-        bias = bias.to(q.dtype).expand(len(q), -1, -1, -1)
+    def attend(self, x: Tensor, index: Tensor, size: int, *, shift: int = 0, margin: int = 0) -> Tensor:
+        """Map (b, h, w, c) to the same shape; ``index``: relative positions; the others: see ``window_attention``."""
+        bias = position_bias(self.relative_position_bias_table, index)
         drop = self.attn_drop if self.training else 0.0
-        out = F.scaled_dot_product_attention(q, k, v, attn_mask=bias, dropout_p=drop, scale=self.qk_scale)
-        return out[..., :d].transpose(1, 2).flatten(2)
-
-
-class WindowAttention(Heads):
-    """Self-attention within each window."""
-
-    def forward(self, windows: Tensor, bias: Tensor) -> Tensor:
-        """Map windows (m, n, c) to (m, n, c)."""
-        q, k, v = self.qkv(windows).unflatten(2, (3, self.num_heads, -1)).unbind(2)
-        return self.proj_drop(self.proj(self.attend(q, k, v, bias)))
+        out = window_attention(
+            x, projection(self.qkv), bias, size, shift=shift, margin=margin, scale=self.qk_scale, dropout=drop
+        )
+        return self.proj_drop(self.proj(out))
 
 
 class CAB(nn.Module):
@@ -97,9 +74,9 @@ class CAB(nn.Module):
     def __init__(self, dim: int, compress_ratio: int, squeeze_factor: int) -> None:
         super().__init__()
         self.cab = nn.Sequential(
-            nn.Conv2d(dim, dim // compress_ratio, 3, padding=1),
+            Conv2d(dim, dim // compress_ratio, 3, padding=1),
             nn.GELU(),
-            nn.Conv2d(dim // compress_ratio, dim, 3, padding=1),
+            Conv2d(dim // compress_ratio, dim, 3, padding=1),
             ChannelAttention(dim, squeeze_factor),
         )
 
@@ -138,32 +115,21 @@ class HAB(nn.Module):
         self.norm2 = nn.LayerNorm(dim)
         self.mlp = mlp
 
-    def forward(self, x: Tensor, index: Tensor, edges: Tensor) -> Tensor:
-        """Map (b, h, w, c) to (b, h, w, c); ``index``: relative positions; ``edges``: see ``attend_shifted``."""
+    def forward(self, x: Tensor, index: Tensor) -> Tensor:
+        """Map (b, h, w, c) to (b, h, w, c); ``index``: relative positions."""
         normed = self.norm1(x)
         convolved = self.conv_block(normed.permute(0, 3, 1, 2)).permute(0, 2, 3, 1)
-        bias = self.attn.bias(index)
-
-        def attend(part: Tensor, mask: Tensor | None) -> Tensor:
-            if part.numel() == 0:
-                return part
-            windows = self.attn(to_windows(part, self.window_size), bias if mask is None else bias + mask)
-            return from_windows(windows, self.window_size, part.shape)
-
-        if self.shift:
-            attended = attend_shifted(normed, self.window_size, self.shift, edges.unbind(), attend)
-        else:
-            attended = attend(normed, None)
+        attended = self.attn.attend(normed, index, self.window_size, shift=self.shift)
         x = torch.add(x + self.drop_path(attended), convolved, alpha=self.conv_scale)
         return x + self.drop_path(self.mlp(self.norm2(x)))
 
 
-class OCAB(Heads):
+class OCAB(WindowAttention):
     """Overlapping cross-attention block: each window attends to itself and its surroundings; then an MLP.
 
     Args:
         window_size, overlapping: Sides of the query windows, and of the larger key and value windows around them.
-        others: See ``Heads``.
+        others: See ``WindowAttention``.
     """
 
     def __init__(
@@ -185,15 +151,7 @@ class OCAB(Heads):
 
     def forward(self, x: Tensor, index: Tensor) -> Tensor:
         """Map (b, h, w, c) to (b, h, w, c); ``index``: relative positions."""
-        c, size, margin = x.shape[3], self.window_size, (self.overlapping - self.window_size) // 2
-        q, kv = self.qkv(self.norm1(x)).split((c, 2 * c), 3)
-        around = F.pad(kv, (0, 0, *[margin] * 4)).unfold(1, self.overlapping, size).unfold(2, self.overlapping, size)
-        around = around.permute(0, 1, 2, 4, 5, 3).reshape(
-            -1, self.overlapping**2, 2, self.num_heads, c // self.num_heads
-        )
-        k, v = around.unbind(2)
-        attended = self.attend(to_windows(q, size).unflatten(2, (self.num_heads, -1)), k, v, self.bias(index))
-        x = x + self.proj(from_windows(attended, size, x.shape))
+        x = x + self.attend(self.norm1(x), index, self.window_size, margin=(self.overlapping - self.window_size) // 2)
         return x + self.mlp(self.norm2(x))
 
 
@@ -205,9 +163,9 @@ class AttentionBlocks(nn.Module):
         self.blocks = nn.ModuleList(blocks)
         self.overlap_attn = overlap_attn
 
-    def forward(self, x: Tensor, index: Tensor, overlap_index: Tensor, edges: Tensor) -> Tensor:
+    def forward(self, x: Tensor, index: Tensor, overlap_index: Tensor) -> Tensor:
         for block in self.blocks:
-            x = block(x, index, edges)
+            x = block(x, index)
         return self.overlap_attn(x, overlap_index)
 
 
@@ -270,7 +228,6 @@ class HAT(Network):
     checkpointed = (HAB, OCAB)
     channels_last = True
     mean: Tensor
-    edges: Tensor
 
     def __init__(
         self,
@@ -311,7 +268,6 @@ class HAT(Network):
         mean = RGB_MEAN if in_chans == 3 else (0.0,)
         self.register_buffer("mean", channel_mean(mean, in_chans), persistent=False)
         shift = window_size // 2 if img_size > window_size else 0  # not needed if the image fits into one window
-        self.register_buffer("edges", shifted_window_mask(2, 2, window_size, shift)[1:], persistent=False)
         dy, dx = distances(window_size, window_size)
         last = window_size - 1
         self.register_buffer("relative_position_index_SA", (last - dy) * (2 * window_size - 1) + last - dx)
@@ -320,9 +276,9 @@ class HAT(Network):
         self.register_buffer("relative_position_index_OCA", (dy + first) * (window_size + overlapping - 1) + dx + first)
 
         def connection() -> nn.Module:
-            return nn.Conv2d(embed_dim, embed_dim, 3, padding=1) if resi_connection == "1conv" else nn.Identity()
+            return Conv2d(embed_dim, embed_dim, 3, padding=1) if resi_connection == "1conv" else nn.Identity()
 
-        self.conv_first = nn.Conv2d(in_chans, embed_dim, 3, padding=1)
+        self.conv_first = Conv2d(in_chans, embed_dim, 3, padding=1)
         self.patch_embed = nn.Sequential()
         if patch_norm:
             self.patch_embed.add_module("norm", nn.LayerNorm(embed_dim))
@@ -363,9 +319,9 @@ class HAT(Network):
             self.layers.append(RHAG(AttentionBlocks(blocks, overlap), connection()))
         self.norm = nn.LayerNorm(embed_dim)
         self.conv_after_body = connection()
-        self.conv_before_upsample = nn.Sequential(nn.Conv2d(embed_dim, 64, 3, padding=1), nn.LeakyReLU(0.01))
+        self.conv_before_upsample = nn.Sequential(Conv2d(embed_dim, 64, 3, padding=1), nn.LeakyReLU(0.01))
         self.upsample = Upsample(upscale, 64)
-        self.conv_last = nn.Conv2d(64, in_chans, 3, padding=1)
+        self.conv_last = Conv2d(64, in_chans, 3, padding=1)
         for module in self.modules():
             if isinstance(module, nn.Linear):
                 nn.init.trunc_normal_(module.weight, std=0.02)
@@ -381,9 +337,10 @@ class HAT(Network):
         shallow = self.conv_first((pad_to_multiple(x, self.window_size) - self.mean) * self.img_range)
         features = self.pos_drop(self.patch_embed(shallow.permute(0, 2, 3, 1).contiguous()))  # (b, h, w, c)
         for layer in self.layers:
-            features = layer(features, self.relative_position_index_SA, self.relative_position_index_OCA, self.edges)
+            features = layer(features, self.relative_position_index_SA, self.relative_position_index_OCA)
         features = shallow + self.conv_after_body(self.norm(features).permute(0, 3, 1, 2))
-        out = self.conv_last(self.upsample(self.conv_before_upsample(features))) / self.img_range + self.mean
+        out = self.conv_last(self.upsample(self.conv_before_upsample(features)))
+        out = in_layout_of(x, out) / self.img_range + self.mean
         return out[..., : self.scale * height, : self.scale * width]
 
 

@@ -5,7 +5,7 @@ on (b, h, w, 3, c): the current frame between the two previous ones, which are a
 """
 
 import math
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 
 import torch
 import torch.nn.functional as F
@@ -15,9 +15,9 @@ from vsr.archs.basicvsr import Step, Upsampler, check_clip, thrifty
 from vsr.archs.blocks import check_counts, check_positive, recomputed
 from vsr.archs.edvr import chosen_scale, conv
 from vsr.archs.spynet import BasicModule, SpyNet
-from vsr.archs.swinir import DropPath, Mlp, from_windows, shifted_window_mask, to_windows
+from vsr.archs.swinir import DropPath, Mlp
 from vsr.ops.warp import flow_warp
-from vsr.ops.window_attention import window_attention
+from vsr.ops.window_attention import Projection, position_bias, projection, window_attention
 from vsr.registry import NETWORKS
 
 BRANCHES = ("backward_1", "forward_1", "backward_2", "forward_2")
@@ -39,7 +39,7 @@ class WindowAttention(nn.Module):
 
     def __init__(self, dim: int, side: int, num_heads: int) -> None:
         super().__init__()
-        self.num_heads = num_heads
+        self.side = side
         spans = [2 * FRAMES - 1, 2 * side - 1, 2 * side - 1]
         self.relative_position_bias_table = nn.Parameter(torch.zeros(math.prod(spans), num_heads))
         axes = (torch.arange(FRAMES), torch.arange(side), torch.arange(side))
@@ -57,42 +57,21 @@ class WindowAttention(nn.Module):
         """Return the bias for the products of queries and keys, (heads, n, n), with pixels in the order (y, x, t)."""
         pixels = len(self.relative_position_index) // FRAMES
         index = self.relative_position_index.view(FRAMES, pixels, FRAMES, pixels).permute(1, 0, 3, 2)
-        return self.relative_position_bias_table[index.reshape(FRAMES * pixels, -1)].permute(2, 0, 1)
+        return position_bias(self.relative_position_bias_table, index.reshape(FRAMES * pixels, -1))
 
-    def forward(self, windows: Tensor, mask: Tensor | None) -> Tensor:
-        """Map windows (m, n, c) to (m, n, c); ``mask`` (n, n) is added to the products of queries and keys."""
-        m, n, c = windows.shape
-        q, k, v = self.qkv(windows).view(m, n, 3, self.num_heads, c // self.num_heads).permute(2, 0, 3, 1, 4).unbind(0)
-        bias = self.bias() if mask is None else self.bias() + mask
-        out = window_attention(q, k, v, bias)
-        return self.proj(out.transpose(1, 2).reshape(m, n, c))
+    def forward(self, x: Tensor, shift: int) -> Tensor:
+        """Map (b, h, w, 3, c) to the same shape, with windows that are shifted by ``shift`` pixels."""
+        out = attend_padded(x.flatten(3), projection(self.qkv, FRAMES), self.bias(), self.side, shift)
+        return self.proj(out.unflatten(3, (FRAMES, -1)))
 
 
-def in_windows(attend: Callable[[Tensor, Tensor | None], Tensor], x: Tensor, side: int, shift: int) -> Tensor:
-    """Apply ``attend`` to the windows of (b, h, w, k), shifted if ``shift`` is set.
-
-    For a shift the image is rolled: the last row and column of windows then contain pixels from opposite sides, between
-    which a mask (s * s, s * s) prevents attention. Other windows need no mask.
-
-    Args:
-        attend: Maps a part of the image with whole windows, given the mask of each.
-        x: Its h and w must be multiples of ``side``.
-        side: s.
-        shift: In pixels; 0: none.
-    """
-    if not shift:
-        return attend(x, None)
-    masks = shifted_window_mask(2, 2, side, shift).to(x.device)
-    rolled = x.roll((-shift, -shift), (1, 2))
-    rows = []
-    for strip, of_strip in zip(_but_last(rolled, 1, side), ((None, masks[1]), (masks[2], masks[3])), strict=True):
-        parts = zip(_but_last(strip, 2, side), of_strip, strict=True)
-        rows.append([attend(part, mask) for part, mask in parts if part.numel()])
-    return torch.cat([torch.cat(row, 2) for row in rows if row], 1).roll((shift, shift), (1, 2))
-
-
-def _but_last(x: Tensor, dim: int, side: int) -> tuple[Tensor, ...]:
-    return x.split((x.shape[dim] - side, side), dim)
+def attend_padded(x: Tensor, project: Projection, bias: Tensor, side: int, shift: int) -> Tensor:
+    """Apply ``window_attention`` to (b, h, w, channels) of any size: zeros fill the last windows."""
+    h, w = x.shape[1:3]
+    if h % side == 0 and w % side == 0:
+        return window_attention(x, project, bias, side, shift=shift)
+    padded = F.pad(x, (0, 0, 0, -w % side, 0, -h % side))
+    return window_attention(padded, project, bias, side, shift=shift)[:, :h, :w]
 
 
 class SwinBlock(nn.Module):
@@ -100,15 +79,14 @@ class SwinBlock(nn.Module):
 
     Args:
         attention: The attention within the windows.
-        side: s.
         shift: Shift of the windows in pixels: 0 or s // 2.
         dim: c.
         drop_path: Probability of dropping a whole branch in training.
     """
 
-    def __init__(self, attention: WindowAttention, side: int, shift: int, dim: int, drop_path: float) -> None:
+    def __init__(self, attention: WindowAttention, shift: int, dim: int, drop_path: float) -> None:
         super().__init__()
-        self.side, self.shift = side, shift
+        self.shift = shift
         self.norm1 = nn.LayerNorm(dim)
         self.attn = attention
         self.drop_path = DropPath(drop_path)
@@ -117,23 +95,8 @@ class SwinBlock(nn.Module):
 
     def forward(self, x: Tensor) -> Tensor:
         """Map (b, h, w, 3, c) to the same shape."""
-        h, w = x.shape[1:3]
-        normed = self.norm1(x).flatten(3)
-        if bottom_or_right := (-h % self.side or -w % self.side):
-            normed = F.pad(normed, (0, 0, 0, -w % self.side, 0, -h % self.side))
-        attended = in_windows(self._attend, normed, self.side, self.shift)
-        if bottom_or_right:
-            attended = attended[:, :h, :w]
-        x = x + self.drop_path(attended.unflatten(3, (FRAMES, -1)))
+        x = x + self.drop_path(self.attn(self.norm1(x), self.shift))
         return x + self.drop_path(self.mlp(self.norm2(x)))
-
-    def _attend(self, x: Tensor, mask: Tensor | None) -> Tensor:
-        """Map (b, h, w, 3 * c) to the same shape."""
-        windows = to_windows(x, self.side)
-        if mask is not None:
-            mask = mask.repeat_interleave(FRAMES, 0).repeat_interleave(FRAMES, 1)
-        out = self.attn(windows.unflatten(2, (FRAMES, -1)).flatten(1, 2), mask)
-        return from_windows(out.reshape(windows.shape), self.side, x.shape)
 
 
 class SwinLayer(nn.Module):
@@ -142,7 +105,7 @@ class SwinLayer(nn.Module):
     def __init__(self, dim: int, depth: int, num_heads: int, side: int, drop_paths: Sequence[float]) -> None:
         super().__init__()
         blocks = (
-            SwinBlock(WindowAttention(dim, side, num_heads), side, i % 2 * (side // 2), dim, drop_paths[i])
+            SwinBlock(WindowAttention(dim, side, num_heads), i % 2 * (side // 2), dim, drop_paths[i])
             for i in range(depth)
         )
         self.residual_group = nn.ModuleDict({"blocks": nn.ModuleList(blocks)})
@@ -152,8 +115,13 @@ class SwinLayer(nn.Module):
         out = x
         for block in self.residual_group["blocks"]:  # type: ignore[attr-defined]
             out = block(out)
-        frames = out.permute(0, 3, 4, 1, 2).flatten(0, 1)
+        frames = out.movedim(3, 1).flatten(0, 1).permute(0, 3, 1, 2)
         return x + self.conv(frames).unflatten(0, (len(x), FRAMES)).permute(0, 3, 4, 1, 2)
+
+
+def side_by_side(*features: Tensor) -> Tensor:
+    """Stack n features (b, c, h, w) to (b, h, w, n, c)."""
+    return torch.stack([feature.permute(0, 2, 3, 1) for feature in features], 3)
 
 
 class Backbone(nn.Module):
@@ -182,7 +150,7 @@ class Backbone(nn.Module):
 
     def forward(self, near: Tensor, present: Tensor, far: Tensor) -> Tensor:
         """Map three features (b, c, h, w) to (b, c, h, w)."""
-        x = self.patch_embed["norm"](torch.stack((near, present, far), 1).permute(0, 3, 4, 1, 2))
+        x = self.patch_embed["norm"](side_by_side(near, present, far))
         for layer in self.layers:
             x = layer(x)
         out: Tensor = self.conv_after_body(self.norm(x[:, :, :, 1]).permute(0, 3, 1, 2))

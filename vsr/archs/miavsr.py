@@ -15,11 +15,11 @@ from torch import Tensor, nn
 from vsr.archs.basicvsr import Step, thrifty
 from vsr.archs.blocks import pad_to_multiple, recomputed
 from vsr.archs.edvr import conv
-from vsr.archs.iart import BRANCHES, DROP_PATH, FRAMES, State, TransformerVSR, in_windows
+from vsr.archs.iart import BRANCHES, DROP_PATH, FRAMES, State, TransformerVSR, attend_padded, side_by_side
 from vsr.archs.spynet import BasicModule
-from vsr.archs.swinir import DropPath, Mlp, from_windows, to_windows
+from vsr.archs.swinir import DropPath, Mlp
 from vsr.ops.warp import flow_warp
-from vsr.ops.window_attention import window_attention
+from vsr.ops.window_attention import position_bias
 from vsr.registry import NETWORKS
 
 PATCH = 8  # side in pixels of the patches that are moved as a whole to align frames
@@ -65,7 +65,7 @@ class MaskWindowAttention(nn.Module):
 
     def __init__(self, dim: int, side: int, num_heads: int) -> None:
         super().__init__()
-        self.num_heads, self.side = num_heads, side
+        self.side = side
         span = 2 * side - 1
         self.relative_position_bias_table = nn.Parameter(torch.zeros(FRAMES * span**2, num_heads))
         axis = torch.arange(side)
@@ -78,22 +78,20 @@ class MaskWindowAttention(nn.Module):
         self.proj = nn.Linear(dim, dim)
         nn.init.trunc_normal_(self.relative_position_bias_table, std=0.02)
 
-    def forward(self, x: Tensor, mask: Tensor | None) -> Tensor:
+    def forward(self, x: Tensor, shift: int) -> Tensor:
         """Map three frames (b, h, w, 3 * c), the current one last, to (b, h, w, c), before ``proj``."""
-        b, h, w, channels = x.shape
-        c, pixels = channels // FRAMES, self.side**2
-        windows = to_windows(x, self.side)  # (m, s * s, 3 * c)
-        heads = (self.num_heads, c // self.num_heads)
-        q = F.linear(windows[..., -c:], self.qkv.weight[:c], self.qkv.bias[:c]).unflatten(2, heads).transpose(1, 2)
-        seen = windows.unflatten(2, (FRAMES, c)).flatten(1, 2)  # pixels in the order (y, x, t)
-        keys_values = F.linear(seen, self.qkv.weight[c:], self.qkv.bias[c:]).unflatten(2, (2, *heads))
-        k, v = keys_values.permute(2, 0, 3, 1, 4).unbind(0)
-        index = self.relative_position_index.view(pixels, FRAMES, pixels).transpose(1, 2).flatten(1)
-        bias = self.relative_position_bias_table[index].permute(2, 0, 1)  # (heads, s * s, s * s * 3)
-        if mask is not None:
-            bias = bias + mask.repeat_interleave(FRAMES, 1)
-        out = window_attention(q, k, v, bias)
-        return from_windows(out.transpose(1, 2).flatten(2), self.side, torch.Size((b, h, w, c)))
+        pixels = self.side**2
+        index = self.relative_position_index.view(pixels, FRAMES, pixels).transpose(1, 2).flatten(1)  # (y, x, frame)
+        bias = position_bias(self.relative_position_bias_table, index)
+        return attend_padded(x, self._project, bias, self.side, shift)
+
+    def _project(self, pixels: Tensor) -> tuple[Tensor, ...]:
+        """Return queries of the current frame, and keys and values of all three."""
+        frames = pixels.unflatten(-1, (FRAMES, -1))
+        layers = zip(
+            (frames[..., -1:, :], frames, frames), self.qkv.weight.chunk(3), self.qkv.bias.chunk(3), strict=True
+        )
+        return tuple(F.linear(*layer) for layer in layers)
 
 
 class MaskSwinBlock(nn.Module):
@@ -128,12 +126,8 @@ class MaskSwinBlock(nn.Module):
             others: (b, h, w, 2, c), the two previous frames, aligned.
             before: Data that this block returned for the previous frame, or None.
         """
-        h, w = x.shape[1:3]
         normed = self.norm1(x)
-        frames = torch.cat((self.norm1(others).flatten(3), normed), 3)
-        bottom, right = -h % self.attn.side, -w % self.attn.side
-        attended = in_windows(self.attn, F.pad(frames, (0, 0, 0, right, 0, bottom)), self.attn.side, self.shift)
-        attended = attended[:, :h, :w]
+        attended = self.attn(torch.cat((self.norm1(others).flatten(3), normed), 3), self.shift)
         mask = None
         if before is not None and self.use_mask:
             with torch.no_grad():
@@ -235,7 +229,7 @@ class Backbone(nn.Module):
 
     def normed(self, *features: Tensor) -> Tensor:
         """Normalise n features (b, c, h, w), to (b, h, w, n, c)."""
-        normed: Tensor = self.patch_embed["norm"](torch.stack(features, 1).permute(0, 3, 4, 1, 2))
+        normed: Tensor = self.patch_embed["norm"](side_by_side(*features))
         return normed
 
 

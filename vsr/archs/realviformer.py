@@ -1,8 +1,7 @@
 """RealViformer: attention between channels for real-world video (Zhang and Yao, ECCV 2024, arXiv:2407.13987).
 
-Features are only propagated forward in time, so a clip can be restored while it is being recorded. Shapes: b batch, t
-frames,
-c feature channels, h w size of a level of the network.
+Features are only propagated forward in time, so a clip can be restored while it is being recorded. Shapes: b batch,
+t frames, c feature channels, h w size of a level of the network.
 """
 
 from collections.abc import Sequence
@@ -17,6 +16,7 @@ from vsr.archs.blocks import check_counts, check_positive
 from vsr.archs.edvr import chosen_scale, conv, last_step
 from vsr.archs.spynet import LEVELS, BasicModule, SpyNet
 from vsr.ops.warp import flow_warp
+from vsr.ops.winograd import Conv2d
 from vsr.registry import NETWORKS
 
 NormType = Literal["BiasFree", "WithBias"]
@@ -53,7 +53,9 @@ def between_channels(q: Tensor, k: Tensor, temperature: Tensor) -> Tensor:
 
 def mix_channels(weights: Tensor, v: Tensor) -> Tensor:
     """Mix the channels of ``v`` (b, c, h, w) by weights (b, heads, c / heads, c / heads)."""
-    return (weights @ v.flatten(2).unflatten(1, (weights.shape[1], -1))).reshape(v.shape)
+    b, c, h, w = v.shape
+    mixed = v.flatten(2).unflatten(1, (weights.shape[1], -1)).mT @ weights.mT  # (b, heads, h * w, c / heads)
+    return mixed.transpose(1, 2).reshape(b, h, w, c).permute(0, 3, 1, 2)
 
 
 class ChannelAttention(nn.Module):
@@ -113,8 +115,8 @@ class TransformerBlock(nn.Module):
         self.ffn = FeedForward(dim, expansion, bias=bias)
         self.squeeze = squeeze
         if squeeze > 1:
-            self.compress = nn.Conv2d(dim, inner, 3, padding=1, bias=bias)
-            self.expand = nn.Conv2d(inner, dim, 3, padding=1, bias=bias)
+            self.compress = Conv2d(dim, inner, 3, padding=1, bias=bias)
+            self.expand = Conv2d(inner, dim, 3, padding=1, bias=bias)
 
     def forward(self, x: Tensor) -> Tensor:
         attended = self.attn(self.norm1(self.compress(x) if self.squeeze > 1 else x))
@@ -134,7 +136,7 @@ class CrossAttention(nn.Module):
         self.temperature = nn.Parameter(torch.ones(num_heads, 1, 1))
         self.kv = nn.Conv2d(dim, 2 * dim, 1, bias=False)
         self.kv_dwconv = nn.Conv2d(2 * dim, 2 * dim, 3, padding=1, groups=2 * dim, bias=False)
-        self.q = nn.Conv2d(dim, dim, 3, padding=1, bias=False)
+        self.q = Conv2d(dim, dim, 3, padding=1, bias=False)
         self.project_out = nn.Conv2d(dim, dim, 1, bias=False)
 
     def forward(self, x: Tensor, other: Tensor) -> Tensor:
@@ -164,9 +166,9 @@ class Merge(nn.Module):
         )
         self.squeeze = squeeze
         if squeeze > 1:
-            self.compress_q = nn.Conv2d(dim, inner, 3, padding=1, bias=False)
-            self.compress_kv = nn.Conv2d(dim, inner, 3, padding=1, bias=False)
-            self.expand = nn.Conv2d(inner, dim, 3, padding=1, bias=False)
+            self.compress_q = Conv2d(dim, inner, 3, padding=1, bias=False)
+            self.compress_kv = Conv2d(dim, inner, 3, padding=1, bias=False)
+            self.expand = Conv2d(inner, dim, 3, padding=1, bias=False)
 
     def forward(self, present: Tensor, before: Tensor) -> Tensor:
         return thrifty(self._merged, present, before)  # type: ignore[no-any-return]
@@ -194,7 +196,7 @@ class NarrowSpyNet(SpyNet):
 
 def _resize(channels: int, factor: float, shuffle: nn.Module) -> nn.ModuleDict:
     """Return a convolution to ``factor`` times the channels, followed by a pixel shuffle or unshuffle."""
-    layers = nn.Sequential(nn.Conv2d(channels, int(channels * factor), 3, padding=1, bias=False), shuffle)
+    layers = nn.Sequential(Conv2d(channels, int(channels * factor), 3, padding=1, bias=False), shuffle)
     return nn.ModuleDict({"body": layers})
 
 

@@ -104,8 +104,9 @@ class RIDNet(Network):
     def forward(self, x: Tensor) -> Tensor:
         """Map images (b, 3, h, w), RGB in [0, 1], to the same shape."""
         check_images(x, 3)
-        x = last_in_eval(x * self.img_range, self)
-        return (x + self.add_mean(self.tail(self.body(F.relu(self.head(self.sub_mean(x))))))) / self.img_range
+        x = x * self.img_range
+        features = F.relu(self.head(self.sub_mean(last_in_eval(x, self))))
+        return (x + self.add_mean(self.tail(self.body(features)))) / self.img_range
 
 
 def _branch(channels: int, first: int, second: int) -> nn.Sequential:

@@ -6,7 +6,7 @@ from torch import Tensor, nn
 
 from vsr.archs.blocks import check_counts, check_images, check_positive, last_in_eval, scaled_kaiming_
 from vsr.interfaces import Network
-from vsr.ops.winograd import Conv2d
+from vsr.ops.winograd import Conv2d, in_layout_of
 from vsr.registry import NETWORKS
 
 SLOPE = 0.2  # of the leaky ReLUs
@@ -129,14 +129,13 @@ class RRDBNet(Network):
     def forward(self, x: Tensor) -> Tensor:
         """Map images (b, num_in_ch, h, w), RGB in [0, 1], to (b, num_out_ch, s*h, s*w)."""
         check_images(x, self.num_in_ch)
-        x = last_in_eval(x, self)
         multiple = self.size_multiple
         if min(x.shape[2:]) < multiple or x.shape[2] % multiple or x.shape[3] % multiple:
             raise ValueError(
                 f"x: expected sides that are multiples of {multiple}, got {tuple(x.shape[2:])}. Pad the images."
             )
-        features = self.conv_first(F.pixel_unshuffle(x, multiple) if multiple > 1 else x)
+        features = self.conv_first(last_in_eval(F.pixel_unshuffle(x, multiple) if multiple > 1 else x, self))
         features = features + self.conv_body(self.body(features))
         for i, step in enumerate(self.steps, 1):
             features = self.get_submodule(f"conv_up{i}")(enlarge(features, step), SLOPE)
-        return self.conv_last(self.conv_hr(features, SLOPE))
+        return in_layout_of(x, self.conv_last(self.conv_hr(features, SLOPE)))

@@ -10,7 +10,13 @@ from torch import Tensor, nn
 from vsr.archs.blocks import channel_mean, check_images, check_positive, last_in_eval
 from vsr.archs.edsr import check_range
 from vsr.interfaces import Network
+from vsr.ops.winograd import Conv2d, conv2d, in_layout_of, usable
 from vsr.registry import NETWORKS
+
+
+def convolve(x: Tensor, weight: Tensor, bias: Tensor) -> Tensor:
+    """Apply a 3x3 convolution that keeps the size."""
+    return conv2d(x, weight, bias) if usable(x, weight) else F.conv2d(x, weight, bias, padding=1)
 
 
 class FusedConv(nn.Module):
@@ -25,14 +31,15 @@ class FusedConv(nn.Module):
         self.register_buffer("bias", torch.zeros(channels_out))
 
     def forward(self, x: Tensor) -> Tensor:
-        return F.conv2d(x, self.weight, self.bias, padding=1)
+        return convolve(x, self.weight, self.bias)
 
 
 class Conv3XC(nn.Module):
     """A 3x3 convolution that is trained as three consecutive convolutions in parallel with a fourth, and runs as one.
 
     The three (1x1 to twice the channels, 3x3, 1x1) have no activation in between, so they are equivalent to a single
-    convolution, ``eval_conv``. It is recomputed by ``eval()``, and when a state_dict is loaded or saved.
+    convolution. Training computes its weights in each step, and the four get their gradients through these. Inference
+    uses ``eval_conv``, which is recomputed by ``eval()``, and when a state_dict is loaded or saved.
 
     Args:
         channels_in, channels_out: Channels of the input and of the output.
@@ -52,7 +59,19 @@ class Conv3XC(nn.Module):
 
     def forward(self, x: Tensor) -> Tensor:
         """Map (b, channels_in, h, w) to (b, channels_out, h, w)."""
-        return self.conv(F.pad(x, (1, 1, 1, 1))) + self.sk(x) if self.training else self.eval_conv(x)
+        return convolve(x, *self.fused()) if self.training else self.eval_conv(x)
+
+    def fused(self, least: torch.dtype = torch.float32) -> tuple[Tensor, Tensor]:
+        """Return the weight and the bias of the equivalent convolution, computed in ``least`` or more bits."""
+        dtype, device = self.sk.weight.dtype, self.sk.weight.device.type
+        layers: Any = (*self.conv, self.sk)
+        exact = torch.promote_types(dtype, least)
+        (w1, b1), (w2, b2), (w3, b3), (skip, b4) = ((part.weight.to(exact), part.bias.to(exact)) for part in layers)
+        narrow, widen = w3[:, :, 0, 0], w1[:, :, 0, 0]
+        with torch.autocast("cpu" if device == "meta" else device, enabled=False):
+            weight = torch.einsum("onyx,ni->oiyx", torch.einsum("om,mnyx->onyx", narrow, w2), widen)
+            bias = narrow @ (w2.sum((2, 3)) @ b1 + b2) + b3 + b4
+        return (weight + F.pad(skip, (1, 1, 1, 1))).to(dtype), bias.to(dtype)
 
     def train(self, mode: bool = True) -> "Conv3XC":
         if not mode:
@@ -62,15 +81,13 @@ class Conv3XC(nn.Module):
 
 @torch.no_grad()
 def _fuse(conv: Any, *_: Any) -> None:
-    """Compute ``eval_conv`` of a Conv3XC, in double precision."""
+    """Compute ``eval_conv`` of a Conv3XC."""
     if torch.compiler.is_compiling():  # a traced program keeps the earlier values
         return
-    (w1, b1), (w2, b2), (w3, b3) = ((part.weight.double(), part.bias.double()) for part in conv.conv)
-    narrow, widen = w3[:, :, 0, 0], w1[:, :, 0, 0]
-    weight = torch.einsum("om,mnyx,ni->oiyx", narrow, w2, widen)
-    weight[:, :, 1, 1] += conv.sk.weight[:, :, 0, 0]
+    # Products in float64 are never rounded to TF32. Other devices, such as Apple's, may not have it.
+    weight, bias = conv.fused(torch.float64 if conv.sk.weight.device.type in ("cpu", "cuda") else torch.float32)
     conv.eval_conv.weight.copy_(weight)
-    conv.eval_conv.bias.copy_(narrow @ (w2.sum((2, 3)) @ b1 + b2) + b3 + conv.sk.bias)
+    conv.eval_conv.bias.copy_(bias)
 
 
 class SPAB(nn.Module):
@@ -84,8 +101,8 @@ class SPAB(nn.Module):
 
     def forward(self, x: Tensor) -> tuple[Tensor, Tensor]:
         """Map (b, c, h, w) to the same shape; also return the features after the first convolution."""
-        first = F.silu(self.c1_r(x), inplace=True)
-        out = self.c3_r(F.silu(self.c2_r(first), inplace=True))
+        first = F.silu(self.c1_r(x), inplace=not self.training)
+        out = self.c3_r(F.silu(self.c2_r(first), inplace=not self.training))
         return (out + x).mul_(torch.sigmoid(out) - 0.5), first
 
 
@@ -93,8 +110,8 @@ class SPAB(nn.Module):
 class SPAN(Network):
     """Fast image super-resolution by six blocks of parameter-free attention and one pixel shuffle.
 
-    While it trains, each 3x3 convolution is four (``Conv3XC``); otherwise one, which gives the same. So it trains more
-    than four times as many parameters as the 0.4 million that it runs with.
+    The weights of each 3x3 convolution are computed from four trained ones (``Conv3XC``). So it trains more than four
+    times as many parameters as the 0.4 million that it runs with.
 
     Args:
         num_in_ch, num_out_ch: Channels of the input and of the output.
@@ -138,7 +155,7 @@ class SPAN(Network):
         self.conv_cat = nn.Conv2d(4 * feature_channels, feature_channels, 1)
         self.conv_2 = Conv3XC(feature_channels, feature_channels)
         self.upsampler = nn.Sequential(
-            nn.Conv2d(feature_channels, upscale**2 * num_out_ch, 3, padding=1), nn.PixelShuffle(upscale)
+            Conv2d(feature_channels, upscale**2 * num_out_ch, 3, padding=1), nn.PixelShuffle(upscale)
         )
 
     def forward(self, x: Tensor) -> Tensor:
@@ -150,4 +167,5 @@ class SPAN(Network):
         for block in (self.block_2, self.block_3, self.block_4, self.block_5):
             features, _ = block(features)
         features, inner = self.block_6(features)
-        return self.upsampler(self.conv_cat(torch.cat((shallow, self.conv_2(features), first, inner), 1)))
+        features = self.conv_cat(torch.cat((shallow, self.conv_2(features), first, inner), 1))
+        return in_layout_of(x, self.upsampler(features))

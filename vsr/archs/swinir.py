@@ -4,7 +4,7 @@ Shapes: b batch, h w size of the padded image, c = embed_dim, s = window_size, n
 Transformer blocks work on (b, h, w, c), convolutions on (b, c, h, w).
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import Literal
 
 import torch
@@ -21,21 +21,14 @@ from vsr.archs.blocks import (
 )
 from vsr.archs.edsr import check_range
 from vsr.interfaces import Network
+from vsr.ops.window_attention import attend, position_bias, projection, window_attention
+from vsr.ops.window_attention import from_windows as from_windows
+from vsr.ops.window_attention import shifted_window_mask as shifted_window_mask
+from vsr.ops.window_attention import to_windows as to_windows
+from vsr.ops.winograd import Conv2d, in_layout_of
 from vsr.registry import NETWORKS
 
 RGB_MEAN = (0.4488, 0.4371, 0.4040)
-
-
-def to_windows(x: Tensor, size: int) -> Tensor:
-    """Divide (b, h, w, c) into windows (b * number, size * size, c), row by row."""
-    b, h, w, c = x.shape
-    return x.view(b, h // size, size, w // size, size, c).transpose(2, 3).reshape(-1, size * size, c)
-
-
-def from_windows(windows: Tensor, size: int, shape: torch.Size) -> Tensor:
-    """Join windows to (b, h, w, c) = ``shape``."""
-    b, h, w, c = shape
-    return windows.view(b, h // size, w // size, size, size, c).transpose(2, 3).reshape(shape)
 
 
 class DropPath(nn.Module):
@@ -95,19 +88,21 @@ class WindowAttention(nn.Module):
 
     def forward(self, windows: Tensor, mask: Tensor | None) -> Tensor:
         """Map windows (m, n, c) to (m, n, c); ``mask`` (n, n) is added to the products of queries and keys."""
-        m, n, c = windows.shape
-        q, k, v = self.qkv(windows).view(m, n, 3, self.num_heads, c // self.num_heads).permute(2, 0, 3, 1, 4).unbind(0)
-        bias = self.relative_position_bias_table[self.relative_position_index].permute(2, 0, 1)  # (heads, n, n)
-        bias = bias if mask is None else bias + mask
-        out = F.scaled_dot_product_attention(
-            q,
-            k,
-            v,
-            attn_mask=bias.to(q.dtype).expand(m, -1, -1, -1),
-            dropout_p=self.attn_drop if self.training else 0.0,
-            scale=self.qk_scale,
-        )
-        return self.proj_drop(self.proj(out.transpose(1, 2).reshape(m, n, c)))
+        q, k, v = self.qkv(windows).chunk(3, 2)
+        bias = self._bias() if mask is None else self._bias() + mask
+        return self.proj_drop(self.proj(attend(q, k, v, bias, self.qk_scale, self._dropout())))
+
+    def in_image(self, x: Tensor, size: int, shift: int) -> Tensor:
+        """Attend within all windows of an image (b, h, w, c), which are shifted by ``shift`` pixels."""
+        project, bias = projection(self.qkv), self._bias()
+        out = window_attention(x, project, bias, size, shift=shift, scale=self.qk_scale, dropout=self._dropout())
+        return self.proj_drop(self.proj(out))
+
+    def _bias(self) -> Tensor:
+        return position_bias(self.relative_position_bias_table, self.relative_position_index)
+
+    def _dropout(self) -> float:
+        return self.attn_drop if self.training else 0.0
 
 
 class Mlp(nn.Module):
@@ -126,12 +121,10 @@ class Mlp(nn.Module):
 class SwinTransformerBlock(nn.Module):
     """Window attention and an MLP, each after a layer norm and with a residual connection.
 
-    A shifted block uses windows that overlap those of the previous block. For this the image is rolled, so that the
-    last row and column of windows contain pixels from opposite sides; a mask prevents attention between these.
+    A shifted block uses windows that overlap those of the previous block.
 
     Args:
-        img_size: Height and width for which ``attn_mask`` is stored, as in official checkpoints; the three
-            kinds of windows that need a mask are taken from it, for any size of the image.
+        img_size: Height and width for which ``attn_mask`` is stored. Only official checkpoints need it.
         attention: The attention within the windows.
         window_size, shift: s, and the shift of the windows in pixels: 0 or s // 2.
         dim, mlp_ratio: c, and hidden channels of the MLP / c.
@@ -165,58 +158,8 @@ class SwinTransformerBlock(nn.Module):
 
     def forward(self, x: Tensor) -> Tensor:
         """Map (b, h, w, c) to (b, h, w, c); h and w must be multiples of the window."""
-        attended = self._shifted(self.norm1(x)) if self.shift else self._attend(self.norm1(x), None)
-        x = x + self.drop_path(attended)
+        x = x + self.drop_path(self.attn.in_image(self.norm1(x), self.window_size, self.shift))
         return x + self.drop_path(self.mlp(self.norm2(x)))
-
-    def _shifted(self, x: Tensor) -> Tensor:
-        masks = self.attn_mask.unflatten(0, (self.rows, self.columns))
-        edges = (masks[0, -1], masks[-1, 0], masks[-1, -1])
-        return attend_shifted(x, self.window_size, self.shift, edges, self._attend)
-
-    def _attend(self, x: Tensor, mask: Tensor | None) -> Tensor:
-        if x.numel() == 0:
-            return x
-        return from_windows(self.attn(to_windows(x, self.window_size), mask), self.window_size, x.shape)
-
-
-def attend_shifted(
-    x: Tensor,
-    size: int,
-    shift: int,
-    edges: Sequence[Tensor],
-    attend: Callable[[Tensor, Tensor | None], Tensor],
-) -> Tensor:
-    """Apply window attention to an image (b, h, w, c), with windows shifted by ``shift`` pixels.
-
-    Args:
-        size: Sides of a window.
-        edges: Masks of windows with pixels from opposite sides: for the last column, the last row, the corner.
-        attend: Maps a part of the image (b, whole windows, c), with the mask of its windows, to the same shape.
-    """
-
-    def but_last(x: Tensor, dim: int) -> tuple[Tensor, ...]:
-        """Split off the last row or column of windows; the remaining part may be empty."""
-        return x.split((x.shape[dim] - size, size), dim)
-
-    right, bottom, corner = edges
-    strips = []
-    for strip, masks in zip(
-        but_last(x.roll((-shift, -shift), (1, 2)), 1), ((None, right), (bottom, corner)), strict=True
-    ):
-        parts = zip(but_last(strip, 2), masks, strict=True)
-        strips.append(torch.cat([attend(part, mask) for part, mask in parts], 2))
-    return torch.cat(strips, 1).roll((shift, shift), (1, 2))
-
-
-def shifted_window_mask(rows: int, columns: int, size: int, shift: int) -> Tensor:
-    """Return 0 for pairs of pixels in a window that are neighbours in the image, else -100: (rows * columns, n, n)."""
-    regions = torch.zeros(1, rows * size, columns * size, 1)
-    regions[:, -shift:] += 1  # rolled in from the top
-    regions[:, :, -shift:] += 2  # rolled in from the left
-    windows = to_windows(regions, size).squeeze(2)
-    strangers = windows[:, None] != windows[:, :, None]
-    return torch.zeros(strangers.shape).masked_fill(strangers, -100.0)
 
 
 class RSTB(nn.Module):
@@ -236,13 +179,13 @@ def connection(dim: int, kind: str) -> nn.Module:
     """Return the convolution after transformer blocks: a 3x3 one, or three with a quarter of the channels in
     between."""
     if kind == "1conv":
-        return nn.Conv2d(dim, dim, 3, padding=1)
+        return Conv2d(dim, dim, 3, padding=1)
     return nn.Sequential(
-        nn.Conv2d(dim, dim // 4, 3, padding=1),
+        Conv2d(dim, dim // 4, 3, padding=1),
         nn.LeakyReLU(0.2),
         nn.Conv2d(dim // 4, dim // 4, 1),
         nn.LeakyReLU(0.2),
-        nn.Conv2d(dim // 4, dim, 3, padding=1),
+        Conv2d(dim // 4, dim, 3, padding=1),
     )
 
 
@@ -324,7 +267,7 @@ class SwinIR(Network):
         mean = RGB_MEAN if in_chans == 3 else (0.0,)
         self.register_buffer("mean", channel_mean(mean, in_chans), persistent=False)
 
-        self.conv_first = nn.Conv2d(in_chans, embed_dim, 3, padding=1)
+        self.conv_first = Conv2d(in_chans, embed_dim, 3, padding=1)
         if ape:
             self.absolute_pos_embed = nn.Parameter(torch.zeros(1, sides[0] * sides[1], embed_dim))
             nn.init.trunc_normal_(self.absolute_pos_embed, std=0.02)
@@ -372,21 +315,21 @@ class SwinIR(Network):
 
     def _make_upsampler(self, embed_dim: int, *, num_feat: int) -> None:
         if self.upsampler == "pixelshuffledirect":
-            conv = nn.Conv2d(embed_dim, self.scale**2 * self.in_chans, 3, padding=1)
+            conv = Conv2d(embed_dim, self.scale**2 * self.in_chans, 3, padding=1)
             self.upsample = nn.Sequential(conv, nn.PixelShuffle(self.scale))
             return
         if not self.upsampler:
-            self.conv_last = nn.Conv2d(embed_dim, self.in_chans, 3, padding=1)
+            self.conv_last = Conv2d(embed_dim, self.in_chans, 3, padding=1)
             return
-        self.conv_before_upsample = nn.Sequential(nn.Conv2d(embed_dim, num_feat, 3, padding=1), nn.LeakyReLU(0.01))
+        self.conv_before_upsample = nn.Sequential(Conv2d(embed_dim, num_feat, 3, padding=1), nn.LeakyReLU(0.01))
         if self.upsampler == "pixelshuffle":
             self.upsample = Upsample(self.scale, num_feat)
         else:
-            self.conv_up1 = nn.Conv2d(num_feat, num_feat, 3, padding=1)
+            self.conv_up1 = Conv2d(num_feat, num_feat, 3, padding=1)
             if self.scale == 4:
-                self.conv_up2 = nn.Conv2d(num_feat, num_feat, 3, padding=1)
-            self.conv_hr = nn.Conv2d(num_feat, num_feat, 3, padding=1)
-        self.conv_last = nn.Conv2d(num_feat, self.in_chans, 3, padding=1)
+                self.conv_up2 = Conv2d(num_feat, num_feat, 3, padding=1)
+            self.conv_hr = Conv2d(num_feat, num_feat, 3, padding=1)
+        self.conv_last = Conv2d(num_feat, self.in_chans, 3, padding=1)
 
     def forward(self, x: Tensor) -> Tensor:
         """Map images (b, in_chans, h, w), RGB in [0, 1], to (b, in_chans, upscale*h, upscale*w)."""
@@ -396,7 +339,7 @@ class SwinIR(Network):
         features = self.conv_first(x)
         features = features + self.conv_after_body(self._transform(features))
         out = self._enlarge(features) if self.upsampler else x + self.conv_last(features)
-        out = out / self.img_range + self.mean
+        out = in_layout_of(x, out) / self.img_range + self.mean
         return out[..., : self.scale * height, : self.scale * width]
 
     def _transform(self, features: Tensor) -> Tensor:

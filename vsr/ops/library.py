@@ -29,6 +29,7 @@ from pathlib import Path
 
 import torch
 from filelock import FileLock, Timeout
+from torch.utils._python_dispatch import _get_current_dispatch_mode_stack
 
 from vsr.ops import build
 from vsr.ops.build import BuildError, Compiler, Recipe
@@ -102,6 +103,20 @@ def load(device_type: str, op: str) -> bool:
         cause = f"{state.library} does not contain it" if state.library else state.cause
         raise LibraryError(f"VSR_OPS=require: no compiled kernel of {op} for {device_type}: {cause}.")
     return False
+
+
+def runs_eagerly_on_cpu(x: torch.Tensor) -> bool:
+    """Whether a CPU kernel may replace PyTorch's operators on ``x``.
+
+    Tracers, ``torch.func`` and FLOP counters know only PyTorch's own operators.
+    """
+    return (
+        not torch.compiler.is_compiling()
+        and not torch.jit.is_tracing()  # type: ignore[attr-defined]
+        and x.device.type == "cpu"
+        and not torch._C._are_functorch_transforms_active()
+        and all(type(mode).__module__ != "torch.utils.flop_counter" for mode in _get_current_dispatch_mode_stack())
+    )
 
 
 def has_kernel(device_type: str, op: str) -> bool:

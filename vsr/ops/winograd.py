@@ -20,9 +20,7 @@ LEAST_PIXELS = 256  # per image, so that its result does not depend on the batch
 def usable(x: Tensor, weight: Tensor) -> bool:
     """Whether the compiled kernel is the fastest way to convolve images (b, c, h, w) with a weight (k, c, s, s)."""
     return (
-        not torch.compiler.is_compiling()  # first, so that a trace meets no condition on a dynamic size
-        and not torch.jit.is_tracing()  # type: ignore[attr-defined]
-        and x.device.type == "cpu"
+        library.runs_eagerly_on_cpu(x)  # first, so that a trace meets no condition on a dynamic size
         and x.dtype == weight.dtype == torch.float32
         and x.dim() == 4
         and x.shape[2] * x.shape[3] >= LEAST_PIXELS
@@ -59,14 +57,35 @@ def conv2d(x: Tensor, weight: Tensor, bias: Tensor | None, *, slope: float = 1.0
 class Conv2d(nn.Conv2d):
     """``nn.Conv2d`` with an odd kernel, stride 1 and the padding that keeps the size, in the fastest way there is."""
 
-    def forward(self, x: Tensor, slope: float = 1.0, add: Tensor | None = None) -> Tensor:
-        """Also apply a leaky ReLU, or add a tensor: see ``conv2d``."""
+    def forward(self, x: Tensor, slope: float = 1.0, add: Tensor | None = None, shuffle: int = 1) -> Tensor:
+        """Also apply a leaky ReLU or add a tensor (see ``conv2d``), or end with a pixel shuffle by this factor."""
         if usable(x, self.weight):
+            if shuffle > 1:
+                assert add is None
+                return _conv_and_shuffle(x, self.weight, self.bias, slope, shuffle)
             return conv2d(x, self.weight, self.bias, slope=slope, add=add)
         out = super().forward(x)
+        if shuffle > 1:
+            out = F.pixel_shuffle(out, shuffle)
         if slope != 1:
             out = F.leaky_relu(out, slope) if slope else F.relu(out)
         return out if add is None else add + out
+
+
+def _conv_and_shuffle(x: Tensor, weight: Tensor, bias: Tensor | None, slope: float, factor: int) -> Tensor:
+    """Order the filters by (row, column, channel): the shuffle then moves whole pixels, not single numbers."""
+    order = torch.arange(len(weight), device=x.device).view(-1, factor**2).t().flatten()
+    out = conv_op(x.permute(0, 2, 3, 1), weight[order], None if bias is None else bias[order], None, 1.0)
+    b, h, w, _ = out.shape
+    out = out.view(b, h, w, factor, -1).transpose(2, 3).contiguous()
+    if slope != 1:
+        out = F.leaky_relu_(out, slope)  # after the copy, so that the backward pass keeps only that
+    return out.view(b, factor * h, factor * w, -1).permute(0, 3, 1, 2)  # type: ignore[no-any-return]
+
+
+def in_layout_of(x: Tensor, out: Tensor) -> Tensor:
+    """Return ``out`` contiguous if the input ``x`` is so on a CPU, as ``nn.Conv2d`` does: callers may ``view`` it."""
+    return out.contiguous() if library.runs_eagerly_on_cpu(x) and x.is_contiguous() else out
 
 
 @torch.library.custom_op(

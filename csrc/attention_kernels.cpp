@@ -1,0 +1,254 @@
+// Window attention that reads and writes pixels where they are in the image. Compiled once for each instruction set.
+//
+// The lanes of a vector are queries, so the softmax needs no sums across lanes. Attention weights exist for one strip of
+// queries at a time, and the backward pass computes them again.
+
+#pragma GCC diagnostic ignored "-Wunused-function"  // what only NAFNet's block needs
+#include "attention.h"
+#include "nafnet_block.h"
+
+namespace vsr {
+namespace attention {
+namespace {
+
+using namespace naf;  // vectors
+
+typedef int32_t Integers __attribute__((vector_size(sizeof(Vector))));
+
+constexpr float kMasked = -100.0f;     // added for pixels from opposite sides of the image, as in Swin
+constexpr float kNegligible = -40.0f;  // exp() below this is 0: it would only lead to slow subnormal numbers
+
+struct Token {
+  int64_t index;  // in the batch; -1: outside of the image, where features are zeros
+  float region;   // tokens of different regions are masked
+};
+
+// The scratch memory of a thread. Rows of channels are `row` floats long.
+struct Work {
+  int64_t row, floats = 0;
+  Token *queries, *keys;
+  float *k, *v, *grad_k, *grad_v;  // (keys, row)
+  float *q, *grad_out;             // (kStrip, row)
+  float* transposed;               // (row, kStrip)
+  float *weights, *grad_logits;    // (keys, kStrip)
+
+  Work(const Attention& a, float* memory) : row(rounded(a.depth, kStrip)) {
+    const auto take = [&](int64_t number) {
+      float* part = memory ? memory + floats : nullptr;
+      floats += rounded(number, kStrip);
+      return part;
+    };
+    queries = reinterpret_cast<Token*>(take(a.queries * sizeof(Token) / sizeof(float)));
+    keys = reinterpret_cast<Token*>(take(a.keys * sizeof(Token) / sizeof(float)));
+    k = take(a.keys * row), v = take(a.keys * row), grad_k = take(a.keys * row), grad_v = take(a.keys * row);
+    q = take(kStrip * row), grad_out = take(kStrip * row), transposed = take(row * kStrip);
+    weights = take(a.keys * kStrip), grad_logits = take(a.keys * kStrip);
+    if (memory) std::memset(memory, 0, floats * sizeof(float));  // products also read the ends of rows
+  }
+};
+
+int64_t scratch(const Attention& a) { return Work(a, nullptr).floats; }
+
+// exp(x) for x <= 0, within 3e-7 of its value: 2^n times Taylor's series of the remainder. NaN stays NaN.
+VSR_INLINE Vector exponential(Vector x) {
+  constexpr float kRound = 12582912.0f + 127;  // 1.5 * 2^23 leaves a whole number, 127 makes it a float's exponent
+  const Vector biased = x * 1.44269504f + kRound, n = biased - kRound;
+  const Vector r = x - n * 0.693359375f + n * 2.12194440e-4f;  // ln 2 in two parts; the first product is exact
+  const Vector tail = 1.0f / 6 + r * (1.0f / 24 + r * (1.0f / 120 + r * (1.0f / 720)));
+  const Vector series = 1.0f + r * (1.0f + r * (0.5f + r * tail));
+  return x < kNegligible ? Vector{} : series * (Vector)((Integers)biased << 23);
+}
+
+struct Factor {  // a matrix, and the floats between its rows and between its columns
+  const float* data;
+  int64_t down, across;
+};
+
+// to (rows, kStrip) = start + left (rows, inner) * right (inner, kStrip). `step`: floats between the rows of `right`,
+// `start` and `to`. `start` may be null.
+VSR_STAGE void multiply_strip(int64_t rows, int64_t inner, Factor left, const float* right, int64_t step,
+                              const float* start, float* to) {
+  for (int64_t first = 0; first < rows;) {
+    const int64_t rest = rows - first, number = rest <= kRows ? rest : rest < 2 * kRows ? rest / 2 : kRows;
+    with_constant<kRows>(number, [&]<int M>() VSR_LAMBDA {
+      Vector sum[M][2];
+#pragma GCC unroll 16
+      for (int i = 0; i < M; ++i) {
+        sum[i][0] = start ? load(start + (first + i) * step) : Vector{};
+        sum[i][1] = start ? load(start + (first + i) * step + kLanes) : Vector{};
+      }
+      const float* column = left.data + first * left.down;
+      for (int64_t l = 0; l < inner; ++l, column += left.across) {
+        const Vector low = load(right + l * step), high = load(right + l * step + kLanes);
+#pragma GCC unroll 16
+        for (int i = 0; i < M; ++i) {
+          sum[i][0] += column[i * left.down] * low;
+          sum[i][1] += column[i * left.down] * high;
+        }
+      }
+#pragma GCC unroll 16
+      for (int i = 0; i < M; ++i) store_some(to + (first + i) * step, sum[i][0], sum[i][1], kStrip);
+    });
+    first += number;
+  }
+}
+
+// ---- between the image and a window ----
+
+// Lists the tokens of a window and of `margin` pixels around it, in the order (y, x, frame).
+void list_tokens(const Attention& a, int64_t window, int64_t margin, int64_t frames, Token* to) {
+  const int64_t across = a.width / a.size, down = a.height / a.size, sample = window / (across * down);
+  const int64_t top = window / across % down * a.size + a.shift, left = window % across * a.size + a.shift;
+  for (int64_t y = top - margin; y < top + a.size + margin; ++y) {
+    for (int64_t x = left - margin; x < left + a.size + margin; ++x) {
+      const bool below = y >= a.height, beyond = x >= a.width;  // shifted windows wrap around
+      const bool outside = margin > 0 && (y < 0 || x < 0 || below || beyond);
+      const int64_t pixel = (sample * a.height + y - below * a.height) * a.width + x - beyond * a.width;
+      for (int64_t frame = 0; frame < frames; ++frame)
+        *to++ = outside ? Token{-1, 0.0f} : Token{pixel * frames + frame, float(below + 2 * beyond)};
+    }
+  }
+}
+
+// Copies a head's channels of `n` tokens to rows.
+void read_rows(const Attention& a, Tokens from, int64_t head, const Token* tokens, int64_t n, int64_t row, float* to) {
+  for (int64_t i = 0; i < n; ++i, to += row) {
+    if (tokens[i].index < 0) {
+      std::memset(to, 0, a.depth * sizeof(float));
+    } else {
+      std::memcpy(to, from.data + tokens[i].index * from.step + head * a.depth, a.depth * sizeof(float));
+    }
+  }
+}
+
+// Adds the rows of all keys, times a factor, to a head's channels in the image, and clears them.
+void add_rows(const Attention& a, const Work& w, int64_t head, float* rows, float factor, float* image) {
+  for (int64_t i = 0; i < a.keys; ++i) {
+    if (w.keys[i].index < 0) continue;
+    float* to = image + (w.keys[i].index * a.heads + head) * a.depth;
+    for (int64_t c = 0; c < a.depth; ++c) to[c] += factor * rows[i * w.row + c];
+  }
+  std::memset(rows, 0, a.keys * w.row * sizeof(float));
+}
+
+// Lists the tokens of a task and reads its keys and values. Returns its head.
+int64_t start_task(const Attention& a, const Work& w, int64_t task) {
+  const int64_t windows = a.batch * (a.height / a.size) * (a.width / a.size), head = task / windows;
+  list_tokens(a, task % windows, 0, a.query_frames, w.queries);
+  list_tokens(a, task % windows, a.margin, a.key_frames, w.keys);
+  read_rows(a, a.k, head, w.keys, a.keys, w.row, w.k);
+  read_rows(a, a.v, head, w.keys, a.keys, w.row, w.v);
+  return head;
+}
+
+// ---- a strip of queries ----
+
+struct Strip {
+  int64_t head, n, bias;  // n: lanes in use; bias: where its part of the packed bias begins
+  const Token* tokens;
+
+  Strip(const Attention& a, const Work& w, int64_t head, int64_t first)
+      : head(head), n(a.queries - first < kStrip ? a.queries - first : kStrip),
+        bias((head * rounded(a.queries, kStrip) + first) * a.keys), tokens(w.queries + first) {}
+};
+
+// Copies the strip's tokens to `rows` and, times a factor, to w.transposed.
+void read_strip(const Attention& a, const Work& w, const Strip& s, Tokens from, float factor, float* rows) {
+  read_rows(a, from, s.head, s.tokens, s.n, w.row, rows);
+  for (int64_t c = 0; c < a.depth; ++c)
+    for (int64_t i = 0; i < kStrip; ++i) w.transposed[c * kStrip + i] = factor * rows[i * w.row + c];
+}
+
+// Writes the sums of `rows` (keys, row) with `weights` (keys, kStrip), times a factor, to the strip's tokens.
+void write_sums(const Attention& a, const Work& w, const Strip& s, const float* rows, const float* weights,
+                float factor, float* image) {
+  multiply_strip(a.depth, a.keys, {rows, 1, w.row}, weights, kStrip, nullptr, w.transposed);
+  for (int64_t i = 0; i < s.n; ++i) {
+    float* to = image + (s.tokens[i].index * a.heads + s.head) * a.depth;
+    for (int64_t c = 0; c < a.depth; ++c) to[c] = factor * w.transposed[c * kStrip + i];
+  }
+}
+
+// Reads the strip's queries and computes their attention weights.
+void compute_weights(const Attention& a, const Work& w, const Strip& s, const float* bias) {
+  read_strip(a, w, s, a.q, a.scale, w.q);
+  multiply_strip(a.keys, a.depth, {w.k, w.row, 1}, w.transposed, kStrip, bias + s.bias, w.weights);
+  float regions[kStrip] = {};
+  for (int64_t i = 0; i < s.n; ++i) regions[i] = s.tokens[i].region;
+  const bool wraps = w.queries[a.queries - 1].region != 0;
+  for (int half = 0; half < kStrip; half += kLanes) {
+    float *const begin = w.weights + half, *const end = begin + a.keys * kStrip;
+    for (int64_t key = 0; wraps && key < a.keys; ++key) {
+      const Vector logit = load(begin + key * kStrip);
+      store(begin + key * kStrip, load(regions + half) == w.keys[key].region ? logit : logit + kMasked);
+    }
+    Vector most = load(begin), sum = {};
+    for (float* at = begin; at < end; at += kStrip) most = load(at) > most ? load(at) : most;
+    for (float* at = begin; at < end; at += kStrip) {
+      const Vector weight = exponential(load(at) - most);
+      store(at, weight);
+      sum += weight;
+    }
+    const Vector inverse = 1.0f / sum;
+    for (float* at = begin; at < end; at += kStrip) store(at, load(at) * inverse);
+  }
+}
+
+// Turns the gradient of the weights in w.grad_logits into that of the logits, and adds it to that of the bias.
+void softmax_backward(const Attention& a, const Work& w, float* grad_bias) {
+  const int64_t end = a.keys * kStrip;
+  float *const weights = w.weights, *const grad = w.grad_logits;
+  for (int half = 0; half < kStrip; half += kLanes) {
+    Vector mean = {};
+    for (int64_t at = half; at < end; at += kStrip) mean += load(weights + at) * load(grad + at);
+    for (int64_t at = half; at < end; at += kStrip) {
+      const Vector value = load(weights + at) * (load(grad + at) - mean);
+      store(grad + at, value);
+      store(grad_bias + at, load(grad_bias + at) + value);
+    }
+  }
+}
+
+void forward(const Attention& a, const float* bias, float* out, int64_t first, int64_t last, float* scratch) {
+  const Work w(a, scratch);
+  for (int64_t task = first; task < last; ++task) {
+    const int64_t head = start_task(a, w, task);
+    for (int64_t query = 0; query < a.queries; query += kStrip) {
+      const Strip s(a, w, head, query);
+      compute_weights(a, w, s, bias);
+      write_sums(a, w, s, w.v, w.weights, 1.0f, out);
+    }
+  }
+}
+
+void backward(const Attention& a, const float* bias, const Gradients& grad, int64_t first, int64_t last,
+              float* scratch) {
+  const Work w(a, scratch);
+  for (int64_t task = first; task < last; ++task) {
+    const int64_t head = start_task(a, w, task);
+    for (int64_t query = 0; query < a.queries; query += kStrip) {
+      const Strip s(a, w, head, query);
+      compute_weights(a, w, s, bias);
+      read_strip(a, w, s, {grad.out, a.heads * a.depth}, 1.0f, w.grad_out);
+      multiply_strip(a.keys, a.depth, {w.v, w.row, 1}, w.transposed, kStrip, nullptr, w.grad_logits);
+      softmax_backward(a, w, grad.bias + s.bias);
+      write_sums(a, w, s, w.k, w.grad_logits, a.scale, grad.q);
+      for (int64_t c = 0; c < a.depth; c += kStrip) {  // here the lanes are channels
+        multiply_strip(a.keys, s.n, {w.grad_logits, kStrip, 1}, w.q + c, w.row, w.grad_k + c, w.grad_k + c);
+        multiply_strip(a.keys, s.n, {w.weights, kStrip, 1}, w.grad_out + c, w.row, w.grad_v + c, w.grad_v + c);
+      }
+    }
+    add_rows(a, w, head, w.grad_k, a.scale, grad.k);
+    add_rows(a, w, head, w.grad_v, 1.0f, grad.v);
+  }
+}
+
+}  // namespace
+
+const Kernels& VSR_NAME(kernels_, VSR_ISA)() {
+  static constexpr Kernels kernels = {kStrip, &scratch, &forward, &backward};
+  return kernels;
+}
+
+}  // namespace attention
+}  // namespace vsr
