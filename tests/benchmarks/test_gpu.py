@@ -6,13 +6,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import torch
 from kit import ROOT
 
 import vsr
 from vsr import doctor
 
-IN_PROCESS = ("deform", "nafnet", "syncs")  # the last one builds all networks; all parts take minutes
 PARTS = """
 def fails(device, *, reduced):
     yield {"what": "before", "value": 1.0}
@@ -86,10 +84,7 @@ def test_a_part_that_fails_or_hangs_costs_only_itself(
 
 
 @pytest.mark.slow
-def test_the_reduced_parts_report_results(gpu: Any) -> None:
-    for name in IN_PROCESS:
-        module, _, function = gpu.PARTS[name].function.partition(":")
-        part = getattr(importlib.import_module(module), function)
-        rows = list(part(torch.device("cpu"), reduced=True))
-        assert [row for row in rows if "problem" in row or "value" not in row] == []
-        assert rows
+def test_all_parts_report_results_in_their_reduced_form(gpu: Any, tmp_path: Path) -> None:
+    assert gpu.main(["--reduced", "--out", str(tmp_path)]) == 0, (tmp_path / "gpu.md").read_text()
+    rows = json.loads((tmp_path / "gpu.json").read_text())["rows"]
+    assert {row["part"] for row in rows if "value" in row} == gpu.PARTS.keys()
