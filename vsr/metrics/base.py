@@ -156,6 +156,8 @@ def rgb_arrays(restored: Any, target: Any, order: str) -> list[Array]:
         )
     _check_sizes(restored, target)
     arrays = [_three_axes(image, order) for image in _in_255(restored, target)]
+    if arrays[0].dtype == np.uint8 and arrays[0].shape[2] == 3:  # indexing would take far longer than the PSNR
+        return [cv2.cvtColor(image, cv2.COLOR_BGR2RGB) for image in arrays]
     return [image[..., _BGR_TO_RGB[image.shape[2]]] for image in arrays]
 
 
