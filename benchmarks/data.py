@@ -4,7 +4,8 @@
     python benchmarks/data.py --video FILE.mp4   uses the frames of a video, 1280x720, instead of generated ones
 
 Sizes as in REDS: GT 1280x720, LQ 320x180; a sample is 5 LQ crops of 64x64 and the centre frame's GT crop of 256x256,
-as float32. One process, one thread, random order.
+as float32. One process, one thread, random order. "RAM" is `cache_data: true`. "videos" are H.264 files, which vsr
+decodes once into its cache; the last lines give the speed of that decoding.
 
 Warm: everything is read before the first timing; the storages alternate in rounds of about 60 ms, CPU time, the fastest
 round counts. Cold: a storage's files are dropped from the page cache (posix_fadvise), then one sample of each clip is
@@ -30,6 +31,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+import av
 import cv2
 import numpy as np
 import torch
@@ -76,6 +78,41 @@ def write_frames(folder: Path, clips: int, frames: int, video: str | None) -> No
             cv2.imwrite(str(folder / "gt" / f"{clip:03d}" / f"{number:08d}.png"), frame)
             small = cv2.resize(frame, (320, 180), interpolation=cv2.INTER_AREA)
             cv2.imwrite(str(folder / "lq" / f"{clip:03d}" / f"{number:08d}.png"), small)
+
+
+def write_videos(frames: Path, videos: Path) -> None:
+    """Encode each folder of frames as an H.264 file."""
+    videos.mkdir()
+    for clip in frames.iterdir():
+        pictures = [cv2.imread(str(path)) for path in sorted(clip.iterdir())]
+        with av.open(str(videos / f"{clip.name}.mp4"), "w") as out:
+            stream = out.add_stream("libx264", rate=25, options={"crf": "16", "preset": "veryfast"})
+            stream.height, stream.width = pictures[0].shape[:2]
+            for picture in pictures:
+                out.mux(stream.encode(av.VideoFrame.from_ndarray(picture, format="bgr24")))
+            out.mux(stream.encode(None))
+
+
+def decoding(folder: Path) -> dict[str, float]:
+    """Return the seconds for decoding all GT frames in their order, by source; the least of three turns."""
+
+    def with_opencv(path: Path) -> None:
+        capture = cv2.VideoCapture(str(path))
+        while capture.read()[0]:
+            pass
+
+    readers = {
+        "PNG files": ("gt/*/*.png", lambda path: cv2.imread(str(path))),
+        "videos, OpenCV": ("gt_videos/*", with_opencv),
+        "videos, vsr": ("gt_videos/*", lambda path: sum(1 for _ in read_pictures(path))),
+    }
+    least = dict.fromkeys(readers, float("inf"))
+    for name, (pattern, read) in 3 * list(readers.items()):
+        began = time.process_time()
+        for path in folder.glob(pattern):
+            read(path)
+        least[name] = min(least[name], time.process_time() - began)
+    return least
 
 
 class PlainLoader:
@@ -188,18 +225,23 @@ def measure(folder: Path, given: argparse.Namespace) -> None:
             if not target.exists():
                 make_lmdb(Recipe(str(folder / root), str(target), encoding), verify="none")
     roots["raw, uint8 out"] = roots["raw"]
+    roots["RAM"], roots["videos"] = roots["disk"], (folder / "gt_videos", folder / "lq_videos")
+    for frames, videos in zip(roots["disk"], roots["videos"], strict=True):
+        write_videos(frames, videos)
+    os.environ["VSR_CACHE"] = str(folder / "cache")  # for the decoded frames of the videos
 
     def build(name: str) -> Callable[[tuple[int, int]], Any]:
         if name == "plain":
             return PlainLoader(folder, given.frames).__getitem__
         gt, lq = map(str, roots[name])
-        dataset = DATASETS.build({**common, "dataroot_gt": gt, "dataroot_lq": lq})
+        dataset = DATASETS.build({**common, "dataroot_gt": gt, "dataroot_lq": lq, "cache_data": name == "RAM"})
         return dataset.__getitem__ if name == "raw, uint8 out" else floats(dataset)
 
     def files(name: str) -> list[Path]:
         return [path for root in roots[name] for path in root.rglob("*") if path.is_file()]
 
-    cold = {name: cold_seconds(partial(build, name), files(name), given.clips, given.frames) for name in roots}
+    stored = [name for name in roots if name not in ("RAM", "videos")]  # these two read from their caches
+    cold = {name: cold_seconds(partial(build, name), files(name), given.clips, given.frames) for name in stored}
     gets = {name: build(name) for name in roots}
     gt_bytes, lq_bytes = ({name: size(both[i]) for name, both in roots.items()} for i in (0, 1))
     for file in folder.rglob("*"):  # warm: everything is in the page cache
@@ -233,8 +275,10 @@ def measure(folder: Path, given: argparse.Namespace) -> None:
         print(
             f"| {name} | {gt_bytes[name] / total / 1e6:.3f} | {(gt_bytes[name] + lq_bytes[name]) / whole:.2f} "
             f"| {1000 * seconds:.2f} | {fastest['plain'] / seconds:.1f} "
-            f"| {_text(cold[name])} |"
+            f"| {_text(cold.get(name))} |"
         )
+    for name, seconds in decoding(folder).items():
+        print(f"decoding whole frames from {name}: {1000 * seconds / total:.2f} ms a frame")
 
 
 if __name__ == "__main__":

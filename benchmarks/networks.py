@@ -1,4 +1,4 @@
-"""Whole networks on the CPU compared with plain implementations: NAFNet w32, EDVR-M, RRDBNet.
+"""Whole networks on the CPU compared with plain implementations: NAFNet w32 and EDVR-M.
 
     python benchmarks/networks.py                  all lines
     python benchmarks/networks.py nafnet --quick   one network, few rounds
@@ -10,8 +10,8 @@ Claims (one thread): NAFNet at 256x256 at least 2 times (float32) and 3.5 times 
 times (bfloat16). No line is below 1.3. The bfloat16 lines are claims for CPUs with AVX512-BF16 or AMX only.
 
 What bounds NAFNet: the 32 GFLOP of an inference take 316 ms on a core that does 101 GFLOP/s, whatever the code; half of
-the plain form's time would be 88 % of that peak over everything, memory included. EDVR-M and RRDBNet spend most of
-their time in 3x3 convolutions, whose multiplications vsr/ops/winograd.py reduces to a quarter.
+the plain form's time would be 88 % of that peak over everything, memory included. EDVR-M spends most of
+its time in 3x3 convolutions, whose multiplications vsr/ops/winograd.py reduces to a quarter.
 
 The plain forms are float32, NCHW, one window at a time, with PyTorch's convolutions: NAFNet as its authors write it,
 with the layer norm as a function over dimension 1; EDVR with its deformable layers by grid_sample. Times are the least
@@ -36,7 +36,6 @@ from torch import Tensor, nn
 ROOT = Path(__file__).parent.parent
 sys.path.insert(0, str(ROOT))
 
-from vsr.archs import rrdbnet  # noqa: E402
 from vsr.archs.edvr import EDVR  # noqa: E402
 from vsr.archs.nafnet import NAFNet  # noqa: E402
 from vsr.ops import deform_conv, naf_block, winograd  # noqa: E402
@@ -173,20 +172,6 @@ def next_window(network: EDVR, window: Tensor) -> Work:
     return run
 
 
-# ---- RRDBNet, written plainly
-
-
-def plain_rrdbnet(run: Work) -> Work:
-    def work() -> Any:
-        with (
-            mock.patch.object(winograd, "usable", return_value=False),
-            mock.patch.object(rrdbnet, "last_in_eval", lambda x, _: x),
-        ):
-            return run()
-
-    return work
-
-
 # ---- works
 
 
@@ -254,19 +239,6 @@ def edvr_works(*, bf16: bool) -> dict[str, dict[str, Work]]:
         first["ours bf16"] = inference(next_window(network, window), torch.bfloat16)
         second["ours bf16"] = step(network, lambda: network(clip), torch.bfloat16)
     return works
-
-
-def rrdbnet_works(*, bf16: bool) -> dict[str, dict[str, Work]]:
-    torch.manual_seed(0)
-    network, x, crops = rrdbnet.RRDBNet(num_block=6), torch.rand(1, 3, 64, 64), torch.rand(2, 3, 32, 32)
-    for parameter in network.parameters():
-        if parameter.dim() == 4:  # very small when new: the blocks would be near the identity
-            nn.init.kaiming_normal_(parameter, a=1)
-    restored, trained = inference(lambda: network.eval()(x)), step(network, lambda: network.train()(crops))
-    return {
-        "RRDBNet, 6 blocks, 64x64, inference": {"plain": plain_rrdbnet(restored), "ours": restored},
-        "RRDBNet, 6 blocks, 2x32x32, training step": {"plain": plain_rrdbnet(trained), "ours": trained},
-    }
 
 
 def ablation_works(*, bf16: bool) -> dict[str, dict[str, Work]]:
@@ -372,14 +344,12 @@ def bf16_instructions() -> str:
     return ", ".join(flag for flag in ("avx512_bf16", "amx_bf16") if flag in flags)
 
 
-GROUPS = {"nafnet": nafnet_works, "edvr": edvr_works, "rrdbnet": rrdbnet_works, "ablation": ablation_works}
+GROUPS = {"nafnet": nafnet_works, "edvr": edvr_works, "ablation": ablation_works}
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument(
-        "networks", nargs="*", choices=[*GROUPS, []], help="which lines; none: nafnet, edvr and rrdbnet"
-    )
+    parser.add_argument("networks", nargs="*", choices=[*GROUPS, []], help="which lines; none: nafnet and edvr")
     parser.add_argument("--ablation", action="store_true", help="the gain of each step of NAFNet's fast path")
     parser.add_argument("--quick", action="store_true", help="few rounds, no memory")
     parser.add_argument("--threads", type=int, default=1)
@@ -388,7 +358,7 @@ def main() -> None:
     arguments = parser.parse_args()
     torch.set_num_threads(arguments.threads)
     found = bf16_instructions()
-    names = ["ablation"] if arguments.ablation else arguments.networks or ["nafnet", "edvr", "rrdbnet"]
+    names = ["ablation"] if arguments.ablation else arguments.networks or ["nafnet", "edvr"]
     if arguments.probe:
         probe(GROUPS[names[0]](bf16=True), *arguments.probe)
         return
