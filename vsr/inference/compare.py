@@ -50,7 +50,8 @@ def side_by_side(before: Pixels, after: Pixels) -> Frame:
 def _label(frame: Frame, text: str, left: int) -> None:
     """Write a label into the lower left corner of a half, white with a black outline."""
     size = frame.shape[0] / 720
-    place = (left + round(16 * size), frame.shape[0] - round(20 * size))
-    for colour, thickness in (((0, 0, 0), 5), ((255, 255, 255), 2)):
-        thickness = max(1, round(thickness * size))
-        cv2.putText(frame, text, place, cv2.FONT_HERSHEY_SIMPLEX, size, colour, thickness, cv2.LINE_AA)
+    x, y = left + round(16 * size), frame.shape[0] - round(20 * size)
+    line = max(1, round(2 * size))
+    outline = [(dx, dy, 0) for dx in (-line, 0, line) for dy in (-line, 0, line)]  # thicker text is wider in OpenCV 5
+    for dx, dy, level in (*outline, (0, 0, 255)):
+        cv2.putText(frame, text, (x + dx, y + dy), cv2.FONT_HERSHEY_SIMPLEX, size, (level,) * 3, line, cv2.LINE_AA)
