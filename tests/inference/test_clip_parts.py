@@ -114,3 +114,28 @@ def test_chunks_are_shorter_where_the_memory_is_short(monkeypatch: pytest.Monkey
     got = torch.stack(list(restore_part(network, clip, 0, 50, ahead=2)))
     assert 12 <= max(seen for seen, _ in network.seen[2:]) <= 30  # the first two are the measurement
     torch.testing.assert_close(got, expected)
+
+
+def amplifying_basicvsr(motion):
+    """A BasicVSR that finds this motion everywhere, and whose features grow by a fifth with each frame."""
+    torch.manual_seed(0)
+    network = build_network({"type": "BasicVSR", "num_feat": 4, "num_block": 0}).requires_grad_(False)
+    network.spynet.along = lambda x: (torch.full((1, x.shape[1] - 1, 2, *x.shape[3:]), motion),) * 2
+    for trunk in (network.forward_trunk, network.backward_trunk):
+        trunk.main[0].weight.zero_()[:, 3:, 1, 1] = 1.2 * torch.eye(4)
+        trunk.main[0].bias.fill_(0.01)
+    return network
+
+
+def test_features_of_basicvsr_do_not_explode_in_a_still_scene(tmp_path):
+    network, clip = amplifying_basicvsr(0.0), Frames(torch.rand(1, 3, 4, 4).expand(90, -1, -1, -1))
+    assert torch.stack(list(restore_part(network, clip, 0, 90))).abs().max() < 2
+    whole = restore(network, clip.frames)  # the network itself is unchanged
+    assert whole.abs().max() > 100
+    torch.testing.assert_close(torch.stack(list(restore_part(network, clip, 0, 90, exact=tmp_path))), whole)
+
+
+@pytest.mark.parametrize(("motion", "total"), [(0.2, 20), (0.0, 15)])
+def test_nothing_fades_with_motion_or_in_a_short_clip(motion, total):
+    network, clip = amplifying_basicvsr(motion), Frames(torch.rand(total, 3, 4, 4))
+    assert torch.equal(torch.stack(list(restore_part(network, clip, 0, total))), restore(network, clip.frames))

@@ -4,8 +4,9 @@ Shapes: b batch, t frames of the clip, c feature channels, h w size of a frame. 
 clip backward, then forward; at every step they are warped to the next frame by the optical flow.
 """
 
+import copy
 from collections.abc import Callable, Sequence
-from typing import Any
+from typing import Any, Self
 
 import torch
 import torch.nn.functional as F
@@ -29,6 +30,9 @@ from vsr.ops.winograd import usable
 from vsr.registry import NETWORKS
 
 State = tuple[Tensor, Tensor]  # a frame (b, 3, h, w), and the features (b, c, h, w) propagated from it
+# Of ``stabilized``, chosen with the published REDS weights on the demo clip and on a noisy photo.
+FADE = 0.2  # share of the features that is lost in each frame without motion
+STILL = 0.2  # motion in pixels per frame from which nothing fades
 
 
 def lrelu(x: Tensor) -> Tensor:
@@ -149,6 +153,7 @@ class BasicVSR(Upsampler):
     checkpointed: tuple[type[nn.Module], ...] = (ConvResidualBlocks, BasicModule, Step)
     channels_last = True
     scale = 4
+    _fades = False
 
     def __init__(
         self,
@@ -200,10 +205,27 @@ class BasicVSR(Upsampler):
         feature = x.new_zeros(later[0].shape, dtype=later[0].dtype) if state is None else state[1]
         for i in range(keep):
             if out or state is not None:
-                feature = flow_warp(feature, forward_flows[:, i - (state is None)])
+                feature = self._warp(feature, forward_flows[:, i - (state is None)])
             feature = self.forward_trunk(torch.cat((x[:, i], feature), 1))
             out.append(self.step(self._fused, later.pop().to(x.device), feature, x[:, i]).to(kept_on))
         return torch.stack(out, 1), (x[:, keep - 1].clone(), feature)
+
+    def stabilized(self) -> Self:
+        """Return a network with the same weights whose propagated features fade where the picture stands still.
+
+        Warping blurs features a little, but not without motion. There errors grow from frame to frame until they fill
+        the picture (Chiche et al., CVPR 2022, arXiv:2112.08950).
+        """
+        network = copy.copy(self)
+        network._fades = True
+        return network
+
+    def _warp(self, feature: Tensor, flow: Tensor) -> Tensor:
+        warped = flow_warp(feature, flow)
+        if not self._fades:
+            return warped
+        stillness = (1 - torch.hypot(flow[:, :1], flow[:, 1:]) / STILL).clamp(min=0)
+        return warped * (1 - FADE * stillness).to(warped.dtype)
 
     def _fused(self, later: Tensor, earlier: Tensor, frame: Tensor) -> Tensor:
         """Map the features (b, c, h, w) of both directions and their frame to (b, 3, s*h, s*w)."""
@@ -233,7 +255,7 @@ class BasicVSR(Upsampler):
         feature = x.new_zeros(x.shape[0], self.num_feat, *x.shape[3:]) if after is None else after[1]
         for i in reversed(range(x.shape[1])):
             if i + 1 < x.shape[1] or after is not None:
-                feature = flow_warp(feature, flows[:, i])
+                feature = self._warp(feature, flows[:, i])
             feature = self.backward_trunk(torch.cat((x[:, i], feature), 1))
             if i < keep:
                 later.append(feature.to(kept_on))

@@ -5,7 +5,7 @@ import logging
 import math
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import Protocol
+from typing import Protocol, cast, runtime_checkable
 
 import torch
 from torch import Tensor
@@ -28,6 +28,14 @@ CHUNK = 60  # frames of a clip at a time; if the network carries its state, the 
 AHEAD = 20  # context frames after a chunk for a recurrent network
 BEHIND = 20  # context frames before a part for a recurrent network
 FEWEST = 10  # minimum number of frames per chunk; if memory is still insufficient, tiles are used
+SHORT = 15  # frames of BasicVSR's training clips; clips up to this length need no stabilisation
+
+
+@runtime_checkable
+class Stabilizable(Protocol):
+    """A recurrent network with a form for videos that are much longer than its training clips."""
+
+    def stabilized(self) -> Restorer: ...
 
 
 class Clip(Protocol):
@@ -61,6 +69,7 @@ def restore_part(
     The result only depends on the arguments, so parts can be restored in any order, in any process, and repeatedly. For
     an image or window network they equal the frames of the whole clip, up to rounding: the neighbouring frames are
     read, too. A recurrent network starts ``behind`` frames before the part and gets ``ahead`` frames after each chunk.
+    Without ``exact`` it runs in its ``stabilized`` form, if it has one.
 
     Args:
         network: The network, or any function with the same signature; see ``restore``.
@@ -88,6 +97,8 @@ def restore_part(
     total = len(clip)
     if exact is not None:
         tiling, ahead, behind = tiling or Tiling(), 0, 0  # the states replace the context frames
+    elif total > SHORT and issubclass(type(network), Stabilizable):  # the class: a compiled module would be unwrapped
+        network = cast(Stabilizable, network).stabilized()
     if not 0 <= first <= stop <= total:
         raise ValueError(f"first, stop: expected a part of the {total} frames of the clip, got {first} and {stop}.")
     calls = Calls(
