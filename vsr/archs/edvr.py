@@ -329,9 +329,9 @@ class EDVR(AlignedFeatures, Network):
         """Turn fused features (b, c, h, w) into what is added to the centre frame (b, num_in_ch, H, W), and add it."""
         out = self.reconstruction(fused)
         if self.enlarges_by == 4:
-            out = self.upconv1(out, slope=0.1, shuffle=2)
-        out = self.upconv2(out, slope=0.1, shuffle=last_step(self.enlarges_by))
-        out = self.conv_last(self.conv_hr(out, slope=0.1)).contiguous()
+            out = lrelu(F.pixel_shuffle(self.upconv1(out), 2))
+        out = lrelu(F.pixel_shuffle(self.upconv2(out), last_step(self.enlarges_by)))
+        out = self.conv_last(lrelu(self.conv_hr(out))).contiguous()
         return out + bilinear_base(center, self.num_out_ch, self.scale)
 
 
