@@ -12,13 +12,7 @@ namespace {
 
 using namespace naf;  // tensors and scratch memory
 
-const attention::Kernels& kernels() {
-#if defined(__x86_64__)
-  return choose(attention::kernels_portable, attention::kernels_avx2, attention::kernels_avx512);
-#else
-  return choose(attention::kernels_portable, attention::kernels_portable, attention::kernels_portable);
-#endif
-}
+const attention::Kernels& kernels() { return VSR_CHOOSE(attention::kernels); }
 
 // Copies a tensor only if its tokens are not evenly spaced. Those of a part of a linear layer's output are.
 Tokens tokens_of(const Tensor& t, Inputs& in) {
@@ -57,11 +51,11 @@ int64_t strips(const Attention& a) { return (a.queries + kernels().strip - 1) / 
 // Calls visit(index in the bias, index in the packed bias) for each of its values.
 template <typename Visit>
 void visit_bias(const Attention& a, const Visit& visit) {
-  const int64_t strip = kernels().strip;
+  const int64_t strip = kernels().strip, per_head = strips(a);
   torch::stable::parallel_for(0, a.heads * a.queries, 256, [&](int64_t first, int64_t last) {
     for (int64_t row = first; row < last; ++row) {
       const int64_t head = row / a.queries, query = row % a.queries;
-      const int64_t packed = (head * strips(a) + query / strip) * a.keys * strip + query % strip;
+      const int64_t packed = (head * per_head + query / strip) * a.keys * strip + query % strip;
       for (int64_t key = 0; key < a.keys; ++key) visit(row * a.keys + key, packed + key * strip);
     }
   });

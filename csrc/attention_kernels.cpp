@@ -68,8 +68,7 @@ struct Factor {  // a matrix, and the floats between its rows and between its co
 // `start` and `to`. `start` may be null.
 VSR_STAGE void multiply_strip(int64_t rows, int64_t inner, Factor left, const float* right, int64_t step,
                               const float* start, float* to) {
-  for (int64_t first = 0; first < rows;) {
-    const int64_t rest = rows - first, number = rest <= kRows ? rest : rest < 2 * kRows ? rest / 2 : kRows;
+  in_blocks<kRows>(0, rows, [&](int64_t first, int64_t number) VSR_LAMBDA {
     with_constant<kRows>(number, [&]<int M>() VSR_LAMBDA {
       Vector sum[M][2];
 #pragma GCC unroll 16
@@ -89,8 +88,7 @@ VSR_STAGE void multiply_strip(int64_t rows, int64_t inner, Factor left, const fl
 #pragma GCC unroll 16
       for (int i = 0; i < M; ++i) store_some(to + (first + i) * step, sum[i][0], sum[i][1], kStrip);
     });
-    first += number;
-  }
+  });
 }
 
 // ---- between the image and a window ----

@@ -12,13 +12,7 @@ namespace {
 
 constexpr int64_t kRun = 512, kMostRuns = 8;  // pixels of the shortest run; most runs per sample, each with separate sums
 
-const BackKernels& kernels() {
-#if defined(__x86_64__)
-  return choose(back_kernels_portable, back_kernels_avx2, back_kernels_avx512);
-#else
-  return choose(back_kernels_portable, back_kernels_portable, back_kernels_portable);
-#endif
-}
+const BackKernels& kernels() { return VSR_CHOOSE(back_kernels); }
 
 Tensor alike(const Tensor& t) { return empty({t.size(0), t.size(1), t.size(2), t.size(3)}, t); }
 

@@ -10,13 +10,7 @@ namespace vsr {
 namespace naf {
 namespace {
 
-const Kernels& kernels() {
-#if defined(__x86_64__)
-  return choose(kernels_portable, kernels_avx2, kernels_avx512);
-#else
-  return choose(kernels_portable, kernels_portable, kernels_portable);
-#endif
-}
+const Kernels& kernels() { return VSR_CHOOSE(kernels); }
 
 // Calls work(sample, first, last) for shares of the `units` (rows or pixels) of each sample, `step` of them at least.
 template <typename Work>

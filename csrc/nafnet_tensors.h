@@ -38,6 +38,12 @@ const Table& choose(const Table& (*portable)(), const Table& (*avx2)(), const Ta
   return isa == "avx512" ? avx512() : isa == "avx2" ? avx2() : portable();
 }
 
+#if defined(__x86_64__)
+#define VSR_CHOOSE(table) choose(table##_portable, table##_avx2, table##_avx512)
+#else  // only the portable table is compiled
+#define VSR_CHOOSE(table) choose(table##_portable, table##_portable, table##_portable)
+#endif
+
 class Buffer {  // floats aligned to a cache line, not initialised
  public:
   explicit Buffer(int64_t floats) : data_(static_cast<float*>(std::aligned_alloc(64, (floats * 4 + 127) / 64 * 64))) {

@@ -13,13 +13,7 @@ namespace {
 
 using namespace naf;  // tensors and scratch memory
 
-const winograd::Kernels& kernels() {
-#if defined(__x86_64__)
-  return choose(winograd::kernels_portable, winograd::kernels_avx2, winograd::kernels_avx512);
-#else
-  return choose(winograd::kernels_portable, winograd::kernels_portable, winograd::kernels_portable);
-#endif
-}
+const winograd::Kernels& kernels() { return VSR_CHOOSE(winograd::kernels); }
 
 Tensor winograd_conv(Tensor x, Tensor weight, std::optional<Tensor> bias, std::optional<Tensor> add, double slope) {
   check(x);
