@@ -57,9 +57,9 @@ class MSRResNet(Network):
     def forward(self, x: Tensor) -> Tensor:
         """Map images (b, num_in_ch, h, w), RGB in [0, 1], to (b, num_out_ch, s*h, s*w)."""
         check_images(x, self.num_in_ch)
-        slope, factor = self.lrelu.negative_slope, self.pixel_shuffle.upscale_factor
-        out = self.upconv1(self.body(self.conv_first(last_in_eval(x, self), slope)), slope, shuffle=factor)
+        out = self.body(self.lrelu(self.conv_first(last_in_eval(x, self))))
+        out = self.lrelu(self.pixel_shuffle(self.upconv1(out)))
         if self.scale == 4:
-            out = self.upconv2(out, slope, shuffle=factor)
-        detail = in_layout_of(x, self.conv_last(self.conv_hr(out, slope)))
+            out = self.lrelu(self.pixel_shuffle(self.upconv2(out)))
+        detail = in_layout_of(x, self.conv_last(self.lrelu(self.conv_hr(out))))
         return detail + bilinear_base(x, self.num_out_ch, self.scale)
