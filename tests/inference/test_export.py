@@ -22,21 +22,18 @@ onnxruntime = pytest.importorskip("onnxruntime")
 PYRAMID = "SpyNet resizes images to multiples of 32, which torch.export cannot follow for a size that it does not know"
 PAIRS = "how many pairs of frames SpyNet takes at once depends on their size and on the batch"
 FLOW = "its network for flow resizes images to multiples of 16"
-WINDOWS = "its attention puts the windows of all images, whose number torch.export cannot determine, into one batch"
 LOCAL = "pools over a window that is smaller than large images only: other computations for other sizes"
 VIEWS = "splits its batch into views, whose number torch.export cannot derive from an unknown batch"
 # Known failures with their reasons; docs/export.md lists them, too. An entry that is no longer true fails its test.
 NO_DYNAMIC_SIZE = {
     **dict.fromkeys(("BasicVSR", "BasicVSRPlusPlus", "IconVSR", "RealBasicVSRNet"), PYRAMID),
     **dict.fromkeys(("IART", "MIAVSR", "RealViformer", "SpyNet"), PYRAMID),
-    "HAT": WINDOWS,
     "NAFSSR": LOCAL,
     "TOFlow": FLOW,
 }
 NO_DYNAMIC_BATCH = {
     **dict.fromkeys(("BasicVSR", "BasicVSRPlusPlus", "IconVSR", "RealBasicVSRNet", "IART", "MIAVSR"), PAIRS),
     **dict.fromkeys(("NAFNetSR", "NAFSSR"), VIEWS),
-    "HAT": WINDOWS,
 }
 EXPORTED = [name for name in NAMES if not name.startswith("EDVR_")]  # those are MemoryEDVR with other arguments
 # These behave like another network with the same structure; testing them takes minutes.
