@@ -17,11 +17,22 @@ def test_keys_and_outputs_are_the_official_ones(model_id: str) -> None:
     check_outputs(network, model_id)
 
 
+def unfused(conv, x):
+    return conv.conv(torch.nn.functional.pad(x, (1, 1, 1, 1))) + conv.sk(x)
+
+
 def test_the_fused_convolution_gives_what_the_four_give() -> None:
     torch.manual_seed(0)
     conv = Conv3XC(3, 5)
+    x = torch.randn(2, 3, 6, 7)
+    torch.testing.assert_close(conv.eval()(x), unfused(conv, x), rtol=1e-5, atol=1e-6)
+
+
+def test_the_four_get_their_gradients_through_the_fused_convolution() -> None:
+    torch.manual_seed(0)
+    conv = Conv3XC(3, 5)
     x, grad = torch.randn(2, 3, 16, 17), torch.randn(2, 5, 16, 17)
-    expected = conv.conv(torch.nn.functional.pad(x, (1, 1, 1, 1))) + conv.sk(x)
+    expected = unfused(conv, x)
     got, wanted = ((y, *torch.autograd.grad(y, list(conv.parameters()), grad)) for y in (conv(x), expected))
     torch.testing.assert_close(got, wanted, rtol=1e-4, atol=1e-4)
     torch.testing.assert_close(conv.eval()(x), expected, rtol=1e-5, atol=5e-6)
