@@ -22,11 +22,12 @@ from vsr.archs.blocks import (
     residual_blocks,
 )
 from vsr.archs.edvr import AlignedFeatures, TSAFusion, chosen_scale, conv, last_step
+from vsr.archs.head import enlarged_detail
 from vsr.archs.parts import load_part
 from vsr.archs.spynet import BasicModule, SpyNet
 from vsr.interfaces import Network
 from vsr.ops.warp import flow_warp
-from vsr.ops.winograd import usable
+from vsr.ops.winograd import fuses, usable
 from vsr.registry import NETWORKS
 
 State = tuple[Tensor, Tensor]  # a frame (b, 3, h, w), and the features (b, c, h, w) propagated from it
@@ -67,6 +68,8 @@ def thrifty_block(block: ResidualBlockNoBN, x: Tensor) -> Tensor:
 
     That takes one convolution more, where ``thrifty`` takes two, for half of the block's memory.
     """
+    if type(block) is not ResidualBlockNoBN or not (fuses(block.conv1) and fuses(block.conv2)):
+        return block(x)  # type: ignore[no-any-return]
     kept = {tensor.untyped_storage().data_ptr() for tensor in (x, *block.parameters())}
     hidden: list[Tensor] = []  # once it is needed
 
@@ -101,7 +104,7 @@ class ConvResidualBlocks(nn.Module):
         layers: Any = self.main
         first, activate, blocks = layers
         x = activate(first(x))
-        if not (torch.is_grad_enabled() and usable(x, first.weight)) or _is_recomputed():
+        if not (torch.is_grad_enabled() and fuses(first) and usable(x, first.weight)) or _is_recomputed():
             return blocks(x)  # type: ignore[no-any-return]
         for block in blocks:
             x = thrifty_block(block, x)
@@ -130,9 +133,7 @@ class Upsampler(Network):
         return self.step(self._enlarged, feature, frame)  # type: ignore[no-any-return]
 
     def _enlarged(self, feature: Tensor, frame: Tensor) -> Tensor:
-        out = self.upconv1(feature, slope=0.1, shuffle=2) if self.enlarges_by == 4 else feature
-        out = self.upconv2(out, slope=0.1, shuffle=last_step(self.enlarges_by))
-        out = self.conv_last(self.conv_hr(out, slope=0.1)).contiguous()
+        out = enlarged_detail(self, feature)
         return out + bilinear_base(frame, 3, out.shape[-1] // frame.shape[-1])
 
 

@@ -12,7 +12,7 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 from torch.utils.checkpoint import checkpoint
 
-from vsr.ops.winograd import Conv2d, in_layout_of
+from vsr.ops.winograd import Conv2d, convolve, in_layout_of
 
 
 @torch.no_grad()
@@ -48,9 +48,9 @@ class ResidualBlockNoBN(nn.Module):
             scaled_kaiming_((self.conv1, self.conv2), 0.1)
 
     def forward(self, x: Tensor) -> Tensor:
-        hidden = self.conv1(x, slope=0.0)
+        hidden = convolve(self.conv1, x, slope=0.0)
         if self.res_scale == 1:
-            return in_layout_of(x, self.conv2(hidden, add=x))
+            return in_layout_of(x, convolve(self.conv2, hidden, add=x))
         return torch.add(x, self.conv2(hidden), alpha=self.res_scale)
 
 
@@ -86,9 +86,11 @@ class Upsample(nn.Sequential):
         super().__init__(*layers)
 
     def forward(self, x: Tensor) -> Tensor:
-        out, layers = x, list(self)
-        for convolve, shuffle in zip(layers[::2], layers[1::2], strict=True):
-            out = convolve(out, shuffle=shuffle.upscale_factor)
+        out, layers = x, list[Any](self)
+        while layers:
+            layer = layers.pop(0)
+            shuffle = layers.pop(0).upscale_factor if layers and type(layers[0]) is nn.PixelShuffle else 1
+            out = convolve(layer, out, shuffle=shuffle)
         return in_layout_of(x, out)
 
 

@@ -18,6 +18,8 @@ from vsr.archs.blocks import (
     check_positive,
     residual_blocks,
 )
+from vsr.archs.head import enlarged_detail
+from vsr.archs.head import last_step as last_step
 from vsr.interfaces import Network
 from vsr.ops.deform_conv import ModulatedDeformConv2dPack
 from vsr.ops.winograd import Conv2d
@@ -35,14 +37,6 @@ def lrelu(x: Tensor) -> Tensor:
 
 def upsample(x: Tensor) -> Tensor:
     return F.interpolate(x, scale_factor=2, mode="bilinear", align_corners=False)
-
-
-def last_step(scale: int) -> int:
-    """Return what ``upconv2`` enlarges by: 4 is two steps of 2; for 2 and 3 there is no ``upconv1``.
-
-    So a network for x2 can take all weights of one for x4, but those of the step that it lacks.
-    """
-    return 3 if scale == 3 else 2
 
 
 def chosen_scale(scale: int | None, *, keeps_size: str = "", kept: bool = False) -> int:
@@ -327,12 +321,7 @@ class EDVR(AlignedFeatures, Network):
 
     def _enlarge(self, fused: Tensor, center: Tensor) -> Tensor:
         """Turn fused features (b, c, h, w) into what is added to the centre frame (b, num_in_ch, H, W), and add it."""
-        out = self.reconstruction(fused)
-        if self.enlarges_by == 4:
-            out = lrelu(F.pixel_shuffle(self.upconv1(out), 2))
-        out = lrelu(F.pixel_shuffle(self.upconv2(out), last_step(self.enlarges_by)))
-        out = self.conv_last(lrelu(self.conv_hr(out))).contiguous()
-        return out + bilinear_base(center, self.num_out_ch, self.scale)
+        return enlarged_detail(self, self.reconstruction(fused)) + bilinear_base(center, self.num_out_ch, self.scale)
 
 
 def _check(

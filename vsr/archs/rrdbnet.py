@@ -6,7 +6,7 @@ from torch import Tensor, nn
 
 from vsr.archs.blocks import check_counts, check_images, check_positive, last_in_eval, scaled_kaiming_
 from vsr.interfaces import Network
-from vsr.ops.winograd import Conv2d, in_layout_of
+from vsr.ops.winograd import Conv2d, convolve, in_layout_of
 from vsr.registry import NETWORKS
 
 SLOPE = 0.2  # of the leaky ReLUs
@@ -40,7 +40,7 @@ class ResidualDenseBlock(nn.Module):
     def forward(self, x: Tensor) -> Tensor:
         dense = x
         for conv in (self.conv1, self.conv2, self.conv3, self.conv4):
-            dense = torch.cat((dense, conv(dense, SLOPE)), 1)
+            dense = torch.cat((dense, convolve(conv, dense, SLOPE)), 1)
         return torch.add(x, self.conv5(dense), alpha=0.2)
 
 
@@ -54,11 +54,11 @@ class PlusDenseBlock(ResidualDenseBlock):
         scaled_kaiming_([self.conv1x1], 0.1)
 
     def forward(self, x: Tensor) -> Tensor:
-        dense = torch.cat((x, self.conv1(x, SLOPE)), 1)
-        second = self.conv2(dense, SLOPE) + self.conv1x1(x)
+        dense = torch.cat((x, convolve(self.conv1, x, SLOPE)), 1)
+        second = convolve(self.conv2, dense, SLOPE) + self.conv1x1(x)
         dense = torch.cat((dense, second), 1)
-        dense = torch.cat((dense, self.conv3(dense, SLOPE)), 1)
-        dense = torch.cat((dense, self.conv4(dense, SLOPE) + second), 1)
+        dense = torch.cat((dense, convolve(self.conv3, dense, SLOPE)), 1)
+        dense = torch.cat((dense, convolve(self.conv4, dense, SLOPE) + second), 1)
         return torch.add(x, self.conv5(dense), alpha=0.2)
 
 
@@ -137,5 +137,5 @@ class RRDBNet(Network):
         features = self.conv_first(last_in_eval(F.pixel_unshuffle(x, multiple) if multiple > 1 else x, self))
         features = features + self.conv_body(self.body(features))
         for i, step in enumerate(self.steps, 1):
-            features = self.get_submodule(f"conv_up{i}")(enlarge(features, step), SLOPE)
-        return in_layout_of(x, self.conv_last(self.conv_hr(features, SLOPE)))
+            features = convolve(self.get_submodule(f"conv_up{i}"), enlarge(features, step), SLOPE)
+        return in_layout_of(x, self.conv_last(convolve(self.conv_hr, features, SLOPE)))

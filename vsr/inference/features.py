@@ -61,7 +61,7 @@ class _KeptFeatures:
         before, self.kept = self.kept, []
         try:
             window = [self._features(frame, before) for frame in x.split(1, 1)]
-            pyramid = [torch.stack(level, 1) for level in zip(*window, strict=True)]
+            pyramid = [torch.cat(level)[None] for level in zip(*window, strict=True)]  # keeps channels last
             return network.reconstruct(pyramid, x[:, network.center_frame_idx])
         except (RuntimeError, MemoryError):  # free the cached features if memory has run out
             self.kept = []

@@ -18,7 +18,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr.ops import library
+from vsr.ops import library, winograd
 
 # Size of the columns that the definition holds at a time. On a CPU they should fit into the cache (larger blocks
 # take twice the time); on a GPU every block costs kernel launches.
@@ -431,7 +431,8 @@ class ModulatedDeformConv2dPack(ModulatedDeformConv2d):
             deform_groups=deform_groups,
             bias=bias,
         )
-        self.conv_offset = nn.Conv2d(
+        plain = self.kernel_size == (3, 3) and self.stride == self.padding == self.dilation == (1, 1)
+        self.conv_offset = (winograd.Conv2d if plain else nn.Conv2d)(
             in_channels,
             3 * deform_groups * math.prod(self.kernel_size),
             self.kernel_size,

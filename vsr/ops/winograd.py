@@ -64,12 +64,26 @@ class Conv2d(nn.Conv2d):
                 assert add is None
                 return _conv_and_shuffle(x, self.weight, self.bias, slope, shuffle)
             return conv2d(x, self.weight, self.bias, slope=slope, add=add)
-        out = super().forward(x)
-        if shuffle > 1:
-            out = F.pixel_shuffle(out, shuffle)
-        if slope != 1:
-            out = F.leaky_relu(out, slope) if slope else F.relu(out)
-        return out if add is None else add + out
+        return _finish(super().forward(x), slope, add, shuffle)
+
+
+def fuses(layer: nn.Module) -> bool:
+    """Whether a layer is a ``Conv2d`` that no user has replaced, subclassed or hooked."""
+    return type(layer) is Conv2d and not layer._forward_hooks and not layer._forward_pre_hooks
+
+
+def convolve(layer: nn.Module, x: Tensor, slope: float = 1.0, add: Tensor | None = None, shuffle: int = 1) -> Tensor:
+    """Apply a layer and the steps after it, see ``Conv2d.forward``; any other module gets ``x`` alone."""
+    out: Tensor = layer(x, slope, add, shuffle) if fuses(layer) else _finish(layer(x), slope, add, shuffle)
+    return out
+
+
+def _finish(out: Tensor, slope: float, add: Tensor | None, shuffle: int) -> Tensor:
+    if shuffle > 1:
+        out = F.pixel_shuffle(out, shuffle)
+    if slope != 1:
+        out = F.leaky_relu(out, slope) if slope else F.relu(out)
+    return out if add is None else add + out
 
 
 def _conv_and_shuffle(x: Tensor, weight: Tensor, bias: Tensor | None, slope: float, factor: int) -> Tensor:
