@@ -5,7 +5,7 @@ clip backward, then forward; at every step they are warped to the next frame by 
 """
 
 import copy
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any, Self
 
 import torch
@@ -195,21 +195,31 @@ class BasicVSR(Upsampler):
         Returns:
             (b, keep, 3, s*h, s*w), and the last of these frames with the features propagated from it.
         """
+        return collected(self.stream(x, state, keep, after=after))
+
+    def stream(
+        self, x: Tensor, state: State | None, keep: int, *, skip: int = 0, after: State | None = None
+    ) -> Iterator[tuple[Tensor, State]]:
+        """Yield the frames of ``carry`` from number ``skip`` on, one by one, each with the state after it."""
         check_clip(x)
         t = x.shape[1]
         if not 1 <= keep <= t:
             raise ValueError(f"keep: expected 1 to {t}, the frames of x, got {keep}.")
         kept_on = torch.device("cpu") if t > self.cpu_cache_length else x.device
         forward_flows, backward_flows = self._flows(x, state, after)
-        later = self._look_back(x, backward_flows, after, kept_on, keep)
-        out: list[Tensor] = []
+        later = self._look_back(x[:, skip:], backward_flows[:, skip:], after, kept_on, keep - skip)
         feature = x.new_zeros(later[0].shape, dtype=later[0].dtype) if state is None else state[1]
         for i in range(keep):
-            if out or state is not None:
+            if i or state is not None:
                 feature = self._warp(feature, forward_flows[:, i - (state is None)])
             feature = self.forward_trunk(torch.cat((x[:, i], feature), 1))
-            out.append(self.step(self._fused, later.pop().to(x.device), feature, x[:, i]).to(kept_on))
-        return torch.stack(out, 1), (x[:, keep - 1].clone(), feature)
+            if i >= skip:
+                out = self.step(self._fused, later.pop().to(x.device), feature, x[:, i])
+                yield out.to(kept_on), (x[:, i].clone(), feature)
+
+    def trunks(self) -> dict[str, nn.Module]:
+        """Return the module that each pass calls once per frame."""
+        return {"backward": self.backward_trunk, "forward": self.forward_trunk}
 
     def stabilized(self) -> Self:
         """Return a network with the same weights whose propagated features fade where the picture stands still.
@@ -342,6 +352,10 @@ class IconVSR(Upsampler):
         """Map clips (b, t, 3, h, w), RGB in [0, 1], to (b, t, 3, s*h, s*w), on the CPU if t > cpu_cache_length."""
         return self.between(x, (None, None), 0, x.shape[1], x.shape[1])[0]  # type: ignore[return-value]
 
+    def trunks(self) -> dict[str, nn.Module]:
+        """Return the module that each pass calls once per frame."""
+        return {"backward": self.backward_trunk, "forward": self.forward_trunk}
+
     @property
     def context(self) -> int:
         return 2 * self.temporal_padding
@@ -390,6 +404,14 @@ class IconVSR(Upsampler):
         keyframes = [i for i in range(first, stop) if i % self.keyframe_stride == 0 or i == total - 1]
         windows = ((i, x[:, [frame - start for frame in shown[i : i + size]]]) for i in keyframes)
         return [(i, self.step(self.edvr, window)) for i, window in windows]
+
+
+def collected(stream: Iterator[tuple[Tensor, State]]) -> tuple[Tensor, State]:
+    """Return the frames (b, 3, h, w) of a stream as clips (b, t, 3, h, w), and its last state."""
+    frames = []
+    for frame, state in stream:  # noqa: B007  (the last state is returned)
+        frames.append(frame)
+    return torch.stack(frames, 1), state
 
 
 def window_frames(total: int, padding: int) -> list[int]:

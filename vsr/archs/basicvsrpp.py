@@ -170,6 +170,10 @@ class BasicVSRPlusPlus(Upsampler):
             known[i].clear()
         return torch.stack(out, 1), last
 
+    def trunks(self) -> dict[str, nn.Module]:
+        """Return the module that each pass calls once per frame."""
+        return dict(self.backbone.items())
+
     def _propagate(
         self, known: list[list[Tensor]], flows: Tensor, branch: str, kept_on: torch.device, state: State | None
     ) -> State:

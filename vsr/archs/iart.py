@@ -380,6 +380,10 @@ class IART(TransformerVSR):
         self._add_upsampler(mid_channels, scale)
         self.implicit_warp = ImplicitWarp(embed_dim, num_heads[0])
 
+    def trunks(self) -> dict[str, nn.Module]:
+        """Return the module that each pass calls once per frame."""
+        return dict(self.swin_backbone.items())
+
     def _propagate(
         self, features: list[Tensor], flows: Tensor, branch: str, kept_on: torch.device, state: State | None
     ) -> tuple[list[Tensor], State]:

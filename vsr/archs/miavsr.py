@@ -314,6 +314,10 @@ class MIAVSR(TransformerVSR):
         """Return a state without the data of the blocks, which are then computed once for all pixels."""
         return state[:2]
 
+    def trunks(self) -> dict[str, nn.Module]:
+        """Return the module that each pass calls once per frame."""
+        return dict(self.patch_align.items())
+
     def _propagate(
         self, features: list[Tensor], flows: Tensor, branch: str, kept_on: torch.device, state: State | None
     ) -> tuple[list[Tensor], State]:

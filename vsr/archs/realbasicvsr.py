@@ -4,6 +4,7 @@ Noise and blocks of real videos would travel along with the features and grow. S
 """
 
 import re
+from collections.abc import Iterator
 
 import torch
 from torch import Tensor, nn
@@ -183,6 +184,19 @@ class RealBasicVSRNet(Network):
         cleaned, passes = self.clean(x, None if state is None else state[0])
         out, inner = self.basicvsr.carry(cleaned, None if state is None else state[1], keep, after)
         return out, (passes, inner)
+
+    def stream(
+        self, x: Tensor, state: tuple[Tensor, State] | None, keep: int, *, skip: int = 0
+    ) -> Iterator[tuple[Tensor, tuple[Tensor, State]]]:
+        """See BasicVSR.stream."""
+        check_clip(x)
+        cleaned, passes = self.clean(x, None if state is None else state[0])
+        for out, inner in self.basicvsr.stream(cleaned, None if state is None else state[1], keep, skip=skip):
+            yield out, (passes, inner)
+
+    def trunks(self) -> dict[str, nn.Module]:
+        """Return the module that each pass calls once per frame."""
+        return self.basicvsr.trunks()
 
     def look_back(self, x: Tensor, after: State | None) -> State:
         """See BasicVSR.look_back.

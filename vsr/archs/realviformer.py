@@ -4,14 +4,14 @@ Features are only propagated forward in time, so a clip can be restored while it
 t frames, c feature channels, h w size of a level of the network.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Literal
 
 import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr.archs.basicvsr import Step, Upsampler, check_clip, thrifty
+from vsr.archs.basicvsr import State, Step, Upsampler, check_clip, collected, thrifty
 from vsr.archs.blocks import check_counts, check_positive
 from vsr.archs.edvr import chosen_scale, conv, last_step
 from vsr.archs.spynet import LEVELS, BasicModule, SpyNet
@@ -312,7 +312,7 @@ class RealViformer(Upsampler):
         """Map clips (b, t, 3, h, w), RGB in [0, 1], sides multiples of 4, to (b, t, 3, s*h, s*w)."""
         return self.carry(x, None, x.shape[1])[0]
 
-    def carry(self, x: Tensor, state: tuple[Tensor, Tensor] | None, keep: int) -> tuple[Tensor, tuple[Tensor, Tensor]]:
+    def carry(self, x: Tensor, state: State | None, keep: int) -> tuple[Tensor, State]:
         """Continue a clip: restore the first ``keep`` frames of ``x``; the others are ignored.
 
         Args:
@@ -323,23 +323,29 @@ class RealViformer(Upsampler):
         Returns:
             (b, keep, 3, s*h, s*w), and the last of these frames with its features.
         """
+        return collected(self.stream(x, state, keep))
+
+    def stream(self, x: Tensor, state: State | None, keep: int, *, skip: int = 0) -> Iterator[tuple[Tensor, State]]:
+        """Yield the frames of ``carry`` from number ``skip`` on, one by one, each with the state after it."""
         check_clip(x, self.size_multiple)
         kept_on = torch.device("cpu") if x.shape[1] > self.cpu_cache_length else x.device
-        out: list[Tensor] = []
-        for frame in x[:, :keep].unbind(1):
+        for i, frame in enumerate(x[:, :keep].unbind(1)):
             if state is None:
                 feature = frame.new_zeros(frame.shape[0], self.num_feat, *frame.shape[2:])
             else:
                 feature = flow_warp(state[1], self.spynet(frame, state[0]))
             detail = self._detail(self.attn_merge(self.shallow_extraction(frame), feature))
-            state = (frame, self.compress(detail))
-            out.append(self._upsample(detail, frame).to(kept_on))
-        assert state is not None
-        return torch.stack(out, 1), (state[0].clone(), state[1])
+            state = (frame.clone(), self.compress(detail))
+            if i >= skip:
+                yield self._upsample(detail, frame).to(kept_on), state
+
+    def trunks(self) -> dict[str, nn.Module]:
+        """Return the module that each pass calls once per frame."""
+        return {"forward": self.refinement}
 
     def between(
-        self, x: Tensor, states: Sequence[tuple[Tensor, Tensor] | None], first: int, stop: int, total: int
-    ) -> tuple[Tensor, tuple[Tensor, Tensor]]:
+        self, x: Tensor, states: Sequence[State | None], first: int, stop: int, total: int
+    ) -> tuple[Tensor, State]:
         """Restore a part of a clip, see ``vsr.inference.exact.PassingNetwork``."""
         return self.carry(x, states[0], x.shape[1])
 

@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import math
 from collections.abc import Iterator
 from typing import Any, Literal
 
@@ -10,11 +11,14 @@ from torch import Tensor
 
 from vsr.inference.carried import Carried, carries
 from vsr.inference.complexity import evaluating
+from vsr.inference.counting import Report, counting
 from vsr.inference.fallback import Tiling
 from vsr.inference.features import with_kept_features
 from vsr.inference.frames import check_restores, describe, explain_channels
+from vsr.inference.streams import separately
 from vsr.inference.tiles import Restorer, frames_first, padded
 from vsr.interfaces import Network, temporal_of, with_defaults
+from vsr.utils.memory import out_of_memory
 from vsr.utils.precision import full_float32, tf32
 
 Precision = Literal["auto", "float32", "tf32", "bfloat16", "float16"]
@@ -131,14 +135,9 @@ class Calls:
 
         if self.carried and keep:
             self.carried.start(keep)
-        try:
-            with evaluating(self.network), self.computing(x.device):
-                self.tiling.fit(self.network, x[None])
-                y = self.tiling.run(at, x, multiple=self.stated.size_multiple)
-        except (ValueError, RuntimeError) as error:
-            if reason := explain_channels(self.network, x):
-                raise ValueError(reason) from error
-            raise
+        with self._running(x):
+            self.tiling.fit(self.network, x[None])
+            y = self.tiling.run(at, x, multiple=self.stated.size_multiple)
         of_clip = self.temporal == "clip"
         if y.dim() != (4 if of_clip else 3) or (of_clip and len(y) != (keep or len(x))):
             form = "all frames (1, t, 3, h, w)" if of_clip else "one frame (1, 3, h, w)"
@@ -147,6 +146,55 @@ class Calls:
                 "Correct the attribute."
             )
         return y if self.precision == "float32" else y.to(x.dtype)
+
+    def continued(self, x: Tensor, keep: int, *, skip: int = 0, report: Report | None = None) -> Iterator[Tensor]:
+        """Yield the frames ``skip`` to ``keep - 1`` of the next chunk (t, 3, h, w), for a network that carries state.
+
+        If possible each frame is yielded as soon as it exists: it is then written while the next one is computed.
+        """
+        carried = self.carried
+        assert carried is not None
+        with self._running(x):
+            self.tiling.fit(self.network, x[None])
+        streams = carried.streams and not self.tiling.tile and not self.self_ensemble
+        steps = carried.steps(len(x) - (skip if streams and skip < keep else 0), keep)
+        with counting(self.network, lambda: steps * self._calls_for(x), keep - skip, report):
+            if streams:
+                try:
+                    for frame in self._each(carried.stream(x, keep, skip), x):
+                        skip += 1
+                        yield frame
+                    return
+                except (RuntimeError, MemoryError) as error:
+                    if not (self.tiling.shrink and out_of_memory(error)):
+                        raise
+            rest = self(x, keep)[skip:]
+        yield from separately(rest)
+
+    def _each(self, frames: Iterator[Tensor], x: Tensor) -> Iterator[Tensor]:
+        """Advance a network's generator; its modes and precision must not apply to the caller between two frames."""
+        while True:
+            with torch.no_grad(), self._running(x):
+                frame = next(frames, None)
+            if frame is None:
+                return
+            yield frame if self.precision == "float32" else frame.to(x.dtype)
+
+    def _calls_for(self, x: Tensor) -> int:
+        """Return the number of tiles times that of the self-ensemble's views."""
+        tile, overlap = self.tiling.tile, self.tiling.overlap
+        tiles = math.prod(math.ceil((side - overlap) / (tile - overlap)) for side in x.shape[-2:] if 0 < tile < side)
+        return tiles * (8 if self.self_ensemble else 1)
+
+    @contextlib.contextmanager
+    def _running(self, x: Tensor) -> Iterator[None]:
+        try:
+            with evaluating(self.network), self.computing(x.device):
+                yield
+        except (ValueError, RuntimeError) as error:
+            if reason := explain_channels(self.network, x):
+                raise ValueError(reason) from error
+            raise
 
     def computing(self, device: torch.device) -> contextlib.AbstractContextManager[None]:
         """Return the context in which the network computes on this device."""

@@ -6,14 +6,19 @@ from typing import Any, Protocol, runtime_checkable
 import torch
 from torch import Tensor
 
+from vsr.inference.counting import trunks_of
 from vsr.inference.passes import InPasses, runs_in_passes
-from vsr.inference.tiles import Restorer
+from vsr.inference.tiles import Restorer, pad_frames
 from vsr.interfaces import Network, with_defaults
 
 
 @runtime_checkable
 class CarryingNetwork(Protocol):
-    """A clip network that can continue after the last frames; its forward is ``carry`` of the whole clip."""
+    """A clip network that can continue after the last frames; its forward is ``carry`` of the whole clip.
+
+    It may also have ``stream(x, state, keep, skip=0)``, which yields the same frames (b, c, s*h, s*w) from number
+    ``skip`` on, one by one, each with the state after it.
+    """
 
     def __call__(self, x: Tensor) -> Tensor: ...
 
@@ -39,6 +44,11 @@ def _has_carry(network: object) -> bool:
     return issubclass(type(network), CarryingNetwork)  # the class: a compiled module forwards attributes
 
 
+def _has_stream(network: object) -> bool:
+    """Whether ``stream`` may replace ``carry``: a subclass may have changed only the latter."""
+    return next(("stream" in vars(kind) for kind in type(network).__mro__ if "carry" in vars(kind)), False)
+
+
 class Carried:
     """Calls a network with carried state for the consecutive chunks of one video.
 
@@ -51,6 +61,7 @@ class Carried:
     def __init__(self, network: Any) -> None:
         self.network = network
         self._carry = network.carry if _has_carry(network) else InPasses(network).carry
+        self.streams = _has_stream(network)
         stated = with_defaults(network, Network)
         self.size_multiple, self.min_size, self.kind = stated.size_multiple, stated.min_size, stated.kind
         self._before: list[tuple[torch.Size, Any]] = []  # size and state of each call for the previous chunk
@@ -72,6 +83,29 @@ class Carried:
         result, state = self._carry(x, state, self._keep)
         self._now.append((size, state))
         return result
+
+    def stream(self, x: Tensor, keep: int, skip: int) -> Iterator[Tensor]:
+        """Yield the frames ``skip`` to ``keep - 1`` of the next chunk (n, c, h, w), without tiles; needs ``streams``.
+
+        The carried state changes only at the end, so a failed chunk can be repeated.
+        """
+        height, width = x.shape[-2:]
+        x = pad_frames(x[None], multiple=self.size_multiple, smallest=self.min_size)
+        size = x.shape[-2:]
+        state = self._now[0][1] if self._now and self._now[0][0] == size else None
+        for frame, after in self.network.stream(x, state, keep, skip=min(skip, keep - 1)):
+            state, scale = after, frame.shape[-1] // size[1]
+            if skip < keep:
+                yield frame[0, :, : height * scale, : width * scale]
+        self._now = [(size, state)]
+
+    def steps(self, frames: int, keep: int) -> int:
+        """Return how often the network calls its ``trunks`` for a chunk of so many frames."""
+        backward = [name.startswith("backward") for name in trunks_of(self.network)]
+        if _has_carry(self.network):
+            return sum(frames if back else keep for back in backward)
+        # InPasses repeats the earlier passes for each pass
+        return sum(number * (frames - keep if back else keep) for number, back in enumerate(backward, 1))
 
 
 def steps(frames: Iterable[Tensor], chunk: int, ahead: int) -> Iterator[tuple[Tensor, int]]:

@@ -17,12 +17,14 @@ from torch.utils._pytree import tree_leaves
 from vsr.inference.calls import Calls
 from vsr.inference.carried import CarryingNetwork
 from vsr.inference.complexity import evaluating
+from vsr.inference.counting import Report, counting
 from vsr.inference.frames import Moved
 from vsr.inference.passes import PassingNetwork as PassingNetwork
 from vsr.inference.passes import runs_in_passes
 from vsr.inference.streams import separately
 from vsr.inference.tiles import pad_frames
 from vsr.utils.files import atomic_write
+from vsr.utils.progress import Progress
 
 log = logging.getLogger(__name__)
 
@@ -86,7 +88,7 @@ class Borders:
         self.count = -(-total // chunk)
         self.last = len(self.passing.passes) - 1  # the pass that restores
 
-    def restore(self, first: int, stop: int, report: Callable[[int], object]) -> Iterator[Tensor]:
+    def restore(self, first: int, stop: int, report: Report | None) -> Iterator[Tensor]:
         """Yield the restored frames ``first`` to ``stop - 1``; see ``restore_part``."""
         self._check_space()
         for number in range(self.last):
@@ -94,25 +96,26 @@ class Borders:
         known = (i for i in range(first // self.chunk, 0, -1) if self._file(self.last, i).is_file())
         for chunk in range(next(known, 0), -(-stop // self.chunk)):
             start = chunk * self.chunk
-            frames, state = self._run(self.last, chunk)
+            wanted = min(stop, start + self.chunk) - max(first, start)  # earlier chunks only compute the state
+            frames, state = self._run(self.last, chunk, wanted, report)
             if chunk + 1 < self.count:
                 self._save(self.last, chunk + 1, state)
             frames = frames[max(0, first - start) : max(0, stop - start)]
-            if len(frames):  # earlier chunks only compute the state
-                report(len(frames))
             yield from separately(frames)
             del frames  # or they would be in memory beside those of the next chunk
 
     def _prepare(self, number: int) -> None:
         """Compute the missing states of a pass that is not the last one."""
         forward = self.passing.passes[number] == "forward"
+        progress = Progress(f"exact: pass {number + 1} of {self.last + 1}", self.total, unit="frames")
         for i in range(self.count - 1):
+            progress.others(i * self.chunk)
             chunk, following = (i, i + 1) if forward else (self.count - 1 - i, self.count - 2 - i)
             if not self._file(number, following).is_file():
-                self._save(number, following, self._run(number, chunk)[1])
+                self._save(number, following, self._run(number, chunk, self.chunk, progress.step)[1])
 
-    def _run(self, number: int, chunk: int) -> tuple[Tensor, Any]:
-        """Run the passes up to ``number`` on a chunk.
+    def _run(self, number: int, chunk: int, counted: int, report: Report | None) -> tuple[Tensor, Any]:
+        """Run the passes up to ``number`` on a chunk, and report ``counted`` frames meanwhile.
 
         Returns:
             The restored frames (n, c, s*h, s*w), none before the last pass; and the state for the next chunk.
@@ -121,7 +124,8 @@ class Borders:
         moved = self.read(max(0, first - self.passing.context), min(self.total, stop + self.passing.context))
         x = torch.stack(list(moved))[None]
         states = [self._load(i, chunk, x.device) for i in range(number + 1)]
-        frames, state = self._call(x, states, first, stop, self.total)
+        with counting(self.calls.network, lambda: (number + 1) * (stop - first), counted, report):
+            frames, state = self._call(x, states, first, stop, self.total)
         if frames is None:
             return x[0, :0], state
         height, width = (side * self.calls.stated.scale for side in x.shape[-2:])

@@ -3,7 +3,7 @@
 import itertools
 import logging
 import math
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Protocol, cast, runtime_checkable
 
@@ -12,6 +12,7 @@ from torch import Tensor
 
 from vsr.inference.budget import AT_MOST, SHARE, measured_need
 from vsr.inference.calls import Calls, Precision
+from vsr.inference.counting import Report
 from vsr.inference.exact import Borders
 from vsr.inference.fallback import Tiling
 from vsr.inference.frames import Moved
@@ -62,7 +63,7 @@ def restore_part(
     device: torch.device | str | None = None,
     precision: Precision = "float32",
     exact: str | Path | None = None,
-    report: Callable[[int], object] = lambda count: None,
+    report: Report | None = None,
 ) -> Iterator[Tensor]:
     """Restore the frames ``first`` to ``stop - 1`` of a clip.
 
@@ -86,7 +87,7 @@ def restore_part(
         precision: Precision of the computation; see ``restore``.
         exact: A folder for the states of a recurrent network at the chunks' borders, used only for this clip and these
             weights: the result equals that of the whole clip, up to rounding. The first part reads the whole clip.
-        report: Called with the number of newly restored frames each time.
+        report: Called with the number of newly restored frames; within a chunk, in proportion to the work done.
 
     Yields:
         Frames (3, s*h, s*w), floating point, not clamped, on the frames' device.
@@ -135,9 +136,10 @@ def restore_part(
     return (frame.to(moved.home) for frame in found)
 
 
-def _reported(frames: Iterator[Tensor], report: Callable[[int], object]) -> Iterator[Tensor]:
+def _reported(frames: Iterator[Tensor], report: Report | None) -> Iterator[Tensor]:
     for frame in frames:
-        report(1)
+        if report:
+            report(1)
         yield frame
 
 
@@ -150,7 +152,7 @@ def _recurrent(
     chunk: int,
     ahead: int,
     behind: int,
-    report: Callable[[int], object],
+    report: Report | None,
 ) -> Iterator[Tensor]:
     """Restore a part with a clip network, chunk by chunk; ``moved`` starts ``behind`` frames earlier."""
     begin, source = max(0, first - behind), iter(moved)
@@ -171,12 +173,12 @@ def _recurrent(
         x = torch.stack([held[i] for i in seen])
         held = dict(zip(seen, x, strict=True))  # views: no frame is in memory twice
         if calls.carried:
-            restored = separately(calls(x, keep=len(kept))[max(0, first - kept.start) :])
+            yield from calls.continued(x, len(kept), skip=max(0, first - kept.start), report=report)
         else:
             restored = separately(calls(x)[kept.start - seen.start :][: len(kept)])
-        if kept.stop > first:  # earlier chunks only compute the state
-            report(kept.stop - max(first, kept.start))
-        yield from restored
+            if report:
+                report(len(kept))
+            yield from restored
 
 
 def pieces(first: int, stop: int, total: int, chunk: int, *, ahead: int, behind: int) -> Iterator[tuple[range, range]]:

@@ -117,7 +117,7 @@ def restore(
     elif calls.temporal == "window":
         found = (calls(torch.stack(window)) for window in windows(moved, calls.num_frame, padding))
     elif calls.carried:
-        found = (frame for clip, keep in steps(moved, chunk, chunk_overlap) for frame in separately(calls(clip, keep)))
+        found = (frame for clip, keep in steps(moved, chunk, chunk_overlap) for frame in calls.continued(clip, keep))
     else:
         found = (frame for clip, kept in chunks(moved, chunk, chunk_overlap) for frame in separately(calls(clip)[kept]))
     results = (frame.to(moved.home) for frame in found)
