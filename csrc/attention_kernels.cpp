@@ -13,10 +13,7 @@ namespace {
 
 using namespace naf;  // vectors
 
-typedef int32_t Integers __attribute__((vector_size(sizeof(Vector))));
-
-constexpr float kMasked = -100.0f;     // added for pixels from opposite sides of the image, as in Swin
-constexpr float kNegligible = -40.0f;  // exp() below this is 0: it would only lead to slow subnormal numbers
+constexpr float kMasked = -100.0f;  // added for pixels from opposite sides of the image, as in Swin
 
 struct Token {
   int64_t index;  // in the batch; -1: outside of the image, where features are zeros
@@ -48,16 +45,6 @@ struct Work {
 };
 
 int64_t scratch(const Attention& a) { return Work(a, nullptr).floats; }
-
-// exp(x) for x <= 0, within 3e-7 of its value: 2^n times Taylor's series of the remainder. NaN stays NaN.
-VSR_INLINE Vector exponential(Vector x) {
-  constexpr float kRound = 12582912.0f + 127;  // 1.5 * 2^23 leaves a whole number, 127 makes it a float's exponent
-  const Vector biased = x * 1.44269504f + kRound, n = biased - kRound;
-  const Vector r = x - n * 0.693359375f + n * 2.12194440e-4f;  // ln 2 in two parts; the first product is exact
-  const Vector tail = 1.0f / 6 + r * (1.0f / 24 + r * (1.0f / 120 + r * (1.0f / 720)));
-  const Vector series = 1.0f + r * (1.0f + r * (0.5f + r * tail));
-  return x < kNegligible ? Vector{} : series * (Vector)((Integers)biased << 23);
-}
 
 struct Factor {  // a matrix, and the floats between its rows and between its columns
   const float* data;

@@ -25,7 +25,7 @@ from torch import Tensor
 
 import vsr
 from vsr.cli.main import run_command
-from vsr.ops import build, deform_conv, library, naf_block, window_attention, winograd
+from vsr.ops import build, deform_conv, gate, library, naf_block, window_attention, winograd
 from vsr.ops.build import BuildError
 from vsr.utils import network_interface as interfaces
 from vsr.utils.files import cache_root
@@ -82,11 +82,14 @@ def cases(device: torch.device) -> list[Case]:
     last = [picture.permute(0, 2, 3, 1).contiguous() for picture in (x, grad)]
     tokens = [picture.unsqueeze(3) for picture in last]
     windows = (*tokens, tokens[0], layer(2, 16, 16), 4, 2, 0, 0.25)
+    gated = (torch.cat(last, 3), layer(10, 2 * c))
     others: list[tuple[Any, tuple[Any, ...]]] = [
         (winograd.conv_op, (last[0], weight, layer(c), last[1], 1.0)),
         (winograd.weight_gradient_op, (*last, 3)),
         (window_attention.attention_op, windows),
         (window_attention.backward_op, (tokens[1], *windows)),
+        (gate.gate_op, gated),
+        (gate.gradients_op, (last[1], *gated)),
         (naf_block.mix_op, (x, *norm, *wide, *kernel, False)),
         (naf_block.feed_op, (x, grad, None, *narrow, residual, *norm, *wide, *narrow, residual, False)),
         (naf_block.up_op, (x, layer(2 * c, c, 1, 1), layer(b, c // 2, 2 * side, 2 * side))),

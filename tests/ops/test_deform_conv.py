@@ -117,9 +117,11 @@ def test_the_kernels_for_512_bit_vectors_are_right_on_any_machine(tmp_path: Path
     code = f"""
 import torch
 from ops.test_deform_conv import CASES, check_case
+from ops.test_gate import check_gate
 from ops.test_window_attention import WINDOWS, check_windows
 from ops.test_winograd import SHAPES, check_shape
 torch.ops.load_library({str(wide)!r})
+check_gate((2, 70, 6, 5))
 for case in WINDOWS:
     check_windows(case)
 for shape in SHAPES:

@@ -4,8 +4,8 @@ Features are only propagated forward in time, so a clip can be restored while it
 t frames, c feature channels, h w size of a level of the network.
 """
 
-from collections.abc import Iterator, Sequence
-from typing import Literal
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, Literal
 
 import torch
 import torch.nn.functional as F
@@ -15,6 +15,7 @@ from vsr.archs.basicvsr import State, Step, Upsampler, check_clip, collected, th
 from vsr.archs.blocks import check_counts, check_positive
 from vsr.archs.edvr import chosen_scale, conv, last_step
 from vsr.archs.spynet import LEVELS, BasicModule, SpyNet
+from vsr.ops.gate import gated_depthwise
 from vsr.ops.warp import flow_warp
 from vsr.ops.winograd import Conv2d
 from vsr.registry import NETWORKS
@@ -95,8 +96,7 @@ class FeedForward(nn.Module):
         self.project_out = nn.Conv2d(hidden, dim, 1, bias=bias)
 
     def forward(self, x: Tensor) -> Tensor:
-        gate, value = self.dwconv(self.project_in(x)).chunk(2, 1)
-        out: Tensor = self.project_out(F.gelu(gate) * value)
+        out: Tensor = self.project_out(gated_depthwise(self.dwconv, self.project_in(x)))
         return out
 
 
@@ -182,6 +182,13 @@ class Merge(nn.Module):
             found = self.attn(present, self.norm_kv(before))
         out: Tensor = self.ffn(torch.cat((present, self.norm_out(found)), 1))
         return out
+
+
+class KeptStep(Step):
+    """A step whose activations are kept, unless ``train.checkpoint_activations`` is set."""
+
+    def forward(self, function: Callable[..., Any], *args: Any) -> Any:
+        return function(*args)
 
 
 class NarrowSpyNet(SpyNet):
@@ -303,6 +310,7 @@ class RealViformer(Upsampler):
         self.refinement = blocks(num_blocks[3], 2, 0)
         self.compress = conv(2 * num_feat, num_feat, 1)
         self._add_upsampler(num_feat, scale)
+        self.step = KeptStep()  # the feed-forward networks hold most of the memory here
         if scale == 4:  # the first step outputs twice the features
             self.upconv1 = conv(2 * num_feat, 4 * num_feat)
         else:

@@ -119,6 +119,11 @@ def runs_eagerly_on_cpu(x: torch.Tensor) -> bool:
     )
 
 
+def is_plain(layer: torch.nn.Module, kind: type) -> bool:
+    """Whether a kernel may stand in for a layer of this class: no user has replaced, subclassed or hooked it."""
+    return type(layer) is kind and not (layer._forward_hooks or layer._forward_pre_hooks or layer._backward_hooks)
+
+
 def has_kernel(device_type: str, op: str) -> bool:
     """Whether the dispatcher has a kernel for exactly this kind of device, no matter which code loaded it."""
     key = DISPATCH_KEYS.get(device_type)

@@ -68,8 +68,8 @@ class Conv2d(nn.Conv2d):
 
 
 def fuses(layer: nn.Module) -> bool:
-    """Whether a layer is a ``Conv2d`` that no user has replaced, subclassed or hooked."""
-    return type(layer) is Conv2d and not layer._forward_hooks and not layer._forward_pre_hooks
+    """Whether a layer may apply the steps after it, too."""
+    return library.is_plain(layer, Conv2d)
 
 
 def convolve(layer: nn.Module, x: Tensor, slope: float = 1.0, add: Tensor | None = None, shuffle: int = 1) -> Tensor:
