@@ -1,0 +1,105 @@
+"""Recurrent networks yield frames and report progress within a chunk."""
+
+import pytest
+import torch
+
+from vsr.archs.basicvsr import BasicVSR
+from vsr.archs.spynet import SpyNet
+from vsr.inference import restore, restore_part
+from vsr.inference.calls import Calls
+from vsr.inference.fallback import Tiling
+from vsr.models.weights.load import build_network
+
+SWIN = {"mid_channels": 4, "embed_dim": 8, "depths": [1], "num_heads": [1]}
+NETWORKS = {
+    "BasicVSR": {"num_feat": 4, "num_block": 1},
+    "RealBasicVSRNet": {"mid_channels": 4, "num_propagation_blocks": 1, "num_cleaning_blocks": 1},
+    "RealViformer": {"num_feat": 4, "num_blocks": [1, 0, 0, 1]},
+    "IconVSR": {"num_feat": 8, "num_block": 1},
+    "BasicVSRPlusPlus": {"mid_channels": 8, "num_blocks": 1},
+    "IART": SWIN,
+    "MIAVSR": SWIN,
+}
+
+
+class Frames(list):
+    def read(self, first, stop):
+        return iter(self[first:stop])
+
+
+@pytest.fixture(autouse=True)
+def cheap_flow(monkeypatch):
+    """A flow that differs for each pair of frames, in no time."""
+    monkeypatch.setattr(SpyNet, "forward", lambda self, ref, supp: (ref - supp)[:, :2])
+    monkeypatch.setattr(SpyNet, "along", lambda self, x: (x.diff(dim=1)[:, :, :2], -x.diff(dim=1)[:, :, :2]))
+
+
+def build(name="BasicVSR"):
+    return build_network({"type": name, **NETWORKS[name]})
+
+
+def calls_of(*modules):
+    calls = []
+    for module in modules:
+        module.register_forward_pre_hook(lambda *_: calls.append(1))
+    return calls
+
+
+@pytest.mark.parametrize("name", list(NETWORKS)[:3])
+@pytest.mark.parametrize("skip", [0, 2, 5])
+def test_frame_by_frame_the_result_is_that_of_the_chunk(name, skip):
+    network, x = build(name), torch.rand(8, 3, 7, 9)
+    whole, single = (Calls(network, tiling=Tiling(), carry=True) for _ in range(2))
+    expected = [*whole(x[:5], 3)[skip:], *whole(x[3:], 4)]
+    got = [*single.continued(x[:5], 3, skip=skip), *single.continued(x[3:], 4)]
+    torch.testing.assert_close(got, expected, atol=0, rtol=0)
+
+
+def test_the_first_frame_comes_before_the_second_is_computed_and_in_the_callers_modes():
+    network = build().train()
+    enlarged = calls_of(network.conv_last)
+    frames = restore(network, iter(torch.rand(9, 3, 8, 8)), chunk=8, chunk_overlap=2, precision="bfloat16")
+    first = next(frames)
+    assert (len(enlarged), first.dtype, first.requires_grad) == (1, torch.float32, False)
+    assert (network.training, torch.is_grad_enabled(), torch.is_autocast_enabled("cpu")) == (True, True, False)
+
+
+def test_a_chunk_continues_after_memory_has_run_out():
+    network, x = build(), torch.rand(9, 3, 8, 8)
+    enlarged = calls_of(network.conv_last)
+    expected = restore(network, x, chunk=5, chunk_overlap=2)
+
+    def fail(*_):
+        if len(enlarged) == 9 + 5:  # within the second chunk
+            raise torch.OutOfMemoryError
+
+    network.conv_last.register_forward_hook(fail)
+    assert torch.equal(restore(network, x, chunk=5, chunk_overlap=2, tiling=Tiling(shrink=True)), expected)
+
+
+def test_carry_of_a_subclass_is_used():
+    class Black(BasicVSR):
+        def carry(self, x, state, keep):
+            out, state = super().carry(x, state, keep)
+            return 0 * out, state
+
+    assert not restore(Black(num_feat=4, num_block=0), torch.rand(5, 3, 8, 8), chunk=3, chunk_overlap=1).any()
+
+
+@pytest.mark.parametrize(
+    ("name", "how"),
+    [
+        *((name, {}) for name in NETWORKS),
+        ("BasicVSR", {"self_ensemble": True}),
+        ("BasicVSR", {"tiling": Tiling(6, 2)}),
+        ("BasicVSR", {"exact": "states"}),
+    ],
+)
+def test_progress_follows_the_work_within_a_chunk(name, how, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    network, reports = build(name), []
+    calls = calls_of(*network.trunks().values())
+    clip = Frames(torch.rand(6, 3, 8, 8))
+    list(restore_part(network, clip, 0, 4, report=lambda count: reports.append((count, len(calls))), **how))
+    assert reports == [(1, pytest.approx(len(calls) * i / 4, abs=1)) for i in (1, 2, 3, 4)]
+    assert not any(trunk._forward_hooks for trunk in network.trunks().values())
