@@ -5,6 +5,7 @@ python benchmarks/restore.py --size 640 360 --frames 40 --weights basicvsr_reds4
 """
 
 import argparse
+import itertools
 import tempfile
 import time
 from pathlib import Path
@@ -38,11 +39,12 @@ class InMemory:
 
 
 def write_clip(path: Path, size: tuple[int, int], count: int) -> None:
-    """Write the first frames of the demo's clip in another size."""
+    """Write the first frames of the demo's clip in another size; it repeats if necessary."""
     with av.open(str(path), "w") as out:
         stream = out.add_stream("libx264", rate=25)
         stream.width, stream.height = size
-        for picture in VideoSource(CLIP).read(0, count):
+        pictures = (picture for _ in itertools.count() for picture in VideoSource(CLIP).read())
+        for picture in itertools.islice(pictures, count):
             small = cv2.resize(picture, size, interpolation=cv2.INTER_AREA)
             out.mux(stream.encode(av.VideoFrame.from_ndarray(small, format="rgb24")))
         out.mux(stream.encode(None))

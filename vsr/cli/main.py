@@ -25,6 +25,7 @@ from typing import Any, NoReturn
 
 import vsr
 from vsr.registry import suggest
+from vsr.utils.allocator import restart_tuned
 from vsr.utils.launched import die_with_torchrun
 
 DONE, ERROR, USAGE, STOPPED = 0, 1, 2, 130  # exit statuses; docs/commands.md
@@ -148,6 +149,8 @@ def importing() -> Iterator[None]:
 def start(name: str = "") -> NoReturn:
     """Run ``vsr``, or one subcommand for its own script, as the main program."""
     die_with_torchrun()
+    if (name or "".join(sys.argv[1:2])) in ("restore", "test") and not {"-h", "--help"} & set(sys.argv):
+        restart_tuned()
     for stream in (sys.stdout, sys.stderr):  # the encoding of files and pipes on Windows (cp1252) lacks many characters
         if isinstance(stream, io.TextIOWrapper) and "utf" not in stream.encoding.lower():
             stream.reconfigure(errors="replace")

@@ -1,0 +1,41 @@
+"""Tune glibc's allocator for long videos. This file does not import torch.
+
+PyTorch aligns its tensors, and glibc caches the few bytes that it cuts off for that. These pieces keep freed tensors
+from being merged and reused, so the heap grows for hundreds of frames. The cache can only be disabled at a program's
+start.
+"""
+
+import contextlib
+import os
+import platform
+import sys
+from pathlib import Path
+
+VARIABLE = "GLIBC_TUNABLES"
+SETTINGS = {
+    "tcache_count": 0,  # the two caches of small pieces
+    "mxfast": 0,
+    "mmap_threshold": 32 << 20,  # the maximum; smaller blocks are reused without page faults
+    "trim_threshold": 1 << 30,
+}
+
+
+def restart_tuned() -> None:
+    """Replace this process by the same command with ``SETTINGS``, unless the user has configured the allocator."""
+    given = os.environ.get(VARIABLE, "")
+    configured = "glibc.malloc." in given or any(name.startswith("MALLOC_") for name in os.environ)
+    if sys.platform != "linux" or configured or not _started_directly() or platform.libc_ver()[0] != "glibc":
+        return
+    if "VSR_TUNED" in os.environ:  # glibc removes its variable for programs with capabilities
+        return
+    tunables = [given, *(f"glibc.malloc.{name}={value}" for name, value in SETTINGS.items())]
+    environment = {**os.environ, VARIABLE: ":".join(filter(None, tunables)), "VSR_TUNED": "1"}
+    with contextlib.suppress(OSError):
+        os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], environment)
+
+
+def _started_directly() -> bool:
+    """Whether Python has run nothing but vsr's command so far: no notebook, debugger, profiler or user's script."""
+    program = [word for word in sys.orig_argv[1 : len(sys.orig_argv) - len(sys.argv) + 1] if word != "-u"]
+    script = program == sys.argv[:1] and Path(sys.argv[0]).name in ("vsr", "test.py")
+    return (script or program == ["-m", "vsr"]) and "torch" not in sys.modules
