@@ -63,13 +63,13 @@ def test_validation_extracts_the_features_of_a_frame_once_and_of_new_weights_aga
 def test_a_clip_is_restored_as_a_whole_or_in_chunks(tiny: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     lengths: dict[str, list[tuple[int, int]]] = {}
     results = {}
-    carry = BasicVSR.carry
+    stream = BasicVSR.stream
 
-    def noted(self: BasicVSR, x: torch.Tensor, state: Any, keep: int) -> Any:
+    def noted(self: BasicVSR, x: torch.Tensor, state: Any, keep: int, **more: Any) -> Any:
         lengths[name].append((x.shape[1], keep))
-        return carry(self, x, state, keep)
+        return stream(self, x, state, keep, **more)
 
-    monkeypatch.setattr(BasicVSR, "carry", noted)
+    monkeypatch.setattr(BasicVSR, "stream", noted)
     for name, overrides in {"whole": (), "chunks": ("val.chunk=4", "val.chunk_overlap=2")}.items():
         model = make_model(tiny, BASICVSR, *overrides)
         lengths[name] = []

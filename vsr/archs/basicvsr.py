@@ -26,6 +26,7 @@ from vsr.archs.head import enlarged_detail
 from vsr.archs.parts import load_part
 from vsr.archs.spynet import BasicModule, SpyNet
 from vsr.interfaces import Network
+from vsr.ops.library import runs_eagerly_on_cpu
 from vsr.ops.warp import flow_warp
 from vsr.ops.winograd import fuses, usable
 from vsr.registry import NETWORKS
@@ -268,9 +269,20 @@ class BasicVSR(Upsampler):
             if i + 1 < x.shape[1] or after is not None:
                 feature = self._warp(feature, flows[:, i])
             feature = self.backward_trunk(torch.cat((x[:, i], feature), 1))
-            if i < keep:
+            if i >= keep:
+                continue
+            if torch.is_grad_enabled() or not runs_eagerly_on_cpu(feature):
                 later.append(feature.to(kept_on))
+            else:
+                later = later or _in_one_block(feature, keep)
+                later[keep - 1 - i].copy_(feature)
         return later
+
+
+def _in_one_block(like: Tensor, count: int) -> list[Tensor]:
+    """Return empty tensors like a given one; allocated one by one, they leave holes of their own size in the heap."""
+    strides = torch.empty_like(like, device="meta").stride()
+    return [row.as_strided(like.shape, strides) for row in like.new_empty(count, like.numel())]
 
 
 class EDVRFeatureExtractor(AlignedFeatures):

@@ -38,9 +38,10 @@ class Codec:
 
 _ALL = ("mp4", "mov", "matroska")
 _YUV = ("yuv420p", "yuv422p", "yuv444p", "yuv420p10le", "yuv422p10le", "yuv444p10le")
+_X264 = {"rc-lookahead": "20"}  # frames that the encoder holds, as in x265; its default is 40
 _X265 = "log-level=error:info=0:open-gop=0"  # closed groups of pictures, so that segments can be cut and joined
 CODECS = {
-    "h264": Codec("libx264", _ALL, _YUV, (16, 51), lossless=("rgb24",), exact={"qp": "0"}, lead=2),
+    "h264": Codec("libx264", _ALL, _YUV, (16, 51), lossless=("rgb24",), options=_X264, exact={"qp": "0"}, lead=2),
     "hevc": Codec("libx265", _ALL, _YUV, (18, 51), hdr=True, lossless=("gbrp",), options={"x265-params": _X265},
                   exact={"x265-params": f"{_X265}:lossless=1"}, lead=2),
     "av1": Codec("libsvtav1", ("mp4", "matroska", "webm"), ("yuv420p", "yuv420p10le"), (20, 63), hdr=True,
