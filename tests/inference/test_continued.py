@@ -103,3 +103,11 @@ def test_progress_follows_the_work_within_a_chunk(name, how, tmp_path, monkeypat
     list(restore_part(network, clip, 0, 4, report=lambda count: reports.append((count, len(calls))), **how))
     assert reports == [(1, pytest.approx(len(calls) * i / 4, abs=1)) for i in (1, 2, 3, 4)]
     assert not any(trunk._forward_hooks for trunk in network.trunks().values())
+
+
+def test_the_frames_before_a_part_cost_only_their_forward_pass():
+    network, clip = build(), Frames(torch.rand(12, 3, 8, 8))
+    expected = restore(network, torch.stack(clip))[8:]
+    backward = calls_of(network.backward_trunk)
+    assert torch.equal(torch.stack(list(restore_part(network, clip, 8, 12))), expected)
+    assert len(backward) == 4 + 1  # the state comes with a frame

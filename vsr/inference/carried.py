@@ -16,8 +16,8 @@ from vsr.interfaces import Network, with_defaults
 class CarryingNetwork(Protocol):
     """A clip network that can continue after the last frames; its forward is ``carry`` of the whole clip.
 
-    It may also have ``stream(x, state, keep, skip=0)``, which yields the same frames (b, c, s*h, s*w) from number
-    ``skip`` on, one by one, each with the state after it.
+    If its state does not depend on later frames, it may also have ``stream(x, state, keep, skip=0)``, which yields the
+    same frames (b, c, s*h, s*w) from number ``skip`` on, one by one, each with the state after it.
     """
 
     def __call__(self, x: Tensor) -> Tensor: ...

@@ -161,7 +161,11 @@ def _recurrent(
         chunk = _fitting(calls, held[begin], ahead + (0 if calls.carried else behind))
         if calls.carried and stop - begin > chunk - ahead:
             chunk -= ahead // 5  # context frames need memory that a clip in one piece does not need
-    if calls.carried:
+    spans: Iterator[tuple[range, range]]
+    if calls.carried and calls.carried.streams:  # its state needs no later frames; this leaves shorter chunks
+        before = pieces(begin, first, total, chunk - ahead, ahead=0, behind=0)
+        spans = itertools.chain(before, pieces(first, stop, total, chunk, ahead=ahead, behind=0))
+    elif calls.carried:
         spans = pieces(begin, stop, total, chunk, ahead=ahead, behind=0)
     else:
         spans = pieces(first, stop, total, chunk, ahead=ahead, behind=behind)
