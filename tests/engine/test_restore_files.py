@@ -1,5 +1,7 @@
 """``vsr restore`` with a network that enlarges and is quick: which files come out, and what a stopped job leaves."""
 
+import os
+
 import av
 import numpy as np
 import pytest
@@ -215,3 +217,36 @@ def test_vsr_restore_takes_files_and_names_of_weights(tmp_path):
 
 def small():
     return vsr.build_network({"type": "MSRResNet", "num_feat": 8, "num_block": 1, "upscale": 2})
+
+
+def test_frames_of_another_video_are_not_taken_for_finished_work(tmp_path):
+    for name, value in (("a", 40), ("b", 200)):
+        source = write_video(tmp_path / f"{name}.mp4", [np.full((16, 16, 3), value, np.uint8)] * 3)
+        restore_files(Doubled(), [source], tmp_path / "out" / "%03d.png")
+        assert read_photo(tmp_path / "out" / "002.png").pixels.mean() == pytest.approx(value, abs=3)
+
+
+def test_a_video_is_made_again_if_one_of_its_frames_has_changed(tmp_path):
+    photos(tmp_path / "in", "1.png", "2.png")
+    restore_files(Doubled(), [tmp_path / "in"], tmp_path / "out.mp4")
+    write_photo(tmp_path / "new.png", Photo(np.full((12, 16, 3), 200, np.uint8)))
+    (tmp_path / "in" / "2.png").write_bytes((tmp_path / "new.png").read_bytes())  # the folder keeps its date
+    restore_files(Doubled(), [tmp_path / "in"], tmp_path / "out.mp4")
+    assert frames_of(tmp_path / "out.mp4")[1].mean() == pytest.approx(200, abs=3)
+
+
+def test_a_job_that_is_killed_right_after_joining_knows_its_video(tmp_path, monkeypatch):
+    source, target, rename = write_video(tmp_path / "in.mp4", counting(9)), tmp_path / "out.mp4", os.replace
+
+    def killed_after(old, new):
+        rename(old, new)
+        if new == target:
+            raise KeyboardInterrupt
+
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "replace", killed_after)
+        with pytest.raises(KeyboardInterrupt):
+            restore_files(Doubled(), [source], target)
+    network = Doubled()
+    assert restore_files(network, [source], target).finished == [(source, target)]
+    assert network.calls == 0

@@ -84,6 +84,7 @@ def run(given: argparse.Namespace) -> int:
     named = ("outscale", "hdr", "codec", "crf", "pix_fmt", "lossless", "fps", "alpha", "quality")
     options = {name: getattr(given, name) for name in (*named, "overwrite", "compare")}
     outcome = restore_files(network, inputs, output, how=how, **options)
+    dist.wait_for_all()  # torchrun kills the other processes as soon as one exits with status 1
     dist.shutdown()
     return 1 if outcome.failed else 0
 

@@ -3,6 +3,7 @@
 import inspect
 import logging
 import shutil
+from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, TypedDict, Unpack, overload
@@ -20,7 +21,7 @@ from vsr.inference.video_files import VideoJob, compare_videos, folder_beside, s
 from vsr.inference.video_job import restore_clip
 from vsr.interfaces import Array
 from vsr.media.encoders import CONTAINERS
-from vsr.media.frame_files import FrameFolder, FrameSequence
+from vsr.media.frame_files import FrameFolder, FrameSequence, clip_identity
 from vsr.media.frame_video import FrameVideo
 from vsr.media.photo_files import QUALITY
 from vsr.media.results import ResultFolder
@@ -140,10 +141,15 @@ def restore_files(
     clips = [(source, found.result(source, target)) for source in (*found.videos, *found.clips)]
     written = {key: value for key, value in options.items() if key not in ("overwrite", "compare")}
     made_by = fingerprint(network, {**how, **written}) if clips else ""
-    for source, result in clips:
+    # A clip on which other processes still work goes to the end of the queue: only there it is waited for.
+    queue = deque((source, result, len(clips) == 1) for source, result in clips)
+    while queue:
+        source, result, wait = queue.popleft()
         try:
-            restore_clip_file(network, source, result, made_by, how, options)
-            outcome.finished.append((source, result))
+            if restore_clip_file(network, source, result, made_by, how, options, wait=wait):
+                outcome.finished.append((source, result))
+            else:
+                queue.append((source, result, True))
         except (ValueError, RuntimeError) as error:
             if len(found) == 1:
                 raise
@@ -153,16 +159,29 @@ def restore_files(
 
 
 def restore_clip_file(
-    network: Restorer, source: Path, target: Path, made_by: str, how: Mapping[str, Any], options: FileOptions
-) -> None:
-    """Restore a video or a folder of frames to a video, or to pictures if the target is not a video."""
+    network: Restorer,
+    source: Path,
+    target: Path,
+    made_by: str,
+    how: Mapping[str, Any],
+    options: FileOptions,
+    *,
+    wait: bool = True,
+) -> bool:
+    """Restore a video or a folder of frames to a video, or to pictures if the target is not a video.
+
+    Returns:
+        Whether the result is complete. Without ``wait``, other processes may still work on it.
+    """
     is_video = target.suffix.lower() in CONTAINERS
+    if is_video == source.is_dir():  # from video to video and from frames to frames, the records identify the source
+        made_by = f"{made_by} {clip_identity(source)}"
     results = ResultFolder(target.parent, made_by, overwrite=options.get("overwrite", False)) if is_video else None
     done = results is not None and results.has(target.name, [source])
     if done:
         log.info("%s was already restored in the same way", target)
         if not options.get("compare"):
-            return
+            return True
     clip: VideoSource | FrameFolder
     fps = options.get("fps")
     if not source.is_dir():
@@ -175,14 +194,15 @@ def restore_clip_file(
         clip = FrameFolder(source)
     scale = options.get("outscale") or scale_of(network)
     if results is None:
-        _to_pictures(network, clip, target, made_by, scale, how, options)
+        done = _to_pictures(network, clip, target, made_by, scale, how, options, wait=wait)
     elif isinstance(clip, VideoSource) and not done:
         results.check([target.name], [source])
         results.create()
         encoding = {key: value for key, value in options.items() if key in ("codec", "crf", "pix_fmt", "lossless")}
-        VideoJob(network, clip, target, made_by=made_by, scale=scale, encoding=encoding, **how).run()
-        results.record(target.name, [source])
-    if options.get("compare") and dist.is_main():
+        done = VideoJob(
+            network, clip, target, made_by=made_by, scale=scale, encoding=encoding, results=results, wait=wait, **how
+        ).run()
+    if done and options.get("compare") and dist.is_main():
         restored = VideoSource(target) if is_video else FrameFolder(target if target.is_dir() else target.parent)
         page = target.with_name(f"{source.stem if '%' in target.name else target.stem}{COMPARED}.html")
         compare_clips(page, source.name, clip, restored)
@@ -190,6 +210,7 @@ def restore_clip_file(
         if isinstance(clip, VideoSource):
             compare_videos(clip, restored, page.with_suffix(".mp4"))
             log.info("comparison: %s", page.with_suffix(".mp4"))
+    return done
 
 
 def _to_pictures(
@@ -200,14 +221,18 @@ def _to_pictures(
     scale: float,
     how: Mapping[str, Any],
     options: FileOptions,
-) -> None:
+    *,
+    wait: bool,
+) -> bool:
     pictures = FrameSequence(
         target, clip if isinstance(clip, FrameFolder) else clip.frames, made_by,
-        quality=options.get("quality", QUALITY), overwrite=options.get("overwrite", False),
+        quality=options.get("quality", QUALITY), overwrite=options.get("overwrite", False), wait=wait,
     )  # fmt: skip
     size = round(clip.height * scale), round(clip.width * scale)
     bits = pictures.bits if clip.bits > 8 else 8
-    features = folder_beside(target) / made_by if how.get("exact") else None
-    restore_clip(network, clip, pictures, name=str(target), bits=bits, size=size, **{**how, "exact": features})
-    if features:
+    features = folder_beside(target) / f"{made_by} {clip_identity(clip.path)}" if how.get("exact") else None
+    parts = restore_clip(network, clip, pictures, name=str(target), bits=bits, size=size, **{**how, "exact": features})
+    complete = all(map(pictures.has, parts))
+    if complete and features:
         shutil.rmtree(folder_beside(target), ignore_errors=True)
+    return complete

@@ -5,7 +5,6 @@ import hashlib
 import itertools
 import logging
 import shutil
-import time
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from types import MappingProxyType
@@ -13,7 +12,6 @@ from typing import Any
 
 import av
 import torch
-from filelock import FileLock, Timeout
 
 from vsr.inference.calls import infer
 from vsr.inference.compare import compare_frames
@@ -21,13 +19,14 @@ from vsr.inference.tiles import Restorer, frames_first
 from vsr.inference.video_job import Picture, Source, restore_clip
 from vsr.interfaces import Network, temporal_of, with_defaults
 from vsr.media.plan import Plan
+from vsr.media.results import ResultFolder
 from vsr.media.source import VideoSource
 from vsr.media.writer import join, plan_output, write_segment
+from vsr.utils.claims import SECONDS_BETWEEN_LOOKS as SECONDS_BETWEEN_LOOKS
+from vsr.utils.claims import claim_parts
 from vsr.utils.files import temporary_beside
 
 log = logging.getLogger(__name__)
-
-SECONDS_BETWEEN_LOOKS = 1.0  # interval for checking the segments of other processes
 
 
 class VideoJob:
@@ -44,6 +43,7 @@ class VideoJob:
         scale: Output size / input size.
         encoding: See ``plan_output``: codec, crf, pix_fmt, lossless.
         exact: See ``restore_part``; its folder is beside the segments.
+        results, wait: See ``Segments``.
         how: See ``restore_part``.
 
     Raises:
@@ -60,17 +60,19 @@ class VideoJob:
         scale: float,
         encoding: Mapping[str, Any] = MappingProxyType({}),
         exact: bool = False,
+        results: ResultFolder | None = None,
+        wait: bool = True,
         **how: Any,
     ) -> None:
         self.network, self.source = network, source
         self.plan = plan_output(source, target, scale=scale, **encoding)
         for note in self.plan.notes:
             log.info("%s: %s", target, note)
-        self.segments = Segments(self.plan, made_by)
+        self.segments = Segments(self.plan, made_by, results=results, wait=wait)
         self.how = {**how, "exact": self.segments.folder / "features" if exact else None}
 
-    def run(self) -> None:
-        """Restore the missing parts, and join all.
+    def run(self) -> bool:
+        """Restore the missing parts, and join all; return False if other processes still work on the video.
 
         Raises:
             ValueError: The source is damaged.
@@ -81,7 +83,7 @@ class VideoJob:
             self.network, self.source, self.segments, name=str(self.plan.target), bits=16 if deep else 8,
             size=(self.plan.height, self.plan.width), **self.how,
         )  # fmt: skip
-        self.segments.finish(parts)
+        return all(map(self.segments.has, parts)) and self.segments.finish(parts)
 
 
 def compare_videos(source: VideoSource, restored: Source, target: Path) -> None:
@@ -117,18 +119,20 @@ class Segments:
     Args:
         plan: Of the video.
         made_by: Identifies the weights and options; segments with other ones are removed.
+        results: The target's folder, in which the joined file is recorded.
+        wait: See ``claim_parts``.
     """
 
-    def __init__(self, plan: Plan, made_by: str) -> None:
-        self.plan = plan
+    def __init__(self, plan: Plan, made_by: str, *, results: ResultFolder | None = None, wait: bool = True) -> None:
+        self.plan, self._results, self._wait = plan, results, wait
         status = plan.source.path.stat()
         facts = (plan.identity, made_by, status.st_size, status.st_mtime_ns)
         self._root = folder_beside(plan.target)
         self.folder = self._root / hashlib.sha256(repr(facts).encode()).hexdigest()[:16]
-        self.folder.mkdir(parents=True, exist_ok=True)
         self._old = self._target()
-        for other in self._root.iterdir():
-            if other != self.folder:
+        self._done = results is not None and results.has(plan.target.name, [plan.source.path])
+        with contextlib.suppress(FileNotFoundError):
+            for other in set(self._root.iterdir()) - {self.folder}:
                 log.info("%s: removing restored parts, because the weights, options or input have changed", plan.target)
                 shutil.rmtree(other, ignore_errors=True)
 
@@ -136,30 +140,30 @@ class Segments:
         return self._path(part).exists() or self._joined()
 
     def write(self, part: range, frames: Iterator[Picture]) -> None:
+        self.folder.mkdir(parents=True, exist_ok=True)
         write_segment(self.plan, frames, part.start, self._path(part))
 
     def free(self, parts: Sequence[range]) -> Iterator[range]:
-        """Yield the parts to write, each locked for this process; end when all exist, whichever process wrote them."""
-        while missing := [part for part in parts if not self.has(part)]:
-            took = False
-            for part in missing:
-                with contextlib.suppress(Timeout), self._lock(f"{part.start:08d}"):
-                    if not self.has(part):
-                        took = True
-                        yield part
-            if not took:
-                time.sleep(SECONDS_BETWEEN_LOOKS)
+        """Yield the parts to write, each locked for this process."""
+        return claim_parts(parts, self.has, self.folder, wait=self._wait)
 
-    def finish(self, parts: Sequence[range]) -> None:
-        """Join all parts to the target and remove them; only the first of several processes does this."""
-        with self._lock("join", wait=True):
-            if not self._joined():
-                join(self.plan, [self._path(part) for part in parts])
-        shutil.rmtree(self._root, ignore_errors=True)
+    def finish(self, parts: Sequence[range]) -> bool:
+        """Join all parts to the target and remove them; return False if another process is still doing this."""
+        joining = range(self.plan.source.frames, self.plan.source.frames)  # claimed like one more part
+        for _ in claim_parts([joining], lambda _: self._joined(), self.folder, wait=self._wait):
+            join(self.plan, [self._path(part) for part in parts], record=self._record)
+            self._done = True
+        if joined := self._joined():
+            shutil.rmtree(self._root, ignore_errors=True)
+        return joined
+
+    def _record(self, size: int) -> None:
+        if self._results:
+            self._results.record(self.plan.target.name, [self.plan.source.path], size=size)
 
     def _joined(self) -> bool:
-        """Return whether another process has joined the parts, and perhaps removed them, since this one started."""
-        return self._target() != self._old
+        """Return whether another process has joined the parts, and perhaps removed them."""
+        return self._done or self._target() != self._old
 
     def _target(self) -> tuple[int, int] | None:
         """Return values that change when the target is written."""
@@ -171,9 +175,6 @@ class Segments:
 
     def _path(self, part: range) -> Path:
         return self.folder / f"{part.start:08d}{self.plan.target.suffix}"
-
-    def _lock(self, name: str, *, wait: bool = False) -> FileLock:
-        return FileLock(self.folder / f"{name}.lock", timeout=-1 if wait else 0)
 
 
 def folder_beside(target: Path) -> Path:

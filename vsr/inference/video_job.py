@@ -38,7 +38,7 @@ class Target(Protocol):
         """Return whether a part is complete, written by this job or an earlier one."""
 
     def free(self, parts: Sequence[range]) -> Iterator[range]:
-        """Yield the parts that this process has to write; end when all exist, whichever process wrote them."""
+        """Yield the parts that this process has to write."""
 
     def write(self, part: range, frames: Iterator[Picture]) -> object:
         """Write the frames of a part atomically."""
@@ -59,7 +59,7 @@ def restore_clip(
     size: tuple[int, int],
     **how: Any,
 ) -> list[range]:
-    """Restore the missing parts of a clip; return all parts.
+    """Restore the parts of a clip that the target assigns to this process; return all parts.
 
     Reading, restoring and writing run concurrently.
 
@@ -82,8 +82,9 @@ def restore_clip(
         with handing_over(partial(target.write, each), AHEAD, "writing") as write:
             for frame in restore_part(network, clip, each.start, each.stop, report=progress.step, **how):
                 write(to_levels(resize(frame[None].float(), *size)[0], bits))
-    progress.others(done())
-    progress.end()
+    if done() == source.frames:
+        progress.others(source.frames)
+        progress.end()
     return parts
 
 

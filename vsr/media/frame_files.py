@@ -4,6 +4,7 @@ import hashlib
 import logging
 import os
 import re
+import shutil
 from collections import Counter
 from collections.abc import Generator, Iterable, Iterator, Sequence
 from functools import partial
@@ -23,8 +24,9 @@ from vsr.media.photo_files import (
     read_photo,
 )
 from vsr.media.results import ResultFolder
-from vsr.utils import dist
 from vsr.utils.ahead import map_ahead
+from vsr.utils.claims import claim_parts
+from vsr.utils.files import temporary_beside
 from vsr.utils.images import IMAGE_SUFFIXES, MORE_IMAGE_SUFFIXES, UNREAD_IMAGE_SUFFIXES, natural_key
 
 log = logging.getLogger(__name__)
@@ -75,9 +77,7 @@ class FrameFolder:
     @property
     def identity(self) -> str:
         """A hash that changes when the frames change."""
-        status = [(name, (self.path / name).stat()) for name in self.names]
-        facts = [(name, found.st_size, found.st_mtime_ns) for name, found in status]
-        return hashlib.sha256(repr(facts).encode()).hexdigest()[:16]
+        return clip_identity(self.path)
 
     def read(self, first: int = 0, stop: int | None = None) -> Generator[Pixels]:
         """Yield the frames from number ``first`` up to ``stop``, arrays (h, w, 3) in RGB, uint8 or uint16.
@@ -103,6 +103,7 @@ class FrameSequence:
         made_by: Identifies the weights and options.
         quality: JPEG and WebP quality, 1 to 100.
         overwrite: Replace files that vsr did not write, including the source.
+        wait: See ``claim_parts``: several processes may share the clip.
 
     Attributes:
         bits: Useful number of bits per channel: that of a source folder, as far as the format supports it.
@@ -119,6 +120,7 @@ class FrameSequence:
         *,
         quality: int = QUALITY,
         overwrite: bool = False,
+        wait: bool = True,
     ) -> None:
         check_quality(quality)
         files = source if isinstance(source, FrameFolder) else None
@@ -130,15 +132,20 @@ class FrameSequence:
         self._results = ResultFolder(folder, made_by, overwrite=overwrite)
         self._results.check(self.names, [files.path / name for name in files.names] if files else [])
         self._results.create()
+        self._locks, self._wait = temporary_beside(folder / f"{self.names[0]}.locks"), wait
+        self._complete: set[range] = set()
 
     def has(self, part: range) -> bool:
-        """Return whether all frames of a part exist, written by this job or an earlier one with the same options."""
-        return all(self._results.has(self.names[number], ()) for number in part)
+        """Return whether all frames of a part exist, written by any process with the same options."""
+        if part not in self._complete and all(self._results.has(self.names[number], ()) for number in part):
+            self._complete.add(part)
+        return part in self._complete
 
     def free(self, parts: Sequence[range]) -> Iterator[range]:
-        """Yield the parts that this process has to write: processes started by torchrun share them."""
-        missing = [part for part in parts if not self.has(part)]
-        yield from missing[dist.rank() % dist.world_size() :: dist.world_size()]
+        """Yield the parts that this process has to write, each locked for it."""
+        yield from claim_parts(parts, self.has, self._locks, wait=self._wait)
+        if all(map(self.has, parts)):
+            shutil.rmtree(self._locks, ignore_errors=True)
 
     def write(self, part: range, frames: Iterable[Pixels]) -> None:
         """Write the frames of a part, arrays (h, w, 3) in RGB, uint8 or uint16."""
@@ -146,6 +153,13 @@ class FrameSequence:
         named = ((self.names[number], frame) for number, frame in zip(part, frames, strict=True))
         for name, data in map_ahead(encode, named, threads=THREADS):
             self._results.write(name, data)
+
+
+def clip_identity(path: Path) -> str:
+    """Return a hash that changes when a video, or a frame in a folder, changes."""
+    files = [path / name for name in _picture_names(path)] if path.is_dir() else [path]
+    facts = [(file.name, (status := file.stat()).st_size, status.st_mtime_ns) for file in files]
+    return hashlib.sha256(repr(facts).encode()).hexdigest()[:16]
 
 
 def sequence_names(target: Path, known: Sequence[str] | None, count: int) -> tuple[Path, list[str]]:

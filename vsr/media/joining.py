@@ -2,7 +2,7 @@
 
 import bisect
 import itertools
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from fractions import Fraction
 from pathlib import Path
 from typing import TYPE_CHECKING, cast
@@ -20,11 +20,12 @@ if TYPE_CHECKING:
     from av.container.core import Chapter  # only exists in the type stubs
 
 
-def join(plan: Plan, segments: Sequence[str | Path]) -> None:
+def join(plan: Plan, segments: Sequence[str | Path], *, record: Callable[[int], object] | None = None) -> None:
     """Join segments into the planned file, with the tracks, chapters and metadata of the source.
 
     Args:
         segments: In order; together they contain each frame of the source once.
+        record: Called with the size of the complete file in bytes, before it gets its name.
 
     Raises:
         ValueError: A segment is missing, damaged or from another plan. The target is unchanged.
@@ -37,6 +38,8 @@ def join(plan: Plan, segments: Sequence[str | Path]) -> None:
             raise ValueError(
                 f"{plan.target}: expected segments with {plan.source.frames} frames, got {count}. Write the others."
             )
+        if record:
+            record(temporary.stat().st_size)
 
 
 def assemble(plan: Plan, segments: Sequence[Path], path: Path, *, tried: int | None = None) -> int:

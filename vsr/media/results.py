@@ -1,8 +1,10 @@
 """The output folder of a job: writes files atomically, skips finished ones, and protects the user's files."""
 
+import contextlib
 import json
 import logging
 import tempfile
+import time
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
@@ -16,6 +18,8 @@ RECORD = ".vsr-results.jsonl"  # in the folder: one line per written file
 class ResultFolder:
     """Writes files and records how they were made, so that the same job continues and a different one starts over.
 
+    Several processes may write into one folder: each sees the records of the others.
+
     Args:
         folder: Created with the first file.
         made_by: Identifies everything besides the sources that affects the results: weights and options.
@@ -25,13 +29,9 @@ class ResultFolder:
     def __init__(self, folder: str | Path, made_by: str, *, overwrite: bool = False) -> None:
         self.folder, self.made_by, self.overwrite = Path(folder), made_by, overwrite
         self._known: dict[str, list[dict[str, object]]] = {}  # by file, newest last
-        for line in self._lines():
-            try:
-                entry = json.loads(line)
-                self._known.setdefault(entry["file"], []).append(entry)
-            except (ValueError, KeyError, TypeError):  # truncated by a power failure
-                log.debug("%s: skipped a damaged line", self.folder / RECORD)
-        self._leftovers = list(self.folder.rglob(".*.tmp")) if self._known else []  # from killed processes
+        self._read = 0  # bytes of the record that are in _known
+        self._began = time.time()
+        self._temporary: dict[Path, list[Path]] = {}  # by folder, as found before the first write there
 
     def has(self, name: str, sources: Iterable[Path]) -> bool:
         """Return whether this job has already written a file, from sources that have not changed since."""
@@ -77,9 +77,7 @@ class ResultFolder:
         """
         path = self.folder / name
         path.parent.mkdir(parents=True, exist_ok=True)
-        for leftover in self._leftovers:
-            if leftover.parent == path.parent and leftover.name.startswith(f".{path.name[:40]}."):
-                leftover.unlink(missing_ok=True)
+        self._remove_leftovers(path)
         with atomic_write(path) as file:
             file.write(data)
             # before renaming the file: without a record it would count as a file of the user
@@ -91,7 +89,15 @@ class ResultFolder:
         entry = {"file": name, "bytes": size, "made_by": self.made_by, "sources": _identities(sources)}
         with (self.folder / RECORD).open("a", encoding="utf-8") as file:
             file.write(json.dumps(entry) + "\n")
-        self._known.setdefault(name, []).append(entry)
+
+    def _remove_leftovers(self, path: Path) -> None:
+        """Remove what killed processes wrote of a file; a newer temporary file belongs to a running process."""
+        if path.parent not in self._temporary:
+            self._temporary[path.parent] = list(path.parent.glob(".*.tmp"))
+        for found in self._temporary[path.parent]:
+            with contextlib.suppress(FileNotFoundError):
+                if found.name.startswith(f".{path.name[:40]}.") and found.stat().st_mtime < self._began:
+                    found.unlink()
 
     def _entry(self, name: str) -> dict[str, object] | None:
         """Return the record of a file in its current state; None if it is missing, changed, or not recorded."""
@@ -99,13 +105,23 @@ class ResultFolder:
             size = (self.folder / name).stat().st_size
         except (FileNotFoundError, NotADirectoryError):
             return None
+        self._read_records()  # after stat(): a file is recorded before it gets its name
         return next((entry for entry in reversed(self._known.get(name, [])) if entry["bytes"] == size), None)
 
-    def _lines(self) -> list[str]:
-        try:
-            return (self.folder / RECORD).read_text(encoding="utf-8", errors="replace").splitlines()
-        except (FileNotFoundError, NotADirectoryError):
-            return []
+    def _read_records(self) -> None:
+        """Read the lines that any process has completed since the last call."""
+        with contextlib.suppress(FileNotFoundError), (self.folder / RECORD).open("rb") as file:
+            file.seek(self._read)
+            for line in file:
+                if not line.endswith(b"\n"):
+                    return
+                self._read += len(line)
+                try:
+                    # a line that a power failure has cut is followed by the next record
+                    entry = json.loads(line[max(0, line.rfind(b'{"file": ')) :])
+                    self._known.setdefault(entry["file"], []).append(entry)
+                except (ValueError, KeyError, TypeError):
+                    log.debug("%s: skipped a damaged line", self.folder / RECORD)
 
 
 _WAY_OUT = "Name another folder, or allow it with --overwrite"
