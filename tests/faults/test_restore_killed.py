@@ -62,9 +62,6 @@ def test_an_interrupted_job_gives_the_frames_of_an_uninterrupted_one(how, tmp_pa
     torch.save({"params": network.state_dict()}, tmp_path / "weights.pth")
     environment = {**os.environ, "PYTHONPATH": str(ROOT), "OMP_NUM_THREADS": "1"}
     subprocess.run([sys.executable, "-c", PROGRAM, how], cwd=tmp_path, env=environment, timeout=300, check=True)
-    disturbed, whole = (
-        np.stack(list(VideoSource(tmp_path / f"{name}.mp4").read())).astype(int) for name in ("out", "whole")
-    )
-    assert disturbed.shape == whole.shape
-    assert np.abs(disturbed - whole).mean() < 0.05  # x264 rounds a few pixels otherwise each time
+    disturbed, whole = (np.stack(list(VideoSource(tmp_path / f"{name}.mp4").read())) for name in ("out", "whole"))
+    np.testing.assert_array_equal(disturbed, whole)
     assert not (tmp_path / "out.mp4.parts").exists()

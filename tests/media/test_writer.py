@@ -1,14 +1,17 @@
 """Restored videos: plans, segments, joining, colours and sizes."""
 
+import ctypes
 import errno
 import itertools
 import os
+import platform
 import sys
 from collections.abc import Iterator
 from fractions import Fraction
 from pathlib import Path
 from typing import Any
 
+import cv2
 import numpy as np
 import pytest
 from videos import card, corners, counting, numbers, write_video
@@ -204,3 +207,17 @@ def test_what_does_not_fit_is_refused_before_the_first_frame(
     with pytest.raises(ValueError, match=message):
         plan_output(source, tmp_path / target, **options)
     assert [path.name for path in tmp_path.iterdir()] == ["a.mp4"]
+
+
+@pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="needs glibc's M_PERTURB")
+def test_the_same_frames_give_the_same_file_whatever_was_in_memory(tmp_path: Path) -> None:
+    noise = cv2.blur(np.random.default_rng(0).integers(0, 256, (202, 360, 3), np.uint8), (5, 5))
+    source = VideoSource(write_video(tmp_path / "a.mkv", [noise[:, i : i + 330].copy() for i in range(12)]))
+    files, mallopt = set(), ctypes.CDLL(None).mallopt
+    try:
+        for byte in (1, 112, 186):
+            mallopt(-6, byte)  # M_PERTURB: fill new memory
+            files.add(rewritten(source, tmp_path / "b.mp4").target.read_bytes())
+    finally:
+        mallopt(-6, 0)
+    assert len(files) == 1

@@ -38,7 +38,10 @@ class Codec:
 
 _ALL = ("mp4", "mov", "matroska")
 _YUV = ("yuv420p", "yuv422p", "yuv444p", "yuv420p10le", "yuv422p10le", "yuv444p10le")
-_X264 = {"rc-lookahead": "20"}  # frames that the encoder holds, as in x265; its default is 40
+_X264 = {
+    "rc-lookahead": "20",  # frames that the encoder holds, as in x265; its default is 40
+    "x264-params": "cpu-independent=1",  # with AVX-512 the same frames otherwise give different files
+}
 _X265 = "log-level=error:info=0:open-gop=0"  # closed groups of pictures, so that segments can be cut and joined
 CODECS = {
     "h264": Codec("libx264", _ALL, _YUV, (16, 51), lossless=("rgb24",), options=_X264, exact={"qp": "0"}, lead=2),
