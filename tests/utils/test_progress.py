@@ -28,3 +28,10 @@ def test_format_of_durations(seconds: float, text: str) -> None:
 @pytest.mark.parametrize(("count", "text"), [(0, "0.0 MB"), (2_340_000, "2.3 MB"), (82_000_000_000, "82.00 GB")])
 def test_sizes_are_printed_in_readable_units(count: int, text: str) -> None:
     assert size_text(count) == text
+
+
+def test_slow_work_has_a_speed_above_zero(caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(progress.time, "monotonic", iter([0.0, 40.0]).__next__)
+    with caplog.at_level("INFO", "vsr"):
+        Progress("a", 10, unit="frames").step()
+    assert caplog.messages == ["a: 1 of 10 frames, 0.025 per second, 6 min left"]

@@ -32,8 +32,8 @@ class Progress:
             rate = self._new / (now - self._start)
             left = max(0, self._total - self._done - self._new) / rate
             log.info(
-                "%s: %d of %d %s, %.1f per second%s, %s left",
-                self._what, self._done + self._new, self._total, self._unit, rate, more, duration_text(left),
+                "%s: %d of %d %s, %s per second%s, %s left",
+                self._what, self._done + self._new, self._total, self._unit, _rate(rate), more, duration_text(left),
             )  # fmt: skip
 
     def others(self, all_done: int) -> None:
@@ -44,9 +44,15 @@ class Progress:
         """Log the final count; ``more`` is appended to it."""
         took = time.monotonic() - self._start
         log.info(
-            "%s: %d %s%s in %s (%.1f per second)",
-            self._what, self._done + self._new, self._unit, more, duration_text(took), self._new / max(took, 1e-9),
+            "%s: %d %s%s in %s (%s per second)",
+            self._what, self._done + self._new, self._unit, more, duration_text(took),
+            _rate(self._new / max(took, 1e-9)),
         )  # fmt: skip
+
+
+def _rate(rate: float) -> str:
+    """Format steps per second; large frames on a CPU take many seconds each."""
+    return f"{rate:.2g}" if 0 < rate < 0.95 else f"{rate:.1f}"
 
 
 def size_text(count: int) -> str:
