@@ -250,3 +250,26 @@ def test_a_job_that_is_killed_right_after_joining_knows_its_video(tmp_path, monk
     network = Doubled()
     assert restore_files(network, [source], target).finished == [(source, target)]
     assert network.calls == 0
+
+
+def test_frames_are_resized_and_rounded_on_the_device_of_the_network(tmp_path, monkeypatch):
+    seen = []
+
+    def to_levels(frame, bits):
+        seen.append((frame.device.type, *frame.shape))
+        return np.zeros((*frame.shape[1:], 3), np.uint8)
+
+    monkeypatch.setattr(video_job, "to_levels", to_levels)
+    source = VideoSource(write_video(tmp_path / "in.mp4", counting(2, 16, 16)))
+    VideoJob(Doubled().to("meta"), source, tmp_path / "out.mp4", made_by="", scale=3).run()
+    assert seen == [("meta", 3, 48, 48)] * 2
+
+
+@pytest.mark.cuda
+@pytest.mark.skipif(not torch.cuda.is_available(), reason="needs a GPU")
+def test_a_gpu_restores_the_frames_that_the_cpu_restores(tmp_path):
+    source = write_video(tmp_path / "in.mp4", counting(10))
+    for device in ("cpu", "cuda"):
+        target = tmp_path / f"{device}.mkv"
+        restore_files(DoubledClip(), [source], target, how={"device": device}, outscale=1.5, lossless=True)
+    np.testing.assert_allclose(*(np.int16(frames_of(tmp_path / f"{name}.mkv")) for name in ("cpu", "cuda")), atol=1)

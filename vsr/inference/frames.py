@@ -46,6 +46,16 @@ def _needed(network: nn.Module) -> list[str]:
     return [p.name for p in parameters if p.default is inspect.Parameter.empty and p.kind in places]
 
 
+def device_of(network: Restorer, device: torch.device | str | None) -> torch.device | str | None:
+    """Return the device to compute on: ``device``, else that of the network; None: that of the frames."""
+    parameter = _first_parameter(network)
+    return device if device is not None or parameter is None else parameter.device
+
+
+def _first_parameter(network: Restorer) -> Tensor | None:
+    return next(network.parameters(), None) if isinstance(network, nn.Module) else None
+
+
 class Moved:
     """Checks each frame, moves it to the network's device, and converts it to floating point there.
 
@@ -63,8 +73,8 @@ class Moved:
     ) -> None:
         if isinstance(network, nn.Module) and device is not None:
             network.to(device)
-        parameter = next(network.parameters(), None) if isinstance(network, nn.Module) else None
-        self.device = device if device is not None or parameter is None else parameter.device
+        parameter = _first_parameter(network)
+        self.device = device_of(network, device)
         self.dtype = None if parameter is None else parameter.dtype
         self.frames, self.one_size = frames, one_size
 

@@ -9,6 +9,7 @@ import numpy.typing as npt
 import torch
 from torch import Tensor
 
+from vsr.inference.frames import device_of
 from vsr.inference.parts import restore_part
 from vsr.inference.photo import resize
 from vsr.inference.tiles import Restorer
@@ -71,7 +72,7 @@ def restore_clip(
         size: Height and width of the output.
         how: See ``restore_part``.
     """
-    clip, parts = _Clip(source), parts_of(source.frames)
+    clip, parts = _Clip(source, device_of(network, how.get("device"))), parts_of(source.frames)
 
     def done() -> int:
         return sum(len(each) for each in parts if target.has(each))
@@ -89,10 +90,14 @@ def restore_clip(
 
 
 class _Clip:
-    """Frames as tensors (3, h, w), prefetched by a thread."""
+    """Frames as tensors (3, h, w), prefetched by a thread.
 
-    def __init__(self, source: Source) -> None:
-        self._source = source
+    They are on the network's device, so the results stay there until they have been resized and rounded: a GPU sends
+    a quarter of the bytes, and does not wait for the CPU to do that.
+    """
+
+    def __init__(self, source: Source, device: torch.device | str | None) -> None:
+        self._source, self._device = source, device
 
     def __len__(self) -> int:
         return self._source.frames
@@ -100,7 +105,7 @@ class _Clip:
     def read(self, first: int, stop: int) -> Iterator[Tensor]:
         with working_ahead(self._source.read(first, stop), AHEAD, "reading") as pictures:
             for picture in pictures:
-                yield to_frame(picture)
+                yield to_frame(picture).to(self._device)
 
 
 def to_frame(picture: Picture) -> Tensor:

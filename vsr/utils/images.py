@@ -206,7 +206,7 @@ def to_uint8(image: Tensor) -> Frame:
 
 def to_levels(image: Tensor, bits: int) -> Array:
     """Convert an image (c, h, w) in [0, 1] to 8 or 16 bits, (h, w, c): clamped, rounded half to even; NaN becomes 0."""
-    levels = image.detach().float().clamp(0, 1).nan_to_num(0).mul(2**bits - 1).round()
+    levels = image.detach().float().clamp(0, 1).nan_to_num_(0).mul_(2**bits - 1).round_()
     levels = levels.to(torch.uint8 if bits == 8 else torch.int32)  # torch has few operations for uint16
     return levels.permute(1, 2, 0).contiguous().cpu().numpy().astype(f"uint{bits}", copy=False)
 
