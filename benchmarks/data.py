@@ -5,7 +5,7 @@
 
 Sizes as in REDS: GT 1280x720, LQ 320x180; a sample is 5 LQ crops of 64x64 and the centre frame's GT crop of 256x256,
 as float32. One process, one thread, random order. "RAM" is `cache_data: true`. "videos" are H.264 files, which vsr
-decodes once into its cache; the last lines give the speed of that decoding.
+decodes once into its cache, without compression for a set of this size; the last lines give the speed of decoding.
 
 Warm: everything is read before the first timing; the storages alternate in rounds of about 60 ms, CPU time, the fastest
 round counts. Cold: a storage's files are dropped from the page cache (posix_fadvise), then one sample of each clip is

@@ -5,11 +5,15 @@ import subprocess
 import sys
 from pathlib import Path
 
+import cv2
+import numpy as np
 import pytest
 from videos import counting, write_video
 
+from vsr.data.files import video_cache
 from vsr.data.files.cache_leases import make_room, size_limit, write_record
 from vsr.data.files.video_cache import frames_of_video, reserve_videos
+from vsr.media.reader import read_pictures
 
 HOLD = "import sys; from pathlib import Path; from vsr.data.files.cache_leases import lease; "
 
@@ -75,3 +79,17 @@ def test_the_limit_is_half_of_the_disk_or_what_the_variable_says(
     monkeypatch.setenv("VSR_CACHE_GB", "much")
     with pytest.raises(ValueError, match="VSR_CACHE_GB: expected a number of gigabytes, got 'much'"):
         size_limit(tmp_path)
+
+
+@pytest.mark.parametrize(("memory", "compressed"), [(10**9, False), (10**5, True)])
+def test_only_frames_that_fit_into_memory_are_stored_uncompressed(
+    memory: int, compressed: bool, root: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("VSR_CACHE_GB", "1")
+    monkeypatch.setattr(video_cache, "free_memory", lambda device: memory)
+    video = write_video(tmp_path / "x.mp4", counting(5))
+    reserve_videos([video])
+    folder, names = frames_of_video(video)
+    for name, picture in zip(names, read_pictures(video), strict=True):
+        assert np.array_equal(cv2.imread(str(folder / name)), picture)
+        assert ((folder / name).stat().st_size < picture.nbytes) == compressed

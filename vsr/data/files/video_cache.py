@@ -3,6 +3,7 @@
 import contextlib
 import errno
 import functools
+import itertools
 import logging
 import os
 import re
@@ -15,6 +16,7 @@ from pathlib import Path
 from typing import TypeVar
 
 import cv2
+import torch
 from filelock import FileLock
 
 from vsr.data.files.cache_leases import lease, make_room, read_record, size_limit, write_record
@@ -32,6 +34,7 @@ from vsr.media.reader import (
 from vsr.utils.drives import read_again
 from vsr.utils.files import cache_root, sync_disks, temporary_beside
 from vsr.utils.images import Frame
+from vsr.utils.memory import free_memory
 
 log = logging.getLogger(__name__)
 
@@ -43,12 +46,16 @@ FRAMES_IN_FLIGHT = 16  # decoded but not yet written
 LOST_FRAMES = 2  # tolerated difference from the expected number before a file counts as truncated
 BYTES_A_PIXEL = 1.5  # estimated size of a frame as PNG
 BYTES_A_DEEP_PIXEL = 5  # the same with 16 bits per channel
+UNCOMPRESSED = 2  # size of an uncompressed frame, of those estimates at most
 
 # Level 1 with the filter UP is twice as fast as the default filters, for writing and reading.
 _PNG = [cv2.IMWRITE_PNG_COMPRESSION, 1]
+_PLAIN_PNG = [cv2.IMWRITE_PNG_COMPRESSION, 0]  # five times as fast again
 if hasattr(cv2, "IMWRITE_PNG_FILTER"):  # OpenCV 4.12
     _PNG += [cv2.IMWRITE_PNG_FILTER, cv2.IMWRITE_PNG_FILTER_UP]
+    _PLAIN_PNG += [cv2.IMWRITE_PNG_FILTER, cv2.IMWRITE_PNG_FILTER_NONE]
 
+_uncompressed: set[Path] = set()  # folders of frames
 _asked: dict[str, tuple[Path, int, int | None]] = {}  # folder of frames -> video, first and last frame in use
 
 
@@ -117,7 +124,8 @@ def video_length(path: Path) -> int:
 def reserve_videos(paths: Sequence[Path], *, whole: bool = True) -> None:
     """Protect the cached frames of a set's videos, and warn if the set exceeds the cache's size limit.
 
-    Call this before decoding the first of them, which may remove frames of other videos.
+    Call this before decoding the first of them, which may remove frames of other videos. The frames of a set
+    that fits into memory are then stored without compression.
 
     Args:
         paths: The videos.
@@ -128,6 +136,8 @@ def reserve_videos(paths: Sequence[Path], *, whole: bool = True) -> None:
     folders = [_folder(path) for path in paths]
     root = folders[0].parent
     lease(root, [folder.name for folder in folders])
+    if _is_small(map(_size, paths, folders), root):
+        _uncompressed.update(folders)
     if not whole:
         return
     needed, limit = sum(map(_size, paths, folders)), size_limit(root)
@@ -136,6 +146,18 @@ def reserve_videos(paths: Sequence[Path], *, whole: bool = True) -> None:
             "%s: the frames of %d videos take about %s, more than the limit of %s ($VSR_CACHE_GB). They are "
             "kept while in use, then replaced by other sets.", root, len(paths), _readable(needed), _readable(limit),
         )  # fmt: skip
+
+
+def _is_small(sizes: Iterator[float], root: Path) -> bool:
+    """Return whether videos of these sizes, uncompressed, take at most a quarter of the free memory and of the disk.
+
+    Larger sets are read from the disk again and again, where their size counts more than their decoding.
+    """
+    if not root.is_dir():  # the cache is not writable, which is reported later
+        return False
+    room = min(size_limit(root), shutil.disk_usage(root).free, free_memory(torch.device("cpu"))) / 4
+    totals = itertools.accumulate(size or room for size in sizes)  # 0: unknown
+    return all(UNCOMPRESSED * total <= room for total in totals)
 
 
 def _readable(size: float) -> str:
@@ -230,13 +252,15 @@ def _complete(path: Path, folder: Path, first: int, last: int | None) -> tuple[s
         start, stop = missing[0], missing[-1]
         if len(missing) <= end - first:
             log.warning("%s: %d of %d frames are missing in the cache", folder, len(missing), end - first + 1)
-    make_room(folder.parent, _size(path, folder, None if stop is None else stop - start + 1))
+    compress = folder not in _uncompressed
+    size = _size(path, folder, None if stop is None else stop - start + 1)
+    make_room(folder.parent, size if compress else UNCOMPRESSED * size)
     log.info("decoding %s into %s (once)", path, folder)
     began = time.monotonic()
     new = folder.with_name(f".new.{folder.name}")
     shutil.rmtree(new, ignore_errors=True)
     try:
-        decoded = decode_video(path, new, first=start, last=stop, deep=True)
+        decoded = decode_video(path, new, first=start, last=stop, deep=True, compress=compress)
         if stop is not None and decoded < stop - start + 1:
             raise ValueError(f"{path}: expected frames up to {stop}, but the last one is {start + decoded - 1}.")
         _merge(new, folder)
@@ -282,6 +306,7 @@ def decode_video(
     first: int = 0,
     last: int | None = None,
     deep: bool = False,
+    compress: bool = True,
 ) -> int:
     """Write frames of a video into a folder, which appears when it is complete; return their number.
 
@@ -297,6 +322,7 @@ def decode_video(
         first: Number of the first frame, from 0.
         last: Number of the last one, inclusive; None: the video's last.
         deep: Write 16 bits per channel if the video has more than 8; only for .png.
+        compress: False: PNG files of twice the size, which are much faster to write and read.
 
     Raises:
         ValueError: The file cannot be decoded completely.
@@ -305,7 +331,7 @@ def decode_video(
     partial = temporary_beside(folder)
     shutil.rmtree(partial, ignore_errors=True)  # left by a killed process
     partial.mkdir()
-    parameters = _PNG if suffix == ".png" else [cv2.IMWRITE_JPEG_QUALITY, quality]
+    parameters = (_PNG if compress else _PLAIN_PNG) if suffix == ".png" else [cv2.IMWRITE_JPEG_QUALITY, quality]
     logged, count = time.monotonic(), 0
     about = estimated_frames(path) - first if last is None else last - first + 1
     try:
