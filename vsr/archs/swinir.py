@@ -21,6 +21,7 @@ from vsr.archs.blocks import (
 )
 from vsr.archs.edsr import check_range
 from vsr.interfaces import Network
+from vsr.ops import library
 from vsr.ops.window_attention import attend, position_bias, projection, window_attention
 from vsr.ops.window_attention import from_windows as from_windows
 from vsr.ops.window_attention import shifted_window_mask as shifted_window_mask
@@ -29,6 +30,7 @@ from vsr.ops.winograd import Conv2d, in_layout_of
 from vsr.registry import NETWORKS
 
 RGB_MEAN = (0.4488, 0.4371, 0.4040)
+MLP_PIXELS = 1024  # at a time in CPU inference: their hidden features stay in the cache
 
 
 class DropPath(nn.Module):
@@ -115,6 +117,17 @@ class Mlp(nn.Module):
         self.drop = nn.Dropout(drop)
 
     def forward(self, x: Tensor) -> Tensor:
+        in_parts = (
+            library.runs_eagerly_on_cpu(x)
+            and not (torch.is_grad_enabled() or self.training)
+            and x.shape[:-1].numel() > MLP_PIXELS
+            and all(library.is_plain(layer, nn.Linear) for layer in (self.fc1, self.fc2))
+        )
+        if not in_parts:
+            return self._layers(x)
+        return torch.cat([self._layers(part) for part in x.flatten(0, -2).split(MLP_PIXELS)]).unflatten(0, x.shape[:-1])
+
+    def _layers(self, x: Tensor) -> Tensor:
         return self.drop(self.fc2(self.drop(F.gelu(self.fc1(x)))))
 
 
