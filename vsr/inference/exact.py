@@ -62,7 +62,7 @@ def _passing(network: Any) -> PassingNetwork:
         return _TwoPasses(network)
     raise ValueError(
         f"exact: expected a recurrent network that can continue in both directions, such as BasicVSR, got "
-        f"{type(network).__name__}. Remove the option: chunks differ from the whole clip by less than 0.01 dB."
+        f"{type(network).__name__}. Remove the option: chunks differ little from the whole clip."
     )
 
 
@@ -158,7 +158,7 @@ class Borders:
         if needed > free:
             raise OSError(
                 f"exact: expected {needed / 1e9:.2f} GB for features in {self.folder}, but {free / 1e9:.2f} GB are "
-                "free. Free some space, use longer chunks, or remove the option: the difference is less than 0.01 dB."
+                "free. Free some space, use longer chunks, or remove the option: that usually changes little."
             )
 
     def _entered(self, number: int) -> range:

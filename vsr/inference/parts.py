@@ -78,7 +78,7 @@ def restore_part(
         first, stop: The part; 0 <= first <= stop <= len(clip).
         padding: How to fill windows beyond the clip's ends, see ``generate_frame_indices``.
         chunk: Frames that a clip network gets at a time; 0: 60, or 80 if it carries no state to the next chunk (see
-            ``carries``); fewer if memory is short. That changes the result of a recurrent network by less than 0.01 dB.
+            ``carries``); fewer if memory is short. That usually changes a recurrent network's PSNR by under 0.01 dB.
         ahead: Context frames after each chunk for a clip network, which are not restored.
         behind: Context frames before each chunk; if the network carries its state, only before the part.
         tiling: Size of the tiles; None: whole frames, or tiles if memory is short.
