@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator
 from typing import cast
 
 import av.error
+import cv2
 import numpy as np
 from av import VideoFrame
 from av.filter import Graph
@@ -114,7 +115,7 @@ class Pictures:
                     (graph, key), facts = self._graph(frame), new
                 assert graph is not None
                 graph.push(frame)
-                yield from _pulled(graph)
+                yield from _pulled(graph, self._pixels)
             if graph is not None:
                 yield from self._finished(graph, key)
                 graph = None
@@ -126,7 +127,7 @@ class Pictures:
         """Yield the remaining pictures of a graph. Without deinterlacing there are none, and it is kept for reuse."""
         if self._deinterlace:
             graph.push(None)
-            yield from _pulled(graph)
+            yield from _pulled(graph, self._pixels)
         else:
             _keep(graph, key)
 
@@ -156,7 +157,8 @@ class Pictures:
             # planar first: ffmpeg computes it two and a half times faster than packed pixels
             planes = "gbrp" if self._pixels.endswith("24") else "gbrp16le"
             steps += [("scale", f"w={width}:h={height}:{colours}"), ("format", f"pix_fmts={planes}")]
-            steps += [("scale", ""), ("format", f"pix_fmts={self._pixels}"), *self._turn]
+            if self._turn or planes != "gbrp":  # else OpenCV packs the planes, which is faster
+                steps += [("scale", ""), ("format", f"pix_fmts={self._pixels}"), *self._turn]
             key = f"{source} {steps}"
             if idle := _idle.pop(key, None):
                 return idle, key
@@ -175,13 +177,20 @@ class Pictures:
         return graph, key
 
 
-def _pulled(graph: Graph) -> Iterator[Picture]:
+def _pulled(graph: Graph, pixels: str) -> Iterator[Picture]:
     while True:
         try:
             picture = cast(VideoFrame, graph.pull())
         except (av.error.BlockingIOError, av.error.EOFError):  # it needs the next frame, or is empty
             return
-        yield cast("Picture", picture.to_ndarray())
+        yield cast("Picture", _packed(picture, pixels) if picture.format.name == "gbrp" else picture.to_ndarray())
+
+
+def _packed(frame: VideoFrame, pixels: str) -> Picture:
+    """Convert planes of green, blue and red to an array in rgb24 or bgr24."""
+    rows = (np.frombuffer(cast(bytes, plane), np.uint8).reshape(frame.height, -1) for plane in frame.planes)
+    green, blue, red = (plane[:, : frame.width] for plane in rows)
+    return cast("Picture", cv2.merge((red, green, blue) if pixels == "rgb24" else (blue, green, red)))
 
 
 def _keep(graph: Graph, key: str) -> None:
