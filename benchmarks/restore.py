@@ -2,6 +2,9 @@
 
 python benchmarks/restore.py                        EDVR-M on frames of 320x180
 python benchmarks/restore.py --size 640 360 --frames 40 --weights basicvsr_reds4
+
+On a busy machine the two speeds vary by more than their difference. So the last line gives the processor time of
+everything but the network, which is replaced by its stored results: the overhead if no core is idle.
 """
 
 import argparse
@@ -85,6 +88,18 @@ def measure(
     return count / min(loop), count / min(restored)
 
 
+@torch.inference_mode()
+def processor_share(network: torch.nn.Module, source: Path) -> float:
+    """Return the processor time of ``vsr restore`` without the network, divided by that of the network."""
+    clip = InMemory(source)
+    began = time.process_time()
+    results = list(restore_part(network, clip, 0, len(clip)))
+    middle = time.process_time()
+    scale = results[0].shape[-1] / clip.frames[0].shape[-1]
+    restore_files(lambda _: results.pop(0)[None], [source], source.with_name("stored.mp4"), outscale=scale)
+    return (time.process_time() - middle) / (middle - began)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--weights", help="as for vsr restore; default: an EDVR-M with random weights")
@@ -99,8 +114,10 @@ def main() -> None:
         network = edvr_m(given.device)
     with tempfile.TemporaryDirectory() as folder:
         loop, restored = measure(network, tuple(given.size), given.frames, given.rounds, Path(folder))
+        share = processor_share(network, Path(folder, "in.mp4"))
     print(f"plain loop: {loop:.2f} frames a second; vsr restore: {restored:.2f}")
     print(f"reading, encoding and joining add {100 * (loop / restored - 1):.1f} % (the least of {given.rounds} rounds)")
+    print(f"they take {100 * share:.1f} % of the network's processor time")
 
 
 if __name__ == "__main__":
