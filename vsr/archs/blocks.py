@@ -86,7 +86,8 @@ class Upsample(nn.Sequential):
         super().__init__(*layers)
 
     def forward(self, x: Tensor) -> Tensor:
-        out, layers = x, list[Any](self)
+        out = x
+        layers: list[Any] = list(self)
         while layers:
             layer = layers.pop(0)
             shuffle = layers.pop(0).upscale_factor if layers and type(layers[0]) is nn.PixelShuffle else 1
