@@ -127,13 +127,14 @@ def test_two_runs_cannot_write_into_one_folder(tiny: Path, tmp_path: Path, capsy
 
 @pytest.mark.slow
 @pytest.mark.fault
-def test_a_killed_run_is_continued_at_once_though_its_workers_still_live(tiny: Path, tmp_path: Path) -> None:
+def test_a_killed_run_with_workers_is_continued_at_once(tiny: Path, tmp_path: Path) -> None:
     root = tmp_path / "experiments" / "tiny"
     workers = ["--set", "datasets.train.num_worker_per_gpu=2"]
     process = launch("train.py", "-opt", str(tiny), *workers, "train.total_iter=100000")
     try:
         wait_for_steps(root, 4, process)
-        process.kill()  # alone: the workers notice it seconds later
+        process.kill()  # alone, without its workers
+        process.wait()  # it holds the lock until it has ended, which can take longer than starting a fork
         status, output = run("train.py", "-opt", str(tiny), *workers)
     finally:
         kill(process)

@@ -19,6 +19,16 @@ held = locks.lock_file(Path(sys.argv[1]))
 print("held", flush=True)
 sys.stdin.read()
 """
+PARENT = """
+import os, sys
+from pathlib import Path
+from vsr.utils import locks
+
+held = locks.lock_file(Path(sys.argv[1]))
+if os.fork():
+    os._exit(0)  # without releasing the lock
+print(sys.stdin.read())
+"""
 
 
 @pytest.mark.parametrize("kind", ["posix", "filelock"])
@@ -40,3 +50,12 @@ def test_a_second_process_is_refused_with_the_name_of_the_first_until_that_is_ki
         with locks.lock_file(path, wait=True):
             pass
     locks.lock_file(path).close()
+
+
+def test_a_fork_that_outlives_the_holder_does_not_keep_the_lock(tmp_path: Path) -> None:
+    """Only Linux ends the workers of a killed run at once."""
+    command = [sys.executable, "-c", PARENT, tmp_path / ".lock"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as holder:
+        assert holder.wait() == 0
+        locks.lock_file(tmp_path / ".lock").close()
+        assert holder.communicate("still here")[0] == "still here\n"
