@@ -31,6 +31,7 @@ constexpr int kLanes = 8, kRows = 6;  // of 16 registers 12 do
 constexpr int kLanes = 4, kRows = 6;
 #endif
 constexpr int kStrip = 2 * kLanes;
+constexpr int kLine = 16;                         // floats in a line of the cache
 constexpr int64_t kTile = 128;                    // pixels whose strips are worked on together
 constexpr int64_t kWeightBytes = 96 << 10;        // weights that stay in the second-level cache for a tile
 
@@ -144,12 +145,14 @@ VSR_INLINE Vector every_second(Vector a, Vector b, Lanes<I...>) {
 
 // ---- matrix products ----
 
-// sum[i] += rows[i] . strip, for the M rows of k weights.
-template <int M>
+// sum[i] += rows[i] . strip, for the M rows of k weights. kAhead: prefetch the strip by so many floats.
+template <int M, int kAhead = 0>
 VSR_INLINE void multiply(int64_t k, const float* const (&rows)[M], const float* strip, Vector (&sum)[M][2]) {
 #pragma GCC unroll 2
   for (int64_t l = 0; l < k; ++l) {
     const Vector low = load(strip + l * kStrip), high = load(strip + l * kStrip + kLanes);
+    if constexpr (kAhead > 0)
+      for (int at = 0; at < kStrip; at += kLine) __builtin_prefetch(strip + l * kStrip + kAhead + at);
 #pragma GCC unroll 16
     for (int i = 0; i < M; ++i) {
       const float weight = rows[i][l];
@@ -163,9 +166,12 @@ VSR_INLINE void multiply(int64_t k, const float* const (&rows)[M], const float* 
 template <int Most, typename Work>
 VSR_INLINE void in_blocks(int64_t begin, int64_t end, const Work& work) {
   const int64_t rows = end - begin, blocks = (rows + Most - 1) / Most;
-  for (int64_t i = 0; i < blocks; ++i) {
-    const int64_t first = begin + i * rows / blocks;
-    work(first, begin + (i + 1) * rows / blocks - first);
+  int64_t least = Most;  // rows / blocks, without a division: that takes up to 90 cycles
+  while (blocks > 0 && least * blocks > rows) --least;
+  for (int64_t i = 0, first = begin; i < blocks; ++i) {
+    const int64_t number = least + (i < rows - least * blocks);
+    work(first, number);
+    first += number;
   }
 }
 

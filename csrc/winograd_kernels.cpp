@@ -4,6 +4,8 @@
 //
 // Input tiles of 6x6 pixels, the kernels and the products are polynomials' values at 0, +-p, +-1/p and infinity. With
 // p = sqrt(1/2) rounding errors are a fraction of those with the usual 1 and 2: all powers are near 1.
+//
+// A tile is scattered over too many rows for the CPU to predict, so each one prefetches the pixels of the next.
 
 #pragma GCC diagnostic ignored "-Wunused-function"  // what only NAFNet's block needs
 #include "nafnet_block.h"
@@ -17,22 +19,26 @@ using namespace naf;  // vectors and their products
 
 constexpr int kPoints = 36, kSide = 6, kInner = 4;
 constexpr int64_t kTileBytes = 256 << 10;  // of the input tiles that are multiplied together; fits the L2 cache
+constexpr int64_t kTogether = 8 * kRows;   // the most of these tiles
 constexpr int64_t kSummed = 48;            // tiles that are multiplied together for the gradient of the weights
 constexpr int64_t kGap = 16;               // floats that keep the 36 parts of a buffer from sharing lines of the cache
+constexpr int kAhead = 512;                // floats of weights to prefetch: they seldom all fit the L2 cache
 constexpr float kNear = 0.70710678f, kFar = 1.41421356f;  // p, 1 / p; their squares are 1/2 and 2
 
 int64_t strips(const Convolution& c) { return (c.outputs + kStrip - 1) / kStrip; }
 
 int64_t blocks(const Convolution& c) { return (c.side + 2) / 3; }  // of a kernel's side
 
-int64_t block_weights(const Convolution& c) { return kPoints * c.inputs * kStrip; }  // of a strip
+int64_t point_weights(const Convolution& c) { return c.inputs * kStrip + kGap; }  // of a strip
+
+int64_t block_weights(const Convolution& c) { return kPoints * point_weights(c); }
 
 int64_t packed(const Convolution& c) { return strips(c) * blocks(c) * blocks(c) * block_weights(c); }
 
 // Tiles that are worked on together.
 int64_t together(const Convolution& c) {
   const int64_t fitting = kTileBytes / int64_t(kPoints * sizeof(float)) / c.inputs / kRows * kRows;
-  return fitting < kRows ? kRows : fitting > 8 * kRows ? 8 * kRows : fitting;
+  return fitting < kRows ? kRows : fitting > kTogether ? kTogether : fitting;
 }
 
 struct Scratch {  // steps between the 36 parts, and the whole
@@ -113,11 +119,11 @@ void transform_kernels(const Convolution& c, const float* weight, int64_t n, int
   for (int j = 0; j < kSide; ++j) {
     Vector column[kSide];
     of_kernel({rows[0][j], rows[1][j], rows[2][j]}, column);
-    for (int i = 0; i < kSide; ++i) store(to + (i * kSide + j) * c.inputs * kStrip, column[i]);
+    for (int i = 0; i < kSide; ++i) store(to + (i * kSide + j) * point_weights(c), column[i]);
   }
 }
 
-// Strips: (outputs / kStrip, blocks, blocks, 36, inputs, kStrip).
+// Strips: (outputs / kStrip, blocks, blocks, 36, inputs, kStrip), with a gap after each of the 36.
 void pack(const Convolution& c, const float* weight, float* packed, int64_t first, int64_t last) {
   const int64_t n = blocks(c), taps = c.side * c.side;
   for (int64_t i = first * n * n; i < last * n * n; ++i) {
@@ -136,9 +142,15 @@ struct Place {  // of a tile: its sample, and its upper left pixel of the output
   int64_t sample, y, x;
 };
 
-Place place_of(const Convolution& c, int64_t tile) {
+// Writes the places of `tiles` tiles from number `first` on.
+void find_places(const Convolution& c, int64_t first, int64_t tiles, Place* places) {
   const int64_t across = (c.width + kInner - 1) / kInner, down = (c.height + kInner - 1) / kInner;
-  return {tile / (across * down), tile / across % down * kInner, tile % across * kInner};
+  Place next{first / (across * down), first / across % down * kInner, first % across * kInner};
+  for (int64_t t = 0; t < tiles; ++t) {
+    places[t] = next;
+    if ((next.x += kInner) < c.width) continue;
+    next = next.y + kInner < c.height ? Place{next.sample, next.y + kInner, 0} : Place{next.sample + 1, 0, 0};
+  }
 }
 
 // Writes the 36 values of each channel of a tile, `step` apart. `row`, `column`: steps between its pixels.
@@ -148,7 +160,10 @@ void transform_input(const float* from, int64_t row, int64_t column, int64_t cha
     for (int j = 0; j < kSide; ++j) {
       Vector pixels[kSide], values[kSide];
 #pragma GCC unroll 6
-      for (int i = 0; i < kSide; ++i) pixels[i] = load(from + i * row + j * column + at);
+      for (int i = 0; i < kSide; ++i) {
+        pixels[i] = load(from + i * row + j * column + at);
+        if (j >= kSide - kInner) __builtin_prefetch(from + i * row + (j + kInner) * column + at);
+      }
       of_input(pixels, values);
 #pragma GCC unroll 6
       for (int i = 0; i < kSide; ++i) half[i][j] = values[i];
@@ -185,7 +200,7 @@ void read_tile(const Convolution& c, const Place& place, int64_t down, int64_t a
 
 // Turns the products of a tile, `step` apart, into pixels of `n` outputs from `output` on.
 void write_tile(const Convolution& c, const Place& place, const float* products, int64_t step, int64_t output,
-                int64_t n, const float* add, float* out) {
+                int64_t n, Vector bias, const float* add, float* out) {
   Vector half[kInner][kSide];
   for (int j = 0; j < kSide; ++j) {
     Vector values[kSide], pixels[kInner];
@@ -195,9 +210,6 @@ void write_tile(const Convolution& c, const Place& place, const float* products,
 #pragma GCC unroll 4
     for (int i = 0; i < kInner; ++i) half[i][j] = pixels[i];
   }
-  Vector bias = {};
-  if (c.bias)
-    for (int64_t lane = 0; lane < n; ++lane) bias[lane] = c.bias[output + lane];
   for (int64_t i = 0; i < kInner && place.y + i < c.height; ++i) {
     Vector pixels[kInner];
     of_output(half[i], pixels);
@@ -205,6 +217,7 @@ void write_tile(const Convolution& c, const Place& place, const float* products,
     for (int64_t j = 0; j < kInner && place.x + j < c.width; ++j, at += c.outputs) {
       Vector value = pixels[j] + bias;
       value = value > 0.0f ? value : value * c.slope;
+      __builtin_prefetch(out + at + kInner * c.outputs, 1);
       if (n == kLanes) {
         store(out + at, add ? value + load(add + at) : value);
       } else {
@@ -223,7 +236,7 @@ void multiply_tiles(int64_t tiles, int64_t inputs, int64_t row, const float* fro
       Vector sum[M][2] = {};
 #pragma GCC unroll 16
       for (int i = 0; i < M; ++i) rows[i] = from + (first + i) * row;
-      multiply<M>(inputs, rows, weights, sum);
+      multiply<M, kAhead>(inputs, rows, weights, sum);
 #pragma GCC unroll 16
       for (int i = 0; i < M; ++i) {
         float* place = to + (first + i) * kStrip;
@@ -241,21 +254,25 @@ void run(const Convolution& c, const float* packed, const float* x, const float*
   const int64_t most = together(c), n = blocks(c);
   for (int64_t begin = first; begin < last; begin += most) {
     const int64_t tiles = last - begin < most ? last - begin : most;
+    Place places[kTogether];
+    find_places(c, begin, tiles, places);
     for (int64_t block = 0; block < n * n; ++block) {
       for (int64_t t = 0; t < tiles; ++t)
-        read_tile(c, place_of(c, begin + t), block / n * 3, block % n * 3, x, patch, s.row, inputs + t * s.row,
+        read_tile(c, places[t], block / n * 3, block % n * 3, x, patch, s.row, inputs + t * s.row,
                   s.inputs);
       for (int64_t strip = 0; strip < strips(c); ++strip) {
         float* products = results + (n > 1 ? strip * kPoints * s.outputs : 0);
         const float* weights = packed + (strip * n * n + block) * block_weights(c);
         for (int point = 0; point < kPoints; ++point)
-          multiply_tiles(tiles, c.inputs, s.row, inputs + point * s.inputs, weights + point * c.inputs * kStrip,
+          multiply_tiles(tiles, c.inputs, s.row, inputs + point * s.inputs, weights + point * point_weights(c),
                          block > 0, products + point * s.outputs);
         for (int64_t half = 0; half < kStrip && block + 1 == n * n; half += kLanes) {
           const int64_t output = strip * kStrip + half, left = c.outputs - output;
+          Vector bias = {};
+          for (int64_t lane = 0; c.bias && lane < kLanes && lane < left; ++lane) bias[lane] = c.bias[output + lane];
           for (int64_t t = 0; t < tiles && left > 0; ++t)
-            write_tile(c, place_of(c, begin + t), products + t * kStrip + half, s.outputs, output,
-                       left < kLanes ? left : kLanes, add, out);
+            write_tile(c, places[t], products + t * kStrip + half, s.outputs, output,
+                       left < kLanes ? left : kLanes, bias, add, out);
         }
       }
     }
@@ -288,6 +305,7 @@ void read_gradient(const Convolution& c, const Place& place, const float* grad, 
             grad + (((place.sample * c.height + place.y + i) * c.width) + place.x + j) * c.outputs + output;
         if (left >= kLanes) {
           pixels[j] = load(from);
+          __builtin_prefetch(from + kInner * c.outputs);
         } else {
           for (int64_t lane = 0; lane < left; ++lane) pixels[j][lane] = from[lane];
         }
@@ -314,10 +332,12 @@ void add_products(int64_t tiles, int64_t channels, const float* inputs, int64_t 
       for (int i = 0; i < M; ++i) {
         sum[i][0] = load(place + i * kStrip);
         sum[i][1] = load(place + i * kStrip + kLanes);
+        for (int at = 0; at < kStrip; at += kLine) __builtin_prefetch(place + (M + i) * kStrip + at, 1);
       }
       for (int64_t t = 0; t < tiles; ++t) {
         const float* input = inputs + t * row + first;
         const Vector low = load(outputs + t * strips_row), high = load(outputs + t * strips_row + kLanes);
+        __builtin_prefetch(input + 2 * M - 1);  // for the next block, like the sums
 #pragma GCC unroll 16
         for (int i = 0; i < M; ++i) {
           sum[i][0] += input[i] * low;
@@ -341,16 +361,18 @@ void sum(const Convolution& c, const float* x, const float* grad, int64_t first,
   std::memset(outputs, 0, kPoints * s.outputs * sizeof(float));  // the last strip may be wider than the last vector
   for (int64_t begin = first; begin < last; begin += kSummed) {
     const int64_t tiles = last - begin < kSummed ? last - begin : kSummed;
+    Place places[kSummed];
+    find_places(c, begin, tiles, places);
     for (int64_t t = 0; t < tiles; ++t)
-      read_gradient(c, place_of(c, begin + t), grad, outputs + t * s.strips_row, s.outputs);
+      read_gradient(c, places[t], grad, outputs + t * s.strips_row, s.outputs);
     for (int64_t block = 0; block < n * n; ++block) {
       for (int64_t t = 0; t < tiles; ++t)
-        read_tile(c, place_of(c, begin + t), block / n * 3, block % n * 3, x, patch, s.row, inputs + t * s.row,
+        read_tile(c, places[t], block / n * 3, block % n * 3, x, patch, s.row, inputs + t * s.row,
                   s.inputs);
       for (int point = 0; point < kPoints; ++point)
         for (int64_t strip = 0; strip < strips(c); ++strip)
           add_products(tiles, c.inputs, inputs + point * s.inputs, s.row, outputs + point * s.outputs + strip * kStrip,
-                       s.strips_row, sums + (strip * n * n + block) * block_weights(c) + point * c.inputs * kStrip);
+                       s.strips_row, sums + (strip * n * n + block) * block_weights(c) + point * point_weights(c));
     }
   }
 }
@@ -364,7 +386,7 @@ void unpack(const Convolution& c, const float* sums, float* grad_weight, int64_t
       Vector rows[3][kSide], taps[3][3];
       for (int j = 0; j < kSide; ++j) {
         Vector values[kSide], column[3];
-        for (int k = 0; k < kSide; ++k) values[k] = load(from + (k * kSide + j) * c.inputs * kStrip);
+        for (int k = 0; k < kSide; ++k) values[k] = load(from + (k * kSide + j) * point_weights(c));
         to_kernel_gradient(values, column);
         for (int k = 0; k < 3; ++k) rows[k][j] = column[k];
       }
