@@ -108,6 +108,8 @@ def decoding(folder: Path) -> dict[str, float]:
     }
     least = dict.fromkeys(readers, float("inf"))
     for name, (pattern, read) in 3 * list(readers.items()):
+        for path in folder.glob(pattern):
+            path.touch()  # vsr keeps the headers of unchanged videos
         began = time.process_time()
         for path in folder.glob(pattern):
             read(path)

@@ -153,3 +153,10 @@ def test_a_forked_process_reads_what_its_parent_has_read(tmp_path: Path) -> None
 def _note_numbers(path: Path, target: Path) -> None:
     multiprocessing.current_process().answer()  # as loader workers do: one that hangs in fork is replaced
     target.write_text(str(numbers(read_pictures(path))))
+
+
+def test_the_header_is_read_again_when_the_file_changes(tmp_path: Path) -> None:
+    path = write_video(tmp_path / "a.mp4", counting(5, 48, 64))
+    assert (promised_frames(path), reader.read_header(path).width) == (5, 64)
+    write_video(path, counting(7, 48, 96))
+    assert (promised_frames(path), reader.read_header(path).width) == (7, 96)

@@ -6,7 +6,7 @@ import itertools
 import logging
 from collections.abc import Callable, Generator, Iterator
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import av
 import av.error
@@ -35,6 +35,7 @@ _COVERS = Disposition.attached_pic | Disposition.timed_thumbnails
 _BROADCAST = ("mpegts", "mpeg", "mpegvideo", "h264", "hevc", "dv")  # without a header: recordings may start anywhere
 _Take = Callable[[int, int | None], Generator[VideoFrame]]
 _TORN = 3  # maximum distance, in packets, of a broken packet from the end of a cut recording
+_MOST_HEADERS = 1 << 16  # that are kept; Vimeo-90K has 64612 training clips
 
 _cpu_only: set[Path] = set()  # videos on which the hardware decoder has failed
 
@@ -64,9 +65,7 @@ def read_pictures(
 
 def is_deep(path: Path) -> bool:
     """Return whether a video has more than 8 bits per channel; raise ValueError if it is not a video."""
-    with open_stream(path) as (_, stream):
-        pixels = stream.codec_context.format
-        return pixels is not None and max(part.bits for part in pixels.components) > 8
+    return read_header(path).deep
 
 
 def convert_frames(
@@ -81,8 +80,7 @@ def convert_frames(
     Raises:
         ValueError: The file is not a video, or damaged.
     """
-    with open_stream(path) as (_, stream):
-        deinterlace = deinterlacer(stream)
+    deinterlace = read_header(path).deinterlace
     around = 1 if deinterlace else 0  # number of neighbouring frames that affect a picture
     start = max(0, first - around)
     take = take or functools.partial(frames_between, path)
@@ -108,10 +106,7 @@ def promised_frames(path: Path) -> int | None:
     Raises:
         ValueError: The file is not a video.
     """
-    with open_stream(path) as (container, stream):
-        if stream.frames == 0 or not one_to_one(stream) or container.format.name not in ("avi", _MP4):
-            return None
-        return sum(1 for entry in stream.index_entries if entry.size and not entry.is_discard)
+    return read_header(path).promised
 
 
 def estimated_frames(path: Path) -> int:
@@ -120,12 +115,48 @@ def estimated_frames(path: Path) -> int:
     Raises:
         ValueError: The file is not a video.
     """
+    return read_header(path).estimated
+
+
+class Header(NamedTuple):
+    """What a video file says about its video stream."""
+
+    codec: str
+    width: int
+    height: int
+    deep: bool  # see is_deep
+    deinterlace: str | None  # see deinterlacer
+    promised: int | None  # see promised_frames
+    estimated: int  # see estimated_frames
+
+
+def read_header(path: Path) -> Header:
+    """Return the header of a video. It is kept until the file changes, because ffmpeg decodes a frame to open one.
+
+    Raises:
+        ValueError: The file is not a video.
+    """
+    status = read_again(path.stat, path)
+    return _header(path, (status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns))
+
+
+@functools.lru_cache(_MOST_HEADERS)
+def _header(path: Path, version: tuple[int, ...]) -> Header:
     with open_stream(path) as (container, stream):
-        if stream.frames:
-            return stream.frames
+        context, promised = stream.codec_context, None
+        if stream.frames and one_to_one(stream) and container.format.name in ("avi", _MP4):
+            promised = sum(1 for entry in stream.index_entries if entry.size and not entry.is_discard)
         ticks, base = stream.duration, stream.time_base
         seconds = ticks * base if ticks and base else (container.duration or 0) / av.time_base
-        return round(seconds * (stream.average_rate or 0))
+        return Header(
+            codec=context.codec.canonical_name,
+            width=stream.width,
+            height=stream.height,
+            deep=context.format is not None and max(part.bits for part in context.format.components) > 8,
+            deinterlace=deinterlacer(stream),
+            promised=promised,
+            estimated=stream.frames or round(seconds * (stream.average_rate or 0)),
+        )
 
 
 def check_whole(path: Path) -> None:
@@ -195,8 +226,7 @@ def frames_between(path: Path, start: int, stop: int | None, timeline: Timeline 
 def _hardware_for(path: Path) -> HWAccel | None:
     if path in _cpu_only or (hardware := hardware_decoder()) is None:
         return None
-    with open_stream(path) as (_, stream):
-        return hardware if stream.codec_context.codec.canonical_name in EXACT_CODECS else None
+    return hardware if read_header(path).codec in EXACT_CODECS else None
 
 
 def _between(

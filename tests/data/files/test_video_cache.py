@@ -5,6 +5,7 @@ import threading
 from pathlib import Path
 from unittest import mock
 
+import av
 import cv2
 import numpy as np
 import pytest
@@ -38,6 +39,13 @@ def test_the_frames_of_a_video_come_in_order_and_in_rgb(video: Path) -> None:
     means = [read_image(folder / file).mean((0, 1)) for file in files]
     expected = [(20 * frame, 60, 30) for frame in range(10)]
     np.testing.assert_allclose(means, expected, atol=4)  # JPEG's error
+
+
+def test_a_video_is_opened_once_for_its_header_and_once_for_its_frames(video: Path) -> None:
+    with mock.patch.object(av, "open", wraps=av.open) as opened:
+        video_cache.reserve_videos([video])
+        frames_of_video(video)
+    assert opened.call_count == 2
 
 
 def test_a_video_is_decoded_once_whatever_its_path_and_time(video: Path, caplog: pytest.LogCaptureFixture) -> None:

@@ -2,7 +2,6 @@
 
 import contextlib
 import errno
-import functools
 import itertools
 import logging
 import os
@@ -27,8 +26,8 @@ from vsr.media.reader import (
     count_frames,
     estimated_frames,
     is_deep,
-    open_stream,
     promised_frames,
+    read_header,
     read_pictures,
 )  # fmt: skip
 from vsr.utils.drives import read_again
@@ -199,13 +198,12 @@ def _folder(path: Path) -> Path:
     read_again(path.stat, path)  # report a missing video before any error of the cache
     root = cache_root() / "frames"
     content = identity(path, root / ".known")[:16]
-    way = f"{DECODING}-16" if _has_deep_frames(path, content) else f"{DECODING}"
+    way = f"{DECODING}-16" if _has_deep_frames(path) else f"{DECODING}"
     readable = re.sub(r"[^A-Za-z0-9._-]+", "_", path.stem)[:60].lstrip(".")
     return root / first_name(root / ".known" / f"{content}-{way}", f"{readable}-{content}-{way}")
 
 
-@functools.cache
-def _has_deep_frames(path: Path, content: str) -> bool:
+def _has_deep_frames(path: Path) -> bool:
     """Return whether a video has more than 8 bits per channel; False if it is not a video (reported later)."""
     try:
         return is_deep(path)
@@ -290,9 +288,8 @@ def _size(path: Path, folder: Path, frames: int | None = None) -> float:
         if isinstance(size := read_record(folder).get("bytes"), int):
             return size
         frames = estimated_frames(path)
-    with open_stream(path) as (_, stream):
-        each = BYTES_A_DEEP_PIXEL if folder.name.endswith("-16") else BYTES_A_PIXEL
-        return frames * stream.width * stream.height * each
+    header = read_header(path)
+    return frames * header.width * header.height * (BYTES_A_DEEP_PIXEL if header.deep else BYTES_A_PIXEL)
 
 
 def decode_video(
