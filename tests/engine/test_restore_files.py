@@ -1,6 +1,8 @@
 """``vsr restore`` with a network that enlarges and is quick: which files come out, and what a stopped job leaves."""
 
 import os
+import time
+from unittest import mock
 
 import av
 import numpy as np
@@ -248,8 +250,22 @@ def test_a_job_that_is_killed_right_after_joining_knows_its_video(tmp_path, monk
         with pytest.raises(KeyboardInterrupt):
             restore_files(Doubled(), [source], target)
     network = Doubled()
+    assert (tmp_path / "out.mp4.parts").is_dir()
     assert restore_files(network, [source], target).finished == [(source, target)]
     assert network.calls == 0
+    assert not (tmp_path / "out.mp4.parts").exists()
+
+
+def test_a_finished_job_keeps_the_parts_of_a_later_one(tmp_path):
+    source, target = write_video(tmp_path / "in.mp4", counting(9)), tmp_path / "out.mp4"
+    restore_files(Doubled(), [source], target)
+    os.utime(target, (time.time() - 5,) * 2)
+    with mock.patch("vsr.inference.video_files.join", side_effect=KeyboardInterrupt), pytest.raises(KeyboardInterrupt):
+        restore_files(Doubled(), [source], target, crf=30, overwrite=True)
+    parts, network = sorted(tmp_path.glob("out.mp4.parts/*/*.mp4")), Doubled()
+    restore_files(network, [source], target)
+    assert network.calls == 0
+    assert sorted(tmp_path.glob("out.mp4.parts/*/*.mp4")) == parts != []
 
 
 def test_frames_are_resized_and_rounded_on_the_device_of_the_network(tmp_path, monkeypatch):

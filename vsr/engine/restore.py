@@ -17,7 +17,7 @@ from vsr.inference.arrays import restore as restore_frames
 from vsr.inference.photo import Alpha, check_outscale
 from vsr.inference.photos import Outcome, fingerprint, restore_photos
 from vsr.inference.tiles import Restorer
-from vsr.inference.video_files import VideoJob, compare_videos, folder_beside, scale_of
+from vsr.inference.video_files import VideoJob, compare_videos, folder_beside, remove_joined_parts, scale_of
 from vsr.inference.video_job import restore_clip
 from vsr.interfaces import Array
 from vsr.media.encoders import CONTAINERS
@@ -180,6 +180,7 @@ def restore_clip_file(
     done = results is not None and results.has(target.name, [source])
     if done:
         log.info("%s was already restored in the same way", target)
+        remove_joined_parts(target)
         if not options.get("compare"):
             return True
     clip: VideoSource | FrameFolder

@@ -180,3 +180,12 @@ class Segments:
 def folder_beside(target: Path) -> Path:
     """Return the folder for the segments of an unfinished video."""
     return target.with_name(f"{target.name}.parts")
+
+
+def remove_joined_parts(target: Path) -> None:
+    """Remove what a job has left that was killed after joining a video; keep the parts of a later, unfinished job."""
+    folder = folder_beside(target)
+    with contextlib.suppress(OSError):  # another process is removing them
+        parts = [path for path in folder.rglob("*") if path.is_file() and path.suffix != ".lock"]
+        if all(path.stat().st_mtime_ns <= target.stat().st_mtime_ns for path in parts):
+            shutil.rmtree(folder)
