@@ -52,28 +52,27 @@ struct Factor {  // a matrix, and the floats between its rows and between its co
 };
 
 // to (rows, kStrip) = start + left (rows, inner) * right (inner, kStrip). `step`: floats between the rows of `right`,
-// `start` and `to`. `start` may be null.
+// `start` and `to`. `start` may be null. kHalves = 1: only the first kLanes columns.
+template <int kHalves = 2>
 VSR_STAGE void multiply_strip(int64_t rows, int64_t inner, Factor left, const float* right, int64_t step,
                               const float* start, float* to) {
   in_blocks<kRows>(0, rows, [&](int64_t first, int64_t number) VSR_LAMBDA {
     with_constant<kRows>(number, [&]<int M>() VSR_LAMBDA {
-      Vector sum[M][2];
+      Vector sum[M][kHalves];
 #pragma GCC unroll 16
-      for (int i = 0; i < M; ++i) {
-        sum[i][0] = start ? load(start + (first + i) * step) : Vector{};
-        sum[i][1] = start ? load(start + (first + i) * step + kLanes) : Vector{};
-      }
+      for (int i = 0; i < M; ++i)
+        for (int h = 0; h < kHalves; ++h) sum[i][h] = start ? load(start + (first + i) * step + h * kLanes) : Vector{};
       const float* column = left.data + first * left.down;
       for (int64_t l = 0; l < inner; ++l, column += left.across) {
-        const Vector low = load(right + l * step), high = load(right + l * step + kLanes);
+        Vector values[kHalves];
+        for (int h = 0; h < kHalves; ++h) values[h] = load(right + l * step + h * kLanes);
 #pragma GCC unroll 16
-        for (int i = 0; i < M; ++i) {
-          sum[i][0] += column[i * left.down] * low;
-          sum[i][1] += column[i * left.down] * high;
-        }
+        for (int i = 0; i < M; ++i)
+          for (int h = 0; h < kHalves; ++h) sum[i][h] += column[i * left.down] * values[h];
       }
 #pragma GCC unroll 16
-      for (int i = 0; i < M; ++i) store_some(to + (first + i) * step, sum[i][0], sum[i][1], kStrip);
+      for (int i = 0; i < M; ++i)
+        for (int h = 0; h < kHalves; ++h) store(to + (first + i) * step + h * kLanes, sum[i][h]);
     });
   });
 }
@@ -95,13 +94,24 @@ void list_tokens(const Attention& a, int64_t window, int64_t margin, int64_t fra
   }
 }
 
+// Prefetches a head's channels of the token one window further right, which the next task uses. The CPU does not
+// predict them: they are a small part of each pixel. `step`: floats between the tokens of neighbouring pixels.
+VSR_INLINE void prefetch_next(const Attention& a, const float* channels, int64_t step) {
+  const float* next = channels + a.size * step;
+  for (int64_t c = 0; c < a.depth; c += kLine) __builtin_prefetch(next + c, 0, 2);
+  __builtin_prefetch(next + a.depth - 1, 0, 2);
+}
+
 // Copies a head's channels of `n` tokens to rows.
-void read_rows(const Attention& a, Tokens from, int64_t head, const Token* tokens, int64_t n, int64_t row, float* to) {
+void read_rows(const Attention& a, Tokens from, int64_t frames, int64_t head, const Token* tokens, int64_t n,
+               int64_t row, float* to) {
   for (int64_t i = 0; i < n; ++i, to += row) {
     if (tokens[i].index < 0) {
       std::memset(to, 0, a.depth * sizeof(float));
     } else {
-      std::memcpy(to, from.data + tokens[i].index * from.step + head * a.depth, a.depth * sizeof(float));
+      const float* channels = from.data + tokens[i].index * from.step + head * a.depth;
+      std::memcpy(to, channels, a.depth * sizeof(float));
+      prefetch_next(a, channels, frames * from.step);
     }
   }
 }
@@ -112,6 +122,7 @@ void add_rows(const Attention& a, const Work& w, int64_t head, float* rows, floa
     if (w.keys[i].index < 0) continue;
     float* to = image + (w.keys[i].index * a.heads + head) * a.depth;
     for (int64_t c = 0; c < a.depth; ++c) to[c] += factor * rows[i * w.row + c];
+    prefetch_next(a, to, a.key_frames * a.heads * a.depth);
   }
   std::memset(rows, 0, a.keys * w.row * sizeof(float));
 }
@@ -121,8 +132,8 @@ int64_t start_task(const Attention& a, const Work& w, int64_t task) {
   const int64_t windows = a.batch * (a.height / a.size) * (a.width / a.size), head = task / windows;
   list_tokens(a, task % windows, 0, a.query_frames, w.queries);
   list_tokens(a, task % windows, a.margin, a.key_frames, w.keys);
-  read_rows(a, a.k, head, w.keys, a.keys, w.row, w.k);
-  read_rows(a, a.v, head, w.keys, a.keys, w.row, w.v);
+  read_rows(a, a.k, a.key_frames, head, w.keys, a.keys, w.row, w.k);
+  read_rows(a, a.v, a.key_frames, head, w.keys, a.keys, w.row, w.v);
   return head;
 }
 
@@ -139,7 +150,7 @@ struct Strip {
 
 // Copies the strip's tokens to `rows` and, times a factor, to w.transposed.
 void read_strip(const Attention& a, const Work& w, const Strip& s, Tokens from, float factor, float* rows) {
-  read_rows(a, from, s.head, s.tokens, s.n, w.row, rows);
+  read_rows(a, from, a.query_frames, s.head, s.tokens, s.n, w.row, rows);
   for (int64_t c = 0; c < a.depth; ++c)
     for (int64_t i = 0; i < kStrip; ++i) w.transposed[c * kStrip + i] = factor * rows[i * w.row + c];
 }
@@ -151,6 +162,7 @@ void write_sums(const Attention& a, const Work& w, const Strip& s, const float* 
   for (int64_t i = 0; i < s.n; ++i) {
     float* to = image + (s.tokens[i].index * a.heads + s.head) * a.depth;
     for (int64_t c = 0; c < a.depth; ++c) to[c] = factor * w.transposed[c * kStrip + i];
+    prefetch_next(a, to, a.query_frames * a.heads * a.depth);
   }
 }
 
@@ -219,8 +231,9 @@ void backward(const Attention& a, const float* bias, const Gradients& grad, int6
       softmax_backward(a, w, grad.bias + s.bias);
       write_sums(a, w, s, w.k, w.grad_logits, a.scale, grad.q);
       for (int64_t c = 0; c < a.depth; c += kStrip) {  // here the lanes are channels
-        multiply_strip(a.keys, s.n, {w.grad_logits, kStrip, 1}, w.q + c, w.row, w.grad_k + c, w.grad_k + c);
-        multiply_strip(a.keys, s.n, {w.weights, kStrip, 1}, w.grad_out + c, w.row, w.grad_v + c, w.grad_v + c);
+        const auto multiply = a.depth - c > kLanes ? multiply_strip<2> : multiply_strip<1>;
+        multiply(a.keys, s.n, {w.grad_logits, kStrip, 1}, w.q + c, w.row, w.grad_k + c, w.grad_k + c);
+        multiply(a.keys, s.n, {w.weights, kStrip, 1}, w.grad_out + c, w.row, w.grad_v + c, w.grad_v + c);
       }
     }
     add_rows(a, w, head, w.grad_k, a.scale, grad.k);

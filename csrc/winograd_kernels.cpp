@@ -258,8 +258,7 @@ void run(const Convolution& c, const float* packed, const float* x, const float*
     find_places(c, begin, tiles, places);
     for (int64_t block = 0; block < n * n; ++block) {
       for (int64_t t = 0; t < tiles; ++t)
-        read_tile(c, places[t], block / n * 3, block % n * 3, x, patch, s.row, inputs + t * s.row,
-                  s.inputs);
+        read_tile(c, places[t], block / n * 3, block % n * 3, x, patch, s.row, inputs + t * s.row, s.inputs);
       for (int64_t strip = 0; strip < strips(c); ++strip) {
         float* products = results + (n > 1 ? strip * kPoints * s.outputs : 0);
         const float* weights = packed + (strip * n * n + block) * block_weights(c);
@@ -367,8 +366,7 @@ void sum(const Convolution& c, const float* x, const float* grad, int64_t first,
       read_gradient(c, places[t], grad, outputs + t * s.strips_row, s.outputs);
     for (int64_t block = 0; block < n * n; ++block) {
       for (int64_t t = 0; t < tiles; ++t)
-        read_tile(c, places[t], block / n * 3, block % n * 3, x, patch, s.row, inputs + t * s.row,
-                  s.inputs);
+        read_tile(c, places[t], block / n * 3, block % n * 3, x, patch, s.row, inputs + t * s.row, s.inputs);
       for (int point = 0; point < kPoints; ++point)
         for (int64_t strip = 0; strip < strips(c); ++strip)
           add_products(tiles, c.inputs, inputs + point * s.inputs, s.row, outputs + point * s.outputs + strip * kStrip,
