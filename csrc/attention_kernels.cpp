@@ -231,9 +231,9 @@ void backward(const Attention& a, const float* bias, const Gradients& grad, int6
       softmax_backward(a, w, grad.bias + s.bias);
       write_sums(a, w, s, w.k, w.grad_logits, a.scale, grad.q);
       for (int64_t c = 0; c < a.depth; c += kStrip) {  // here the lanes are channels
-        const auto multiply = a.depth - c > kLanes ? multiply_strip<2> : multiply_strip<1>;
-        multiply(a.keys, s.n, {w.grad_logits, kStrip, 1}, w.q + c, w.row, w.grad_k + c, w.grad_k + c);
-        multiply(a.keys, s.n, {w.weights, kStrip, 1}, w.grad_out + c, w.row, w.grad_v + c, w.grad_v + c);
+        const auto add_product = a.depth - c > kLanes ? multiply_strip<2> : multiply_strip<1>;
+        add_product(a.keys, s.n, {w.grad_logits, kStrip, 1}, w.q + c, w.row, w.grad_k + c, w.grad_k + c);
+        add_product(a.keys, s.n, {w.weights, kStrip, 1}, w.grad_out + c, w.row, w.grad_v + c, w.grad_v + c);
       }
     }
     add_rows(a, w, head, w.grad_k, a.scale, grad.k);

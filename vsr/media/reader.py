@@ -23,6 +23,7 @@ from vsr.media.hardware import EXACT_CODECS, hardware_decoder
 from vsr.media.pictures import Picture, Pictures, deinterlacer
 from vsr.media.timeline import Timeline, every_packet_shows, one_to_one, read_timeline
 from vsr.utils.drives import read_again
+from vsr.utils.files import file_version
 
 log = logging.getLogger(__name__)
 
@@ -119,7 +120,7 @@ def estimated_frames(path: Path) -> int:
 
 
 class Header(NamedTuple):
-    """What a video file says about its video stream."""
+    """The codec, size, format and number of frames of a file's video stream."""
 
     codec: str
     width: int
@@ -136,8 +137,7 @@ def read_header(path: Path) -> Header:
     Raises:
         ValueError: The file is not a video.
     """
-    status = read_again(path.stat, path)
-    return _header(path, (status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns))
+    return _header(path, read_again(lambda: file_version(path), path))
 
 
 @functools.lru_cache(_MOST_HEADERS)

@@ -285,3 +285,12 @@ def _save_as_utf8(encoding: str) -> str:
         "Save it as UTF-8: in an editor by 'Save as', in PowerShell by 'Set-Content -Encoding utf8', "
         f"elsewhere by 'iconv -f {encoding} -t UTF-8 OLD > NEW'."
     )
+
+
+def file_version(path: Path) -> tuple[int, ...]:
+    """Return numbers that change when a file is written or replaced.
+
+    They include ctime, which programs cannot set: this detects a new file with the old size and date.
+    """
+    status = path.stat()
+    return status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from filelock import FileLock
 
-from vsr.utils.files import atomic_write
+from vsr.utils.files import atomic_write, file_version
 
 _PART = 1 << 20  # bytes read at once
 _MOST_PARTS = 1024  # files up to 1 GB are read completely; of larger ones as many parts, evenly spaced
@@ -31,9 +31,7 @@ def identity(path: Path, memory: Path) -> str:
     Args:
         memory: Has a small file for each video that was read.
     """
-    state = os.stat(path)
-    # Compare ctime, which cannot be set by programs: this detects a new file with the old size and date.
-    facts = (os.path.realpath(path), state.st_ino, state.st_size, state.st_mtime_ns, state.st_ctime_ns)
+    facts = (os.path.realpath(path), *file_version(path))
     known = memory / hashlib.sha256("\0".join(map(str, facts)).encode(errors="surrogateescape")).hexdigest()[:32]
     try:
         found = known.read_text(encoding="ascii")
