@@ -11,7 +11,7 @@ The time comes from convolutions of frames instead of clips, from dense layers w
 whole frame from one frame at a time; the memory from bands of rows, and in training from attention and feed-forward
 parts that are computed again in the backward pass (kept, they take 4 % less time and twice the memory).
 
-The plain form (tests/naive_fmanet.py) follows the paper: convolutions of clips, dense layers that join what they see,
+The plain form (naive_fmanet.py in tests/support) follows the paper: convolutions of clips, concatenating dense layers,
 filters with unfold, whole tensors throughout. Both forms have the same weights; the differences of their results
 are printed. Times are the shortest CPU times of several alternating rounds (--rounds 0: of a single run, without
 differences). Memory is the peak growth of a new process's resident set beyond weights and inputs; it includes the
@@ -35,7 +35,7 @@ from torch.utils._python_dispatch import TorchDispatchMode
 from torch.utils._pytree import tree_leaves
 
 ROOT = Path(__file__).parent.parent
-sys.path[:0] = [str(ROOT), str(ROOT / "tests")]
+sys.path[:0] = [str(ROOT), str(ROOT / "tests" / "support")]
 
 import naive_fmanet as plain  # noqa: E402
 

@@ -101,8 +101,8 @@ def end(process: subprocess.Popen[bytes]) -> None:
 def write_rows(function: str, rows: Path, *, reduced: bool) -> None:
     """Run the generator of a part in this process; write each row immediately."""
     signal.signal(signal.SIGINT, signal.default_int_handler)  # ignored where a shell runs this in the background
-    sys.path[:0] = [str(folder) for folder in (ROOT, ROOT / "tests", ROOT / "tests" / "faults")]
-    importlib.import_module("vsr.utils.launched").die_with_parent()
+    sys.path[:0] = [str(folder) for folder in (ROOT, ROOT / "tests", ROOT / "tests" / "support")]
+    importlib.import_module("vsr.processes.orphans").die_with_parent()
     module, _, name = function.partition(":")
     with rows.open("w", encoding="utf-8") as file:
         for row in getattr(importlib.import_module(module), name)(device_here(), reduced=reduced):

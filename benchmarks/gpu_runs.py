@@ -19,7 +19,7 @@ from kit import assert_same_run, write_frames
 from torch.distributed import HashStore
 from torch.nn.parallel import DistributedDataParallel
 
-from vsr.utils import dist
+from vsr.processes import dist
 
 # Some of PyTorch's sums on GPUs have a random order unless deterministic algorithms are enabled.
 DETERMINISTIC = "import torch\ntorch.use_deterministic_algorithms(True, warn_only=True)\n"
@@ -29,7 +29,7 @@ STUCK = """
 from datetime import timedelta
 import torch
 from torch.distributed import HashStore
-from vsr.utils import dist
+from vsr.processes import dist
 dist._connect(HashStore(), 0, 1, torch.device("cuda", 0), timedelta(seconds=5))
 values = torch.ones(1, device="cuda")
 dist.mean(values)

@@ -1,7 +1,7 @@
 """Parts of gpu.py: training steps of vsr beside plain PyTorch, and how often a step makes the host wait.
 
 The plain form is the published one: the same layers and weights with torchvision's deformable convolution (else one by
-grid_sample), layer norms and attention written out, FMA-Net as in tests/naive_fmanet.py; and BasicSR's loop, which
+grid_sample), layer norms and attention written out, FMA-Net as in naive_fmanet.py; and BasicSR's loop, which
 keeps the average parameter by parameter and reads the loss in each step. vsr's is ``train_step`` of the recipe's model
 class. Both allow TF32, as recipes do.
 """

@@ -18,9 +18,9 @@ import cv2
 import torch
 
 import vsr
-from vsr.engine.restore import restore_files
 from vsr.inference.parts import restore_part
-from vsr.inference.video_job import to_frame
+from vsr.jobs.clips import to_frame
+from vsr.jobs.run import restore_files
 from vsr.media.source import VideoSource
 from vsr.models.weights.find import find_weights
 

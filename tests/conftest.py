@@ -3,6 +3,7 @@
 import os
 import shutil
 from collections.abc import Iterator
+from fnmatch import fnmatchcase
 from pathlib import Path
 
 import pytest
@@ -10,60 +11,11 @@ import torch
 from clip_fixtures import textured, write_clip  # noqa: F401  (fixtures)
 from kit import write_frames
 
-from vsr.utils import logs
+from vsr.processes import logs
 
 if os.path.isdir("/dev/shm") and shutil.disk_usage("/dev/shm").free > 8 * 2**30:
     os.environ.setdefault("PYTEST_DEBUG_TEMPROOT", "/dev/shm")  # the tests write much, and wait for the disk to have it
 os.environ.setdefault("VSR_READ_WAIT", "1")  # seconds, not a minute, for folders that a test has removed
-LONG = (  # slow tests of a minute, or one more of a kind that CI has: run them with -m long before a release
-    "archs/test_basicvsr.py::test_inductor_gives_the_same_frames",
-    "archs/test_edvr.py::test_inductor_gives_the_same_frames_and_gradients",
-    "archs/test_nafnet.py::test_inductor_compiles_it_into_one_graph",
-    "faults/test_kill_chain.py::test_kills_lose_nothing_but_the_steps_since_the_last_state[40]",
-    "faults/test_rescue.py::test_one_of_several_processes_saves[ranks1]",
-    "faults/test_restore_killed.py::test_an_interrupted_job_gives_the_frames_of_an_uninterrupted_one[share]",
-    "ops/test_naf_block.py::test_gradients_are_those_of_finite_differences",
-    "scripts/test_extract_subimages.py::test_a_killed_run_of_several_processes_resumes",
-    "scripts/test_prepare_stereo.py::test_killed_in_the_middle_the_same_command_gives_the_same_tree[files]",
-    "faults/test_rescue.py::test_one_of_several_processes_saves[ranks2]",
-    "inference/test_export.py::test_a_network_of_one_size_becomes_an_onnx_model",
-    "inference/test_export.py::test_every_network_becomes_an_onnx_model",
-    *(
-        f"inference/test_export.py::test_every_network_becomes_a_program_of_any_batch_but_those_listed[{name}]"
-        for name in ("BasicVSR", "DUF", "FMANet", "MemoryEDVR", "RealViformer", "SpyNet", "TOFlow")
-    ),
-    "models/test_combinations.py::test_a_compiled_network_trains_with_the_other_settings[two]",
-    "models/test_combinations.py::test_every_two_settings_train_together[BasicVSRPlusPlus",
-    "ops/test_cuda_source.py::test_nvcc_compiles_it",
-    "ops/test_cuda_source.py::test_the_slow_tests_pass_too",
-    "ops/test_deform_conv.py::test_the_kernels_for_512_bit_vectors",
-    "scripts/test_prepare_vimeo90k.py::test_a_resumed_preparation_gives_the_files_of_an_uninterrupted_one[100-0]",
-    "scripts/test_soak.py::test_a_run_is_flat",
-    *(
-        f"test_contracts.py::test_the_network_compiles_into_one_graph[{name}]"
-        for name in (
-            "BasicVSR",
-            "BasicVSRPlusPlus",
-            "FMANet",
-            "IART",
-            "IconVSR",
-            "MIAVSR",
-            "MemoryEDVR",
-            "RealBasicVSRNet",
-            "RealViformer",
-            "TOFlow",
-        )
-    ),
-    "test_training_modes.py::test_a_compiled_network_trains_as_the_plain_one",
-    "test_end_to_end.py::test_killed_at_a_random_moment_the_same_command_gives_the_same_run[2-2]",
-    "test_info.py::test_the_page_equals_newly_computed_costs",
-    "test_memory_training.py::test_where_frames_move_by_2_pixels_a_crop_of_5_beats_that_of_the_pixel_itself",
-    *(
-        f"test_option_files.py::test_the_network_has_the_expected_number_of_parameters[options/{kind}/NAFSSR/nafssr_{size}"
-        for kind in ("train", "test")
-        for size in "bl"
-    ),
-)
 torch.set_num_threads(1)  # the suite's sums must not depend on the machine's cores
 torch.set_flush_denormal(True)  # features of untrained networks are often that small, and take 60 times as long
 
@@ -71,8 +23,9 @@ torch.set_flush_denormal(True)  # features of untrained networks are often that 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
-        if item.nodeid.removeprefix("tests/").startswith(LONG):
-            item.add_marker("long")
+        for marker in item.iter_markers("long_cases"):
+            if any(fnmatchcase(item.callspec.id, pattern) for pattern in marker.args):
+                item.add_marker("long")
 
 
 @pytest.fixture(autouse=True)

@@ -23,8 +23,8 @@ from vsr.data.grey import luma, with_grey_noise
 from vsr.data.sample import collated, stacked, to_float
 from vsr.engine.experiments.originals import originals
 from vsr.engine.experiments.runs import read_run
+from vsr.media.images import read_image
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
-from vsr.utils.images import read_image
 
 
 def deep(seed: int = 0, side: int = 32) -> np.ndarray:
@@ -162,7 +162,7 @@ def test_lq_made_from_16_bits_keeps_them_until_a_codec_rounds(tmp_path: Path) ->
 def test_opaque_alpha_is_dropped_with_one_line_and_real_alpha_refused(
     tmp_path: Path, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("vsr.utils.images._opaque", set())
+    monkeypatch.setattr("vsr.media.images._opaque", set())
     opaque = np.dstack([deep(), np.full((32, 32), 65535, np.uint16)])
     cv2.imwrite(str(tmp_path / "a.png"), opaque)
     caplog.set_level("INFO")

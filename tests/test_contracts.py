@@ -277,6 +277,18 @@ def test_bfloat16_is_near_float32(name: str, autocast: bool) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", quick_but(set(NAMES) - QUICK_TO_COMPILE))
+@pytest.mark.long_cases(
+    "BasicVSR",
+    "BasicVSRPlusPlus",
+    "FMANet",
+    "IART",
+    "IconVSR",
+    "MIAVSR",
+    "MemoryEDVR",
+    "RealBasicVSRNet",
+    "RealViformer",
+    "TOFlow",
+)
 def test_the_network_compiles_into_one_graph(name: str) -> None:
     torch.compiler.reset()  # networks that share code would use up the number of times that it may be compiled
     network = build(name)

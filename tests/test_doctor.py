@@ -16,7 +16,7 @@ from torch._subclasses.fake_tensor import FakeTensorMode
 
 from vsr import doctor
 from vsr.ops import library
-from vsr.utils import network_interface as interfaces
+from vsr.processes import network_interface as interfaces
 from vsr.utils.precision import tf32
 
 

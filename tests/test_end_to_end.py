@@ -89,6 +89,7 @@ def test_fresh_archives_the_earlier_run(tiny: Path, tmp_path: Path) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("workers", "world"), [(0, 1), (2, 1), (2, 2)])
+@pytest.mark.long_cases("2-2")
 def test_killed_at_a_random_moment_the_same_command_gives_the_same_run(
     tiny: Path, tmp_path: Path, workers: int, world: int
 ) -> None:
@@ -210,7 +211,7 @@ def test_the_launch_line_of_earlier_torch_versions_works(tiny: Path) -> None:
             "train.py", "-opt", str(tiny), "--launcher", "pytorch", "--set", "train.total_iter=2",
         ],
         cwd=ROOT,
-        env={**os.environ, "PYTHONPATH": str(ROOT / "tests"), "OMP_NUM_THREADS": "1"},
+        env={**os.environ, "PYTHONPATH": str(ROOT / "tests" / "support"), "OMP_NUM_THREADS": "1"},
         capture_output=True,
         text=True,
         timeout=120,

@@ -52,7 +52,7 @@ def test_a_resumed_run_equals_an_uninterrupted_one_for_all_settings(
 @pytest.mark.slow
 def test_a_resumed_run_of_two_processes_equals_an_uninterrupted_one(tiny: Path, tmp_path: Path) -> None:
     # One start of the two processes serves all rows: each builds its model, its loader and its folder anew.
-    status, output = run("tests/exactness.py", str(tiny), world=2, timeout=400)
+    status, output = run("tests/support/exactness.py", str(tiny), world=2, timeout=400)
     assert status == 0, output
     for number, row in IN_PAIRS:
         try:

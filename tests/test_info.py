@@ -37,6 +37,7 @@ def test_the_page_has_every_option_file_with_a_network_of_its_own() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_the_page_equals_newly_computed_costs() -> None:
     by_default, of_files = default_part().splitlines(), PAGE.read_text(encoding="utf-8").splitlines()
     rows = [info.row({"type": name}) for name in sorted(NETWORKS.table)]

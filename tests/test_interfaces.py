@@ -16,8 +16,8 @@ from vsr.config import load_options
 from vsr.data.plain import completed
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
-from vsr.inference.video_files import scale_of
 from vsr.interfaces import Metric, Network, as_loss, as_metric, temporal_of, with_defaults
+from vsr.jobs.video import scale_of
 from vsr.registry import METRICS
 
 RNG = np.random.default_rng(0)

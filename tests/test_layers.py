@@ -1,11 +1,13 @@
 """Allowed imports between modules, and forbidden calls: read from the source, nothing is run.
 
-6  vsr.cli
-5  vsr.engine   vsr.prepare  vsr.compat
-4  vsr.models
-3  vsr.archs    vsr.data     vsr.losses  vsr.metrics  vsr.optim  vsr.inference   (never each other)
-2  vsr.ops      vsr.config   vsr.media
-1  vsr.interfaces vsr.registry vsr.utils
+vsr.cli
+vsr.jobs
+vsr.engine      vsr.prepare   vsr.compat
+vsr.models
+vsr.archs       vsr.data      vsr.losses  vsr.metrics  vsr.optim  vsr.inference   (never each other)
+vsr.ops         vsr.config    vsr.media
+vsr.processes
+vsr.interfaces  vsr.registry  vsr.utils
 
 Within vsr.data: build, sets, degradations, loading, files, and below them what all of these use.
 """
@@ -24,24 +26,26 @@ LAYERS = {
     "interfaces": 0,  # imports nothing of vsr
     "registry": 0,  # imports nothing of vsr; its `suggest` serves every error message
     "utils": 1,
-    "ops": 2,
-    "config": 2,
-    "media": 2,
-    "archs": 3,
-    "data": 3,
-    "losses": 3,
-    "metrics": 3,
-    "optim": 3,
-    "inference": 3,
-    "models": 4,
-    "compat": 5,
-    "engine": 5,
-    "prepare": 5,
-    "doctor": 6,
-    "info": 6,
-    "recipes": 6,
-    "cli": 7,
-    "__main__": 8,
+    "processes": 2,
+    "ops": 3,
+    "config": 3,
+    "media": 3,
+    "archs": 4,
+    "data": 4,
+    "losses": 4,
+    "metrics": 4,
+    "optim": 4,
+    "inference": 4,
+    "models": 5,
+    "compat": 6,
+    "engine": 6,
+    "prepare": 6,
+    "jobs": 7,
+    "doctor": 8,
+    "info": 8,
+    "recipes": 8,
+    "cli": 9,
+    "__main__": 10,
 }
 COMMANDS = ("doctor", "info")  # whose main() starts the command of this name: python -m vsr.info is vsr info
 DATA = {  # floors within vsr.data; modules that are not here lie below
@@ -87,7 +91,7 @@ def broken_rules(source: str, path: str) -> list[str]:
                 continue
             if name.startswith("vsr.cli.main") and own in COMMANDS:
                 continue
-            if other != own and LAYERS.get(other, 9) >= LAYERS[own]:
+            if other != own and LAYERS.get(other, 99) >= LAYERS[own]:
                 found.append(f"{name}: vsr.{other} does not lie below vsr.{own}")
             elif own == other == "data" and DATA.get(name.split(".")[2], 0) > DATA.get(room(path), 0) and room(path):
                 found.append(f"{name}: vsr.data.{name.split('.')[2]} does not lie below vsr.data.{room(path)}")
@@ -175,7 +179,7 @@ def test_nothing_runs_what_a_file_contains(path: Path) -> None:
     [
         ("archs/net.py", "from vsr.data import video"),
         ("archs/net.py", "import numpy as np"),
-        ("archs/net.py", "from vsr.utils.images import read_image"),
+        ("archs/net.py", "from vsr.media.images import read_image"),
         ("archs/net.py", "def f():\n    import vsr.losses.pixel"),
         ("ops/warp.py", "from vsr import config"),
         ("ops/warp.py", "from ..models import video"),
@@ -196,7 +200,7 @@ def test_an_import_upwards_or_sideways_is_found(path: str, line: str) -> None:
     [
         ("archs/net.py", "import math\nimport torch\nfrom torch import nn\nfrom vsr.archs.blocks import conv"),
         ("archs/net.py", "from .blocks import conv\nfrom vsr.ops.warp import warp\nfrom vsr.registry import NETWORKS"),
-        ("data/video.py", "import cv2\nfrom vsr.utils.images import read_image\nfrom vsr.config.schema import Options"),
+        ("data/video.py", "import cv2\nfrom vsr.media.images import read_image\nfrom vsr.config.schema import Options"),
         ("engine/train.py", "from vsr import __version__\nfrom vsr.models.video import VideoModel"),
     ],
 )

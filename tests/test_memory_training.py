@@ -187,6 +187,7 @@ def psnr_of_moving(crop: int, *, steps: int) -> float:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_where_frames_move_by_2_pixels_a_crop_of_5_beats_that_of_the_pixel_itself(
     capsys: pytest.CaptureFixture[str],
 ) -> None:

@@ -192,6 +192,12 @@ def full_size(options: Options) -> tuple[int, int, dict[str, torch.Size]]:
 
 
 @pytest.mark.parametrize("file", BUILDS)
+@pytest.mark.long_cases(
+    "options/train/NAFSSR/nafssr_b*",
+    "options/train/NAFSSR/nafssr_l*",
+    "options/test/NAFSSR/nafssr_b*",
+    "options/test/NAFSSR/nafssr_l*",
+)
 def test_the_network_has_the_expected_number_of_parameters(file: str) -> None:
     options = loaded(file)
     network = options.network_g

@@ -13,10 +13,10 @@ from vsr.config import load_options
 from vsr.engine.evaluate import EvaluationSet
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
+from vsr.media.images import write_image
 from vsr.models.restoration import RestorationModel
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.registry import MODELS
-from vsr.utils.images import write_image
 
 # A network of windows, and nothing of what belongs to PredictionModel.
 WINDOWS = [

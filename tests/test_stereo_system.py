@@ -21,9 +21,9 @@ from stereo_pairs import made_pair
 from vsr.config import load_options
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
+from vsr.media.images import read_image, write_image
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.prepare.stereo_sets import prepare_flickr1024, prepare_stereo
-from vsr.utils.images import read_image, write_image
 
 pytestmark = pytest.mark.slow
 

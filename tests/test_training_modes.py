@@ -91,6 +91,7 @@ def test_a_network_without_checkpointed_parts_is_reported(tiny: Path) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_compiled_network_trains_as_the_plain_one(tiny: Path, tmp_path: Path) -> None:
     common = ["network_g.dropout=0.0", "train.total_iter=2", "val.val_freq=2"]
     train(options_of(tiny, *common, name="plain"))

@@ -43,7 +43,7 @@ def test_a_run_trains_resumes_tests_and_restores_without_posix(tiny: Path, tmp_p
     program = tmp_path / "program.py"
     program.write_text(PROGRAM, encoding="utf-8")
     write_video(tmp_path / "in.mp4", counting(3, 16, 16))
-    paths = (ROOT / "tests" / "windows_like", ROOT, ROOT / "tests")
+    paths = (ROOT / "tests" / "support" / "windows_like", ROOT, ROOT / "tests" / "support")
     run = subprocess.run(
         [sys.executable, program, tiny, tmp_path],
         env={

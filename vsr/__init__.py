@@ -11,8 +11,8 @@ __version__ = "0.2.0.dev0"
 
 if TYPE_CHECKING:
     from vsr.config import load_options as load_options
-    from vsr.engine.restore import restore as restore
     from vsr.inference.complexity import complexity as complexity
+    from vsr.jobs.run import restore as restore
     from vsr.models.weights.load import build_network as build_network
     from vsr.models.weights.load import list_networks as list_networks
     from vsr.models.weights.load import load_network as load_network
@@ -26,7 +26,7 @@ _LAZY = {
     "build_network": "vsr.models.weights.load",
     "load_network": "vsr.models.weights.load",
     "list_networks": "vsr.models.weights.load",
-    "restore": "vsr.engine.restore",
+    "restore": "vsr.jobs.run",
     "complexity": "vsr.inference.complexity",
 }
 _SUBPACKAGES = frozenset(
@@ -38,6 +38,7 @@ _SUBPACKAGES = frozenset(
         "engine",
         "inference",
         "interfaces",
+        "jobs",
         "losses",
         "metrics",
         "models",
@@ -45,6 +46,7 @@ _SUBPACKAGES = frozenset(
         "ops",
         "optim",
         "prepare",
+        "processes",
         "registry",
         "utils",
     ]

@@ -1,4 +1,4 @@
-"""Old names of moved modules: they still import the same module, with one DeprecationWarning each."""
+"""Old names of modules, functions and classes. A moved module warns once when it is imported by its old name."""
 
 import importlib
 import importlib.abc
@@ -7,7 +7,7 @@ import pkgutil
 import sys
 import warnings
 from collections.abc import Sequence
-from importlib.machinery import ModuleSpec
+from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import CodeType, ModuleType
 from typing import Any
 
@@ -15,8 +15,8 @@ _ROOMS = {  # new package: {old name: new name in that package}
     "vsr.cli": {
         "vsr.engine.cli": "launch",
     },
-    "vsr.data": {
-        "vsr.data.activity": "worker_status",
+    "vsr.compat": {
+        "vsr.compat.kept": "saved_attributes",
     },
     "vsr.config.dialects": {
         "vsr.config.convert": "convert",
@@ -27,6 +27,9 @@ _ROOMS = {  # new package: {old name: new name in that package}
         "vsr.config.legacy_moves": "renames",
         "vsr.config.legacy_realesrgan": "realesrgan",
         "vsr.config.legacy_sets": "datasets",
+    },
+    "vsr.data": {
+        "vsr.data.activity": "worker_status",
     },
     "vsr.data.degradations": {
         "vsr.data.blur_stages": "blur",
@@ -83,6 +86,36 @@ _ROOMS = {  # new package: {old name: new name in that package}
         "vsr.engine.report_page": "report_page",
         "vsr.engine.results": "results",
         "vsr.engine.visdom_plots": "visdom_plots",
+        "vsr.inference.compare": "side_by_side",
+    },
+    "vsr.jobs": {
+        "vsr.engine.restore": "run",
+        "vsr.engine.restore_inputs": "inputs",
+        "vsr.inference.photo": "photo_channels",
+        "vsr.inference.photos": "photos",
+        "vsr.inference.video_files": "video",
+        "vsr.inference.video_job": "clips",
+        "vsr.media.frame_files": "frame_files",
+        "vsr.media.frame_video": "frame_video",
+        "vsr.media.results": "output_folder",
+    },
+    "vsr.media": {
+        "vsr.media.more_photos": "pillow_formats",
+        "vsr.utils.dis": "optical_flow",
+        "vsr.utils.image_headers": "image_headers",
+        "vsr.utils.images": "images",
+    },
+    "vsr.media.encoding": {
+        "vsr.media.cropping": "cropping",
+        "vsr.media.encoders": "encoders",
+        "vsr.media.joining": "joining",
+        "vsr.media.plan": "plan",
+        "vsr.media.segments": "segments",
+        "vsr.media.tracks": "tracks",
+        "vsr.media.writer": "writer",
+    },
+    "vsr.metrics": {
+        "vsr.metrics.following": "previous_frame",
     },
     "vsr.models": {
         "vsr.config.fmanet": "fmanet_options",
@@ -94,6 +127,7 @@ _ROOMS = {  # new package: {old name: new name in that package}
         "vsr.models.fmanet_weights": "fmanet_weights",
         "vsr.models.pretrained": "zoo",
         "vsr.models.published": "published",
+        "vsr.models.weights.unstated": "input_kind",
     },
     "vsr.prepare": {
         "vsr.data.archive_sources": "downloads",
@@ -119,23 +153,51 @@ _ROOMS = {  # new package: {old name: new name in that package}
         "vsr.engine.generate_flow": "generate_flow",
         "vsr.models.raft": "raft",
     },
-}
-MOVED_NAMES = {"vsr.config.FMANET_LOSSES": "vsr.models.fmanet_options"}  # {old place of a name: its module now}
-RENAMED = {  # old module: {old name in it: 'module:name' now}; importing the old module adds these names
-    "vsr.data.bad_samples": {"TOLD": "vsr.data.loading.bad_samples:SHOWN"},
-    "vsr.data.check_names": {"Tell": "vsr.prepare.check_names:Report"},
-    "vsr.data.prepare": {"script_arguments": "vsr.cli.data.shared:add_work"},
-    "vsr.data.reds_preparation": {"MAX_SAID": "vsr.prepare.reds:MAX_NAMED"},
-    "vsr.data.subimages": {"grid_arguments": "vsr.cli.data.shared:grid_arguments"},
-    "vsr.data.vimeo90k_preparation": {"MAX_SAID": "vsr.prepare.vimeo90k:MAX_NAMED"},
-    "vsr.engine.report": {"LARGEST_PNG": "vsr.engine.reports.report_page:LARGEST_PNG"},
-    "vsr.engine.visdom_plots": {"WAITING": "vsr.engine.reports.sender:WAITING"},
+    "vsr.processes": {
+        "vsr.utils.claims": "work_queue",
+        "vsr.utils.dist": "dist",
+        "vsr.utils.launched": "orphans",
+        "vsr.utils.logs": "logs",
+        "vsr.utils.meeting": "rendezvous",
+        "vsr.utils.network_interface": "network_interface",
+        "vsr.utils.slurm": "slurm",
+    },
+    "vsr.utils": {
+        "vsr.utils.ahead": "parallel_map",
+        "vsr.utils.judges": "perceptual_networks",
+        "vsr.utils.windows": "frame_indices",
+    },
 }
 MOVED = {old: f"{package}.{new}" for package, names in _ROOMS.items() for old, new in names.items()}
+RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or ':name' in the same module}
+    "vsr.config": {"FMANET_LOSSES": "vsr.models.fmanet_options:FMANET_LOSSES"},
+    "vsr.data.loading.bad_samples": {"TOLD": ":SHOWN"},
+    "vsr.engine.reports.report": {"LARGEST_PNG": "vsr.engine.reports.report_page:LARGEST_PNG"},
+    "vsr.engine.reports.visdom_plots": {"WAITING": "vsr.engine.reports.sender:WAITING"},
+    "vsr.prepare.check_names": {"Tell": ":Report"},
+    "vsr.prepare.jobs": {"script_arguments": "vsr.cli.data.shared:add_work"},
+    "vsr.prepare.reds": {"MAX_SAID": ":MAX_NAMED"},
+    "vsr.prepare.subimages": {"grid_arguments": "vsr.cli.data.shared:grid_arguments"},
+    "vsr.prepare.vimeo90k": {"MAX_SAID": ":MAX_NAMED"},
+}
+
+
+class WithOldNames(SourceFileLoader):
+    """Loads a module, and lets it answer to its names in ``RENAMED``."""
+
+    def exec_module(self, module: ModuleType) -> None:
+        def find(name: str) -> Any:
+            place = RENAMED[self.name].get(name)
+            if place is None:
+                raise AttributeError(f"module '{self.name}' has no attribute '{name}'", name=name, obj=module)
+            return pkgutil.resolve_name(self.name + place if place.startswith(":") else place)
+
+        vars(module)["__getattr__"] = find
+        super().exec_module(module)
 
 
 class MovedModules(importlib.abc.MetaPathFinder, importlib.abc.InspectLoader):
-    """Finds a moved module by its old name.
+    """Finds a moved module by its old name, and a module that has old names in it.
 
     The loaded module is the one at the new place, so its classes and its ``__spec__`` exist only once.
     """
@@ -143,7 +205,12 @@ class MovedModules(importlib.abc.MetaPathFinder, importlib.abc.InspectLoader):
     def find_spec(
         self, fullname: str, path: Sequence[str] | None = None, target: ModuleType | None = None
     ) -> ModuleSpec | None:
-        return importlib.util.spec_from_loader(fullname, self) if fullname in MOVED else None
+        if fullname in MOVED:
+            return importlib.util.spec_from_loader(fullname, self)
+        spec = PathFinder.find_spec(fullname, path) if fullname in RENAMED else None
+        if spec is not None and isinstance(spec.loader, SourceFileLoader):
+            spec.loader = WithOldNames(fullname, spec.loader.path)
+        return spec
 
     def create_module(self, spec: ModuleSpec) -> None:
         """Leave this to ``exec_module``: Python would write the old spec into a module returned here."""
@@ -153,8 +220,6 @@ class MovedModules(importlib.abc.MetaPathFinder, importlib.abc.InspectLoader):
         new = MOVED[old]
         warnings.warn(f"{old} is now {new}; the old name still works", DeprecationWarning, stacklevel=2)
         sys.modules[old] = importlib.import_module(new)  # Python returns this entry after loading
-        for name, place in RENAMED.get(old, {}).items():
-            setattr(sys.modules[old], name, pkgutil.resolve_name(place))
 
     def is_package(self, fullname: str) -> bool:
         return False
@@ -173,14 +238,7 @@ class MovedModules(importlib.abc.MetaPathFinder, importlib.abc.InspectLoader):
         return spec.loader.get_source(MOVED[fullname])
 
 
-def find_name(module: str, name: str) -> Any:
-    """Return the object that ``module`` had as ``name`` before it moved: for the ``__getattr__`` of that module."""
-    if f"{module}.{name}" not in MOVED_NAMES:
-        raise AttributeError(f"module '{module}' has no attribute '{name}'")
-    return getattr(importlib.import_module(MOVED_NAMES[f"{module}.{name}"]), name)
-
-
 def install() -> None:
     """Make ``import`` find moved modules by their old names."""
     if not any(isinstance(finder, MovedModules) for finder in sys.meta_path):
-        sys.meta_path.append(MovedModules())
+        sys.meta_path.insert(0, MovedModules())

@@ -27,7 +27,7 @@ import vsr
 from vsr.cli.main import run_command
 from vsr.ops import build, deform_conv, gate, library, naf_block, window_attention, winograd
 from vsr.ops.build import BuildError
-from vsr.utils import network_interface as interfaces
+from vsr.processes import network_interface as interfaces
 from vsr.utils.files import cache_root
 from vsr.utils.precision import full_float32, tf32_allowed
 from vsr.utils.text import aligned

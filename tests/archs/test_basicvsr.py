@@ -185,6 +185,7 @@ def test_input_other_than_a_clip_of_colour_frames_is_refused(name: str, shape: t
 
 @pytest.mark.slow
 @pytest.mark.skipif(shutil.which("g++") is None, reason="needs a C++ compiler")
+@pytest.mark.long
 def test_inductor_gives_the_same_frames() -> None:
     network, clip = small("BasicVSR", num_block=0), torch.rand(1, 2, 3, 9, 10)
     compiled = torch.compile(network, fullgraph=True)

@@ -119,6 +119,7 @@ def test_another_shape_is_refused_with_the_expected_one(window: Tensor, message:
 
 @pytest.mark.slow
 @pytest.mark.skipif(shutil.which("g++") is None, reason="needs a C++ compiler")
+@pytest.mark.long
 def test_inductor_gives_the_same_frames_and_gradients() -> None:
     torch.compiler.reset()  # other sizes that this process has compiled would make these dynamic
     torch.manual_seed(0)

@@ -10,7 +10,7 @@ from vsr.cli.launch import _own_place, leave, train_main
 from vsr.cli.launch import test_main as run_test_main
 from vsr.config import load_options
 from vsr.models.restoration import RestorationModel
-from vsr.utils import dist
+from vsr.processes import dist
 
 
 def message(capsys: pytest.CaptureFixture[str], *arguments: str) -> str:

@@ -15,9 +15,9 @@ from faultkit import make_read_only, tmpfs
 from PIL import Image
 
 from vsr.data.files.lmdb_encodings import ENCODINGS
+from vsr.media.images import read_image, write_image
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.registry import DATASETS
-from vsr.utils.images import read_image, write_image
 
 LMDB = {"type": "lmdb"}
 

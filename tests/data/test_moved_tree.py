@@ -9,6 +9,7 @@ import pytest
 from killing import tree
 from kit import write_frames
 
+from vsr.media.images import write_image
 from vsr.prepare import reds_files
 from vsr.prepare.charades_humaneva import prepare_charades
 from vsr.prepare.generate_flow import generate_flow
@@ -18,7 +19,6 @@ from vsr.prepare.reds import RedsOptions, prepare_reds
 from vsr.prepare.stereo_sets import prepare_stereo
 from vsr.prepare.subimages import Grid, extract_subimages
 from vsr.prepare.vimeo90k import VimeoOptions, prepare_vimeo90k
-from vsr.utils.images import write_image
 
 
 def reds(root: Path) -> None:

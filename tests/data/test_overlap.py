@@ -9,9 +9,9 @@ import pytest
 
 from vsr.data import overlap
 from vsr.data.overlap import shared_frames
+from vsr.media.images import write_image
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.registry import DATASETS
-from vsr.utils.images import write_image
 
 
 @pytest.fixture

@@ -8,9 +8,9 @@ import pytest
 import torch
 
 from vsr.data.files.images import pair_roots
+from vsr.media.images import write_image
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.registry import DATASETS
-from vsr.utils.images import write_image
 
 KINDS = ("VideoTrainDataset", "VideoRecurrentTrainDataset", "PairedImageDataset")
 

@@ -20,7 +20,7 @@ from vsr.engine import evaluate
 from vsr.engine.evaluate import EvaluationSet
 from vsr.inference import restore_part
 from vsr.inference.complexity import allocated_by
-from vsr.inference.video_job import parts_of
+from vsr.jobs.clips import parts_of
 from vsr.models.video import VideoModel
 from vsr.models.weights.load import build_network
 

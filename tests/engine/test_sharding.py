@@ -24,7 +24,7 @@ sys.path.append(TESTS)
 from vsr.config import load_options
 from vsr.engine.evaluate import EvaluationSet
 from vsr.registry import MODELS
-from vsr.utils import dist
+from vsr.processes import dist
 dist.init(60)
 found = {}
 for file in KINDS:
@@ -113,7 +113,9 @@ def test_the_records_are_those_of_one_process_whatever_the_shares(kinds: list[st
     assert [len(records) for records in expected.values()] == [5, 2, 7, 7, 4]
     following = [sum("tof" in dict(metrics) for _, metrics in records) for records in expected.values()]
     assert following == [0, 0, 4, 4, 0]  # all frames of the clips of 4, 1 and 2 but the first of each
-    run_in_processes(SCRIPT.replace("KINDS", repr(kinds)).replace("TESTS", repr(str(ROOT / "tests"))), world, tmp_path)
+    run_in_processes(
+        SCRIPT.replace("KINDS", repr(kinds)).replace("TESTS", repr(str(ROOT / "tests" / "support"))), world, tmp_path
+    )
     found = [json.loads((tmp_path / f"done{rank}").read_text()) for rank in range(world)]
     assert found == [expected] * world  # to the bit, on every process
 
@@ -122,7 +124,7 @@ SLOW_SHARE = """
 import datetime, sys, time
 from torch.distributed.distributed_c10d import _set_pg_timeout
 from vsr.engine.guards.hangs import HangWatch
-from vsr.utils import dist
+from vsr.processes import dist
 dist.init(60)
 _set_pg_timeout(datetime.timedelta(seconds=1.5))  # processes may differ by no more from now on, were it a step
 dist._timeout = 1.5

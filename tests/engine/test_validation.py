@@ -19,11 +19,11 @@ from vsr.engine.reports.results import Best, format_bests
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.engine.validation import _beats
+from vsr.media.images import read_image
 from vsr.models.restoration import RestorationModel
 from vsr.models.video import VideoModel
 from vsr.models.weights.load import build_network
 from vsr.registry import MODELS
-from vsr.utils.images import read_image
 from vsr.utils.records import Record
 
 SHORT = ["train.total_iter=4", "val.val_freq=2", "val.compare_bicubic=false"]

@@ -19,7 +19,7 @@ from vsr.cli.launch import train_main
 from vsr.config import load_options
 from vsr.engine.train import train
 from vsr.models.restoration import RestorationModel
-from vsr.utils import logs
+from vsr.processes import logs
 
 pytestmark = pytest.mark.fault
 
@@ -186,7 +186,7 @@ def test_a_terminal_that_is_closed_does_not_end_the_run(tiny: Path, root: Path, 
 @pytest.mark.slow
 def test_a_run_continues_when_head_closes_its_output(tiny: Path, root: Path) -> None:
     command = f'"{sys.executable}" train.py -opt "{tiny}" 2>&1 | head -1; exit ${{PIPESTATUS[0]}}'
-    path = f"{ROOT}:{ROOT / 'tests'}"
+    path = f"{ROOT}:{ROOT / 'tests/support'}"
     done = subprocess.run(
         ["bash", "-c", command], cwd=ROOT, env={**os.environ, "PYTHONPATH": path}, capture_output=True, text=True,
         timeout=120, check=False,

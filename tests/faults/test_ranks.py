@@ -131,7 +131,7 @@ def test_torchrun_starts_a_run_again_that_lost_a_process(
 STUCK = """
 import time
 from vsr.data.sets.video import VideoTrainDataset
-from vsr.utils import dist
+from vsr.processes import dist
 original = VideoTrainDataset.__getitem__
 
 def getitem(self, item):

@@ -167,6 +167,7 @@ def test_a_run_that_has_diverged_saves_nothing(tiny: Path, root: Path) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("ranks", [{1: FAILS}, {0: FAILS}, {0: FAILS, 1: FAILS}])
+@pytest.mark.long_cases("ranks1", "ranks2")
 def test_one_of_several_processes_saves(ranks: dict[int, int], tiny: Path, root: Path) -> None:
     ended = run_ranks(2, "train.py", "-opt", str(tiny), fail=ranks)
     assert ended.status != 0

@@ -19,11 +19,11 @@ PROGRAM = """
 import os, random, signal, sys, time
 from pathlib import Path
 
-import vsr.engine.restore, vsr.utils.devices  # once, before the forks
+import vsr.jobs.run, vsr.utils.devices  # once, before the forks
 from vsr.cli.main import main
-from vsr.inference import video_job
+from vsr.jobs import clips
 
-video_job.PART = 11
+clips.PART = 11
 
 
 def begin(name):
@@ -55,6 +55,7 @@ assert [end(child) for child in (*begun, begin("whole.mp4"))] == [0] * (len(begu
 
 
 @pytest.mark.parametrize("how", ["kill", "share"])
+@pytest.mark.long_cases("share")
 def test_an_interrupted_job_gives_the_frames_of_an_uninterrupted_one(how, tmp_path):
     write_video(tmp_path / "in.mp4", counting(FRAMES, 16, 16))
     torch.manual_seed(0)

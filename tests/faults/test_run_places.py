@@ -19,7 +19,8 @@ from vsr.engine.checkpoint import newest_valid
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.train import train
 from vsr.models.restoration import RestorationModel
-from vsr.utils import locks, logs
+from vsr.processes import logs
+from vsr.utils import locks
 
 pytestmark = pytest.mark.fault
 

@@ -9,7 +9,7 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from vsr.inference import infer, restore
-from vsr.utils.windows import PADDINGS
+from vsr.utils.frame_indices import PADDINGS
 
 CASES = range(40)
 

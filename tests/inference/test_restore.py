@@ -8,7 +8,7 @@ import torch
 from torch import Tensor, nn
 
 from vsr.inference import restore
-from vsr.utils.windows import PADDINGS, generate_frame_indices
+from vsr.utils.frame_indices import PADDINGS, generate_frame_indices
 
 
 class Window(nn.Module):

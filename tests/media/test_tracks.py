@@ -12,8 +12,8 @@ from films import delay, flashing, subtitles_of, write_film
 from videos import counting
 
 from vsr.media.describe import describe
+from vsr.media.encoding.writer import Plan, join, plan_output, write_segment
 from vsr.media.source import VideoSource
-from vsr.media.writer import Plan, join, plan_output, write_segment
 
 
 def rewritten(source: Path, target: Path) -> Plan:

@@ -17,9 +17,9 @@ import pytest
 from videos import card, corners, counting, numbers, write_video
 
 from vsr.media.colour import Colour
+from vsr.media.encoding.writer import Plan, join, plan_output, write_segment
 from vsr.media.hdr import HdrLight
 from vsr.media.source import VideoSource
-from vsr.media.writer import Plan, join, plan_output, write_segment
 from vsr.utils.priority import kept_priority
 
 

@@ -15,7 +15,7 @@ from torchmetrics.image.fid import FrechetInceptionDistance
 from vsr import losses, metrics
 from vsr.metrics import learned
 from vsr.metrics.learned import FID
-from vsr.utils import judges, optional
+from vsr.utils import optional, perceptual_networks
 
 RNG = np.random.default_rng(0)
 FRAME, OTHER = (RNG.integers(256, size=(180, 184, 3), dtype=np.uint8) for _ in range(2))
@@ -109,8 +109,10 @@ def asked(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> list[tuple[Any, ..
     """torchvision and the networks of torchmetrics are stand-ins; what would be downloaded is noted here."""
     found: list[tuple[Any, ...]] = []
     monkeypatch.setattr(torch.hub, "get_dir", lambda: str(tmp_path))
-    monkeypatch.setattr(judges, "fetch_once", lambda url, digest, folder: found.append((url, digest, folder)))
-    monkeypatch.setattr(judges, "require_torchvision", lambda _: None)
+    monkeypatch.setattr(
+        perceptual_networks, "fetch_once", lambda url, digest, folder: found.append((url, digest, folder))
+    )
+    monkeypatch.setattr(perceptual_networks, "require_torchvision", lambda _: None)
 
     class Network(nn.Linear):
         def __init__(self, **given: str) -> None:
@@ -125,16 +127,16 @@ def asked(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> list[tuple[Any, ..
             return how
 
     library = SimpleNamespace(DISTSNetwork=Network, LearnedPerceptualImagePatchSimilarity=Network)
-    monkeypatch.setattr(judges, "require", lambda *_: library)
+    monkeypatch.setattr(perceptual_networks, "require", lambda *_: library)
     return found
 
 
 def test_backbones_are_downloaded_once_to_where_torchvision_looks(asked: list[Any], tmp_path: Path) -> None:
     address, folder = "https://download.pytorch.org/models/", tmp_path / "checkpoints"
-    _, compare = judges.perceptual_judge("alex", "test")
+    _, compare = perceptual_networks.perceptual_judge("alex", "test")
     assert asked == [(f"{address}alexnet-owt-7be5be79.pth", "7be5be79", folder), (("net_type", "alex"),)]
     assert compare(FRAME, OTHER) == {"normalize": True}  # else it takes images for -1 to 1
-    module, compare = judges.perceptual_judge("dists", "test")
+    module, compare = perceptual_networks.perceptual_judge("dists", "test")
     assert asked[2:] == [(f"{address}vgg16-397923af.pth", "397923af", folder), ()]
     assert compare(FRAME, OTHER) == {"require_grad": True}
     assert not any(parameter.requires_grad for parameter in module.parameters())

@@ -210,7 +210,7 @@ from torch import nn
 from vsr.config import OffsetWatchOptions
 from vsr.models.offset_watch import OffsetWatch
 from vsr.ops.deform_conv import ModulatedDeformConv2dPack
-from vsr.utils import dist
+from vsr.processes import dist
 dist.init(60)
 layer = ModulatedDeformConv2dPack(4, 4, 3, padding=1)
 nn.init.constant_(layer.conv_offset.bias[:18], 500.0 if dist.rank() else 1.0)  # one process alone is beyond it

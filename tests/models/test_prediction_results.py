@@ -17,10 +17,10 @@ from vsr.archs.memory_prediction import MemoryPrediction
 from vsr.config import load_options
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
+from vsr.media.images import read_image
 from vsr.models.prediction_results import against_baselines, flow_picture, results_folder, weight_pictures
 from vsr.models.restoration import RestorationModel
 from vsr.registry import MODELS, NETWORKS
-from vsr.utils.images import read_image
 
 
 @pytest.fixture

@@ -19,10 +19,10 @@ from vsr.engine.evaluate import EvaluationSet
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.inference.pairs import flip_pairs
+from vsr.media.images import read_image
 from vsr.models.restoration import RestorationModel
 from vsr.models.weights.load import load_network
 from vsr.registry import FUSIONS, MODELS
-from vsr.utils.images import read_image
 
 # The keys and values of NAFNet's options/train/NAFSSR files; a smaller network and other folders.
 OFFICIAL = """\

@@ -10,10 +10,10 @@ import torch
 from vsr.archs.basicvsr import BasicVSR
 from vsr.config import OptionError, load_options
 from vsr.inference import infer
+from vsr.media.images import to_uint8
 from vsr.metrics.tof import TOF
 from vsr.models.video import VideoModel
 from vsr.registry import MODELS
-from vsr.utils.images import to_uint8
 
 EDVR = "{type: EDVR, num_feat: 8, num_frame: 3, deformable_groups: 2, num_extract_block: 1, num_reconstruct_block: 1}"
 BASICVSR = "{type: BasicVSR, num_feat: 8, num_block: 1}"

@@ -253,6 +253,7 @@ def test_the_cuda_kernels_give_correct_results_when_emulated_on_the_cpu(run_emul
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_the_slow_tests_pass_too(run_emulated: Callable[..., str]) -> None:
     assert passed(run_emulated("-m", "cuda and slow")) > 20
 
@@ -267,6 +268,7 @@ def test_tf32_is_an_option(run_emulated: Callable[..., str]) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_nvcc_compiles_it_without_warnings_and_with_few_register_spills(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -103,6 +103,7 @@ def test_outputs_and_gradients_are_the_official_ones(
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_the_kernels_for_512_bit_vectors_are_right_on_any_machine(tmp_path: Path) -> None:
     # Compiled without AVX-512, their vectors become two or four of the machine's; the code is the same.
     recipe = build.recipe("cpu", build.installed_torch())
@@ -132,7 +133,7 @@ for name, arguments, tensors in CASES:
 print(len(CASES), "cases")
 """
     tests = Path(__file__).parents[1]
-    environment = {**os.environ, "VSR_CPU_ISA": "portable", "PYTHONPATH": f"{tests}:{tests.parent}"}
+    environment = {**os.environ, "VSR_CPU_ISA": "portable", "PYTHONPATH": f"{tests}:{tests}/support:{tests.parent}"}
     run = subprocess.run([sys.executable, "-c", code], env=environment, capture_output=True, text=True, check=False)
     assert run.stdout.strip() == f"{len(CASES)} cases", run.stderr
 

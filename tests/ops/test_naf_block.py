@@ -45,6 +45,7 @@ def to(values: list[Any], dtype: torch.dtype) -> list[Any]:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_gradients_are_those_of_finite_differences() -> None:
     # in a separate process: here the compiled kernels may be loaded, and they know float32 only
     code = (

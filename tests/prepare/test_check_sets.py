@@ -10,10 +10,10 @@ import torch
 from videos import counting, write_video
 
 from vsr.config.schema import Component, DatasetOptions, Options
+from vsr.media.images import write_image
 from vsr.prepare.check import SetCheck, check_data
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.registry import DATASETS
-from vsr.utils.images import write_image
 
 
 @pytest.fixture

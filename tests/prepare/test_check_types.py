@@ -9,9 +9,9 @@ import numpy as np
 import pytest
 
 from vsr.config.schema import Component, DatasetOptions, Options
+from vsr.media.images import write_image
 from vsr.prepare.check import SetCheck, check_data
 from vsr.registry import DATASETS
-from vsr.utils.images import write_image
 
 VIDEO = {"num_frame": 3, "gt_size": 16}
 TYPES: dict[str, tuple[str, dict[str, Any]]] = {

@@ -14,12 +14,12 @@ from torch import nn
 
 from vsr.data.augment import Flow
 from vsr.data.files.flow import default_flow_root, dis_flow, read_flow
+from vsr.media.images import Frame, read_image, write_image
 from vsr.ops.warp import flow_warp
 from vsr.prepare import generate_flow as module
 from vsr.prepare.generate_flow import generate_flow
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.registry import DATASETS
-from vsr.utils.images import Frame, read_image, write_image
 
 SIZE = (40, 56)
 

@@ -10,9 +10,9 @@ import scipy.io
 from killing import tree
 
 from vsr.data.sets.paired_image import PairedImageDataset
+from vsr.media.images import read_image, write_image
 from vsr.prepare.gopro_sidd import ImagePair, find_gopro, find_sidd, prepare_gopro, prepare_sidd, read_blocks
 from vsr.prepare.subimages import Grid
-from vsr.utils.images import read_image, write_image
 
 Pixels = npt.NDArray[np.uint8]
 GRID = Grid(16, 8)

@@ -24,10 +24,10 @@ from filelock import FileLock
 from vsr.data.files.images import DiskStorage
 from vsr.data.files.lmdb_encodings import ENCODINGS
 from vsr.data.files.lmdb_reader import LmdbStorage
+from vsr.media.images import read_image, write_image
 from vsr.prepare import lmdb_build, lmdb_writer
 from vsr.prepare.lmdb_sources import check_pair, find_sources
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb, plan_lmdb
-from vsr.utils.images import read_image, write_image
 
 ROOT = Path(__file__).parents[2]
 

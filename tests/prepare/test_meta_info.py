@@ -8,9 +8,9 @@ import pytest
 from vsr.data.files.names import read_clip_list, read_image_list
 from vsr.data.sets.paired_image import PairedImageDataset
 from vsr.data.sets.video import VideoTestDataset
+from vsr.media.images import write_image
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.prepare.meta_info import meta_info, write_meta_info
-from vsr.utils.images import write_image
 
 
 def test_a_folder_of_images_has_basicsrs_lines(write_clip: Any, tmp_path: Path) -> None:

@@ -14,8 +14,8 @@ import pytest
 import torch
 from torch import Tensor, nn
 
+from vsr.media.images import Frame
 from vsr.prepare.raft import MOST_PAIRS, load_raft_small, pairs_at_a_time, raft_flows, torchvision_name
-from vsr.utils.images import Frame
 
 NAMES: list[tuple[str, str, list[int]]] = json.loads(
     (Path(__file__).parents[1] / "golden/raft_small_names.json").read_text()

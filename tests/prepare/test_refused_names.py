@@ -9,11 +9,11 @@ import numpy as np
 import pytest
 
 from vsr.data.sets.prediction_lists import charades_name, settle_lists, split_by_hash
+from vsr.media.images import write_image
 from vsr.prepare.generate_flow import generate_flow
 from vsr.prepare.lmdb_sources import find_sources
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.prepare.meta_info import meta_info
-from vsr.utils.images import write_image
 
 MAKE: dict[str, Callable[[Path, Path], object]] = {
     "lmdb": lambda root, target: make_lmdb(Recipe(str(root), f"{target}/x.lmdb")),

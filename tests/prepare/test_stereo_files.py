@@ -6,8 +6,8 @@ import cv2
 import numpy as np
 import pytest
 
+from vsr.media.images import write_image
 from vsr.prepare.stereo_files import find_kitti, find_marked
-from vsr.utils.images import write_image
 
 
 def write(root: Path, *names: str, size: tuple[int, int] = (8, 12)) -> Path:

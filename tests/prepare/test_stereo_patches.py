@@ -10,9 +10,9 @@ from stereo_pairs import made_pair
 
 from vsr.data.files.lmdb_encodings import ENCODINGS
 from vsr.data.files.lmdb_reader import LmdbStorage
+from vsr.media.images import read_image, write_image
 from vsr.prepare.stereo_files import StereoFiles, find_marked
 from vsr.prepare.stereo_patches import PairSet, make_patches, make_test_set, patch_windows, plan_patches
-from vsr.utils.images import read_image, write_image
 from vsr.utils.resize import imresize
 
 

@@ -7,9 +7,9 @@ import pytest
 
 from vsr.config import load_options
 from vsr.config.schema import Component, DatasetOptions
+from vsr.media.images import write_image
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.prepare.storage_speed import Comparison, Speed, advice, compare
-from vsr.utils.images import write_image
 
 OPTIONS = """
 name: bench

@@ -10,8 +10,8 @@ import torch
 from killing import tree
 
 from vsr.data.sets.paired_image import PairedImageDataset
+from vsr.media.images import read_image, write_image
 from vsr.prepare.subimages import Cut, Grid, Output, extract_subimages, plan_cuts, write_cuts
-from vsr.utils.images import read_image, write_image
 
 Pixels = npt.NDArray[np.uint8]
 

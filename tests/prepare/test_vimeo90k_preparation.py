@@ -12,9 +12,9 @@ from killing import tree
 
 from vsr.data.files.lmdb_reader import LmdbStorage
 from vsr.data.sets import vimeo90k_lr
+from vsr.media.images import read_image
 from vsr.prepare.vimeo90k import VimeoOptions, option_lines, prepare_vimeo90k, reduced
 from vsr.registry import DATASETS
-from vsr.utils.images import read_image
 from vsr.utils.resize import imresize
 
 TRAIN, TEST = ["00001/0001", "00001/0003", "00002/0001"], ["00001/0002", "00002/0004"]

@@ -7,7 +7,7 @@ from collections.abc import Callable
 import pytest
 from kit import ROOT
 
-from vsr.utils import logs
+from vsr.processes import logs
 
 RunScript = Callable[..., tuple[int, str, str]]
 

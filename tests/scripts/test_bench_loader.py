@@ -6,7 +6,7 @@ from pathlib import Path
 import numpy as np
 import pytest
 
-from vsr.utils.images import write_image
+from vsr.media.images import write_image
 
 SCRIPT = Path(__file__).parents[2] / "scripts" / "bench_loader.py"
 OPTIONS = """

@@ -7,7 +7,7 @@ import numpy as np
 import pytest
 from killing import run_script
 
-from vsr.utils.images import write_image
+from vsr.media.images import write_image
 
 SCRIPT = Path(__file__).parents[2] / "scripts" / "check_data.py"
 OPTIONS = """

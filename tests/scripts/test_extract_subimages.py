@@ -9,7 +9,7 @@ from kit import ROOT
 
 from vsr.config import load_options
 from vsr.data.sets.paired_image import PairedImageDataset
-from vsr.utils.images import write_image
+from vsr.media.images import write_image
 
 COMMAND = [sys.executable, str(ROOT / "scripts" / "extract_subimages.py")]
 
@@ -30,6 +30,7 @@ def write_div2k(root: Path) -> list[str]:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_killed_run_of_several_processes_resumes(tmp_path: Path, run_script: Any) -> None:
     whole, killed = tmp_path / "whole" / "DIV2K", tmp_path / "killed" / "DIV2K"
     arguments = [*write_div2k(whole), "--crop_size", "120", "--step", "60", "--workers", "0"]

@@ -10,8 +10,8 @@ import pytest
 from killing import kill_and_repeat, tree
 from kit import ROOT
 
+from vsr.media.images import write_image
 from vsr.prepare.generate_flow import generate_flow
-from vsr.utils.images import write_image
 
 SCRIPT = ROOT / "scripts/generate_flow.py"
 

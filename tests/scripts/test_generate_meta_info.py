@@ -8,7 +8,7 @@ from kit import ROOT
 
 from vsr.config import load_options
 from vsr.data.sets.paired_image import PairedImageDataset
-from vsr.utils.images import write_image
+from vsr.media.images import write_image
 
 
 def test_lists_lie_beside_their_roots_and_no_other_is_overwritten(

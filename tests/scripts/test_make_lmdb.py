@@ -11,7 +11,7 @@ import numpy as np
 import pytest
 
 from vsr.data.files.lmdb_reader import LmdbStorage
-from vsr.utils.images import write_image
+from vsr.media.images import write_image
 
 ROOT = Path(__file__).parents[2]
 COMMAND = [sys.executable, str(ROOT / "scripts" / "make_lmdb.py")]

@@ -10,7 +10,7 @@ from kit import ROOT, history, validations
 from vsr.config import load_options
 from vsr.data.sets.paired_image import PairedImageDataset
 from vsr.engine.train import train
-from vsr.utils.images import write_image
+from vsr.media.images import write_image
 
 COMMAND = [sys.executable, str(ROOT / "scripts" / "prepare_gopro.py")]
 

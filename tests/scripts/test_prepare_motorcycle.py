@@ -17,8 +17,8 @@ from vsr.config import load_options
 from vsr.data.sets.paired_stereo_image import PairedStereoImageDataset
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
+from vsr.media.images import read_image
 from vsr.prepare.motorcycle import TRAIN, VAL
-from vsr.utils.images import read_image
 
 METRICS = ["psnr", "ssim", "disparity", "bad", "warped"]
 

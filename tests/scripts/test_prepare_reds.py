@@ -13,7 +13,7 @@ from faultkit import make_read_only, tmpfs
 from killing import kill_and_repeat, run_script, tree
 from kit import ROOT
 
-from vsr.utils import logs
+from vsr.processes import logs
 
 SCRIPT = str(ROOT / "scripts" / "prepare_reds.py")
 

@@ -13,8 +13,8 @@ from stereo_pairs import made_pair, photographed_pair
 
 from vsr.data.files.lmdb_encodings import ENCODINGS
 from vsr.data.sets.paired_stereo_image import PairedStereoImageDataset
+from vsr.media.images import Frame, write_image
 from vsr.prepare.stereo_sets import prepare_flickr1024
-from vsr.utils.images import Frame, write_image
 
 ROOT = Path(__file__).parents[2]
 SCRIPTS = {name: str(ROOT / "scripts" / f"{name}.py") for name in ("prepare_flickr1024", "prepare_stereo")}
@@ -217,6 +217,7 @@ def test_a_dry_run_prints_its_plan_and_writes_nothing(tmp_path: Path, script: An
 @pytest.mark.slow
 @pytest.mark.fault
 @pytest.mark.parametrize("lmdb", [[], ["--lmdb", "png"]], ids=["files", "lmdb"])
+@pytest.mark.long_cases("files")
 def test_killed_in_the_middle_the_same_command_gives_the_same_tree(tmp_path: Path, lmdb: list[str]) -> None:
     write_flickr(tmp_path / "raw", {"Train": 6}, (280, 520))  # 54 patches each, 216 files
     raw, encoding = str(tmp_path / "raw"), lmdb[-1] if lmdb else None

@@ -175,7 +175,7 @@ atexit.register(ctypes.CDLL(None).puts, b"c's end")
 def test_where_prints_only_the_folder_to_stdout(tiny: Path, tmp_path: Path) -> None:
     (tmp_path / "chatty.py").write_text(CHATTY, encoding="utf-8")
     command = [sys.executable, str(ROOT / "train.py"), "-opt", str(tiny), "--where", "--set"]
-    environment = {**os.environ, "PYTHONPATH": f"{ROOT}:{ROOT / 'tests'}:{tmp_path}"}
+    environment = {**os.environ, "PYTHONPATH": f"{ROOT}:{ROOT / 'tests/support'}:{tmp_path}"}
     found = subprocess.run(
         [*command, "imports=[tiny_networks, chatty]"], env=environment, capture_output=True, text=True, check=True
     )

@@ -92,10 +92,11 @@ def test_an_open_file_is_counted() -> None:
 
 @pytest.mark.fault
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_run_is_flat_and_one_that_leaks_is_not(
     run_script, tiny: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setenv("PYTHONPATH", os.pathsep.join((str(ROOT / "tests"), str(tmp_path))))  # of train.py
+    monkeypatch.setenv("PYTHONPATH", os.pathsep.join((str(ROOT / "tests" / "support"), str(tmp_path))))  # of train.py
     monkeypatch.syspath_prepend(tmp_path)
     settings = ["datasets.val.clips=[d]", "val.compare_bicubic=false"]
     status, output, errors = run_script("soak.py", "--opt", str(tiny), "--steps", "300", "--set", *settings)

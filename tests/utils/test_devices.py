@@ -6,7 +6,7 @@ import pytest
 import torch
 
 from vsr.optim import take_step
-from vsr.utils import dist
+from vsr.processes import dist
 from vsr.utils.devices import choose_device
 
 

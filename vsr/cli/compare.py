@@ -32,7 +32,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(given: argparse.Namespace) -> int:
     from vsr.engine.experiments.runs import read_runs
-    from vsr.utils import logs
+    from vsr.processes import logs
 
     logs.setup()
     if given.pictures < 0:

@@ -29,7 +29,7 @@ def run(given: argparse.Namespace) -> int:
     from vsr.engine.stages import trained_weights
     from vsr.inference.export import export_onnx, export_program, save_program
     from vsr.models.weights.load import load_network
-    from vsr.utils import logs
+    from vsr.processes import logs
 
     logs.setup()
     if not given.file.endswith((".onnx", ".pt2")):

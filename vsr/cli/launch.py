@@ -13,7 +13,7 @@ from traceback import walk_tb
 
 from vsr.cli.main import leave, run_command
 from vsr.config import OptionError, Options, load_options
-from vsr.utils import dist, logs, slurm
+from vsr.processes import dist, logs, slurm
 
 __all__ = ["debugging", "leave", "load", "print_folder", "reporting", "test_main", "train_main"]
 log = logging.getLogger(__name__)

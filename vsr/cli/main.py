@@ -24,9 +24,9 @@ from collections.abc import Iterator, Sequence
 from typing import Any, NoReturn
 
 import vsr
+from vsr.processes.orphans import die_with_torchrun
 from vsr.registry import suggest
 from vsr.utils.allocator import restart_tuned
-from vsr.utils.launched import die_with_torchrun
 
 DONE, ERROR, USAGE, STOPPED = 0, 1, 2, 130  # exit statuses; docs/commands.md
 COMMANDS = {  # and groups of commands, in the order of ``--help``

@@ -22,7 +22,7 @@ def run(given: argparse.Namespace) -> int:
 
     from vsr.engine.experiments.publish import publish
     from vsr.engine.experiments.runs import read_runs
-    from vsr.utils import logs
+    from vsr.processes import logs
 
     logs.setup()
     (source,) = read_runs([given.run])

@@ -59,12 +59,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(given: argparse.Namespace) -> int:
     with importing():
-        from vsr.engine.restore import restore_files
-        from vsr.engine.restore_inputs import has_videos
         from vsr.inference.fallback import Tiling
+        from vsr.jobs.inputs import has_videos
+        from vsr.jobs.run import restore_files
         from vsr.models.weights.find import find_weights
         from vsr.models.weights.load import load_network
-        from vsr.utils import dist, logs
+        from vsr.processes import dist, logs
         from vsr.utils.devices import choose_device
 
     logs.setup()

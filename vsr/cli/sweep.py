@@ -38,7 +38,7 @@ def run(given: argparse.Namespace) -> int:
     from vsr.cli.main import run_command
     from vsr.engine.experiments.runs import read_runs
     from vsr.engine.experiments.sweep import read_sweep, submit, train_all
-    from vsr.utils import logs
+    from vsr.processes import logs
 
     file = Path(given.file)
     runs, page = read_sweep(file), Path(given.output or file.with_suffix(".html"))

@@ -26,7 +26,7 @@ def run(given: argparse.Namespace) -> int:
 
     from vsr.engine.experiments.runs import read_runs
     from vsr.engine.experiments.table import make_table
-    from vsr.utils import logs
+    from vsr.processes import logs
     from vsr.utils.devices import choose_device
 
     logs.setup()

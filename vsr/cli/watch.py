@@ -27,7 +27,7 @@ def run(given: argparse.Namespace) -> int:
     from pathlib import Path
 
     from vsr.engine.experiments.watch import WatchedPage, make_server
-    from vsr.utils import logs
+    from vsr.processes import logs
 
     logs.setup()
     if given.every < 1:

@@ -51,8 +51,8 @@ from vsr.compat.registries import METRIC_REGISTRY as METRIC_REGISTRY
 from vsr.compat.registries import MODEL_REGISTRY as MODEL_REGISTRY
 from vsr.compat.registries import calculate_metric as calculate_metric
 from vsr.models.weights.load import build_network as build_network
+from vsr.processes import dist
 from vsr.registry import LOSSES, NETWORKS, suggest
-from vsr.utils import dist
 
 F = TypeVar("F", bound=Callable[..., Any])
 

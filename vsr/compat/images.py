@@ -17,10 +17,11 @@ from torch import Tensor
 from vsr.data.files.images import stem
 from vsr.data.files.lmdb_reader import open_database, read_listing
 from vsr.interfaces import Array
-from vsr.utils.images import bgr2ycbcr as _bgr2ycbcr
-from vsr.utils.images import natural_key, to_levels
-from vsr.utils.images import rgb2ycbcr as _rgb2ycbcr
-from vsr.utils.windows import generate_frame_indices as generate_frame_indices
+from vsr.media.images import bgr2ycbcr as _bgr2ycbcr
+from vsr.media.images import natural_key
+from vsr.media.images import rgb2ycbcr as _rgb2ycbcr
+from vsr.utils.frame_indices import generate_frame_indices as generate_frame_indices
+from vsr.utils.levels import to_levels
 
 Images = TypeVar("Images", Array, list[Array])
 _FLAGS = {"color": cv2.IMREAD_COLOR, "grayscale": cv2.IMREAD_GRAYSCALE, "unchanged": cv2.IMREAD_UNCHANGED}

@@ -13,9 +13,9 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
-from vsr.compat.kept import bare, kept_attributes, restore_attributes
 from vsr.compat.losses import build_loss, in_two
 from vsr.compat.options import Opt
+from vsr.compat.saved_attributes import bare, kept_attributes, restore_attributes
 from vsr.data.batch_augment import augment_batch
 from vsr.models.average import follow
 from vsr.models.gradients import check_gradients
@@ -26,8 +26,8 @@ from vsr.models.video import VideoModel
 from vsr.models.weights.load import build_network, fill, for_inference, read_weights
 from vsr.optim import build_schedule
 from vsr.optim.optional import ScheduleFree, Skipping
+from vsr.processes import dist
 from vsr.registry import OPTIMIZERS
-from vsr.utils import dist
 from vsr.utils.seeds import derive_seed
 
 _COLUMNS = ("step", "lr", "time", "data_time", "memory", "samples", "keys", "val", "grad_norm")  # of log.jsonl

@@ -9,7 +9,7 @@ import torch
 
 from vsr.config import Options
 from vsr.config.dump import to_data
-from vsr.utils import dist
+from vsr.processes import dist
 
 
 class Opt(dict[str, Any]):

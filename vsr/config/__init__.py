@@ -1,8 +1,5 @@
 """Read, check and write option files."""
 
-from typing import TYPE_CHECKING, Any
-
-from vsr import _moved
 from vsr.config.dump import dump_options, hash_options
 from vsr.config.load import load_options
 from vsr.config.reader import OptionError
@@ -54,9 +51,3 @@ __all__ = [
     "hash_options",
     "load_options",
 ]
-
-if not TYPE_CHECKING:  # type checkers report names that are not imported above
-
-    def __getattr__(name: str) -> Any:
-        """Return names that this module had until version 0.1.0."""
-        return _moved.find_name(__name__, name)

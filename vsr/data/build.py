@@ -10,8 +10,8 @@ from vsr.data.grey import GreyDataset, with_grey_noise
 from vsr.data.loading.bad_samples import ReplacingDataset
 from vsr.data.plain import completed
 from vsr.interfaces import DataSet, with_defaults
+from vsr.processes import dist
 from vsr.registry import DATASETS, parameters_of
-from vsr.utils import dist
 
 log = logging.getLogger(__name__)
 

@@ -24,7 +24,7 @@ from vsr.data.files.images import Storage
 from vsr.data.files.pairs import Pair, PairReader
 from vsr.data.known_files import known_files, parts_of
 from vsr.data.plain import Wrapper
-from vsr.utils.images import natural_key
+from vsr.media.images import natural_key
 
 log = logging.getLogger(__name__)
 

@@ -18,7 +18,7 @@ from vsr.engine.states import note_roll_backs as note_roll_backs
 from vsr.engine.states import set_aside as set_aside
 from vsr.models.restoration import RestorationModel
 from vsr.models.weights.find import BEST_WEIGHTS as BEST_WEIGHTS
-from vsr.utils import dist
+from vsr.processes import dist
 from vsr.utils.files import atomic_write, sha256
 
 log = logging.getLogger(__name__)

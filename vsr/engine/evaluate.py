@@ -26,9 +26,9 @@ from vsr.engine.reports.results import REFERENCES
 from vsr.engine.reports.summary import Results
 from vsr.inference.parts import AHEAD, BEHIND
 from vsr.interfaces import with_defaults
+from vsr.media.images import to_8_bits, to_uint8, write_image
 from vsr.models.restoration import Batch, OnFrame, RestorationModel
-from vsr.utils import dist
-from vsr.utils.images import to_8_bits, to_uint8, write_image
+from vsr.processes import dist
 from vsr.utils.records import Record
 from vsr.utils.resize import imresize
 

@@ -9,7 +9,7 @@ from torch import distributed as torch_dist
 from torch.distributed.distributed_c10d import Store, _get_default_store
 
 from vsr.engine import checkpoint
-from vsr.utils import dist
+from vsr.processes import dist
 
 log = logging.getLogger(__name__)
 

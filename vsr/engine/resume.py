@@ -16,7 +16,7 @@ from vsr.engine.stages import starting_weights
 from vsr.engine.states import choose_state
 from vsr.models.restoration import RestorationModel
 from vsr.optim import build_schedule
-from vsr.utils import dist
+from vsr.processes import dist
 
 log = logging.getLogger(__name__)
 

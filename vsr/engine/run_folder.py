@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from vsr.config import Options, dump_options
-from vsr.utils import dist, logs
+from vsr.processes import dist, logs
 from vsr.utils.files import atomic_write
 from vsr.utils.locks import LockedError, NoLocksError, lock_file
 

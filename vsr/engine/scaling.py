@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 from vsr.config import Component, Options, TrainOptions, ValOptions
-from vsr.utils import dist
+from vsr.processes import dist
 
 log = logging.getLogger(__name__)
 

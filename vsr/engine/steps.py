@@ -13,7 +13,7 @@ from vsr.engine.guards.hangs import HangWatch
 from vsr.engine.reports.log import TrainLog
 from vsr.engine.scaling import samples_a_step
 from vsr.models.restoration import Batch
-from vsr.utils import dist
+from vsr.processes import dist
 
 
 class StepBatches:

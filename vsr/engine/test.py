@@ -21,12 +21,12 @@ from vsr.engine.reports.results import format_sets, write_csv, write_sets_csv
 from vsr.engine.reports.summary import Example, Results
 from vsr.engine.run_folder import ResultsFolder
 from vsr.engine.stages import trained_weights
+from vsr.media.images import read_image
 from vsr.models.restoration import OnFrame, RestorationModel
 from vsr.models.weights.published import TABLE
+from vsr.processes import dist, logs
 from vsr.registry import MODELS
-from vsr.utils import dist, logs
 from vsr.utils.devices import device_name
-from vsr.utils.images import read_image
 from vsr.utils.records import Record
 
 log = logging.getLogger(__name__)

@@ -28,8 +28,8 @@ from vsr.engine.steps import grouped as grouped  # import path of version 0.1.0
 from vsr.engine.validation import Validation, should_validate
 from vsr.models.restoration import RestorationModel
 from vsr.models.terms import Term
+from vsr.processes import dist, logs
 from vsr.registry import MODELS
-from vsr.utils import dist, logs
 from vsr.utils.precision import set_tf32
 
 log = logging.getLogger(__name__)

@@ -21,7 +21,7 @@ from vsr.engine.reports.results import Best, format_bests
 from vsr.engine.reports.summary import Results
 from vsr.engine.run_folder import RunFolder
 from vsr.models.restoration import OnFrame, RestorationModel
-from vsr.utils import dist
+from vsr.processes import dist
 from vsr.utils.devices import device_name
 from vsr.utils.files import atomic_write
 

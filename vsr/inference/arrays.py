@@ -13,7 +13,7 @@ from vsr.inference.fallback import Tiling
 from vsr.inference.restore import restore as restore_tensors
 from vsr.inference.tiles import Restorer
 from vsr.interfaces import Array
-from vsr.utils.images import to_levels
+from vsr.utils.levels import to_levels
 
 LEVELS = {"uint8": 255, "uint16": 65535}  # value of white
 

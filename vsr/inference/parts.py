@@ -18,8 +18,8 @@ from vsr.inference.fallback import Tiling
 from vsr.inference.frames import Moved
 from vsr.inference.streams import separately, windows
 from vsr.inference.tiles import Restorer
+from vsr.utils.frame_indices import shortest_clip
 from vsr.utils.memory import free_memory
-from vsr.utils.windows import shortest_clip
 
 log = logging.getLogger(__name__)
 

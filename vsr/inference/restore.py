@@ -13,7 +13,7 @@ from vsr.inference.fallback import Tiling
 from vsr.inference.frames import Moved, describe
 from vsr.inference.streams import chunks, separately, windows
 from vsr.inference.tiles import Restorer
-from vsr.utils.windows import shortest_clip
+from vsr.utils.frame_indices import shortest_clip
 
 
 @overload

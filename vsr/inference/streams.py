@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 import torch
 from torch import Tensor
 
-from vsr.utils.windows import generate_frame_indices, shortest_clip
+from vsr.utils.frame_indices import generate_frame_indices, shortest_clip
 
 log = logging.getLogger(__name__)
 

@@ -7,7 +7,7 @@ from torch import Tensor
 from vsr.interfaces import Loss
 from vsr.losses.base import checked_pair, checked_weight, no_autocast
 from vsr.registry import LOSSES
-from vsr.utils.judges import Judge, perceptual_judge
+from vsr.utils.perceptual_networks import Judge, perceptual_judge
 
 
 class _JudgedLoss(Loss):

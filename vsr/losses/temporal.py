@@ -9,10 +9,10 @@ from torch import Tensor, nn
 
 from vsr.interfaces import Loss, Network, with_defaults
 from vsr.losses.base import checked_pair, checked_weight
+from vsr.media.images import to_uint8
+from vsr.media.optical_flow import dis_flow
 from vsr.ops.warp import flow_warp
 from vsr.registry import LOSSES
-from vsr.utils.dis import dis_flow
-from vsr.utils.images import to_uint8
 
 SHARPNESS = 50  # of the confidence: a difference of 0.1 in each channel reduces it to a fifth
 

@@ -1,2 +1,2 @@
-"""Read and write media files. Videos use PyAV (ffmpeg): reader.py for training data, source.py for inputs to restore,
-writer.py for results. photo_files.py and frame_files.py are for pictures."""
+"""Read and write images and videos. Videos use PyAV (ffmpeg): reader.py for training data, source.py for inputs to
+restore, encoding/ for results. images.py reads training images, photo_files.py photos with their metadata."""

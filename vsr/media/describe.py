@@ -9,9 +9,9 @@ from av.stream import Discard, Disposition, Stream
 from av.video.stream import VideoStream
 
 from vsr.media.colour import MATRICES, RGB, UNKNOWN
+from vsr.media.encoding.tracks import kept_metadata
 from vsr.media.hdr import HdrLight
 from vsr.media.source import Track
-from vsr.media.tracks import kept_metadata
 
 _NAMES = {
     "matrix": {**MATRICES, RGB: "rgb"},

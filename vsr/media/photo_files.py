@@ -13,11 +13,11 @@ import numpy as np
 import numpy.typing as npt
 from PIL import ExifTags, Image, ImageOps, PngImagePlugin, TiffImagePlugin
 
-from vsr.media.more_photos import in_srgb, more_header, opened
+from vsr.media.image_headers import HEADER_BYTES, Header, is_truncated, read_header
+from vsr.media.images import RAW_SUFFIXES, check_header, checked_header, read_bytes, upright
+from vsr.media.images import to_8_bits as to_8_bits
+from vsr.media.pillow_formats import in_srgb, more_header, opened
 from vsr.utils.files import atomic_write
-from vsr.utils.image_headers import HEADER_BYTES, Header, is_truncated, read_header
-from vsr.utils.images import RAW_SUFFIXES, check_header, checked_header, read_bytes, upright
-from vsr.utils.images import to_8_bits as to_8_bits
 
 log = logging.getLogger(__name__)
 

@@ -7,10 +7,10 @@ import numpy as np
 import torch
 
 from vsr.interfaces import Array
-from vsr.metrics.following import FollowingMetric, checked
+from vsr.media.optical_flow import Flow, dis_flow
+from vsr.metrics.previous_frame import FollowingMetric, checked
 from vsr.registry import METRICS
-from vsr.utils.dis import Flow, dis_flow
-from vsr.utils.judges import named, perceptual_judge
+from vsr.utils.perceptual_networks import named, perceptual_judge
 from vsr.utils.precision import tf32
 
 

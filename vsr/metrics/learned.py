@@ -8,11 +8,11 @@ import torch
 from torch import Tensor
 
 from vsr.metrics.on_device import DeviceMetric, having_float64
+from vsr.processes import dist
 from vsr.registry import METRICS
-from vsr.utils import dist
 from vsr.utils.download import InterruptedTransferError, fetch_once, one_at_a_time
-from vsr.utils.judges import TORCHMETRICS, named, perceptual_judge
 from vsr.utils.optional import require, require_torchvision
+from vsr.utils.perceptual_networks import TORCHMETRICS, named, perceptual_judge
 
 _INCEPTION = (
     "https://github.com/toshas/torch-fidelity/releases/download/v0.2.0/weights-inception-2015-12-05-6726825d.pth"

@@ -11,10 +11,10 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor
 
+from vsr.media.images import rgb_to_y
 from vsr.metrics.on_device import DeviceMetric, having_float64
 from vsr.registry import METRICS
 from vsr.utils.download import InterruptedTransferError, fetch_once
-from vsr.utils.images import rgb_to_y
 from vsr.utils.resize import taps
 
 BLOCK = 96  # side of the blocks that the published model was fitted to

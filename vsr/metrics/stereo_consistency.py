@@ -24,9 +24,9 @@ import cv2
 import numpy as np
 from torch import Tensor
 
+from vsr.media.images import to_uint8
 from vsr.metrics.base import Array, ImageMetric, rgb_arrays
 from vsr.registry import METRICS
-from vsr.utils.images import to_uint8
 
 MOST = 128  # default number of disparities to search, in pixels
 _STEP = 16  # the matcher searches a multiple of this number

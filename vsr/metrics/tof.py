@@ -6,7 +6,7 @@ import cv2
 import numpy as np
 
 from vsr.interfaces import Array
-from vsr.metrics.following import FollowingMetric, checked
+from vsr.metrics.previous_frame import FollowingMetric, checked
 from vsr.registry import METRICS
 
 _UNIT, _RIM = 32, 16  # compared sides are multiples of the first and exclude at least the second, in pixels

@@ -14,7 +14,7 @@ from vsr.models.gradients import Gradients
 from vsr.models.parallel import averaging, parallel
 from vsr.models.weights.load import build_network, fill, read_weights
 from vsr.optim import build_optimizer, build_schedule, load_by_name, take_step
-from vsr.utils import dist
+from vsr.processes import dist
 
 
 class Adversary:

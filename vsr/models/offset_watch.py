@@ -7,7 +7,7 @@ from torch import Tensor, nn
 
 from vsr.config import OffsetWatchOptions
 from vsr.ops.deform_conv import ModulatedDeformConv2d
-from vsr.utils import dist
+from vsr.processes import dist
 
 PREFIX = "offset/"  # of the layers' names in the scalars of a step
 

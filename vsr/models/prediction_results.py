@@ -23,10 +23,10 @@ import torch
 from torch import Tensor
 
 from vsr.config import Component, Options, PredictionOptions
+from vsr.media.images import Frame, to_uint8, write_image
 from vsr.models.restorer import Totals
 from vsr.optim import state_by_name
 from vsr.utils.files import atomic_write
-from vsr.utils.images import Frame, to_uint8, write_image
 
 if TYPE_CHECKING:
     from vsr.models.prediction import PredictionModel

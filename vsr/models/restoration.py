@@ -35,7 +35,7 @@ from vsr.models.weights.load import build_network, fill, for_inference, read_wei
 from vsr.ops.build import BuildError, find_compiler
 from vsr.optim import build_optimizer, build_schedule, load_by_name, state_by_name, take_step
 from vsr.optim.optional import ScheduleFree
-from vsr.utils import dist
+from vsr.processes import dist
 from vsr.utils.seeds import derive_seed
 
 log = logging.getLogger(__name__)

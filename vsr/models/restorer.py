@@ -19,8 +19,8 @@ from vsr.interfaces import Metric, Model, with_defaults
 from vsr.interfaces import Network as NetworkFacts
 from vsr.models.gradients import autocast
 from vsr.models.samples import as_measured, named_frames, plain
-from vsr.utils import dist
-from vsr.utils.images import to_levels
+from vsr.processes import dist
+from vsr.utils.levels import to_levels
 from vsr.utils.precision import tf32
 from vsr.utils.records import Record
 

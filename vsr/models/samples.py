@@ -8,7 +8,7 @@ import torch
 from torch import Tensor, nn
 
 from vsr.interfaces import Network, with_defaults
-from vsr.utils.images import to_uint8
+from vsr.media.images import to_uint8
 
 
 def check_sizes(

@@ -15,8 +15,8 @@ from vsr.inference.tiles import Restorer
 from vsr.interfaces import Network, temporal_of, with_defaults
 from vsr.models.restoration import Batch, OnFrame, RestorationModel
 from vsr.registry import MODELS
+from vsr.utils.frame_indices import generate_frame_indices
 from vsr.utils.records import Record
-from vsr.utils.windows import generate_frame_indices
 
 PADDING = "reflection_circle"  # as in the windows of test sets
 

@@ -33,7 +33,7 @@ from torch.utils._python_dispatch import _get_current_dispatch_mode_stack
 
 from vsr.ops import build
 from vsr.ops.build import BuildError, Compiler, Recipe
-from vsr.utils import dist
+from vsr.processes import dist
 from vsr.utils.files import cache_root
 
 log = logging.getLogger(__name__)

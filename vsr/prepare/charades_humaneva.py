@@ -25,9 +25,9 @@ from vsr.data.sets.prediction_lists import (
     split_by_hash,
     split_by_scene,
 )
+from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES, natural_key
 from vsr.prepare.jobs import RECIPE, run_jobs, safe_unpack, target_folder
 from vsr.utils.files import link_or_copy, way_to
-from vsr.utils.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES, natural_key
 
 UNPACKED = ".unpacked"  # in the output folder: unpacked files that are not converted yet
 MAX_FILES = 20_000_000  # limit for an archive: Charades has 7 million frames

@@ -17,8 +17,8 @@ from vsr.data.files.folders import noted
 from vsr.data.files.images import holds_lmdb
 from vsr.data.fingerprint import Image, differs, fingerprint, images_of, spread
 from vsr.interfaces import DataSet, with_defaults
+from vsr.media.images import Array, Frame
 from vsr.prepare.check_names import roots_of, search, sections_of_parts
-from vsr.utils.images import Array, Frame
 from vsr.utils.progress import Progress
 from vsr.utils.text import some
 

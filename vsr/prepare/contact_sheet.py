@@ -10,7 +10,7 @@ from vsr.data.augment import Planes, Region
 from vsr.data.degradations.pipeline import Degradations
 from vsr.data.files.clips import ClipSet
 from vsr.data.sets.train_clips import sources_of
-from vsr.utils.images import Frame
+from vsr.media.images import Frame
 
 Stages = Sequence[Mapping[str, Any]]
 

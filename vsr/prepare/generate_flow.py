@@ -18,12 +18,12 @@ from vsr.data.files.images import Clip, Storage, existing, holds_lmdb, open_stor
 from vsr.data.files.names import first_duplicate
 from vsr.data.files.video_cache import frames_of_video
 from vsr.data.sample import naming
+from vsr.media.images import Frame, to_8_bits
 from vsr.prepare.jobs import run_jobs, target_folder
 from vsr.prepare.raft import ITERATIONS, load_raft_small, pairs_at_a_time, raft_flows
 from vsr.registry import suggest
 from vsr.utils.devices import choose_device
 from vsr.utils.files import sha256, way_to
-from vsr.utils.images import Frame, to_8_bits
 from vsr.utils.progress import Progress, size_text
 
 log = logging.getLogger(__name__)

@@ -23,11 +23,11 @@ import numpy.typing as npt
 from vsr.data.augment import Region
 from vsr.data.files.folders import walk
 from vsr.data.files.images import existing, in_order, stem
+from vsr.media.images import IMAGE_SUFFIXES, image_size, natural_key
 from vsr.prepare.jobs import RECIPE, run_jobs, safe_unpack, target_folder, write_once
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.prepare.subimages import Cut, Grid, Output, plan_cuts, write_cuts, write_png
 from vsr.utils.files import link_or_copy, way_to
-from vsr.utils.images import IMAGE_SUFFIXES, image_size, natural_key
 from vsr.utils.text import some
 
 GOPRO_GRID = Grid(512, 256)

@@ -19,7 +19,7 @@ from vsr.data.files.name_lists import read_any_list
 from vsr.data.files.names import check_template, first_duplicate, pick, same_names
 from vsr.data.files.spelling import keyed_as
 from vsr.data.files.video_cache import check_count, open_video
-from vsr.utils.images import VIDEO_SUFFIXES, Frame, image_size, read_image
+from vsr.media.images import VIDEO_SUFFIXES, Frame, image_size, read_image
 
 MAX_KEY = 511  # LMDB's limit in bytes
 COMPARED = 100  # pairs whose sizes are compared before writing

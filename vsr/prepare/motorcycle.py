@@ -9,8 +9,8 @@ from pathlib import Path
 import numpy as np
 import numpy.typing as npt
 
+from vsr.media.images import Frame, write_image
 from vsr.utils.files import atomic_write
-from vsr.utils.images import Frame, write_image
 
 # Corresponding points are in the same row, so the picture is cut between rows: first row, and end (exclusive).
 # The 20 rows between training and validation are not used.

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import cv2
 
+from vsr.media.images import Frame
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.utils.files import atomic_write, write_once
-from vsr.utils.images import Frame
 
 
 def write_image_once(path: Path, image: Frame) -> bool:

@@ -16,8 +16,8 @@ from torch import Tensor, nn
 
 from vsr.data.augment import Flow
 from vsr.data.files.flow import check_frames
+from vsr.media.images import Frame
 from vsr.models.weights.load import read_weights
-from vsr.utils.images import Frame
 from vsr.utils.precision import full_float32
 
 ITERATIONS = 12  # refinement iterations, as in the official code

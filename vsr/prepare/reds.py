@@ -19,6 +19,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from vsr.data.files.images import existing, in_order
+from vsr.media.images import IMAGE_SUFFIXES, image_size
 from vsr.prepare.downloads import fetch_archives
 from vsr.prepare.jobs import run_jobs, target_folder, write_once
 from vsr.prepare.lmdb_writer import Recipe
@@ -44,7 +45,6 @@ from vsr.prepare.reds_files import Reds as Reds
 from vsr.prepare.reds_options import option_lines as option_lines
 from vsr.registry import suggest
 from vsr.utils.files import temporary_beside, way_to
-from vsr.utils.images import IMAGE_SUFFIXES, image_size
 
 log = logging.getLogger(__name__)
 

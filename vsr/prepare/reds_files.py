@@ -10,9 +10,9 @@ from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
 from vsr.data.files.folders import walk
+from vsr.media.images import IMAGE_SUFFIXES
 from vsr.prepare.downloads import Archive
 from vsr.prepare.jobs import safe_unpack
-from vsr.utils.images import IMAGE_SUFFIXES
 from vsr.utils.text import some
 
 log = logging.getLogger(__name__)

@@ -12,8 +12,8 @@ from vsr.data.files.images import existing, in_order, stem
 from vsr.data.files.name_lists import read_image_list
 from vsr.data.files.names import pick
 from vsr.data.files.stereo_layouts import MARKS, in_two_folders
-from vsr.utils.image_headers import PNG
-from vsr.utils.images import IMAGE_SUFFIXES, image_size
+from vsr.media.image_headers import PNG
+from vsr.media.images import IMAGE_SUFFIXES, image_size
 from vsr.utils.text import some
 
 KITTI = {"kitti2012": ("colored_0", "colored_1"), "kitti2015": ("image_2", "image_3")}

@@ -16,13 +16,13 @@ import numpy as np
 
 from vsr.data.augment import Region
 from vsr.data.files.disparity import Disparity, read_disparity
+from vsr.media.images import Frame, read_image
 from vsr.prepare.jobs import run_jobs, target_folder, write_once
 from vsr.prepare.lmdb_sources import Shared, Source, Sources
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.prepare.outputs import write_image_once
 from vsr.prepare.stereo_files import MULTIPLE, StereoFiles
 from vsr.utils.files import way_to
-from vsr.utils.images import Frame, read_image
 from vsr.utils.resize import imresize
 
 PATCH = (30, 90)  # height and width in LQ pixels

@@ -19,9 +19,9 @@ from vsr.data.files.clips import ClipSet
 from vsr.data.files.images import list_roots, stem
 from vsr.data.files.pairs import Pair
 from vsr.data.known_files import known_files
+from vsr.media.images import write_image
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.utils.files import link_or_copy
-from vsr.utils.images import write_image
 
 log = logging.getLogger(__name__)
 

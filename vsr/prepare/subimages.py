@@ -20,11 +20,11 @@ import cv2
 from vsr.data.augment import Region
 from vsr.data.files.images import DiskStorage, existing, stem
 from vsr.data.files.names import check_template, first_duplicate
+from vsr.media.images import image_size, read_image
 from vsr.prepare.jobs import run_jobs, target_folder, write_once
 from vsr.prepare.lmdb_sources import CutSources
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.utils.files import way_to
-from vsr.utils.images import image_size, read_image
 
 COMPRESSION = 3  # of the PNG files, as in BasicSR
 

@@ -20,13 +20,13 @@ from vsr.data.files.images import existing
 from vsr.data.sets.vimeo90k import FRAMES
 from vsr.data.sets.vimeo90k_lr import LR, check_kind, lmdb_of_lr
 from vsr.data.sets.vimeo90k_lr import reduced as reduced
+from vsr.media.images import image_size, read_image
 from vsr.prepare.downloads import Archive, fetch_archives
 from vsr.prepare.jobs import run_jobs, safe_unpack, target_folder
 from vsr.prepare.lmdb_writer import Recipe
 from vsr.prepare.outputs import lmdb_of, quoted, write_image_once, write_lines
 from vsr.registry import suggest
 from vsr.utils.files import read_text, way_to
-from vsr.utils.images import image_size, read_image
 
 log = logging.getLogger(__name__)
 

@@ -1,1 +1,1 @@
-"""Helpers that do not depend on networks or data sets: images, files, logs, processes, downloads."""
+"""Helpers that do not depend on networks or data sets: files, locks, downloads, devices, text."""

@@ -10,8 +10,8 @@ from vsr.cli.main import main
 from vsr.data.degradations.archives import AnalogTape, Interlace, Telecine
 from vsr.data.degradations.pipeline import Degradations
 from vsr.data.degradations.video_compression import DV, MPEG2, WebVideo
+from vsr.media.images import read_image, write_image
 from vsr.registry import DATASETS
-from vsr.utils.images import read_image, write_image
 
 
 def numbered(count: int) -> list[np.ndarray]:

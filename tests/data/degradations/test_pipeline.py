@@ -14,8 +14,8 @@ from vsr.data.augment import Region
 from vsr.data.degradations.pipeline import Degradations, neighbours_of
 from vsr.data.files.images import open_storage
 from vsr.data.files.pairs import PairReader
+from vsr.media.images import read_image, write_image
 from vsr.registry import DATASETS
-from vsr.utils.images import read_image, write_image
 from vsr.utils.resize import imresize
 
 SECOND_ORDER: list[dict[str, Any]] = [

@@ -13,8 +13,8 @@ import torch
 
 from vsr.data.augment import Flips, Flow
 from vsr.data.files.flow import PRESETS, default_flow_root, dis_flow, flow_name, flow_pairs, read_flow, write_flow
+from vsr.media.images import Frame
 from vsr.ops.warp import flow_warp
-from vsr.utils.images import Frame
 
 BUNNY = Path(__file__).parents[3] / "datasets/demo/bigbuckbunny.mp4"
 SIZE = (180, 320)

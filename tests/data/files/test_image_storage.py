@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 
 from vsr.data.files.images import DiskStorage, in_order, open_storage
-from vsr.utils.images import natural_key
+from vsr.media.images import natural_key
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ import pytest
 
 from vsr.data.augment import Region
 from vsr.data.files.lmdb_encodings import ENCODINGS, Picture, encode
-from vsr.utils.images import decode_image
+from vsr.media.images import decode_image
 
 Image = npt.NDArray[np.uint8]
 

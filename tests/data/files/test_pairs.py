@@ -10,7 +10,7 @@ from vsr.data.augment import Region
 from vsr.data.files import pairs
 from vsr.data.files.images import DiskStorage
 from vsr.data.files.pairs import PairReader
-from vsr.utils.images import read_image, write_image
+from vsr.media.images import read_image, write_image
 from vsr.utils.resize import imresize
 
 Planes = npt.NDArray[np.uint8]

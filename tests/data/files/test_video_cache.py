@@ -12,8 +12,8 @@ import pytest
 
 from vsr.data.files import cache_leases, video_cache, video_identity
 from vsr.data.files.video_cache import frames_of_video, list_frames, read_cached
+from vsr.media.images import read_image
 from vsr.utils.files import temporary_beside
-from vsr.utils.images import read_image
 
 
 @pytest.fixture(autouse=True)

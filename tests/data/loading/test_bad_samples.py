@@ -16,7 +16,7 @@ from vsr.data.loading.bad_samples import REPLACEMENTS, SHOWN, BadSamples, Replac
 from vsr.data.loading.loader import build_train_loader
 from vsr.data.loading.sampler import TrainSampler
 from vsr.engine.train import train
-from vsr.utils.images import write_image
+from vsr.media.images import write_image
 
 pytestmark = pytest.mark.fault
 

@@ -130,7 +130,7 @@ def test_a_slow_batch_is_waited_for() -> None:
 
 
 def test_a_loader_gives_up_before_the_other_processes_do(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("vsr.utils.dist.patience", lambda: 0.5)
+    monkeypatch.setattr("vsr.processes.dist.patience", lambda: 0.5)
     section = DatasetOptions(dataset=Component(type="x"), num_worker_per_gpu=1)
     with pytest.raises(WorkerError, match=r"within 0\.35 s"):
         list(build_val_loader(Troubled("hangs"), section, rank=0, world_size=1, pin_memory=False))

@@ -7,7 +7,7 @@ import torch
 
 from vsr.data.degradations.blur import USM
 from vsr.data.sets.paired_image import PairedImageDataset
-from vsr.utils.images import read_image, write_image
+from vsr.media.images import read_image, write_image
 from vsr.utils.resize import imresize
 
 

@@ -13,7 +13,7 @@ from vsr.data.sets.video import (
     VideoTestDataset,
     VideoTrainDataset,
 )
-from vsr.utils.images import read_image, write_image
+from vsr.media.images import read_image, write_image
 from vsr.utils.resize import imresize
 
 GOLDEN = json.loads((Path(__file__).parents[2] / "golden" / "reds_sampling.json").read_text())["items"]

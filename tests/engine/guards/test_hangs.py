@@ -13,7 +13,7 @@ import time
 from torch import nn
 from vsr.registry import NETWORKS
 from tiny_networks import WindowNet
-from vsr.utils import dist
+from vsr.processes import dist
 
 
 @NETWORKS.register

@@ -10,7 +10,7 @@ from browser import chromium_page, needs_chromium
 from PIL import Image
 
 from vsr.engine.reports.comparison import compare_clips, compare_photos, detailed_part, spread
-from vsr.media.frame_files import FrameFolder
+from vsr.jobs.frame_files import FrameFolder
 from vsr.media.photo_files import Photo, write_photo
 
 

@@ -12,7 +12,7 @@ from torch import Tensor, nn
 
 import vsr
 from vsr.models.weights.load import read_weights
-from vsr.utils import logs
+from vsr.processes import logs
 
 ROOT = Path(__file__).parents[3]
 OPTION: dict[str, Any] = {

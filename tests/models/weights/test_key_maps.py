@@ -15,7 +15,7 @@ from torch import Tensor, nn
 import vsr
 from vsr.models.weights.key_maps import translate, unwrap
 from vsr.models.weights.load import fill, read_weights
-from vsr.utils import logs
+from vsr.processes import logs
 
 GOLDEN = Path(__file__).parents[2] / "golden"
 DIALECTS = sorted(path.stem for path in (GOLDEN / "dialects").glob("*.json"))

@@ -15,7 +15,7 @@ from torch import nn
 import vsr
 from vsr.cli.main import main
 from vsr.models.weights.describe import describe_use
-from vsr.utils import logs
+from vsr.processes import logs
 
 SMALL = {"type": "RRDBNet", "num_feat": 8, "num_block": 1, "num_grow_ch": 4}
 

@@ -17,8 +17,8 @@ import vsr
 from vsr.models.weights import zoo as pretrained
 from vsr.models.weights.published import TABLE, Part, Url, Weights, Wheel
 from vsr.models.weights.zoo import advice, fetch, listing
+from vsr.processes import logs
 from vsr.registry import NETWORKS
-from vsr.utils import logs
 from vsr.utils.download import InterruptedTransferError
 
 

@@ -32,7 +32,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(given: argparse.Namespace) -> int:
     from vsr.config import load_options
     from vsr.prepare.check import check_data
-    from vsr.utils import logs
+    from vsr.processes import logs
 
     logs.setup()
     options = load_options(given.opt, given.overrides)

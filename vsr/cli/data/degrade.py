@@ -29,8 +29,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(given: argparse.Namespace) -> int:
     from vsr.config import load_options
     from vsr.config.reader import parse, plain
+    from vsr.media.images import write_image
     from vsr.prepare.contact_sheet import Stages, contact_sheet
-    from vsr.utils.images import write_image
 
     if bool(given.stages) == bool(given.opt):
         raise argparse.ArgumentError(None, "expected --stages or -opt, and not both")

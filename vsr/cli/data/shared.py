@@ -63,7 +63,7 @@ def printing(work: Callable[[argparse.Namespace], Iterable[str]]) -> Callable[[a
     """Decorate a function that returns, or yields, the lines to print: make it a ``run`` function."""
 
     def run(given: argparse.Namespace) -> int:
-        from vsr.utils import logs
+        from vsr.processes import logs
 
         logs.setup()
         for line in work(given):

@@ -17,7 +17,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(given: argparse.Namespace) -> int:
-    from vsr.utils import logs
+    from vsr.processes import logs
 
     logs.setup()
     if not given.old.is_dir():

@@ -20,7 +20,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(given: argparse.Namespace) -> int:
     from vsr.cli.recipes.convert import convert_file
     from vsr.config.packaged import option_file
-    from vsr.utils import logs
+    from vsr.processes import logs
 
     logs.setup()
     source = option_file(given.name)

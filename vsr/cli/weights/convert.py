@@ -24,7 +24,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(given: argparse.Namespace) -> int:
     from vsr.models.weights.load import convert
-    from vsr.utils import logs
+    from vsr.processes import logs
 
     logs.setup()
     convert(given.file, given.new_file, given.param_key, bgr=given.bgr, options=given.options)

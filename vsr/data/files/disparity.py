@@ -15,7 +15,7 @@ import numpy as np
 import numpy.typing as npt
 
 from vsr.data.files.images import existing
-from vsr.utils.image_headers import PNG, most_pixels
+from vsr.media.image_headers import PNG, most_pixels
 from vsr.utils.text import some
 
 DISPARITY_SUFFIXES = (".pfm", ".npy", ".png")  # in order of preference

@@ -15,10 +15,10 @@ from pathlib import Path
 import numpy as np
 
 from vsr.data.augment import Flow
-from vsr.utils.dis import MIN_SIDE as MIN_SIDE
-from vsr.utils.dis import PRESETS as PRESETS
-from vsr.utils.dis import check_frames as check_frames
-from vsr.utils.dis import dis_flow as dis_flow
+from vsr.media.optical_flow import MIN_SIDE as MIN_SIDE
+from vsr.media.optical_flow import PRESETS as PRESETS
+from vsr.media.optical_flow import check_frames as check_frames
+from vsr.media.optical_flow import dis_flow as dis_flow
 from vsr.utils.drives import read_again
 from vsr.utils.files import write_once
 

@@ -14,9 +14,9 @@ from vsr.data.files.folders import Skipped, kind_of
 from vsr.data.files.folders import walk as walk
 from vsr.data.files.video_cache import read_cached
 from vsr.data.worker_status import note_file
+from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES, Frame, image_size, natural_key, read_image
 from vsr.registry import suggest
 from vsr.utils.drives import read_again
-from vsr.utils.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES, Frame, image_size, natural_key, read_image
 
 log = logging.getLogger(__name__)
 

@@ -1,6 +1,6 @@
 """Encode images as values of an LMDB, and read them back, whole or in part.
 
-png    an unchanged image file, as in BasicSR; any format supported by ``vsr.utils.images`` can be read
+png    an unchanged image file, as in BasicSR; any format supported by ``vsr.media.images`` can be read
 tiles  PNGs of small tiles: reading a crop only decodes the tiles that it touches
 raw    the pixels, plane by plane: a crop is a view of the memory map
 
@@ -24,8 +24,8 @@ import cv2
 import numpy as np
 
 from vsr.data.augment import Region
-from vsr.utils.image_headers import HEADER_BYTES, most_pixels
-from vsr.utils.images import Array, Frame, decode_image, encoded_size, whole_size
+from vsr.media.image_headers import HEADER_BYTES, most_pixels
+from vsr.media.images import Array, Frame, decode_image, encoded_size, whole_size
 
 ENCODINGS = ("png", "tiles", "raw")
 TILE = 64  # approximate side in pixels; see benchmarks/data.py

@@ -28,9 +28,9 @@ from vsr.data.files.images import Clip, existing, holds_lmdb, in_order, named_cl
 from vsr.data.files.lmdb_encodings import Picture
 from vsr.data.files.plain_pickle import read_plain_pickle
 from vsr.data.worker_status import note_file
+from vsr.media.images import Array, Frame
 from vsr.utils.drives import read_again
 from vsr.utils.files import read_text
-from vsr.utils.images import Array, Frame
 
 log = logging.getLogger(__name__)
 

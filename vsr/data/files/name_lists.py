@@ -13,8 +13,8 @@ from typing import NamedTuple, TypeAlias
 
 from vsr.data.files.images import existing, stem
 from vsr.data.files.spelling import spelled_as
+from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES
 from vsr.utils.files import read_text
-from vsr.utils.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES
 
 Known: TypeAlias = Mapping[str, object] | AbstractSet[str]
 Roots: TypeAlias = Iterable[str | None]

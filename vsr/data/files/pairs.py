@@ -12,8 +12,9 @@ import torch
 
 from vsr.data.augment import Planes, Region
 from vsr.data.files.images import Storage
-from vsr.utils import dist, memory
-from vsr.utils.images import Frame
+from vsr.media.images import Frame
+from vsr.processes import dist
+from vsr.utils import memory
 from vsr.utils.resize import imresize, output_length, taps
 
 log = logging.getLogger(__name__)

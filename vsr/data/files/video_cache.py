@@ -20,6 +20,7 @@ from filelock import FileLock
 
 from vsr.data.files.cache_leases import lease, make_room, read_record, size_limit, write_record
 from vsr.data.files.video_identity import first_name, identity
+from vsr.media.images import Frame
 from vsr.media.reader import (
     DECODING,
     check_whole,
@@ -32,7 +33,6 @@ from vsr.media.reader import (
 )  # fmt: skip
 from vsr.utils.drives import read_again
 from vsr.utils.files import cache_root, sync_disks, temporary_beside
-from vsr.utils.images import Frame
 from vsr.utils.memory import free_memory
 
 log = logging.getLogger(__name__)

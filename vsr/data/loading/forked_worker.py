@@ -7,7 +7,7 @@ import sys
 from collections.abc import Callable
 from typing import Any, ClassVar
 
-from vsr.utils import dist
+from vsr.processes import dist
 
 assert sys.platform != "win32", "there is no fork"
 

@@ -14,7 +14,7 @@ from vsr.data.loading.worker_start import start_method
 from vsr.data.loading.workers import SHARE, WatchedLoader
 from vsr.data.sample import collated
 from vsr.interfaces import DataSet, with_defaults
-from vsr.utils import dist
+from vsr.processes import dist
 
 log = logging.getLogger(__name__)
 

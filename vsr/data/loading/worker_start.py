@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 from torch import distributed as torch_dist
 
 from vsr.data.files.video_cache import use_videos, videos_in_use
-from vsr.utils import logs
+from vsr.processes import logs
 from vsr.utils.signals import blocked, unblock
 
 # Signals that schedulers send to all processes of a job: workers ignore them, because the main process still needs

@@ -18,7 +18,7 @@ from torch.utils.data import DataLoader, Dataset, get_worker_info
 from vsr.data import worker_status as activity
 from vsr.data.loading import worker_start
 from vsr.data.sample import prefixed
-from vsr.utils import dist
+from vsr.processes import dist
 
 log = logging.getLogger(__name__)
 

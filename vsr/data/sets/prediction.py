@@ -31,8 +31,8 @@ from vsr.data.sets.prediction_lists import (
     read_list,
     split_by_hash,
 )
+from vsr.media.images import Frame
 from vsr.registry import DATASETS, suggest
-from vsr.utils.images import Frame
 
 log = logging.getLogger(__name__)
 

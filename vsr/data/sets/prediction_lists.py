@@ -13,9 +13,9 @@ from typing import TypeAlias
 
 from vsr.data.files.name_lists import clips_in_lines, match_names
 from vsr.data.files.spelling import check_listable
+from vsr.media.images import natural_key
 from vsr.utils.csv_names import from_cell, to_cell
 from vsr.utils.files import atomic_write, read_text
-from vsr.utils.images import natural_key
 
 PARTITIONS = ("train", "val", "test")
 SHARES = {"train": 0.8, "val": 0.1, "test": 0.1}

@@ -13,8 +13,8 @@ from vsr.data.files.names import first_duplicate, pick, read_image_list
 from vsr.data.files.pairs import Pair, PairReader
 from vsr.data.files.video_cache import frames_of_video, reserve_videos
 from vsr.data.sample import Sample, naming, stacked
+from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES
 from vsr.registry import DATASETS
-from vsr.utils.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES
 
 CHECKED_AT_START = 1000  # evenly spaced images whose headers are read before the first is restored
 

@@ -15,7 +15,7 @@ from vsr.data.sample import Sample, naming, stacked
 from vsr.data.sets.train_clips import TrainClips as TrainClips
 from vsr.data.sets.train_clips import check_window, sources_of
 from vsr.registry import DATASETS
-from vsr.utils.windows import generate_frame_indices, shortest_clip
+from vsr.utils.frame_indices import generate_frame_indices, shortest_clip
 
 
 @DATASETS.register
@@ -73,7 +73,7 @@ class VideoTestDataset(TestClips):
         dataroot_lq: As in the training sets. At least one of the two roots is required.
         num_frame: Window length, odd.
         padding: Padding of windows at the ends of a clip: replicate, reflection, reflection_circle or circle; see
-            ``vsr.utils.windows``.
+            ``vsr.utils.frame_indices``.
 
     The other arguments are those of the training sets. GT that is larger than scale x LQ by
     less than one LQ pixel is cropped at its bottom and right.

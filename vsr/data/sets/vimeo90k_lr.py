@@ -10,7 +10,7 @@ import numpy as np
 from vsr.data.degradations.blur import BlurDown, DUFDown
 from vsr.data.degradations.filters import reduced_blocks
 from vsr.data.files.lmdb_reader import LmdbStorage
-from vsr.utils.images import Frame, read_image
+from vsr.media.images import Frame, read_image
 from vsr.utils.resize import imresize
 
 LR = {"bicubic": "matlabLR", "bd": "BDLR", "duf": "DUFLR"}  # common names of the folders

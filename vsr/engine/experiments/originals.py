@@ -12,8 +12,8 @@ from vsr.config import Options, load_options
 from vsr.data.build import build_dataset
 from vsr.data.sample import to_float
 from vsr.engine.experiments.runs import Run
-from vsr.inference.compare import enlarge
-from vsr.utils.images import to_uint8, write_image
+from vsr.engine.reports.side_by_side import enlarge
+from vsr.media.images import to_uint8, write_image
 
 log = logging.getLogger(__name__)
 

@@ -16,7 +16,7 @@ from vsr.engine.experiments.originals import Source, originals
 from vsr.engine.experiments.runs import Run, frames_of, metrics_of, worst_frames
 from vsr.engine.reports.comparison import spread
 from vsr.engine.reports.results import decimals_of
-from vsr.utils.images import image_size
+from vsr.media.images import image_size
 
 log = logging.getLogger(__name__)
 

@@ -12,7 +12,7 @@ from vsr.config.reader import plain, read_file
 from vsr.engine.reports.log import read_log
 from vsr.engine.reports.measured import Measured, finite, read_about, read_measured
 from vsr.engine.reports.results import decimals_of
-from vsr.utils.images import natural_key
+from vsr.media.images import natural_key
 
 OWN = ("name", "path.experiments_root", "path.results_root", "path.resume_state")  # options that always differ
 NOT_CURVES = ("step", "val", "keys", "samples")

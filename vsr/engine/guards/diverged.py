@@ -16,7 +16,7 @@ from vsr.engine.run_folder import RunFolder
 from vsr.models.examine import describe, examine
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.optim import check_parts
-from vsr.utils import dist
+from vsr.processes import dist
 from vsr.utils.files import atomic_write
 
 log = logging.getLogger(__name__)

@@ -6,7 +6,7 @@ import sys
 from collections.abc import Iterable, Iterator
 from typing import TypeVar
 
-from vsr.utils import dist
+from vsr.processes import dist
 
 SHARE = 0.8  # of dist.timeout: the stacks have to be written before the other processes time out
 

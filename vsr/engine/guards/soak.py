@@ -15,7 +15,7 @@ from statistics import median
 import numpy as np
 
 from vsr.config import Options
-from vsr.utils.images import write_image
+from vsr.media.images import write_image
 
 WARM_UP = 0.25  # share of the steps in which memory pools fill, workers start, and the first validations run
 WINDOWS = 20  # number of parts into which the other steps are divided

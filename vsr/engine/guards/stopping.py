@@ -10,7 +10,7 @@ from pathlib import Path
 from types import FrameType
 from typing import Any, TypeVar
 
-from vsr.utils import dist
+from vsr.processes import dist
 from vsr.utils.files import atomic_write
 
 log = logging.getLogger(__name__)

@@ -8,10 +8,10 @@ import cv2
 import numpy as np
 
 from vsr.engine.reports.report_page import END_OF_PAGE, HINT, Layer, figure, start_page
-from vsr.inference.compare import enlarge
+from vsr.engine.reports.side_by_side import enlarge
+from vsr.media.images import Frame
 from vsr.media.photo_files import Photo, Pixels, over_white, read_photo, to_8_bits
 from vsr.utils.files import atomic_write
-from vsr.utils.images import Frame
 
 MOST = 8  # pictures on a page
 LARGEST = (2000, 1500)  # pixels, width and height; larger pictures are cropped

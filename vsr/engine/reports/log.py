@@ -19,7 +19,7 @@ from vsr.config import LoggerOptions
 from vsr.engine.reports.trackers import Tracker, start_trackers
 from vsr.models.offset_watch import PREFIX as OFFSET
 from vsr.models.terms import Term, readings
-from vsr.utils import dist
+from vsr.processes import dist
 
 try:
     import resource

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from html import escape
 from typing import NamedTuple
 
+from vsr.media.images import Frame
 from vsr.media.photo_files import Photo, encode_photo
-from vsr.utils.images import Frame
 
 LARGEST_PNG = 1_000_000  # pixels; larger images are embedded as JPEG, a fifth of the size
 END_OF_PAGE = "</body>\n</html>\n"

@@ -7,7 +7,7 @@ import threading
 from collections.abc import Callable, Mapping
 
 from vsr.engine.reports.tracker_clients import Client
-from vsr.utils.images import Frame
+from vsr.media.images import Frame
 
 log = logging.getLogger(__name__)
 

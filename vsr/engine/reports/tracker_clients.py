@@ -12,7 +12,7 @@ from typing import Any, Protocol
 from vsr.config import MlflowOptions, TrackioOptions, WandbOptions
 from vsr.config.dump import flatten
 from vsr.config.reader import plain, read_file
-from vsr.utils.images import Frame
+from vsr.media.images import Frame
 from vsr.utils.optional import require
 
 log = logging.getLogger(__name__)

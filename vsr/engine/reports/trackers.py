@@ -11,8 +11,8 @@ from vsr.config import LoggerOptions
 from vsr.engine.reports.sender import Sender as Sender
 from vsr.engine.reports.tracker_clients import Client, Mlflow, Start, Trackio, Wandb
 from vsr.engine.reports.visdom_plots import VisdomPlots
+from vsr.media.images import Frame
 from vsr.utils.files import atomic_write
-from vsr.utils.images import Frame
 
 IDS = "trackers.json"  # in the run folder: the ID of this run in each tracker
 

@@ -10,7 +10,7 @@ import numpy as np
 
 from vsr.config import VisdomOptions
 from vsr.engine.reports.sender import Sender
-from vsr.utils.images import Frame
+from vsr.media.images import Frame
 
 # its setup.py needs pkg_resources, which newer setuptools lack
 INSTALL = 'pip install "setuptools<81" wheel && pip install --no-build-isolation visdom'

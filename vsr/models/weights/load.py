@@ -17,10 +17,10 @@ from vsr.interfaces import Network, with_defaults
 from vsr.models.weights import fmanet_weights
 from vsr.models.weights.detect import deduce, deduce_option
 from vsr.models.weights.files import read_file, write_file
+from vsr.models.weights.input_kind import state_temporal
 from vsr.models.weights.key_maps import red_first, translate, unwrap
 from vsr.models.weights.layouts import as_mapping, describe_state, find_network, get_entry
 from vsr.models.weights.other_networks import name_other
-from vsr.models.weights.unstated import state_temporal
 from vsr.models.weights.zoo import advice
 from vsr.registry import NETWORKS, Option
 from vsr.utils.text import and_more

@@ -1,0 +1,57 @@
+"""Place restored pictures next to their bicubically enlarged input."""
+
+from collections.abc import Iterable, Iterator
+
+import cv2
+import numpy as np
+import torch
+from torch.nn import functional as F
+
+from vsr.media.images import Frame
+from vsr.media.photo_files import Pixels, to_8_bits
+
+WIDEST = 3840  # pixels; maximum width of a comparison, for players
+LINE = 2  # pixels; width of the line between the halves
+NAMES = ("bicubic", "restored")
+
+
+def enlarge(picture: Pixels, height: int, width: int) -> Frame:
+    """Resize a picture (h, w, c), uint8 or uint16, to uint8 of another size with the bicubic kernel."""
+    planes = torch.tensor(to_8_bits(picture)).permute(2, 0, 1)[None]
+    return F.interpolate(planes, (height, width), mode="bicubic", antialias=True)[0].permute(1, 2, 0).numpy()
+
+
+def compare_frames(before: Iterable[Pixels], after: Iterable[Pixels]) -> Iterator[Frame]:
+    """Apply ``side_by_side`` to the frames of a clip and of the restored clip."""
+    return (side_by_side(*frames) for frames in zip(before, after, strict=True))
+
+
+def side_by_side(before: Pixels, after: Pixels) -> Frame:
+    """Return one frame with the enlarged input on the left and the restored frame on the right.
+
+    If this would be wider than 3840 pixels, both halves show the same centre part of the frame.
+
+    Args:
+        before: (h, w, 3) in RGB, uint8 or uint16.
+        after: The same format, in any size.
+    """
+    height, width = after.shape[:2]
+    shown = min(width, (WIDEST - LINE) // 2)
+    part = slice((width - shown) // 2, (width - shown) // 2 + shown)
+    result = np.full((height, 2 * shown + LINE, 3), 255, np.uint8)
+    for left, picture, name in zip(
+        (0, shown + LINE), (enlarge(before, height, width), to_8_bits(after)), NAMES, strict=True
+    ):
+        result[:, left : left + shown] = picture[:, part]
+        _label(result, name, left)
+    return result
+
+
+def _label(frame: Frame, text: str, left: int) -> None:
+    """Write a label into the lower left corner of a half, white with a black outline."""
+    size = frame.shape[0] / 720
+    x, y = left + round(16 * size), frame.shape[0] - round(20 * size)
+    line = max(1, round(2 * size))
+    outline = [(dx, dy, 0) for dx in (-line, 0, line) for dy in (-line, 0, line)]  # thicker text is wider in OpenCV 5
+    for dx, dy, level in (*outline, (0, 0, 255)):
+        cv2.putText(frame, text, (x + dx, y + dy), cv2.FONT_HERSHEY_SIMPLEX, size, (level,) * 3, line, cv2.LINE_AA)

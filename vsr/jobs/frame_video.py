@@ -1,0 +1,38 @@
+"""Treat a folder of frames as a video without other tracks."""
+
+from collections.abc import Generator
+from fractions import Fraction
+from pathlib import Path
+
+from vsr.jobs.frame_files import FrameFolder
+from vsr.media.colour import UNKNOWN, Colour
+from vsr.media.pictures import Picture
+from vsr.media.source import VideoSource
+
+
+class FrameVideo(VideoSource):
+    """The properties and frames of a folder of pictures, in sRGB.
+
+    Args:
+        path: See ``FrameFolder``.
+        rate: Frame rate.
+    """
+
+    def __init__(self, path: str | Path, rate: float) -> None:
+        if not rate > 0:
+            raise ValueError(f"fps: expected a number above 0, got {rate}.")
+        self._folder = FrameFolder(path)
+        self.path, self.frames, self.bits = self._folder.path, self._folder.frames, self._folder.bits
+        self.width, self.height = self._folder.width, self._folder.height
+        self.rate = Fraction(rate).limit_denominator(1001)  # 23.976 is 24000 / 1001
+        self.time_base = 1 / self.rate
+        self.times, self.end = tuple(range(self.frames)), self.frames
+        self.start, self.pixel_aspect, self.rotation = Fraction(0), Fraction(1), 0
+        self.colour = Colour(UNKNOWN, 0, UNKNOWN, UNKNOWN)
+        self.hdr = self.light = None
+        self.interlaced = self.captions = self.alpha = False
+        self.tracks, self.chapters = (), []
+        self.metadata, self.track_metadata = {}, {}
+
+    def read(self, first: int = 0, stop: int | None = None) -> Generator[Picture]:
+        yield from self._folder.read(first, stop)

@@ -1,0 +1,137 @@
+"""Plan a restored video: container, encoder, colours, and how to transfer the other tracks."""
+
+import functools
+import hashlib
+import itertools
+import math
+from dataclasses import dataclass
+from fractions import Fraction
+from pathlib import Path
+
+import av
+
+from vsr.media.colour import RGB, UNKNOWN, Colour, matrix_of_size
+from vsr.media.encoding.cropping import EVEN_CODECS
+from vsr.media.encoding.encoders import CODECS, Encoding, check_available, choose_encoding, container_of
+from vsr.media.encoding.tracks import Transfer, plan_tracks
+from vsr.media.hdr import LIGHT_OPTIONS
+from vsr.media.source import VideoSource
+
+_LIMITED, _FULL = 1, 2  # range
+_BT709, _PAL, _NTSC = 1, 5, 6  # primaries
+_PAL_HEIGHTS = (288, 576)
+
+
+@dataclass(frozen=True)
+class Plan:
+    """All decisions about an output video.
+
+    Args:
+        source: The source video.
+        target: The output file.
+        container: ffmpeg's name.
+        width, height: Of the output frames, in pixels.
+        colour: The colour tags of the output; frames are converted accordingly.
+        transfers: The other tracks of the output.
+        notes: One line for each thing that is converted or dropped.
+    """
+
+    source: VideoSource
+    target: Path
+    container: str
+    encoding: Encoding
+    width: int
+    height: int
+    colour: Colour
+    transfers: tuple[Transfer, ...]
+    notes: tuple[str, ...]
+
+    @property
+    def padding(self) -> tuple[int, int]:
+        """Columns and rows that are stored but hidden, for codecs where two pixels share their colour."""
+        shared = self.encoding.pix_fmt[3:6] if self.encoding.codec in EVEN_CODECS else ""
+        return (self.width % 2 if shared in ("420", "422") else 0), (self.height % 2 if shared == "420" else 0)
+
+    @property
+    def rate(self) -> Fraction:
+        """Frame rate, as a fraction that encoders accept."""
+        return self.source.rate.limit_denominator(1001)
+
+    @functools.cached_property
+    def unit(self) -> int:
+        """The largest time step, in units of the source, that divides the duration of every frame."""
+        times = self.source.times
+        return math.gcd(*(later - time for time, later in itertools.pairwise(times))) or self.source.end - times[0]
+
+    def decoding_time(self, count: int, first: int = 0) -> int:
+        """Return the decoding time of the packet after ``count`` others in a stream that starts with frame ``first``.
+
+        It is the time of an earlier frame, so that each frame is decoded before it is shown.
+        """
+        times, ahead = self.source.times, count - CODECS[self.encoding.codec].lead
+        if ahead >= 0:
+            return times[first + ahead]
+        return times[first] + ahead * max(1, (self.source.end - times[0]) // len(times))
+
+    @property
+    def identity(self) -> str:
+        """A hash of everything that affects the segments: segments of equal plans can be joined."""
+        source = (self.source.times, self.source.pixel_aspect, self.source.light)
+        facts = (self.encoding, self.container, self.width, self.height, self.colour, source, av.__version__)
+        return hashlib.sha256(repr(facts).encode()).hexdigest()[:16]
+
+
+def draft_plan(
+    source: VideoSource,
+    target: Path,
+    size: tuple[int, int],
+    *,
+    codec: str | None,
+    crf: int | None,
+    pix_fmt: str | None,
+    lossless: bool,
+) -> Plan:
+    """Return a plan based on known properties, without a test; see ``plan_output``.
+
+    Raises:
+        ValueError: The options conflict with each other or with the source.
+    """
+    if target.exists() and target.samefile(source.path):
+        raise ValueError(f"{target}: expected another file than the input. Choose another name.")
+    container = container_of(target)
+    encoding = choose_encoding(
+        container,
+        codec=codec,
+        crf=crf,
+        pix_fmt=pix_fmt,
+        lossless=lossless,
+        hdr=source.hdr is not None,
+        deep=source.bits > 8,
+    )
+    check_available(encoding)
+    transfers, notes = plan_tracks(source.tracks, container)
+    if source.captions:
+        notes += ("embedded closed captions are dropped",)
+    if source.alpha:
+        notes += ("transparency is dropped",)
+    if not source.hdr and (wide := source.colour.beyond_bt709):
+        notes += (f"{wide} is converted to BT.709",)
+    if source.light and encoding.encoder not in LIGHT_OPTIONS:
+        notes += (f"the HDR metadata (mastering display, light levels) is dropped: {encoding.codec} has none",)
+    return Plan(source, target, container, encoding, *size, _colour(source, size, encoding), transfers, notes)
+
+
+def _colour(source: VideoSource, size: tuple[int, int], encoding: Encoding) -> Colour:
+    """Return the colour tags of restored frames: those of the source, with the matrix for the new size."""
+    old = source.colour
+    if source.hdr:
+        matrix, transfer, primaries = 9, old.transfer, 9 if old.primaries == UNKNOWN else old.primaries
+    elif old.beyond_bt709:
+        matrix, transfer, primaries = matrix_of_size(*size), _BT709, _BT709
+    else:
+        matrix, transfer, primaries = matrix_of_size(*size), old.transfer, old.primaries
+        transfer = _BT709 if transfer in (0, UNKNOWN) else transfer
+        if primaries in (0, UNKNOWN):
+            hd = matrix_of_size(source.width, source.height) == _BT709
+            primaries = _BT709 if hd else _PAL if source.height in _PAL_HEIGHTS else _NTSC
+    return Colour(RGB, _FULL, transfer, primaries) if encoding.is_rgb else Colour(matrix, _LIMITED, transfer, primaries)

@@ -1,0 +1,93 @@
+"""Write restored videos: test the plan, write independent segments, and join them."""
+
+import tempfile
+from dataclasses import replace
+from pathlib import Path
+
+import av
+import av.error
+import numpy as np
+
+from vsr.media.encoding.joining import assemble, join
+from vsr.media.encoding.plan import Plan, draft_plan
+from vsr.media.encoding.segments import write_segment
+from vsr.media.encoding.tracks import kept_metadata
+from vsr.media.source import VideoSource
+
+__all__ = ["Plan", "join", "plan_output", "write_segment"]
+
+_SPOKEN = ("audio", "subtitle")
+_TRIED = 100  # packets of other tracks that are written for the test
+
+
+def plan_output(
+    source: VideoSource,
+    target: str | Path,
+    *,
+    scale: float = 1,
+    size: tuple[int, int] | None = None,
+    codec: str | None = None,
+    crf: int | None = None,
+    pix_fmt: str | None = None,
+    lossless: bool = False,
+) -> Plan:
+    """Decide how to write a video, and encode one frame as a test.
+
+    Args:
+        source: The video whose frames are restored; its other tracks are copied or converted.
+        target: The new file: .mp4, .m4v, .mov, .mkv or .webm. Only its folder is created now.
+        scale: Output size / input size.
+        size: (width, height) instead of ``scale``.
+        codec: h264, hevc, av1, vp9, prores or ffv1. None: h264; hevc if HDR is kept; vp9 for .webm; ffv1 for lossless.
+        crf: Lower is better quality and a larger file. None: visually lossless, 16 for h264.
+        pix_fmt: ffmpeg's name. None: yuv420p, which all players support; 10 bits if HDR is kept.
+        lossless: Preserve each value.
+
+    Returns:
+        The plan; ``notes`` has a line for each thing that is converted or dropped.
+
+    Raises:
+        ValueError: The options conflict with each other or with the source, or the encoder rejects them.
+        OSError: The folder is not writable.
+    """
+    target = Path(target)
+    size = size or (max(1, round(source.width * scale)), max(1, round(source.height * scale)))
+    plan = draft_plan(source, target, size, codec=codec, crf=crf, pix_fmt=pix_fmt, lossless=lossless)
+    target.parent.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(prefix=".vsr.", dir=target.parent) as folder:
+        segment, whole = Path(folder, "segment"), Path(folder, "whole")
+        try:
+            write_segment(plan, [np.zeros((plan.height, plan.width, 3), np.uint8)], 0, segment)
+            assemble(plan, [segment], whole, tried=_TRIED)
+        except av.error.FFmpegError as error:
+            raise ValueError(
+                f"{target}: {plan.encoding.encoder} or the {plan.container} file rejects frames of {plan.width}x"
+                f"{plan.height} with the tracks of {source.path}: {error}. Choose another codec or .mkv."
+            ) from error
+        notes = _missing(plan, whole)
+    return replace(plan, notes=(*plan.notes, *notes))
+
+
+def _missing(plan: Plan, path: Path) -> tuple[str, ...]:
+    """Return a line for each kind of metadata that a file has lost.
+
+    Raises:
+        ValueError: The pixel aspect ratio was lost.
+    """
+    with av.open(str(path), metadata_errors="replace") as container:
+        found = {key.lower() for key in container.metadata}
+        aspect = container.streams.video[0].sample_aspect_ratio or 1
+        named = [stream.language not in (None, "und") for stream in container.streams if stream.type in _SPOKEN]
+    if abs(aspect / plan.source.pixel_aspect - 1) > 0.01:
+        raise ValueError(
+            f"{plan.target}: expected a format that supports pixels {plan.source.pixel_aspect} times as wide as "
+            f"high, got {plan.encoding.codec} in {plan.container}. Choose .mp4, or the codec h264 or hevc."
+        )
+    notes = []
+    if lost := sorted(key for key in kept_metadata(plan.source.metadata) if key.lower() not in found):
+        notes.append(f"metadata is dropped, which {plan.container} files do not support: {', '.join(lost)}")
+    spoken = [transfer.track for transfer in plan.transfers if transfer.track.kind in _SPOKEN]
+    for track, has_language in zip(spoken, named, strict=True):
+        if not has_language and track.metadata.get("language", "und") != "und":
+            notes.append(f"the language of {track} is dropped: {plan.container} files have no code for it")
+    return tuple(notes)

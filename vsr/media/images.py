@@ -1,0 +1,375 @@
+"""Read, write and convert images.
+
+In memory an image is RGB (h, w, 3), uint8 or, if a caller asks for 16 bits, uint16. BGR only occurs inside this module,
+because OpenCV reads and writes it.
+"""
+
+import logging
+import os
+import re
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import Any, TypeVar
+
+import cv2
+import numpy as np
+import numpy.typing as npt
+import torch
+from torch import Tensor
+
+from vsr.media.image_headers import HEADER_BYTES, KINDS, Header, is_truncated, most_pixels, other_kind, read_header
+from vsr.utils.files import atomic_write
+from vsr.utils.levels import to_levels
+
+log = logging.getLogger(__name__)
+
+IMAGE_SUFFIXES = (".png", ".jpg", ".jpeg", ".bmp", ".tif", ".tiff", ".webp", ".ppm")  # read and written
+MORE_IMAGE_SUFFIXES = (".jpe", ".jfif", ".jif", ".dib", ".pgm", ".pbm", ".pnm", ".jp2", ".j2k", ".j2c")  # read
+RAW_SUFFIXES = (
+    ".3fr", ".arw", ".cr2", ".cr3", ".crw", ".dcr", ".dng", ".erf", ".fff", ".gpr", ".iiq", ".kdc", ".mef",
+    ".mos", ".mrw", ".nef", ".nrw", ".orf", ".pef", ".raf", ".rw2", ".rwl", ".sr2", ".srf", ".srw", ".x3f",
+)  # fmt: skip
+_CONVERT = "Convert them to PNG."
+_HEIC = (
+    "Convert them to JPEG or PNG, for example with heif-convert. "
+    "`vsr restore` reads them after `pip install pillow-heif`."
+)
+UNREAD_IMAGE_SUFFIXES: Mapping[str, str] = {  # advice for pictures in unsupported formats
+    **dict.fromkeys((".heic", ".heif", ".hif"), _HEIC),
+    **dict.fromkeys((".avif", ".jxl", ".jxr", ".gif", ".apng", ".mpo", ".jpx", ".jpf", ".qoi", ".pcx"), _CONVERT),
+    **dict.fromkeys((".exr", ".hdr", ".dpx", ".cin", ".tga", ".dds", ".psd", ".psb", ".xcf", ".kra"), _CONVERT),
+    **dict.fromkeys(RAW_SUFFIXES, "Develop these raw photos into 8-bit PNG or TIFF."),
+}  # fmt: skip
+VIDEO_SUFFIXES = (".mp4", ".mkv", ".mov", ".avi", ".webm", ".m4v", ".mpg", ".mpeg", ".flv", ".wmv")
+DEEP_SUFFIXES = (".png", ".tif", ".tiff", ".ppm")  # formats with up to 16 bits per channel
+MOST_BYTES = 8  # limit for a file's bytes per pixel
+_NO_ALPHA = (
+    "`vsr restore` keeps transparency. To train on the picture, put it on a background: "
+    "mogrify -background white -alpha remove -alpha off FILE"
+)
+_opaque = set[str]()  # the first image whose opaque alpha channel was dropped, which is logged once
+
+Array = npt.NDArray[Any]
+Frame = npt.NDArray[np.unsignedinteger[Any]]  # (h, w, 3) RGB, uint8 or uint16
+Image = TypeVar("Image", Array, Tensor)
+
+
+def natural_key(text: str) -> tuple[list[Any], str]:
+    """Sort key under which 'frame2' comes before 'frame10'; equal numbers fall back to the text."""
+    parts: list[Any] = re.split(r"([0-9]+)", text)
+    parts[1::2] = map(int, parts[1::2])
+    return parts, text
+
+
+def read_image(path: str | Path, *, most_bits: int = 8) -> Frame:
+    """Read an image file as RGB (h, w, 3), rotated upright according to its Exif orientation.
+
+    Grey images are expanded to three equal channels; an alpha channel that is opaque everywhere is dropped.
+
+    Args:
+        path: The file.
+        most_bits: Per channel: 8, or 16 to return uint16 for files with 16 bits and uint8 for others.
+
+    Raises:
+        FileNotFoundError: The file does not exist.
+        ValueError: As in ``decode_image``.
+    """
+    return decode_image(read_bytes(path), path, most_bits=most_bits)
+
+
+def decode_image(data: bytes, name: str | Path, *, most_bits: int = 8) -> Frame:
+    """Decode the content of an image file as ``read_image`` does.
+
+    Args:
+        data: The file's bytes.
+        name: File name for error messages.
+        most_bits: As in ``read_image``.
+
+    Raises:
+        ValueError: The file is empty, truncated, damaged, no image or several; it has more bits per channel,
+            transparent pixels or CMYK colours, which would be lost; or it has more pixels than ``most_pixels`` allows.
+    """
+    header = checked_header(data, name, most_bits=most_bits)
+    # OpenCV's versions differ in which formats they rotate upright; UNCHANGED rotates none
+    flags = cv2.IMREAD_UNCHANGED if header.alpha else cv2.IMREAD_COLOR | cv2.IMREAD_IGNORE_ORIENTATION
+    flags |= cv2.IMREAD_ANYDEPTH if header.bits == 16 and not header.alpha else 0
+    try:
+        image = cv2.imdecode(np.frombuffer(data, np.uint8), flags)
+    except cv2.error as error:  # exceeds OpenCV's own limits for sides and pixels
+        raise ValueError(f"{name}: expected an image, but OpenCV cannot decode it: {error.err}") from error
+    if image is None:
+        raise ValueError(
+            f"{name}: expected an image, but its {len(data)} bytes cannot be decoded. "
+            "The file is damaged; copy it again"
+        )
+    if image.dtype != f"uint{header.bits}":
+        raise ValueError(
+            f"{name}: expected {header.bits} bits per channel, but OpenCV finds {image.dtype}. Save it as PNG"
+        )
+    if header.alpha:
+        if image.ndim != 3 or image.shape[2] != 4 or image[..., 3].min() < 2**header.bits - 1:
+            raise _would_be_lost(name, "an alpha channel", most_bits, _NO_ALPHA)
+        _note_opaque(name)
+        image = cv2.cvtColor(image, cv2.COLOR_BGRA2BGR)
+    if not header.turned:
+        image = upright(image, header.orientation)
+    if image.shape[:2] != header.size:
+        raise ValueError(
+            f"{name}: expected {header.size} (height, width) as its header says, got {image.shape[:2]} when decoded. "
+            "The file is damaged; copy it again"
+        )
+    return cv2.cvtColor(image, cv2.COLOR_BGR2RGB, dst=image)  # type: ignore[return-value]
+
+
+def image_size(path: str | Path, *, most_bits: int = 8) -> tuple[int, int]:
+    """Return (height, width) as in ``read_image``, from the header alone if possible.
+
+    Raises:
+        FileNotFoundError, ValueError: As in ``read_image``, as far as the header shows.
+    """
+    start = read_bytes(path, HEADER_BYTES)
+    size = encoded_size(start, path, most_bits=most_bits) if len(start) == HEADER_BYTES else None
+    return size or whole_size(start if len(start) < HEADER_BYTES else read_bytes(path), path, most_bits=most_bits)
+
+
+def encoded_size(start: bytes, name: str | Path, *, most_bits: int = 8) -> tuple[int, int] | None:
+    """Return (height, width) from the first bytes of an image file; None if they are not sufficient.
+
+    Args:
+        start: The first HEADER_BYTES of the file.
+        name: File name for error messages.
+        most_bits: As in ``read_image``.
+
+    Raises:
+        ValueError: As in ``decode_image``, as far as the header shows.
+    """
+    header = read_header(start, whole=False)
+    if header is None:
+        return None
+    check_header(name, header, most_bits)
+    return None if header.alpha else header.size
+
+
+def whole_size(data: bytes, name: str | Path, *, most_bits: int = 8) -> tuple[int, int]:
+    """Return (height, width) from all bytes of an image file; decode it only if it has an alpha channel.
+
+    Raises:
+        ValueError: As in ``decode_image``, as far as the header shows.
+    """
+    header = _whole_header(data, name, most_bits)
+    return decode_image(data, name, most_bits=most_bits).shape[:2] if header.alpha else header.size
+
+
+def write_image(path: str | Path, image: Frame, *, jpeg_quality: int = 95) -> None:
+    """Write RGB (h, w, 3) or grey (h, w, 1) atomically, in the format of the file's suffix.
+
+    Args:
+        path: The file.
+        image: uint8, or uint16 for PNG, TIFF and PPM.
+        jpeg_quality: 1 to 100.
+
+    Raises:
+        ValueError: ``image`` has another type or shape, or the suffix is not supported.
+        OSError: The folder is missing or the disk is full.
+    """
+    path = Path(path)
+    if image.dtype not in (np.uint8, np.uint16) or image.ndim != 3 or image.shape[2] not in (1, 3) or image.size == 0:
+        raise ValueError(f"{path}: expected an RGB image uint8 (h, w, 3), got {image.dtype} {image.shape}")
+    suffix = path.suffix.lower()
+    if suffix not in IMAGE_SUFFIXES:
+        raise ValueError(f"{path}: expected a suffix among {', '.join(IMAGE_SUFFIXES)}, got '{path.suffix}'")
+    if image.dtype == np.uint16 and suffix not in DEEP_SUFFIXES:
+        raise ValueError(f"{path}: expected a suffix among {', '.join(DEEP_SUFFIXES)} for 16 bits, got '{path.suffix}'")
+    quality = [cv2.IMWRITE_JPEG_QUALITY, jpeg_quality] if suffix in (".jpg", ".jpeg") else []
+    done, data = cv2.imencode(suffix, np.ascontiguousarray(image[..., ::-1]), quality)
+    if not done:
+        height, width = image.shape[:2]
+        raise ValueError(f"{path}: expected a size that {suffix} can hold, got {width}x{height}. Use .png")
+    with atomic_write(path) as file:
+        file.write(data.tobytes())
+
+
+def to_uint8(image: Tensor) -> Frame:
+    """Convert an RGB tensor (3, h, w) or (1, 3, h, w) in [0, 1] to uint8 (h, w, 3): clamped, rounded half to even.
+
+    A stereo pair, (6, h, w), becomes (h, w, 6), a grey image (h, w, 1). NaN becomes 0, so that the result does not
+    depend on the device.
+    """
+    shape = tuple(image.shape)
+    if image.dim() == 4 and shape[0] == 1:
+        image = image[0]
+    if image.dim() != 3 or image.shape[0] not in (1, 3, 6) or not image.is_floating_point():
+        raise ValueError(
+            f"image: expected float (3, h, w) or (1, 3, h, w), or 6 (pair) or 1 (grey) for 3, got {image.dtype} {shape}"
+        )
+    return to_levels(image, 8)
+
+
+def to_8_bits(pixels: Array) -> npt.NDArray[np.uint8]:
+    """Convert uint8 or uint16 pixels to 8 bits per channel, rounded."""
+    if pixels.dtype == np.uint8:
+        return pixels
+    return ((pixels.astype(np.uint32) + 128) // 257).astype(np.uint8)
+
+
+# --- reading and checking files ------------------------------------------------------------------
+
+
+def read_bytes(path: str | Path, limit: int = -1) -> bytes:
+    path = Path(path)
+    if not path.is_file():
+        raise FileNotFoundError(f"{path}: expected an image file, got {'a folder' if path.is_dir() else 'nothing'}")
+    with path.open("rb") as file:
+        size = os.fstat(file.fileno()).st_size
+        if size > MOST_BYTES * most_pixels():
+            raise ValueError(
+                f"{path}: expected at most {MOST_BYTES * most_pixels()} bytes, got {size}. It is not an image"
+            )
+        data = file.read(limit)
+    if not data:
+        raise ValueError(f"{path}: expected an image, got an empty file. Copy it again")
+    return data
+
+
+def checked_header(data: bytes, name: str | Path, *, most_bits: int = 8) -> Header:
+    """Return the header of an image that is complete and can be read without loss.
+
+    Args:
+        data: The file's bytes.
+        name: File name for error messages.
+        most_bits: Maximum bits per channel.
+
+    Raises:
+        ValueError: As in ``decode_image``.
+    """
+    header = _whole_header(data, name, most_bits)
+    if is_truncated(data, header):
+        raise ValueError(f"{name}: expected a complete image, but the file ends too early. Copy it again")
+    return header
+
+
+def upright(image: Array, orientation: int) -> Array:
+    """Rotate and flip stored pixels according to their Exif orientation."""
+    if orientation >= 5:
+        image = image.transpose(1, 0, 2)
+    if orientation in (2, 3, 6, 7):
+        image = image[:, ::-1]
+    if orientation in (3, 4, 7, 8):
+        image = image[::-1]
+    return np.ascontiguousarray(image)
+
+
+def _whole_header(data: bytes, name: str | Path, most_bits: int = 8) -> Header:
+    header = read_header(data, whole=True)
+    if header is None and (other := other_kind(data)):
+        raise ValueError(f"{name}: expected an image ({KINDS}), got {other}")
+    if header is None:
+        raise ValueError(
+            f"{name}: expected an image ({KINDS}), but its {len(data)} bytes are of another format or damaged. "
+            "Copy it again"
+        )
+    check_header(name, header, most_bits)
+    return header
+
+
+def check_header(path: str | Path, header: Header, most_bits: int = 8) -> None:
+    """Raise ValueError if an image is too large, or could not be read without loss."""
+    if not 0 < header.height * header.width <= most_pixels():
+        raise ValueError(
+            f"{path}: expected 1 to {most_pixels()} pixels, got {header.height} x {header.width}. The file is damaged, "
+            "or must be cut into parts; the environment variable VSR_MAX_PIXELS=NUMBER raises the limit"
+        )
+    troubles = [f"{header.bits} bits"] if header.bits > most_bits or header.bits not in (8, 16) else []
+    troubles += [header.trouble] if header.trouble else []
+    if troubles:
+        troubles += ["an alpha channel"] if header.alpha and most_bits == 8 else []
+        raise _would_be_lost(path, " and ".join(troubles), most_bits)
+
+
+def _would_be_lost(path: str | Path, what: str, most_bits: int = 8, advice: str = "Convert it first") -> ValueError:
+    bits = "8" if most_bits == 8 else "8 or 16"
+    return ValueError(f"{path}: expected {bits} bits per channel in grey or RGB, got {what}. {advice}")
+
+
+def _note_opaque(name: str | Path) -> None:
+    if not _opaque:
+        _opaque.add(str(name))
+        log.info("%s: dropping the alpha channel, which is opaque everywhere; the same for all such images", name)
+
+
+# --- colour --------------------------------------------------------------------------------------
+
+# ITU-R BT.601 for [0, 1] RGB to [16, 235] luma and [16, 240] chroma: rows R, G, B; columns Y, Cb, Cr.
+_RGB_TO_YCBCR = np.array([[65.481, -37.797, 112.0], [128.553, -74.203, -93.786], [24.966, 112.0, -18.214]])
+_YCBCR_OFFSET = np.array([16.0, 128.0, 128.0])
+# The inverse, with the digits of MATLAB's ycbcr2rgb: rows Y, Cb, Cr; columns R, G, B; for [0, 255].
+_YCBCR_TO_RGB = 255.0 * np.array(
+    [[0.00456621, 0.00456621, 0.00456621], [0.0, -0.00153632, 0.00791071], [0.00625893, -0.00318811, 0.0]]
+)
+_RGB_OFFSET = np.array([-222.921, 135.576, -276.836])
+
+
+def rgb2ycbcr(image: Image, *, y_only: bool = False) -> Image:
+    """Convert RGB to YCbCr (BT.601, studio range), as in MATLAB.
+
+    Args:
+        image: uint8 (h, w, 3) in [0, 255], float (h, w, 3) in [0, 1], or float tensor (..., 3, h, w) in [0, 1].
+        y_only: Return only luma: (h, w), or (..., 1, h, w) for a tensor.
+
+    Returns:
+        In the type and range of ``image``; uint8 is rounded.
+    """
+    if isinstance(image, Tensor):
+        return _tensor_to_ycbcr(image, y_only)
+    return _convert(image, lambda rgb: _affine(rgb, _RGB_TO_YCBCR[:, : 1 if y_only else 3], _YCBCR_OFFSET), y_only)
+
+
+def bgr2ycbcr(image: Array, *, y_only: bool = False) -> Array:
+    """Like ``rgb2ycbcr`` for an array with channels B, G, R."""
+    return rgb2ycbcr(image[..., ::-1], y_only=y_only)
+
+
+def ycbcr2rgb(image: Array) -> Array:
+    """Convert YCbCr (h, w, 3), uint8 or float in [0, 1], to RGB of the same type.
+
+    A colour outside RGB keeps its value in float. In uint8 it wraps around (256 becomes 0), as in the official
+    BasicSR function: if such colours occur, convert in float and clip.
+    """
+    return _convert(image, lambda ycbcr: _affine(255.0 * ycbcr, _YCBCR_TO_RGB, _RGB_OFFSET), False)
+
+
+def ycbcr2bgr(image: Array) -> Array:
+    """Like ``ycbcr2rgb`` with channels B, G, R."""
+    return np.ascontiguousarray(ycbcr2rgb(image)[..., ::-1])
+
+
+def rgb_to_y(image: Image) -> Image:
+    """Return the luma of an RGB image; types and ranges as in ``rgb2ycbcr``."""
+    return rgb2ycbcr(image, y_only=True)
+
+
+def _affine(pixels: Array, matrix: Array, offset: Array) -> Array:
+    return pixels @ matrix + offset[: matrix.shape[1]]
+
+
+def _convert(image: Array, conversion: Callable[[Array], Array], drop_channels: bool) -> Array:
+    if image.ndim != 3 or image.shape[2] != 3 or not (image.dtype == np.uint8 or image.dtype.kind == "f"):
+        raise ValueError(f"image: expected uint8 or float (h, w, 3), got {image.dtype} {image.shape}")
+    scale = 255.0 if image.dtype == np.uint8 else 1.0
+    result = conversion(image.astype(np.float64) / scale)  # in [0, 255]
+    if drop_channels:
+        result = result[..., 0]
+    if image.dtype == np.uint8:
+        return np.rint(result).astype(np.int64).astype(np.uint8)  # modulo 256; RGB to YCbCr never leaves the range
+    return (result / 255.0).astype(image.dtype)
+
+
+def _tensor_to_ycbcr(image: Tensor, y_only: bool) -> Tensor:
+    if image.dim() < 3 or image.shape[-3] != 3 or not image.is_floating_point():
+        raise ValueError(f"image: expected float (..., 3, h, w), got {image.dtype} {tuple(image.shape)}")
+    columns = 1 if y_only else 3
+    matrix = torch.as_tensor(_RGB_TO_YCBCR[:, :columns], dtype=image.dtype, device=image.device)
+    offset = torch.as_tensor(_YCBCR_OFFSET[:columns], dtype=image.dtype, device=image.device)
+    # no matrix product: a GPU may compute it in TF32, whose 10 bits are too few for a metric
+    planes = (image.unsqueeze(-4) * matrix.T[..., None, None]).sum(-3)
+    return (planes + offset[:, None, None]) / 255.0

@@ -1,0 +1,236 @@
+"""The processes of a run: a single one, or several started by torchrun or srun.
+
+Every function works the same with and without a process group, so that callers need not check.
+"""
+
+import contextlib
+import datetime
+import gc
+import importlib
+import json
+import logging
+import math
+import os
+import signal
+import time
+from pathlib import Path
+from typing import Any
+
+import torch
+from torch import Tensor
+from torch import distributed as torch_dist
+from torch.distributed.distributed_c10d import Store
+from torch.distributed.rendezvous import rendezvous
+
+from vsr.processes import network_interface as interfaces
+from vsr.processes.orphans import by_torchrun, die_with_torchrun
+from vsr.processes.orphans import die_with_parent as die_with_parent
+from vsr.processes.rendezvous import meet
+from vsr.utils.devices import choose_device
+
+log = logging.getLogger(__name__)
+
+_hosts: torch_dist.ProcessGroup | None = None  # gloo besides NCCL, for data on the hosts; None: there is one group
+_waiting: torch_dist.ProcessGroup | None = None  # gloo, for long waits
+_timeout = math.inf  # of the process group, in seconds
+
+sigterm_received = False  # SIGTERM was received and recorded, but not obeyed yet: torchrun stops processes this way
+
+GRACE = 5.0  # seconds within which torchrun stops the remaining processes after one has failed
+PATIENCE = 24 * 3600.0  # timeout of ``wait_for_all`` in seconds
+
+
+def init(timeout: float) -> torch.device:
+    """Join the other processes, if torchrun or srun has started any, and return this process's device.
+
+    The device comes from ``choose_device``. NCCL connects NVIDIA and AMD GPUs, gloo CPUs; on other devices a run has a
+    single process.
+
+    Args:
+        timeout: Seconds to wait for other processes before an error is raised.
+
+    Raises:
+        ValueError: More processes than GPUs on this machine.
+        TimeoutError: Other processes did not connect.
+    """
+    local_rank = int(os.environ.get("LOCAL_RANK", "0"))
+    device = choose_device()
+    if device.type in ("xpu", "mps") and int(os.environ.get("WORLD_SIZE", "1")) > 1:
+        log.warning("several processes compute on the CPU: '%s' supports only one process per run", device.type)
+        device = torch.device("cpu")
+    if device.type == "cuda" and device.index is None:
+        # With srun --gpus-per-task=1 each process sees only its own GPU; torchrun's processes see all.
+        if torch.cuda.device_count() == 1 and "SLURM_LOCALID" in os.environ and not by_torchrun():
+            local_rank = 0
+        if local_rank >= torch.cuda.device_count():
+            raise ValueError(
+                f"--nproc_per_node: expected at most {torch.cuda.device_count()} processes, one for each visible GPU, "
+                f"got local rank {local_rank}. Start fewer, or set CUDA_VISIBLE_DEVICES."
+            )
+        device = torch.device("cuda", local_rank)
+    if device.type == "cuda":
+        torch.cuda.set_device(device)
+    die_with_torchrun()  # otherwise they would continue to train, and block the next run
+    if int(os.environ.get("WORLD_SIZE", "1")) > 1 and not torch_dist.is_initialized():
+        # If imported later, as torch._dynamo does, its default arguments (group=group.WORLD) would keep a reference to
+        # the group. The group's threads would then outlive shutdown(), and crash the process when the interpreter
+        # exits.
+        importlib.import_module("torch.distributed.nn.functional")
+        limit = datetime.timedelta(seconds=timeout)
+        store, rank, world_size = next(rendezvous("env://", timeout=limit))
+        store = meet(store, rank, world_size, timeout)
+        several_machines = world_size > local_world_size()
+        if several_machines:
+            interfaces.choose_interface(store, rank, world_size, os.environ["MASTER_ADDR"])
+        try:
+            _connect(store, rank, world_size, device, limit)
+        except RuntimeError as error:
+            if not several_machines or "gloo" not in str(error).lower():
+                raise
+            used = os.environ.get(interfaces.VARIABLE, "the one of this machine's host name")
+            raise RuntimeError(
+                f"{error}. If no other process has failed, the machines are connected by another network interface "
+                f"than {used}: name it in {interfaces.VARIABLE}"
+            ) from error
+        global _timeout
+        _timeout = timeout
+    return device
+
+
+def _connect(store: Store, rank: int, world_size: int, device: torch.device, limit: datetime.timedelta) -> None:
+    """Create the process groups: one for tensors on the device, and gloo groups for data on the hosts."""
+    global _hosts, _waiting
+    backend = "nccl" if device.type == "cuda" else "gloo"
+    torch_dist.init_process_group(backend, store=store, rank=rank, world_size=world_size, timeout=limit)
+    if device.type == "cuda":
+        _hosts = _gloo(limit)
+    _waiting = _gloo(datetime.timedelta(seconds=PATIENCE))
+
+
+def _gloo(limit: datetime.timedelta) -> torch_dist.ProcessGroup:
+    """Create a gloo group of all processes."""
+    group: Any = torch_dist.new_group(backend="gloo", timeout=limit)  # never None, since it includes all processes
+    return group
+
+
+def lost_another(error: BaseException) -> bool:
+    """Return whether an error only means that another process has exited, or does not answer in time."""
+    if "gloo/transport" in str(error):
+        return isinstance(error, RuntimeError)
+    return isinstance(error, torch_dist.DistError) and torch_dist.is_initialized()  # otherwise they never connected
+
+
+def wait_for_root_cause() -> None:
+    """Wait a moment before exiting, if this process fails only because another one did.
+
+    Otherwise torchrun would often see both exits at once, and report the wrong one as the root cause.
+    """
+    if by_torchrun() and not sigterm_received:
+        signal.signal(signal.SIGTERM, signal.SIG_DFL)
+        time.sleep(GRACE)
+
+
+def report_to_launcher(text: str) -> None:
+    """Write the reason of this process's failure to the file in which torchrun looks for the root cause."""
+    path = os.environ.get("TORCHELASTIC_ERROR_FILE")
+    if path is None:
+        return
+    reason = {"message": {"message": text, "extraInfo": {"timestamp": str(int(time.time()))}}}
+    with contextlib.suppress(OSError):  # a full disk must not hide the original error
+        Path(path).write_text(json.dumps(reason), encoding="utf-8")
+
+
+def shutdown() -> None:
+    """Leave the process group, if there is one."""
+    global _hosts, _waiting, _timeout
+    _hosts = _waiting = None
+    _timeout = math.inf
+    if torch_dist.is_initialized():
+        torch_dist.destroy_process_group()
+        gc.collect()  # DDP refers to the group in cycles; the group's threads only stop with its last reference
+
+
+def rank() -> int:
+    """This process's rank in the run; also available from the environment before ``init``."""
+    return torch_dist.get_rank() if torch_dist.is_initialized() else int(os.environ.get("RANK", "0"))
+
+
+def world_size() -> int:
+    return torch_dist.get_world_size() if torch_dist.is_initialized() else 1
+
+
+def local_world_size() -> int:
+    """Number of the run's processes on this machine, from torchrun's environment."""
+    return int(os.environ.get("LOCAL_WORLD_SIZE", "1"))
+
+
+def is_main() -> bool:
+    return rank() == 0
+
+
+def barrier() -> None:
+    """Wait until every process has called this."""
+    if torch_dist.is_initialized():
+        # Without device_ids NCCL guesses the GPU, incorrectly if ranks and GPUs are numbered differently.
+        nccl = torch_dist.get_backend() == "nccl"
+        torch_dist.barrier(device_ids=[torch.cuda.current_device()] if nccl else None)
+
+
+def wait_for_all() -> None:
+    """Wait until every process has called this, for up to a day.
+
+    For work that may keep one process much longer than another. Use HangWatch to stop a process that hangs there.
+    """
+    if _waiting is not None:
+        torch_dist.barrier(group=_waiting)
+
+
+def patience() -> float:
+    """Return how many seconds the other processes wait for this one before they fail; infinite for a single process."""
+    return _timeout
+
+
+def any_process(value: bool) -> bool:
+    """Return whether ``value`` is true on any process; exchanged between hosts, without waiting for a GPU."""
+    if not torch_dist.is_initialized():
+        return value
+    flag = torch.tensor([int(value)], dtype=torch.int32)
+    torch_dist.all_reduce(flag, torch_dist.ReduceOp.MAX, group=_hosts)
+    return bool(flag)
+
+
+def mean(values: Tensor) -> Tensor:
+    """Return the mean of ``values`` (any shape, one device per process) over the processes."""
+    if not torch_dist.is_initialized():
+        return values
+    total = values.clone()
+    torch_dist.all_reduce(total)
+    return total / world_size()
+
+
+def gather_json(value: Any) -> list[Any]:
+    """Return every process's ``value``, in rank order, on every process.
+
+    The values are sent as JSON text in tensors: unlike pickled objects they cannot run code. Floats
+    are exact, including infinite values and NaN.
+    """
+    if not torch_dist.is_initialized():
+        return [value]
+    device = "cuda" if torch_dist.get_backend() == "nccl" else "cpu"
+    text = torch.frombuffer(bytearray(json.dumps(value).encode()), dtype=torch.uint8).to(device)
+    sizes = [torch.zeros(1, dtype=torch.int64, device=device) for _ in range(world_size())]
+    torch_dist.all_gather(sizes, torch.tensor([text.numel()], device=device))
+    padded = torch.zeros(int(max(sizes)), dtype=torch.uint8, device=device)
+    padded[: text.numel()] = text
+    parts = [torch.empty_like(padded) for _ in sizes]
+    torch_dist.all_gather(parts, padded)
+    return [json.loads(part[: int(size)].cpu().numpy().tobytes()) for part, size in zip(parts, sizes, strict=True)]
+
+
+def broadcast_json(value: Any) -> Any:
+    """Return rank 0's ``value`` on every process."""
+    return gather_json(value if is_main() else None)[0]
+
+
+# Names of version 0.1.0.
+let_the_first_cause_be_told, tell_launcher = wait_for_root_cause, report_to_launcher

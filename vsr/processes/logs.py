@@ -1,0 +1,153 @@
+"""Set up logging: rank 0 to the screen and a file, other ranks only errors to the screen."""
+
+import logging
+import logging.handlers
+import os
+import sys
+from collections import deque
+from pathlib import Path
+from typing import Any
+
+from tqdm import tqdm
+
+from vsr.processes import dist
+
+log = logging.getLogger(__name__)
+
+
+class _Stream:
+    """A standard stream that may be closed without stopping the run (``train.py 2>&1 | head``, a closed terminal).
+
+    After that, output to it is dropped.
+    """
+
+    def __init__(self, stream: Any) -> None:
+        self._stream = stream
+
+    def write(self, text: str) -> int:
+        try:
+            try:
+                return self._stream.write(text)
+            except UnicodeEncodeError as error:  # Windows consoles and pipes (cp1252) lack many characters
+                return self._stream.write(text.encode(error.encoding, "replace").decode(error.encoding))
+        except (OSError, ValueError) as error:  # ValueError: the stream is closed
+            self._leave(error)
+            return len(text)
+
+    def flush(self) -> None:
+        try:
+            self._stream.flush()
+        except (OSError, ValueError) as error:
+            self._leave(error)
+
+    def _leave(self, error: Exception) -> None:
+        self._stream = open(os.devnull, "w", encoding="utf-8")  # noqa: SIM115 (until the process ends)
+        log.warning("cannot write to the screen any more (%s); the run and its log file continue", error)
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._stream, name)
+
+
+class _Screen(logging.Handler):
+    """Writes through tqdm, so that log lines do not break progress bars."""
+
+    def emit(self, record: logging.LogRecord) -> None:
+        try:
+            tqdm.write(self.format(record), file=sys.stderr)
+        except Exception:  # as in logging's own handlers: a failed log line must not stop the program
+            self.handleError(record)
+
+
+class _File(logging.handlers.WatchedFileHandler):
+    """A log file that is reopened when it is moved away (log rotation), and whose errors do not stop the program."""
+
+    _failed = False
+
+    def reopenIfNeeded(self) -> None:  # noqa: N802 (logging's own name)
+        if sys.platform != "win32":  # open files cannot be moved there
+            super().reopenIfNeeded()
+
+    def emit(self, record: logging.LogRecord) -> None:
+        try:
+            super().emit(record)
+        except OSError:  # reopening failed
+            self.handleError(record)
+
+    def handleError(self, record: logging.LogRecord) -> None:  # noqa: N802 (logging's own name)
+        error = sys.exc_info()[1]
+        if not isinstance(error, OSError):
+            super().handleError(record)
+        elif not self._failed:
+            self._failed = True
+            log.warning("%s: could not be written: %s; the run continues", self.baseFilename, error)
+
+    def close(self) -> None:
+        try:
+            super().close()
+        except OSError:  # the buffered rest could not be written
+            self.handleError(logging.makeLogRecord({}))
+
+
+class _Early(logging.Handler):
+    """Keeps the first log lines for the file, which is opened later, when its folder is known."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.records: deque[logging.LogRecord] = deque(maxlen=10_000)
+
+    def emit(self, record: logging.LogRecord) -> None:
+        self.records.append(record)
+
+
+def setup() -> None:
+    """Log to the screen, and keep the lines for ``to_file``. Called once, by the entry points."""
+    for name in ("stdout", "stderr"):
+        stream = getattr(sys, name)
+        if not isinstance(stream, _Stream):  # None if it was closed before the program started
+            setattr(sys, name, _Stream(stream or open(os.devnull, "w", encoding="utf-8")))  # noqa: SIM115
+    logger = logging.getLogger("vsr")
+    for handler in logger.handlers[:]:
+        logger.removeHandler(handler)
+        handler.close()
+    logger.setLevel(logging.DEBUG)
+    logger.propagate = False
+    screen = _Screen(logging.INFO if dist.is_main() else logging.ERROR)
+    prefix = "" if dist.is_main() else f"[rank {dist.rank()}] "
+    screen.setFormatter(logging.Formatter(f"%(asctime)s {prefix}%(message)s", "%H:%M:%S"))
+    logger.addHandler(screen)
+    if dist.is_main():
+        logger.addHandler(_Early())
+
+
+def close_files_in(folder: Path) -> None:
+    """Close log files in a folder that is about to be moved."""
+    logger = logging.getLogger("vsr")
+    for handler in logger.handlers[:]:
+        if isinstance(handler, logging.FileHandler) and folder.resolve() in Path(handler.baseFilename).parents:
+            logger.removeHandler(handler)
+            handler.close()
+
+
+def to_file(path: Path) -> None:
+    """Append the log lines, with tracebacks, to ``path`` instead of any earlier file; on rank 0 alone.
+
+    The first call also writes the lines since ``setup``.
+    """
+    logger = logging.getLogger("vsr")
+    early = [kept for kept in logger.handlers if isinstance(kept, _Early)]
+    for kept in early:
+        logger.removeHandler(kept)
+    for handler in [h for h in logger.handlers if isinstance(h, logging.FileHandler)]:
+        logger.removeHandler(handler)
+        handler.close()
+    if not dist.is_main():
+        return
+    try:
+        handler = _File(path, encoding="utf-8")
+    except OSError as error:
+        log.warning("%s: could not be opened: %s; the run continues without it", path, error)
+        return
+    handler.setFormatter(logging.Formatter("%(asctime)s %(levelname)s %(name)s: %(message)s"))
+    for record in [record for kept in early for record in kept.records]:
+        handler.handle(record)
+    logger.addHandler(handler)
