@@ -11,6 +11,7 @@ import subprocess
 import sys
 import threading
 import time
+import types
 from pathlib import Path
 from typing import Any
 
@@ -443,3 +444,25 @@ def test_grey_images_get_three_channels_as_on_disk(tmp_path: Path) -> None:
     target, storage = make_lmdb(recipe(tmp_path / "gt")), LmdbStorage()
     storage.images(str(target), "x")
     np.testing.assert_array_equal(storage.read(str(target / "a.png")), read_image(tmp_path / "gt" / "a.png"))
+
+
+def test_a_build_keeps_the_rules_of_windows(clips: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """There an open data.mdb is as large as its map, and a folder with a locked file cannot be renamed."""
+    really_open = lmdb.open
+
+    def open_with_whole_map(path: str, **arguments: Any) -> Any:
+        return really_open(path, **arguments, writemap=not arguments.get("readonly"))
+
+    def rename_unless_locked(folder: Path, target: Path) -> None:
+        with FileLock(folder / "build.lock", timeout=0):
+            pass
+        folder.rename(target)
+
+    monkeypatch.setattr(lmdb, "open", open_with_whole_map)
+    monkeypatch.setattr(lmdb_writer, "sys", types.SimpleNamespace(platform="win32"))
+    monkeypatch.setattr(lmdb_writer, "take_place", rename_unless_locked)
+    target = make_lmdb(recipe(clips, target=str(clips.parent / "данные 数据.lmdb")))
+    assert (target / "data.mdb").stat().st_size < 1 << 20  # eight images of at most 8.4 kB
+    assert sorted(os.listdir(target)) == ["data.mdb", "meta_info.txt", "vsr.json"]
+    assert sorted(os.listdir(clips.parent)) == ["gt", "данные 数据.lmdb"]
+    assert len(LmdbStorage().images(str(target), "target")) == 8

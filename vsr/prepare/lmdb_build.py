@@ -17,7 +17,8 @@ from vsr.utils.files import DISK_FULL
 from vsr.utils.progress import size_text
 
 BATCH_BYTES = 32 << 20  # size of a commit, each of which waits for the disk
-FIRST_MAP = 64 << 20  # initial size limit of the LMDB; doubled when it is reached
+FIRST_MAP = 64 << 20  # initial size limit of the LMDB; doubled when it is reached, but by MAP_STEP at most
+MAP_STEP = 1 << 30  # on Windows the file is as large as the map while it is open
 
 
 @dataclass(frozen=True)
@@ -35,8 +36,9 @@ class GrowingDatabase:
     def __init__(self, folder: Path) -> None:
         if (folder / "data.mdb").is_file():
             check_whole(folder / "data.mdb")
-        self._folder, self._size = folder, FIRST_MAP
-        self._environment = lmdb.open(str(folder), map_size=FIRST_MAP)
+        self._folder = folder
+        # The folder exists. On Windows py-lmdb would create another, under a garbled name, if the path is not ASCII.
+        self._environment = lmdb.open(str(folder), map_size=FIRST_MAP, create=False)
         self._size = max(FIRST_MAP, self._environment.info()["map_size"])
         self._journal = (folder / "journal.jsonl").open("a", encoding="utf-8")
         self._batch: list[Made] = []
@@ -48,7 +50,10 @@ class GrowingDatabase:
 
     def __exit__(self, *_: object) -> None:
         self._journal.close()
+        used = (self._environment.info()["last_pgno"] + 1) * self._environment.stat()["psize"]
         self._environment.close()
+        if (self._folder / "data.mdb").stat().st_size > used:  # Windows leaves it as large as the map
+            os.truncate(self._folder / "data.mdb", used)
 
     def keep(self, wanted: Container[str]) -> None:
         """Remove all images except those with ``wanted`` keys."""
@@ -97,7 +102,7 @@ class GrowingDatabase:
                             transaction.put(key, value)
                 return
             except lmdb.MapFullError:  # the transaction was rolled back
-                self._size *= 2
+                self._size += min(self._size, MAP_STEP)
                 self._environment.set_mapsize(self._size)
 
 

@@ -15,6 +15,7 @@ import json
 import logging
 import os
 import shutil
+import sys
 from collections import deque
 from collections.abc import Iterator, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -31,7 +32,7 @@ from vsr.data.files.spelling import check_listable
 from vsr.prepare.lmdb_build import GrowingDatabase, Made, read_journal
 from vsr.prepare.lmdb_sources import Source, Sources, estimated_bytes, find_sources, read_sources, sample_of
 from vsr.registry import suggest
-from vsr.utils.files import atomic_write, way_to
+from vsr.utils.files import atomic_write, take_place, way_to
 from vsr.utils.progress import Progress, size_text
 
 log = logging.getLogger(__name__)
@@ -166,7 +167,7 @@ def make_lmdb(
         return recipe.folder
     plan = plan_lmdb(recipe, sources)
     partial = recipe.folder.with_name(f"{recipe.folder.name}.partial")
-    with _own(partial, recipe, resume=resume, fresh=fresh):
+    with _own(partial, recipe, resume=resume, fresh=fresh) as lock:
         there = (partial / "data.mdb").stat().st_size if (partial / "data.mdb").is_file() else 0
         if plan.estimate > plan.free + there:
             raise OSError(
@@ -180,7 +181,9 @@ def make_lmdb(
             (partial / name).unlink(missing_ok=True)
         if recipe.folder.exists():  # it did not exist at the start
             raise FileExistsError(f"target: expected a new folder, got '{recipe.folder}', which another process made.")
-        partial.rename(recipe.folder)
+        if sys.platform == "win32":  # renames no folder with an open file: that also keeps out another process
+            lock.release()
+        take_place(partial, recipe.folder)
         (recipe.folder / "build.lock").unlink(missing_ok=True)
     return recipe.folder
 
@@ -189,7 +192,7 @@ def make_lmdb(
 
 
 @contextlib.contextmanager
-def _own(partial: Path, recipe: Recipe, *, resume: bool, fresh: bool) -> Iterator[None]:
+def _own(partial: Path, recipe: Recipe, *, resume: bool, fresh: bool) -> Iterator[FileLock]:
     """Create the temporary folder, or continue that of an interrupted build, and lock it."""
     if partial.is_dir():
         for leftover in partial.glob(".*.tmp"):  # left by a killed atomic_write
@@ -227,7 +230,7 @@ def _own(partial: Path, recipe: Recipe, *, resume: bool, fresh: bool) -> Iterato
                 f"{partial}: expected a build with the same arguments, but it was started with "
                 f"{', '.join(f'{key}: {begun.get(key)}' for key in other)}. Use these, or start over with --fresh."
             )
-        yield
+        yield lock
     finally:
         lock.release()
 

@@ -9,7 +9,6 @@ OUTPUT/unpacked/train_sharp/...                content of the zip archives
        train_sharp_with_val.lmdb ...           on request
 """
 
-import contextlib
 import functools
 import logging
 import os
@@ -44,7 +43,7 @@ from vsr.prepare.reds_files import (
 from vsr.prepare.reds_files import Reds as Reds
 from vsr.prepare.reds_options import option_lines as option_lines
 from vsr.registry import suggest
-from vsr.utils.files import temporary_beside, way_to
+from vsr.utils.files import way_to
 
 log = logging.getLogger(__name__)
 
@@ -260,20 +259,18 @@ def _place(target: Path, clips: Mapping[str, Found], *, copy: bool, workers: int
         run_jobs(_copy_clip, jobs, workers=workers, what=str(target), unit="clips")
         return
     for name, clip in clips.items():
-        goal = way_to(clip.folder, target)
+        goal = Path(way_to(clip.folder, target))  # Windows follows no link that is written with slashes
         link = target / name
-        if link.is_symlink() and os.readlink(link) == goal:
-            continue
-        temporary = temporary_beside(link)
-        with contextlib.suppress(FileNotFoundError):
-            temporary.unlink()
+        if link.is_symlink():
+            if link.readlink() == goal:
+                continue
+            link.unlink()  # Windows cannot rename one link to a folder over another
         try:
-            temporary.symlink_to(goal, target_is_directory=True)
+            link.symlink_to(goal, target_is_directory=True)
         except OSError as error:
             raise OSError(
                 error.errno, f"{link}: links cannot be created here: {error.strerror}. Use --regroup copy for copies"
             ) from error
-        os.replace(temporary, link)
 
 
 def _copy_clip(job: tuple[Path, Path]) -> None:

@@ -138,7 +138,7 @@ def _numpy(path: Path) -> npt.NDArray[np.float32]:
         got = f"{array.dtype} {array.shape}" if isinstance(array, np.ndarray) else "an archive"
         raise ValueError(f"{path}: expected a NumPy array (h, w) of numbers, got {got}.")
     _check_pixels(path, array.size)
-    return np.asarray(array, np.float32)
+    return np.array(array, np.float32)  # a copy: a view would keep the file open
 
 
 def _check_pixels(path: Path, pixels: int) -> None:
