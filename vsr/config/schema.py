@@ -184,7 +184,12 @@ class TrainOptions:
     channels_last: bool = False  # NHWC memory format: faster on GPUs in half precision, mostly slower on CPUs.
     # Activation checkpointing: recompute activations in the backward pass; less memory, about a third more time.
     checkpoint_activations: bool = False
-    compile: bool = False  # Use torch.compile: takes minutes at the start, faster steps on GPUs.
+    # Compile network_g and the losses with torch.compile, which takes minutes at the start; or the name of its mode.
+    compile: bool | Literal["default", "reduce-overhead", "max-autotune", "max-autotune-no-cudagraphs"] = False
+    # Let cuDNN time its algorithms for each size of the training crops. null: unless deterministic is set.
+    cudnn_benchmark: bool | None = None
+    # Use deterministic GPU algorithms where PyTorch has them, and warn of each operation that has none; slower.
+    deterministic: bool = False
     net_d_init_iters: int = 0  # First steps that train network_d only.
     net_d_iters: int = 1  # Update network_g in every n-th step only; network_d is updated in every step.
     # Relativistic average GAN loss, as in ESRGAN: compare each image with the mean output for the other kind.
