@@ -1,19 +1,30 @@
 """Export a network as an ONNX model (.onnx) or a torch.export program (.pt2), and compare it with the original.
 
 examples:
-  vsr export net_g_best.pth edvr.onnx --size 180 320
+  vsr export experiments/NAME edvr.onnx --size 180 320
   vsr export -opt test/NAFNet/nafnet_w64_gopro nafnet.onnx --size 256 256 --dynamic batch size
 """
 
 import argparse
+import hashlib
+import os
+import re
+import struct
+import tempfile
+from pathlib import Path
 
 from vsr.cli.arguments import add_option_file
 
 AXES = ("batch", "size")
+# An exported file ends with digests: of its checkpoint's place, of the checkpoint's content, and of all bytes before.
+STAMP = re.compile(rb"(?P<place>[0-9a-f]{16}) (?P<weights>[0-9a-f]{16}) (?P<content>[0-9a-f]{16})")
+STAMP_BYTES = 50
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("checkpoint", nargs="?", help="default: path.pretrain_network_g of the option file")
+    parser.add_argument(
+        "checkpoint", nargs="?", help="a file, a run folder or a published name; default: as `vsr test -opt` chooses"
+    )
     parser.add_argument("file", help="the .onnx or .pt2 file to write")
     add_option_file(parser, "an option file or a recipe's name; default: as stated in the checkpoint", required=False)
     parser.add_argument("--param_key", help="entry of the checkpoint; default: params_ema, else params, else the whole")
@@ -22,14 +33,17 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--num_frame", type=int, help="frames of the input, for networks that take whole clips")
     parser.add_argument("--dynamic", nargs="+", default=[], choices=AXES, help="axes that may change at run time")
     parser.add_argument("--opset", type=int, default=20, help="opset of the ONNX model")
+    parser.add_argument("--overwrite", action="store_true", help="also replace a file that is no export of the weights")
 
 
 def run(given: argparse.Namespace) -> int:
     from vsr.config import load_options
     from vsr.engine.stages import trained_weights
     from vsr.inference.export import export_onnx, export_program, save_program
+    from vsr.models.weights.find import find_weights
     from vsr.models.weights.load import load_network
     from vsr.processes import logs
+    from vsr.utils.files import atomic_write, sha256, way_to
 
     logs.setup()
     if not given.file.endswith((".onnx", ".pt2")):
@@ -40,12 +54,60 @@ def run(given: argparse.Namespace) -> int:
     if checkpoint is None and options is not None:
         named = options.path.pretrain_network_g  # an earlier stage is only the starting point of training
         checkpoint = named if isinstance(named, str) else trained_weights(options)
-    network = load_network(checkpoint, options, param_key=given.param_key)
+    source, target = find_weights(checkpoint), Path(given.file)
+    files = sorted(source.glob("*.pt")) if source.is_dir() else [source]  # FMA-Net has two
+    place = _digest(os.fsencode(way_to(source, target.parent)))
+    weights = _digest("".join(map(sha256, files)).encode())
+    if target.exists() and any(map(target.samefile, files)):
+        raise ValueError(f"{target}: expected another file for the export, got its checkpoint. Name another one.")
+    _check_target(target, place, weights, overwrite=given.overwrite)
+    network = load_network(source, options, param_key=given.param_key)
     form = {key: getattr(given, key) for key in ("batch", "num_frame", "dynamic")}
-    if given.file.endswith(".onnx"):
-        report = export_onnx(network, given.file, given.size, opset=given.opset, **form)
-    else:
-        program, report = export_program(network, given.size, **form)
-        save_program(program, given.file)
+    with tempfile.TemporaryDirectory() as folder:
+        made = Path(folder, "exported")
+        if given.file.endswith(".onnx"):
+            report = export_onnx(network, made, given.size, opset=given.opset, **form)
+        else:
+            program, report = export_program(network, given.size, **form)
+            save_program(program, made)
+        content = _stamped(made.read_bytes(), place + b" " + weights, onnx=given.file.endswith(".onnx"))
+    _check_target(target, place, weights, overwrite=given.overwrite)  # an export takes minutes
+    target.parent.mkdir(parents=True, exist_ok=True)
+    with atomic_write(target) as file:
+        file.write(content)
     print(f"{given.file}: {report}")
     return 0
+
+
+def _check_target(target: Path, place: bytes, weights: bytes, *, overwrite: bool) -> None:
+    """Raise ValueError if ``target`` exists, unless it is an unchanged export of this checkpoint or of its weights."""
+    if target.is_dir():
+        raise ValueError(f"{target}: expected a file for the export, got a folder. Name another one.")
+    if overwrite or not target.exists():
+        return
+    content = target.read_bytes()
+    stamp = STAMP.fullmatch(content[-STAMP_BYTES:])
+    if stamp is None or stamp["content"] != _digest(content[: -len(stamp["content"])]):
+        found = "one that vsr export did not write, or that was changed since"
+    elif stamp["place"] != place and stamp["weights"] != weights:
+        found = "the export of another checkpoint"
+    else:
+        return
+    raise ValueError(f"{target}: expected no such file, got {found}. Name another file, or allow it with --overwrite.")
+
+
+def _stamped(content: bytes, source: bytes, *, onnx: bool) -> bytes:
+    """Append the stamp: to an ONNX model as an entry of its metadata, to a program as the comment of its archive."""
+    if onnx:
+        from onnx import ModelProto
+
+        entry = ModelProto(metadata_props=[{"key": "vsr", "value": " " * STAMP_BYTES}])
+        content += entry.SerializeToString()[:-STAMP_BYTES]  # readers merge messages that follow each other
+    else:
+        content = content[:-2] + struct.pack("<H", STAMP_BYTES)  # a zip file ends with the length of its comment
+    content += source + b" "
+    return content + _digest(content)
+
+
+def _digest(content: bytes) -> bytes:
+    return hashlib.sha256(content).hexdigest()[:16].encode()

@@ -18,7 +18,7 @@ from torch import Tensor, nn
 from torch.export import Dim, ExportedProgram
 
 import vsr.ops  # noqa: F401  (registers the operators that programs call)
-from vsr.inference.complexity import input_channels
+from vsr.inference.complexity import evaluating, input_channels
 from vsr.inference.tiles import frames_first
 from vsr.interfaces import Network, with_defaults
 from vsr.utils.files import atomic_write
@@ -32,7 +32,7 @@ LEAST_OPSET = 18  # minimum of torch's exporter
 
 
 @dataclass(frozen=True)
-class Report:
+class Exported:
     """The result of an export.
 
     Args:
@@ -67,7 +67,7 @@ def export_program(
     channels: int | None = None,
     dynamic: Sequence[str] = (),
     tolerance: float = 1e-4,
-) -> tuple[ExportedProgram, Report]:
+) -> tuple[ExportedProgram, Exported]:
     """Trace a network into a torch.export program, in eval mode, and compare the two.
 
     ``save_program`` writes it. Import vsr.ops before loading it with torch.export.load.
@@ -80,24 +80,27 @@ def export_program(
         channels: Of the input; None: the network's attribute, else 3.
         dynamic: Axes that may change at run time: 'batch', 'size', or both. The number of frames is always
             fixed, because networks loop over them.
-        tolerance: Maximum of ``Report.difference``.
+        tolerance: Maximum of ``Exported.difference``.
 
     Raises:
         ValueError: The network cannot be traced like this, or the arguments do not fit it; the message explains why.
         RuntimeError: The program's output differs from the network's.
     """
     network = frames_first(network)
-    with _frozen(network), full_float32():
+    with evaluating(network), torch.no_grad(), full_float32():
         program, form = _trace(network, size, batch, num_frame, channels, dynamic)
         try:
             difference = _compare(network, program.module(), form.checks(), tolerance, "the program")
         except AssertionError as error:  # a condition on sizes that only fails at run time
             raise _untraceable(network, form, error) from error
-    return program, Report(form.names(), form.step, 0, "torch", difference)
+    return program, Exported(form.names(), form.step, 0, "torch", difference)
 
 
 def save_program(program: ExportedProgram, path: str | Path) -> None:
-    """Write a program atomically as a .pt2 file."""
+    """Write a program atomically as a .pt2 file, without its stack traces: they name folders of this machine."""
+    for module in program.graph_module.modules():
+        for node in module.graph.nodes if isinstance(module, torch.fx.GraphModule) else ():
+            node.meta.pop("stack_trace", None)
     content = io.BytesIO()
     with _quiet():
         torch.export.save(program, content)
@@ -117,7 +120,7 @@ def export_onnx(
     dynamic: Sequence[str] = (),
     opset: int = 20,
     tolerance: float = 1e-4,
-) -> Report:
+) -> Exported:
     """Write a network as an ONNX model, and compare the model's output with the network's.
 
     The model runs in onnxruntime's CPU provider if that is installed, else in the much slower reference evaluator
@@ -136,7 +139,7 @@ def export_onnx(
     if opset < LEAST_OPSET:
         raise ValueError(f"opset: expected {LEAST_OPSET} or more, got {opset}.")
     network = frames_first(network)
-    with _frozen(network), full_float32():
+    with evaluating(network), torch.no_grad(), full_float32():
         program, form = _trace(network, size, batch, num_frame, channels, dynamic)
         used = {node.target for node in program.graph.nodes}
         if opset < DEFORM_CONV_OPSET and used & translations.keys():
@@ -149,7 +152,7 @@ def export_onnx(
     Path(path).parent.mkdir(parents=True, exist_ok=True)
     with atomic_write(Path(path)) as file:
         file.write(content)
-    return Report(form.names(), form.step, opset, runner, difference)
+    return Exported(form.names(), form.step, opset, runner, difference)
 
 
 def onnx_translations() -> dict[Callable[..., Any], Callable[..., Any]]:
@@ -163,7 +166,7 @@ def onnx_translations() -> dict[Callable[..., Any], Callable[..., Any]]:
         from onnxscript import opset19
     except ImportError as error:
         raise ValueError(
-            f"ONNX: expected the packages onnx and onnxscript: pip install -e '.[onnx]' ({error})"
+            f"ONNX: expected the packages onnx and onnxscript: pip install onnx onnxscript onnxruntime ({error})"
         ) from error
 
     def deform_conv(
@@ -351,6 +354,9 @@ def _translate(network: nn.Module, program: ExportedProgram, translations: dict[
             "Export a torch.export program instead."
         ) from error
     assert made is not None, "torch.onnx.export returns a program unless it is given a file"
+    for graph in (made.model.graph, *made.model.functions.values()):
+        for node in graph.all_nodes():
+            node.metadata_props.clear()  # stack traces, which name folders of this machine
     return made.model_proto
 
 
@@ -415,19 +421,6 @@ def _compare(
 
 def _tensors(output: Any) -> list[Tensor]:
     return [output] if isinstance(output, Tensor) else list(output)
-
-
-@contextlib.contextmanager
-def _frozen(network: nn.Module) -> Iterator[None]:
-    """Switch to eval mode without gradients; afterwards restore the training flag of each part."""
-    training = [module for module in network.modules() if module.training]
-    network.eval()
-    try:
-        with torch.no_grad():
-            yield
-    finally:
-        for module in training:
-            module.training = True
 
 
 @contextlib.contextmanager
