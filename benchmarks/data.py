@@ -87,7 +87,7 @@ def write_videos(frames: Path, videos: Path) -> None:
         pictures = [cv2.imread(str(path)) for path in sorted(clip.iterdir())]
         with av.open(str(videos / f"{clip.name}.mp4"), "w") as out:
             stream = out.add_stream("libx264", rate=25, options={"crf": "16", "preset": "veryfast"})
-            stream.height, stream.width = pictures[0].shape[:2]
+            stream.codec_context.height, stream.codec_context.width = pictures[0].shape[:2]
             for picture in pictures:
                 out.mux(stream.encode(av.VideoFrame.from_ndarray(picture, format="bgr24")))
             out.mux(stream.encode(None))

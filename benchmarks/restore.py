@@ -45,7 +45,7 @@ def write_clip(path: Path, size: tuple[int, int], count: int) -> None:
     """Write the first frames of the demo's clip in another size; it repeats if necessary."""
     with av.open(str(path), "w") as out:
         stream = out.add_stream("libx264", rate=25)
-        stream.width, stream.height = size
+        stream.codec_context.width, stream.codec_context.height = size
         pictures = (picture for _ in itertools.count() for picture in VideoSource(CLIP).read())
         for picture in itertools.islice(pictures, count):
             small = cv2.resize(picture, size, interpolation=cv2.INTER_AREA)

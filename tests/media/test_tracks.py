@@ -163,3 +163,18 @@ def test_a_file_is_described_with_its_streams(tmp_path: Path) -> None:
     assert lines[2:4] == ["  audio track 1 (aac, fra): 48000 Hz, stereo", "  subtitle track 2 (subrip)"]
     assert not any("frames:" in line for line in lines)  # upright and progressive
     assert lines[-2:] == ["  chapter 0.400 to 0.800 s: end", "  metadata: ARTIST=Somebody, title=A film"]
+
+
+@pytest.mark.parametrize("target", ["b.mp4", "b.mkv"])
+def test_metadata_in_a_code_page_is_repaired(tmp_path: Path, target: str) -> None:
+    def prepare(out, stream) -> None:
+        out.container_options["write_crc32"] = "0"
+        for metadata in (out.metadata, stream.metadata, out.streams.audio[0].metadata):
+            metadata["title"] = "cafQ"
+        out.set_chapters([{"id": 1, "start": 0, "end": 1, "time_base": Fraction(1), "metadata": {"title": "cafQ"}}])
+
+    path = write_film(tmp_path / "a.mkv", counting(4), prepare=prepare)
+    path.write_bytes(path.read_bytes().replace(b"cafQ", "café".encode("cp1252")))
+    assert describe(path).count("café") == 4
+    result = VideoSource(rewritten(path, tmp_path / target).target)
+    assert result.metadata["title"] == result.chapters[0]["metadata"]["title"] == "café"

@@ -114,8 +114,8 @@ def test_covers_are_no_video_and_the_default_stream_is_read(tmp_path: Path) -> N
         sizes = {"cover": 128, "second": 96, "first": 64}
         streams = {name: out.add_stream("mjpeg", rate=25) for name in sizes}
         for name, stream in streams.items():
-            stream.width = stream.height = sizes[name]
-            stream.pix_fmt = "yuvj420p"
+            stream.codec_context.width = stream.codec_context.height = sizes[name]
+            stream.codec_context.pix_fmt = "yuvj420p"
         streams["cover"].disposition = av.stream.Disposition.attached_pic
         streams["first"].disposition = av.stream.Disposition.default
         for picture in counting(5):

@@ -45,7 +45,7 @@ def write_film(
     """
     with av.open(str(path), "w") as out:
         video = out.add_stream("libx264", rate=25)
-        video.height, video.width = pictures[0].shape[:2]
+        video.codec_context.height, video.codec_context.width = pictures[0].shape[:2]
         audio = out.add_stream(sound, rate=SECOND, layout="stereo")
         audio.metadata["language"] = "fra"
         text = None

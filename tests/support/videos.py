@@ -71,12 +71,15 @@ def write_video(
     with av.open(str(path), "w", format=format, options=dict(container or {})) as out:
         stream = out.add_stream(codec, rate=rate, options=dict(options or {}))
         first = pictures[0]
-        stream.height, stream.width = first.shape[:2] if isinstance(first, np.ndarray) else (first.height, first.width)
-        stream.pix_fmt = pix_fmt
-        stream.codec_context.thread_count = 1
+        context = stream.codec_context
+        context.height, context.width = (
+            first.shape[:2] if isinstance(first, np.ndarray) else (first.height, first.width)
+        )
+        context.pix_fmt = pix_fmt
+        context.thread_count = 1
         prepare(stream)
         with kept_priority():
-            stream.codec_context.open(strict=False)
+            context.open(strict=False)
         for number, picture in enumerate(pictures):
             frame = av.VideoFrame.from_ndarray(picture) if isinstance(picture, np.ndarray) else picture
             frame.pts, frame.time_base = (times[number] if times else number), 1 / Fraction(rate)

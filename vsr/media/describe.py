@@ -11,6 +11,7 @@ from av.video.stream import VideoStream
 from vsr.media.colour import MATRICES, RGB, UNKNOWN
 from vsr.media.encoding.tracks import kept_metadata
 from vsr.media.hdr import HdrLight
+from vsr.media.opening import fraction, open_media, readable
 from vsr.media.source import Track
 
 _NAMES = {
@@ -27,15 +28,15 @@ def describe(path: str | Path) -> str:
     Raises:
         av.error.FFmpegError: The file cannot be opened.
     """
-    with av.open(str(path), metadata_errors="replace") as container:
+    with open_media(Path(path)) as container:
         start, length = ((time or 0) / av.time_base for time in (container.start_time, container.duration))
         lines = [f"{Path(path).name}: {container.format.name.split(',')[0]}, {length:.3f} s from {start:.3f} s"]
         lines += [_stream(stream) for stream in container.streams if stream.discard != Discard.all]
         lines += _first_frame(container)
         for chapter in container.chapters():
-            begin, end = (float(chapter[key] * (chapter["time_base"] or 0)) for key in ("start", "end"))
-            lines.append(f"  chapter {begin:.3f} to {end:.3f} s: {chapter['metadata'].get('title', '')}")
-        if metadata := kept_metadata(container.metadata):
+            begin, end = (float(chapter[key] * fraction(chapter["time_base"])) for key in ("start", "end"))
+            lines.append(f"  chapter {begin:.3f} to {end:.3f} s: {readable(chapter['metadata']).get('title', '')}")
+        if metadata := kept_metadata(readable(container.metadata)):
             lines.append("  metadata: " + ", ".join(f"{key}={value}" for key, value in sorted(metadata.items())))
     return "\n".join(lines)
 
@@ -59,14 +60,15 @@ def _stream(stream: Stream) -> str:
     track, facts = Track.of(stream), list[str]()
     if isinstance(stream, VideoStream):
         context = stream.codec_context
-        facts += [f"{stream.width}x{stream.height}", str(context.pix_fmt), f"pixels {stream.sample_aspect_ratio or 1}"]
+        aspect = fraction(stream.sample_aspect_ratio, 1)
+        facts += [f"{context.width}x{context.height}", str(context.pix_fmt), f"pixels {aspect}"]
         facts += [f"{float(stream.average_rate or 0):.5g} fps", f"{stream.frames} frames" if stream.frames else ""]
         numbers = {"matrix": context.colorspace, "transfer": context.color_trc, "primaries": context.color_primaries}
         for kind, number in numbers.items():
             facts.append(f"{kind} {'unknown' if number == UNKNOWN else _NAMES[kind].get(int(number), int(number))}")
         facts.append(f"range {_RANGES.get(int(context.color_range), 'unknown')}")
     elif isinstance(stream, AudioStream):
-        facts += [f"{stream.rate} Hz", stream.layout.name]
+        facts += [f"{stream.codec_context.sample_rate} Hz", stream.codec_context.layout.name]
     if stream.start_time and stream.time_base:
         facts.append(f"from {float(stream.start_time * stream.time_base):.3f} s")
     facts += [flag.name or "" for flag in Disposition if flag & stream.disposition]

@@ -20,6 +20,7 @@ from numpy.typing import NDArray
 
 from vsr.media.containers import missing_bytes
 from vsr.media.hardware import EXACT_CODECS, hardware_decoder
+from vsr.media.opening import fraction, open_media
 from vsr.media.pictures import Picture, Pictures, deinterlacer
 from vsr.media.timeline import Timeline, every_packet_shows, one_to_one, read_timeline
 from vsr.utils.drives import read_again
@@ -146,16 +147,16 @@ def _header(path: Path, version: tuple[int, ...]) -> Header:
         context, promised = stream.codec_context, None
         if stream.frames and one_to_one(stream) and container.format.name in ("avi", _MP4):
             promised = sum(1 for entry in stream.index_entries if entry.size and not entry.is_discard)
-        ticks, base = stream.duration, stream.time_base
+        ticks, base = stream.duration, fraction(stream.time_base)
         seconds = ticks * base if ticks and base else (container.duration or 0) / av.time_base
         return Header(
             codec=context.codec.canonical_name,
-            width=stream.width,
-            height=stream.height,
+            width=context.width,
+            height=context.height,
             deep=context.format is not None and max(part.bits for part in context.format.components) > 8,
             deinterlace=deinterlacer(stream),
             promised=promised,
-            estimated=stream.frames or round(seconds * (stream.average_rate or 0)),
+            estimated=stream.frames or round(seconds * fraction(stream.average_rate)),
         )
 
 
@@ -176,7 +177,7 @@ def open_stream(path: Path, hardware: HWAccel | None = None) -> Iterator[tuple[I
         ValueError: The file cannot be opened, or contains no video.
     """
     try:
-        container = read_again(lambda: av.open(str(path), metadata_errors="replace", hwaccel=hardware), path)
+        container = read_again(lambda: open_media(path, hardware), path)
     except (av.error.FFmpegError, ValueError) as error:
         if isinstance(error, OSError) and not isinstance(error, ValueError):
             raise
@@ -188,11 +189,17 @@ def open_stream(path: Path, hardware: HWAccel | None = None) -> Iterator[tuple[I
         streams = [s for s in container.streams.video if not s.disposition & _COVERS and s.codec_context is not None]
         if not streams:
             raise ValueError(f"{path}: expected a video, got a file without one. Remove it, or name another.")
-        stream = max(streams, key=lambda s: (bool(s.disposition & Disposition.default), s.width * s.height, -s.index))
-        stream.thread_type = "NONE" if hardware else "AUTO"  # hardware has few buffers, and each thread takes one
+        stream = max(streams, key=_rank)
+        # hardware has few buffers, and each thread takes one
+        stream.codec_context.thread_type = "NONE" if hardware else "AUTO"
         if stream.codec_context.name in _STRICT:
             stream.codec_context.options = {"err_detect": "explode"}
         yield container, stream
+
+
+def _rank(stream: VideoStream) -> tuple[bool, int, int]:
+    context = stream.codec_context
+    return bool(stream.disposition & Disposition.default), context.width * context.height, -stream.index
 
 
 def _timeline(path: Path) -> Timeline | None:

@@ -17,6 +17,7 @@ from av.video.stream import VideoStream
 from vsr.media.colour import ONE_THREAD, Colour
 from vsr.media.damaged import decode_all, mended_frames
 from vsr.media.hdr import HdrLight
+from vsr.media.opening import fraction, readable
 from vsr.media.orientation import turning_filters
 from vsr.media.pictures import Picture
 from vsr.media.reader import check_whole, convert_frames, decode, frames_between, open_stream
@@ -59,7 +60,8 @@ class Track:
             codec = stream.codec_context.codec.canonical_name
         else:
             codec = "" if stream.type == "attachment" else getattr(stream, "name", None) or ""
-        return cls(stream.index, "cover" if cover else stream.type, codec, dict(stream.metadata), stream.disposition)
+        kind = "cover" if cover else stream.type
+        return cls(stream.index, kind, codec, readable(stream.metadata), stream.disposition)
 
     def __str__(self) -> str:
         facts = [self.codec, *(self.metadata.get(key, "") for key in ("language", "title", "filename"))]
@@ -116,9 +118,14 @@ class VideoSource:
                 for other in container.streams
                 if other.index != stream.index and other.discard != Discard.all  # that would be an MP4's chapter names
             )
-            self.chapters, self.metadata = container.chapters(), dict(container.metadata)
-            self.track_metadata = dict(stream.metadata)
-            rate = stream.average_rate or stream.guessed_rate or Fraction(25)
+            self.chapters = container.chapters()
+            for chapter in self.chapters:
+                chapter["time_base"], chapter["metadata"] = (
+                    fraction(chapter["time_base"]),
+                    readable(chapter["metadata"]),
+                )
+            self.metadata, self.track_metadata = readable(container.metadata), readable(stream.metadata)
+            rate = fraction(stream.average_rate or stream.guessed_rate, 25)
             end = (stream.start_time or 0) + (stream.duration or 0)
             timeline = None if in_decoding_order(container, stream) else read_timeline(container, stream)
         self.hdr = self.colour.hdr if hdr == "keep" else None
@@ -177,7 +184,7 @@ class VideoSource:
 
     def _describe(self, stream: VideoStream, frame: VideoFrame) -> None:
         """Read the properties of the stream and its first frame."""
-        self.index, self.time_base = stream.index, stream.time_base or Fraction(1, av.time_base)
+        self.index, self.time_base = stream.index, fraction(stream.time_base, Fraction(1, av.time_base))
         self.codec, self.pixel_format = stream.codec_context.codec.canonical_name, frame.format.name
         self.bits = max(part.bits for part in frame.format.components)
         self.colour, self.interlaced = Colour.of(frame), bool(frame.interlaced_frame)
@@ -189,7 +196,7 @@ class VideoSource:
         self.rotation = -frame.rotation % 360
         turned = any(name == "transpose" for name, _ in turning_filters(frame))
         self.width, self.height = (frame.height, frame.width) if turned else (frame.width, frame.height)
-        aspect = stream.sample_aspect_ratio or Fraction(1)
+        aspect = fraction(stream.sample_aspect_ratio, 1)
         self.pixel_aspect = 1 / aspect if turned else aspect
 
     def _decoded_times(self, rate: Fraction) -> tuple[Timeline | None, tuple[int, ...]]:

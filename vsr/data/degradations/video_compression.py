@@ -241,14 +241,15 @@ def _encoded(
     file = io.BytesIO()
     with av.open(file, "w", format=container) as out:
         stream = cast(VideoStream, out.add_stream(codec, rate=rate))
-        stream.height, stream.width, stream.pix_fmt = height + height % 2, width + width % 2, pix_fmt
-        stream.codec_context.time_base = 1 / fractions.Fraction(rate)
-        stream.codec_context.thread_count = 1
+        context = stream.codec_context
+        context.height, context.width, context.pix_fmt = height + height % 2, width + width % 2, pix_fmt
+        context.time_base = 1 / fractions.Fraction(rate)
+        context.thread_count = 1
         if bitrate is not None:
-            stream.bit_rate = bitrate
-        stream.options = dict(options)
+            context.bit_rate = bitrate
+        context.options = dict(options)
         if codec == "libx265":
-            stream.options = {**options, "x265-params": "log-level=error"}  # otherwise it prints a page for each clip
+            context.options = {**options, "x265-params": "log-level=error"}  # or it prints a page for each clip
         for image in images:
             pixels = np.pad(np.rint(image.clip(0, 255)).astype(np.uint8), padding, "edge")
             out.mux(stream.encode(av.VideoFrame.from_ndarray(pixels, format="rgb24")))

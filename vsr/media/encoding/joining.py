@@ -7,7 +7,6 @@ from fractions import Fraction
 from pathlib import Path
 from typing import TYPE_CHECKING, cast
 
-import av
 from av.container import OutputContainer
 from av.video.stream import VideoStream
 
@@ -15,6 +14,7 @@ from vsr.media.encoding.cropping import cropped_template
 from vsr.media.encoding.plan import Plan
 from vsr.media.encoding.segments import appearing
 from vsr.media.encoding.tracks import AnyPacket, kept_metadata, opened_tracks
+from vsr.media.opening import create_media, fraction, open_media
 
 if TYPE_CHECKING:
     from av.container.core import Chapter  # only exists in the type stubs
@@ -54,8 +54,8 @@ def assemble(plan: Plan, segments: Sequence[Path], path: Path, *, tried: int | N
         phone = any(key.startswith("com.") for key in metadata)  # location and camera, which need their own key format
         options["movflags"] = "+faststart" + ("+use_metadata_tags" if phone else "")
     with (
-        av.open(str(path), "w", format=plan.container, container_options=options) as out,
-        av.open(str(segments[0])) as head,
+        create_media(path, plan.container, options) as out,
+        open_media(segments[0]) as head,
     ):
         stream = _picture_stream(out, head.streams.video[0], plan)
         with opened_tracks(source.path, plan.transfers, out, source.start) as others:
@@ -77,7 +77,8 @@ def _picture_stream(out: OutputContainer, old: VideoStream, plan: Plan) -> Video
     """Add the video stream to a file, with the parameters of the first segment."""
     right, bottom = plan.padding
     if right or bottom:
-        with cropped_template(plan.encoding.codec, old.width, old.height, right, bottom) as template:
+        size = old.codec_context.width, old.codec_context.height
+        with cropped_template(plan.encoding.codec, *size, right, bottom) as template:
             stream = out.add_stream_from_template(template.streams.video[0], opaque=True)
         for name in ("extradata", "pix_fmt", "colorspace", "color_range", "color_trc", "color_primaries"):
             setattr(stream.codec_context, name, getattr(old.codec_context, name))
@@ -97,20 +98,20 @@ def _pictures(plan: Plan, segments: Sequence[Path], stream: VideoStream) -> Iter
     start = round(source.start / source.time_base)
     first = count = 0
     for segment in segments:
-        with av.open(str(segment)) as container:
+        with open_media(segment) as container:
             old = container.streams.video[0]
             if old.codec_context.extradata != stream.codec_context.extradata:
                 raise ValueError(
                     f"{segment}: expected a segment like the first one, got other settings. Write it again."
                 )
-            begin = None
+            begin, unit = None, fraction(old.time_base) / source.time_base
             for packet in container.demux(old):
                 if not packet.size or packet.pts is None:
                     continue
                 if count == len(times):
                     raise ValueError(f"{segment}: expected {len(times)} frames in all segments, got more.")
                 begin = packet.pts if begin is None else begin
-                number = _nearest(times, times[first] + (packet.pts - begin) * packet.time_base / source.time_base)
+                number = _nearest(times, times[first] + (packet.pts - begin) * unit)
                 packet.time_base, packet.pts = source.time_base, times[number] - start
                 packet.dts = plan.decoding_time(count) - start
                 packet.duration = (times[number + 1] if number + 1 < len(times) else source.end) - times[number]
@@ -141,4 +142,4 @@ def _by_time(pictures: Iterator[AnyPacket], others: Iterator[AnyPacket]) -> Iter
 
 
 def _time(packet: AnyPacket) -> Fraction:
-    return (packet.dts if packet.dts is not None else packet.pts or 0) * packet.time_base
+    return (packet.dts if packet.dts is not None else packet.pts or 0) * fraction(packet.time_base)

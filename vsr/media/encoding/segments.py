@@ -9,7 +9,6 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any, cast
 
-import av
 import numpy as np
 from av import Packet, VideoFrame
 from av.container import OutputContainer
@@ -19,6 +18,7 @@ from av.video.stream import VideoStream
 from vsr.media.colour import RGB
 from vsr.media.encoding.plan import Plan
 from vsr.media.hdr import LIGHT_OPTIONS
+from vsr.media.opening import create_media
 from vsr.media.pictures import Picture
 from vsr.utils.files import temporary_beside
 from vsr.utils.priority import kept_priority
@@ -47,7 +47,7 @@ def write_segment(plan: Plan, frames: Iterable[Picture], first: int, path: str |
         OSError: The disk is full.
     """
     count = 0
-    with appearing(Path(path)) as temporary, av.open(str(temporary), "w", format=plan.container) as out:
+    with appearing(Path(path)) as temporary, create_media(temporary, plan.container) as out:
         stream = _add_encoder(plan, out, threads)
         for packet in _encoded(plan, stream, frames, first):
             # x265 writes random decoding times for less than three frames

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 from pathlib import Path
-from typing import TypeAlias, cast
+from typing import Any, TypeAlias, cast
 
 import av
 import av.error
@@ -16,6 +16,7 @@ from av.container import InputContainer, OutputContainer
 from av.stream import Discard, Stream
 from av.subtitles.stream import SubtitleStream
 
+from vsr.media.opening import PYAV_18, fraction, open_media
 from vsr.media.source import Track
 
 log = logging.getLogger(__name__)
@@ -119,7 +120,7 @@ def opened_tracks(
     if not transfers:  # the source may be a folder of frames, which cannot be opened
         yield iter(())
         return
-    with av.open(str(source), metadata_errors="replace") as container:
+    with open_media(source) as container:
         ways = {transfer.track.index: _open(container, transfer, out) for transfer in transfers}
         yield _packets(container, {index: way for index, way in ways.items() if way}, start)
 
@@ -139,10 +140,15 @@ def _open(container: InputContainer, transfer: Transfer, out: OutputContainer) -
     if not transfer.encoder:
         new: Stream = out.add_stream_from_template(old, opaque=True)
         way = _as_it_is if out.format.name in ("mp4", "mov") else _without_hidden
+        if track.kind == "audio" and way is _without_hidden and "mp4" in container.format.name and not PYAV_18:
+            # ffmpeg 9 counts the hidden samples as padding, which players would skip although they are gone
+            context = cast(Any, new.codec_context)
+            context.initial_padding = int.from_bytes(context.extradata[10:12], "little") if track.codec == "opus" else 0
     elif track.kind == "audio":
         new, way = _sound(cast(AudioStream, old), transfer.encoder, out)
     else:
         new, way = _text(cast(SubtitleStream, old), transfer.encoder, out)
+    new.metadata.clear()  # a template's metadata is copied as it is
     new.metadata.update(kept_metadata(track.metadata))
     if out.format.name == "mov" and (language := new.metadata.get("language")) in _QUICKTIME_LANGUAGES:
         new.metadata["language"] = _QUICKTIME_LANGUAGES[language]
@@ -169,11 +175,12 @@ def _without_hidden(packet: AnyPacket) -> list[AnyPacket]:
 
 
 def _sound(old: AudioStream, encoder: str, out: OutputContainer) -> tuple[AudioStream, _Way]:
-    new = cast(AudioStream, out.add_stream(encoder, rate=48000 if encoder == "libopus" else old.rate))
-    if old.layout.name.endswith("channels"):  # PCM without a channel layout
-        old.layout = _LAYOUTS[old.channels - 1]
-    new.layout = old.layout.name
-    new.bit_rate = _BITS_A_CHANNEL.get(encoder, 0) * old.channels
+    decoder = old.codec_context
+    new = cast(AudioStream, out.add_stream(encoder, rate=48000 if encoder == "libopus" else decoder.sample_rate))
+    if decoder.layout.name.endswith("channels"):  # PCM without a channel layout
+        decoder.layout = _LAYOUTS[decoder.channels - 1]
+    new.codec_context.layout = decoder.layout.name
+    new.codec_context.bit_rate = _BITS_A_CHANNEL.get(encoder, 0) * decoder.channels
 
     def convert(packet: AnyPacket) -> list[AnyPacket]:
         try:
@@ -210,7 +217,7 @@ def _packets(container: InputContainer, ways: Mapping[int, _Way], start: Fractio
     last = dict[int, int]()
     for packet in container.demux([container.streams[index] for index in ways]) if ways else ():
         for other in ways[packet.stream.index](packet):
-            shift = round(start / other.time_base)
+            shift = round(start / fraction(other.time_base))
             pts, dts = (None if time is None else time - shift for time in (other.pts, other.dts))
             # some files have missing or decreasing times, which no container accepts
             before = last.get(other.stream_index)

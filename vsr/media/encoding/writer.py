@@ -4,7 +4,6 @@ import tempfile
 from dataclasses import replace
 from pathlib import Path
 
-import av
 import av.error
 import numpy as np
 
@@ -12,6 +11,7 @@ from vsr.media.encoding.joining import assemble, join
 from vsr.media.encoding.plan import Plan, draft_plan
 from vsr.media.encoding.segments import write_segment
 from vsr.media.encoding.tracks import kept_metadata
+from vsr.media.opening import fraction, open_media
 from vsr.media.source import VideoSource
 
 __all__ = ["Plan", "join", "plan_output", "write_segment"]
@@ -74,9 +74,9 @@ def _missing(plan: Plan, path: Path) -> tuple[str, ...]:
     Raises:
         ValueError: The pixel aspect ratio was lost.
     """
-    with av.open(str(path), metadata_errors="replace") as container:
+    with open_media(path) as container:
         found = {key.lower() for key in container.metadata}
-        aspect = container.streams.video[0].sample_aspect_ratio or 1
+        aspect = fraction(container.streams.video[0].sample_aspect_ratio, 1)
         named = [stream.language not in (None, "und") for stream in container.streams if stream.type in _SPOKEN]
     if abs(aspect / plan.source.pixel_aspect - 1) > 0.01:
         raise ValueError(
