@@ -5,7 +5,6 @@ machines cannot reach.
 """
 
 import contextlib
-import ctypes
 import ipaddress
 import logging
 import os
@@ -13,6 +12,7 @@ import socket
 import sys
 from collections.abc import Iterator
 
+import psutil
 from torch.distributed.distributed_c10d import Store
 
 log = logging.getLogger(__name__)
@@ -60,35 +60,11 @@ def leaves_the_machine(address: str) -> bool:
     return bool(address) and not ipaddress.ip_address(address.partition("%")[0]).is_loopback
 
 
-class _Entry(ctypes.Structure):
-    """struct ifaddrs of ifaddrs.h, up to the last field that is used."""
-
-
-_Entry._fields_ = [
-    ("next", ctypes.POINTER(_Entry)),
-    ("name", ctypes.c_char_p),
-    ("flags", ctypes.c_uint),
-    ("address", ctypes.c_void_p),
-]
-
-
 def addresses_here() -> Iterator[tuple[str, str]]:
-    """Yield the name and the address of each network interface, as seen by gloo; on Linux."""
+    """Yield the name and the address of each network interface; on Linux, where gloo knows them by these names."""
     if sys.platform != "linux":
         return
-    library, first = ctypes.CDLL(None, use_errno=True), ctypes.POINTER(_Entry)()
-    if library.getifaddrs(ctypes.byref(first)):
-        return
-    try:
-        entry = first
-        while entry:
-            found = entry.contents
-            family = ctypes.c_ushort.from_address(found.address).value if found.address else 0
-            if family in (socket.AF_INET, socket.AF_INET6):
-                # struct sockaddr_in has the address after family and port; sockaddr_in6 after a flow label as well
-                start, size = (4, 4) if family == socket.AF_INET else (8, 16)
-                packed = ctypes.string_at(found.address + start, size)
-                yield found.name.decode(), socket.inet_ntop(family, packed)
-            entry = found.next
-    finally:
-        library.freeifaddrs(first)
+    for name, addresses in psutil.net_if_addrs().items():
+        for entry in addresses:
+            if entry.family in (socket.AF_INET, socket.AF_INET6):
+                yield name, entry.address.partition("%")[0]
