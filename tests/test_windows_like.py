@@ -18,10 +18,10 @@ if __name__ == "__main__":
     import vsr.media.source
     from vsr.cli.launch import test_main, train_main
     from vsr.cli.main import main
-    from vsr.utils import locks
+    from vsr.utils import files
 
     options, folder = sys.argv[1:]
-    assert (locks.sys.platform, locks.fcntl) == ("win32", None)
+    assert files.sys.platform == "win32"
     short = ["-opt", options, "--set", "val.val_freq=2", "logger.save_checkpoint_freq=1"]
     assert train_main([*short, "train.total_iter=1", "datasets.train.num_worker_per_gpu=1"]) == 0
     assert train_main([*short, "train.total_iter=2"]) == 0

@@ -1,5 +1,6 @@
 """Places that a run cannot use, names that are hard to use, and data that go away: told before the first step."""
 
+import fcntl
 import os
 import threading
 from collections.abc import Callable
@@ -20,7 +21,6 @@ from vsr.engine.run_folder import RunFolder
 from vsr.engine.train import train
 from vsr.models.restoration import RestorationModel
 from vsr.processes import logs
-from vsr.utils import locks
 
 pytestmark = pytest.mark.fault
 
@@ -202,16 +202,16 @@ def test_a_folder_that_another_run_archives_at_this_moment_is_not_archived_again
     options = load_options(tiny)
     RunFolder(options, fresh=False).close()
     root = tmp_path / "experiments" / "tiny"
-    lockf = locks.fcntl.lockf
+    flock = fcntl.flock
 
     def late(*arguments: Any) -> Any:
         monkeypatch.undo()
         run_folder.archive(root)
         (root / "models").mkdir(parents=True)
         (root / ".lock").touch()
-        return lockf(*arguments)
+        return flock(*arguments)
 
-    monkeypatch.setattr(locks.fcntl, "lockf", late)
+    monkeypatch.setattr(fcntl, "flock", late)
     with pytest.raises(RuntimeError, match="archiving it"):
         RunFolder(options, fresh=True)
     assert (root / "models").is_dir()

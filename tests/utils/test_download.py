@@ -202,7 +202,7 @@ def test_a_library_in_a_cache_without_locks_is_used(monkeypatch: pytest.MonkeyPa
     def refuse(*_: object) -> None:
         raise OSError("no locks here")
 
-    monkeypatch.setattr("vsr.utils.locks.fcntl.lockf", refuse)
+    monkeypatch.setattr("fcntl.flock", refuse)
     file = tmp_path / "weights" / "x.pth"
     file.parent.mkdir()
     file.write_bytes(b"weights")

@@ -1,4 +1,4 @@
-"""Locks between processes, as POSIX has them and as filelock has them elsewhere."""
+"""Locks between processes."""
 
 import subprocess
 import sys
@@ -13,8 +13,6 @@ import sys
 from pathlib import Path
 from vsr.utils import locks
 
-if sys.argv[2] == "filelock":
-    locks.fcntl = None
 held = locks.lock_file(Path(sys.argv[1]))
 print("held", flush=True)
 sys.stdin.read()
@@ -25,21 +23,19 @@ from pathlib import Path
 from vsr.utils import locks
 
 held = locks.lock_file(Path(sys.argv[1]))
+started, announce = os.pipe()
 if os.fork():
+    os.read(started, 1)
     os._exit(0)  # without releasing the lock
+os.write(announce, b".")
 print(sys.stdin.read())
 """
 
 
-@pytest.mark.parametrize("kind", ["posix", "filelock"])
-def test_a_second_process_is_refused_with_the_name_of_the_first_until_that_is_killed(
-    kind: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    if kind == "filelock":
-        monkeypatch.setattr(locks, "fcntl", None)
+def test_a_second_process_is_refused_with_the_name_of_the_first_until_that_is_killed(tmp_path: Path) -> None:
     path = tmp_path / ".lock"
     path.write_text("4711 on a released version", encoding="utf-8")  # which has ended
-    command = [sys.executable, "-c", HOLDER, path, kind]
+    command = [sys.executable, "-c", HOLDER, path]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as holder:
         assert holder.stdout.readline() == "held\n"
         with pytest.raises(locks.LockedError) as caught:
@@ -52,6 +48,7 @@ def test_a_second_process_is_refused_with_the_name_of_the_first_until_that_is_ki
     locks.lock_file(path).close()
 
 
+@pytest.mark.skipif(sys.platform == "win32", reason="Windows does not fork")
 def test_a_fork_that_outlives_the_holder_does_not_keep_the_lock(tmp_path: Path) -> None:
     """Only Linux ends the workers of a killed run at once."""
     command = [sys.executable, "-c", PARENT, tmp_path / ".lock"]

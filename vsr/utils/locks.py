@@ -1,19 +1,13 @@
 """Locks between processes. The system releases them when their holder exits, even if it was killed."""
 
 import contextlib
-import errno
+import functools
 import os
 import platform
-import sys
 import time
 from pathlib import Path
 
 from filelock import FileLock, Timeout
-
-try:
-    import fcntl
-except ImportError:  # Windows
-    fcntl = None  # type: ignore[assignment]
 
 
 class LockedError(RuntimeError):
@@ -33,11 +27,7 @@ class NoLocksError(OSError):
 
 
 def lock_file(path: Path, *, wait: bool = False) -> contextlib.ExitStack:
-    """Lock a file for this process, and return the lock: close it, or use it in a ``with`` statement.
-
-    POSIX record locks are used where available: they work on NFS, and unlike the locks of filelock, which are used
-    elsewhere, they are not inherited by forked workers. Workers survive a killed run by seconds, and would block the
-    next one.
+    """Lock a file, and return the lock: close it, or use it in a ``with`` statement. Forks do not inherit it.
 
     Args:
         path: Created if missing.
@@ -48,42 +38,40 @@ def lock_file(path: Path, *, wait: bool = False) -> contextlib.ExitStack:
         NoLocksError: The file system does not support locks.
         OSError: The file is not writable.
     """
-    with contextlib.ExitStack() as stack:
-        if sys.platform != "win32" and fcntl is not None:
-            file = stack.enter_context(path.open("a+", encoding="utf-8"))
-            try:
-                fcntl.lockf(file, fcntl.LOCK_EX | (0 if wait else fcntl.LOCK_NB))
-            except OSError as error:
-                if error.errno not in (errno.EACCES, errno.EAGAIN):
-                    raise NoLocksError(error.errno, f"{path}: cannot be locked: {error}") from error
-                raise LockedError(path, _holder(path)) from error
-            if not path.exists() or not os.path.samestat(os.fstat(file.fileno()), path.stat()):
-                if wait:
-                    return lock_file(path, wait=True)
-                raise LockedError(path, "")
-            os.ftruncate(file.fileno(), 0)
-            os.write(file.fileno(), _own_name().encode())
-        else:
-            name = path.with_name(f"{path.name}.txt")  # on Windows other processes cannot read the locked file itself
-            lock = FileLock(path, thread_local=False)
-            try:
-                lock.acquire(timeout=-1 if wait else 0)
-            except Timeout as error:
-                raise LockedError(path, _holder(name)) from error
-            stack.callback(lock.release)
-            name.write_text(_own_name(), encoding="utf-8")
-        return stack.pop_all()
+    # filelock's substitute for missing locks is a file that a killed process leaves behind.
+    lock = FileLock(path, thread_local=False, fallback_to_soft=False, on_acquired=functools.partial(_sign, path))
+    held = contextlib.ExitStack()
+    try:
+        held.enter_context(lock.acquire(timeout=-1 if wait else 0))
+    except Timeout as error:
+        raise LockedError(path, _holder(path)) from error
+    except LockedError:
+        if not wait:
+            raise
+        return lock_file(path, wait=True)
+    except OSError as error:
+        if error.filename is not None:  # from opening the file, not from locking it
+            raise
+        raise NoLocksError(error.errno, f"{path}: cannot be locked: {error}") from error
+    return held
 
 
-def _own_name() -> str:
-    return f"{os.getpid()} on {platform.node()}"
+def _sign(path: Path, descriptor: int) -> None:
+    """Write the name of this process into the lock file, after the first byte, which Windows lets nobody else read."""
+    if not path.exists() or not os.path.samestat(os.fstat(descriptor), path.stat()):
+        raise LockedError(path, "")
+    with contextlib.suppress(OSError):  # the lock also holds on a full disk
+        os.ftruncate(descriptor, 0)
+        os.write(descriptor, f" {os.getpid()} on {platform.node()}".encode())
+    os.lseek(descriptor, 0, os.SEEK_SET)
 
 
 def _holder(path: Path) -> str:
-    """Return the description written by the process that holds a lock."""
+    """Return the name of the process that holds a lock."""
     for _ in range(20):  # the holder may not have written it yet
-        with contextlib.suppress(OSError):
-            if holder := path.read_text(encoding="utf-8", errors="replace").strip():
+        with contextlib.suppress(OSError), path.open("rb", buffering=0) as file:
+            file.seek(1)
+            if holder := file.read().decode(errors="replace"):
                 return holder
         time.sleep(0.05)
     return "unknown"
