@@ -119,7 +119,7 @@ def test_a_full_disk_is_reported_with_the_space(tmp_path: Path) -> None:
         path.write_bytes(b"half")
         raise OSError(errno.ENOSPC, "No space left on device")
 
-    with pytest.raises(OSError, match=r"a\.png: no space left on the disk, .* are free\."):
+    with pytest.raises(OSError, match=r"a\.png: no space left on the disk: need .* free "):
         write_once(tmp_path / "a.png", full)
     assert os.listdir(tmp_path) == []
 

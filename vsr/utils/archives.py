@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 from typing import IO, Any
 
-from vsr.utils.files import DISK_FULL, atomic_write, sync_disks, temporary_beside
+from vsr.utils.files import DISK_FULL, atomic_write, replacing, sync_disks
 from vsr.utils.progress import Progress, size_text
 
 log = logging.getLogger(__name__)
@@ -249,8 +249,7 @@ def _unpack(archive: Path, member: _Member, read: Callable[[Any], IO[bytes]], fo
     if target.is_dir():
         raise ValueError(f"{target}: expected a file as in {archive.name}, got a folder. Move it away.")
     target.parent.mkdir(parents=True, exist_ok=True)
-    temporary = temporary_beside(target)
-    try:
+    with replacing(target, durable=False) as temporary:
         with read(member.handle) as source, temporary.open("wb") as copy:
             come = 0
             while block := source.read(_BLOCK):  # the libraries stop at the claimed size, and check the CRC
@@ -260,10 +259,6 @@ def _unpack(archive: Path, member: _Member, read: Callable[[Any], IO[bytes]], fo
             raise ValueError(
                 f"{archive}: expected {member.size} bytes of '{member.name}', got {come}. Download it again."
             )
-        os.replace(temporary, target)
-    finally:
-        with contextlib.suppress(OSError):
-            temporary.unlink()
 
 
 def _equal(member: _Member, read: Callable[[Any], IO[bytes]], target: Path) -> bool:

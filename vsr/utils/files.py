@@ -4,18 +4,16 @@ import contextlib
 import errno
 import hashlib
 import os
+import secrets
 import shutil
 import sys
-import tempfile
-import threading
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import IO, Any
 
-from vsr.utils.progress import size_text
-
 DISK_FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)  # numbers of errors: no space, or a limit of the user
+_NOT_WRITABLE = (errno.ENOENT, errno.ENOTDIR, errno.EACCES, errno.EPERM, errno.EROFS)
 SECONDS_OPEN = 5.0  # how long to retry replacing a file that another program on Windows has open
 
 
@@ -26,53 +24,61 @@ def cache_root() -> Path:
     return Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "vsr"
 
 
-_asking = threading.Lock()
-
-
 @contextlib.contextmanager
-def atomic_write(path: Path, mode: str = "wb", *, size: int = 0) -> Iterator[IO[Any]]:
-    """Open a temporary file beside ``path``, which replaces ``path`` when the block ends without an error.
+def replacing(path: Path, *, size: int = 0, durable: bool = True, temporary: Path | None = None) -> Iterator[Path]:
+    """Yield a temporary name beside ``path``; that file replaces ``path`` when the block ends without an error.
 
-    The data and then the folder entry are flushed to disk, so that after a power failure ``path``
-    has either the old or the new content. After an error ``path`` is unchanged.
+    After an error ``path`` is unchanged, and the temporary file is removed.
 
     Args:
         path: The file to write.
-        mode: 'wb', or 'w' for UTF-8 text with \\n as the line end on every system.
         size: Expected number of bytes, if known: without enough free space an error is raised before writing.
+        durable: Flush the data and then the folder entry to disk, so that after a power failure ``path`` has either the
+            old or the new content. Without it, call ``sync_disks`` after many files.
+        temporary: Default: ``temporary_beside(path)``, which only one process may write at a time.
 
     Raises:
         OSError: The message contains the path, and for a full disk the needed and the free space.
     """
-    with _asking:  # the umask can only be read by changing it, which affects all threads
-        umask = os.umask(0)
-        os.umask(umask)
-    name = path.name[:40]  # file names are limited to 255 bytes, and a character takes up to four
+    temporary = temporary or temporary_beside(path)
     try:
-        if size > shutil.disk_usage(path.parent).free:  # let the error handling below report a full disk
+        if size and size > shutil.disk_usage(path.parent).free:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
-        descriptor, temporary = tempfile.mkstemp(prefix=f".{name}.", suffix=".tmp", dir=path.parent)
-    except OSError as error:
-        raise OSError(error.errno, _explained(path, error, size)) from error
-    try:
-        text = {} if "b" in mode else {"encoding": "utf-8", "newline": "\n"}
-        with os.fdopen(descriptor, mode, **text) as file:  # type: ignore[call-overload]
-            if sys.platform != "win32":
-                os.fchmod(file.fileno(), 0o666 & ~umask)  # mkstemp's 0600 would exclude other users
-            yield file
-            file.flush()
-            os.fsync(file.fileno())
-        take_place(Path(temporary), path)
-        _sync_folder(path.parent)
-    except (OSError, RuntimeError) as error:
-        fault = _write_fault(error)
+        yield temporary
+        if durable:
+            with temporary.open("rb+") as file:
+                os.fsync(file.fileno())
+        take_place(temporary, path)
+        if durable:
+            _sync_folder(path.parent)
+    except Exception as error:
+        fault = _write_fault(error, temporary)
         if fault is None:
             raise
-        written = Path(temporary if os.path.exists(temporary) else path).stat().st_size
+        written = temporary.stat().st_size if os.path.isfile(temporary) else 0
         raise OSError(fault.errno, _explained(path, fault, max(size, written))) from error
     finally:
-        if os.path.exists(temporary):
-            os.unlink(temporary)
+        with contextlib.suppress(OSError):
+            temporary.unlink()
+
+
+@contextlib.contextmanager
+def atomic_write(path: Path, mode: str = "wb", *, size: int = 0) -> Iterator[IO[Any]]:
+    """Open a file that replaces ``path`` as in ``replacing``. Several processes may do so at once.
+
+    Args:
+        mode: 'wb', or 'w' for UTF-8 text with \\n as the line end on every system.
+    """
+    name = f".{path.name[:40]}.{secrets.token_hex(4)}.tmp"  # names have up to 255 bytes, characters up to four
+    text: dict[str, Any] = {} if "b" in mode else {"encoding": "utf-8", "newline": "\n"}
+    flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL
+    if sys.platform == "win32":
+        flags |= os.O_BINARY
+    with (
+        replacing(path, size=size, temporary=path.with_name(name)) as temporary,
+        os.fdopen(os.open(temporary, flags, 0o666), mode, **text) as file,
+    ):
+        yield file
 
 
 def take_place(new: Path, path: Path) -> None:
@@ -92,16 +98,19 @@ def take_place(new: Path, path: Path) -> None:
             time.sleep(0.05)
 
 
-def _write_fault(error: BaseException) -> OSError | None:
-    """Return the underlying write error (disk full and the like) of an exception, or None.
+def _write_fault(error: BaseException, temporary: Path) -> OSError | None:
+    """Return the error of the disk or folder that lies behind an exception while ``temporary`` was written, or None.
 
     After a failed write, torch.save tries to close its archive, and raises another error about an 'unexpected pos'.
     """
     seen: BaseException | None = error
     while seen is not None:
-        # An error with a file name belongs to another file: that one was opened, ours was written to.
-        if isinstance(seen, OSError) and seen.errno in (*DISK_FULL, errno.EIO) and seen.filename is None:
-            return seen
+        if isinstance(seen, OSError):
+            named = temporary.name in f"{seen.filename} {seen.filename2}"
+            of_disk = seen.errno in (*DISK_FULL, errno.EIO) and (seen.filename is None or named)
+            of_folder = seen.errno in _NOT_WRITABLE and named and seen.filename2 is None
+            if of_disk or of_folder:
+                return seen
         seen = seen.__context__
     return None
 
@@ -143,23 +152,9 @@ def write_once(path: Path, make: Callable[[Path], object]) -> bool:
     """
     if path.exists():
         return False
-    temporary = temporary_beside(path)
-    try:
-        path.parent.mkdir(parents=True, exist_ok=True)
+    path.parent.mkdir(parents=True, exist_ok=True)
+    with replacing(path, durable=False) as temporary:
         make(temporary)
-        take_place(temporary, path)
-    except OSError as error:
-        if error.errno in DISK_FULL:
-            free = shutil.disk_usage(path.parent).free
-            raise OSError(
-                error.errno,
-                f"{path}: no space left on the disk, {size_text(free)} are free. Earlier files are complete: "
-                "free some space and run the same command again",
-            ) from error
-        raise
-    finally:
-        with contextlib.suppress(OSError):
-            temporary.unlink()
     return True
 
 
@@ -229,10 +224,7 @@ def _sync_folder(folder: Path) -> None:
 def sha256(path: Path) -> str:
     """Return the SHA-256 of a file's content, in hexadecimal."""
     with path.open("rb") as file:
-        digest = hashlib.sha256()
-        while block := file.read(1 << 20):
-            digest.update(block)
-        return digest.hexdigest()
+        return hashlib.file_digest(file, "sha256").hexdigest()
 
 
 _BYTE_ORDER_MARKS = (  # UTF-32 first, because its little-endian mark starts with that of UTF-16
