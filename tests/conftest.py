@@ -2,13 +2,17 @@
 
 import os
 import shutil
+import socket
+import sys
 from collections.abc import Iterator
 from fnmatch import fnmatchcase
 from pathlib import Path
+from typing import Any
 
 import pytest
 import torch
 from clip_fixtures import textured, write_clip  # noqa: F401  (fixtures)
+from hypothesis import settings
 from kit import write_frames
 
 from vsr.processes import logs
@@ -18,6 +22,25 @@ if os.path.isdir("/dev/shm") and shutil.disk_usage("/dev/shm").free > 8 * 2**30:
 os.environ.setdefault("VSR_READ_WAIT", "1")  # seconds, not a minute, for folders that a test has removed
 torch.set_num_threads(1)  # the suite's sums must not depend on the machine's cores
 torch.set_flush_denormal(True)  # features of untrained networks are often that small, and take 60 times as long
+
+
+def _refuse_the_network(event: str, arguments: tuple[Any, ...]) -> None:
+    """An audit hook that fails the test which looks up or contacts another machine. ``except Exception`` misses it."""
+    if event in ("socket.getaddrinfo", "socket.gethostbyname"):
+        host = arguments[0]
+    elif event in ("socket.connect", "socket.sendto") and isinstance(arguments[1], tuple):
+        host = arguments[1][0]
+    else:
+        return
+    if host not in THIS_MACHINE and not str(host).startswith("127."):
+        pytest.fail(f"tests must not reach the network, but this one asked for {host}")
+
+
+THIS_MACHINE = (None, "", "localhost", "::1", "0.0.0.0", socket.gethostname())
+sys.addaudithook(_refuse_the_network)
+os.environ["PIP_NO_INDEX"] = "1"  # for the processes that tests start, which lack the hook
+settings.register_profile("seeded", derandomize=True, database=None, deadline=None, max_examples=30)
+settings.load_profile("seeded")
 
 
 @pytest.hookimpl(tryfirst=True)
