@@ -4,6 +4,8 @@ from torch import nn
 
 from vsr.archs import head
 from vsr.archs.basicvsr import BasicVSR
+from vsr.archs.fast import accelerate
+from vsr.archs.fast import head as fast
 from vsr.inference.complexity import allocated_by
 from vsr.models.weights.load import build_network
 
@@ -11,9 +13,9 @@ from vsr.models.weights.load import build_network
 @pytest.mark.parametrize("scale", [2, 3, 4])
 @pytest.mark.parametrize("size", [(1, 9), (17, 8), (19, 23)])
 def test_tiles_give_what_the_whole_frame_gives(scale, size, monkeypatch):
-    network, feature = BasicVSR(num_feat=4, num_block=0, scale=scale), torch.randn(2, 4, *size)
+    network, feature = accelerate(BasicVSR(num_feat=4, num_block=0, scale=scale)), torch.randn(2, 4, *size)
     whole = head.enlarged_detail(network, feature)
-    monkeypatch.setattr(head, "TILE", 8)
+    monkeypatch.setattr(fast, "TILE", 8)
     with torch.no_grad():
         tiled = head.enlarged_detail(network, feature)
     assert tiled.is_contiguous()
@@ -22,15 +24,15 @@ def test_tiles_give_what_the_whole_frame_gives(scale, size, monkeypatch):
 
 @torch.no_grad()
 def test_inference_never_holds_the_features_of_the_whole_output(monkeypatch):
-    monkeypatch.setattr(head, "TILE", 8)
-    network, feature = BasicVSR(num_feat=4, num_block=0), torch.randn(1, 4, 40, 40)
+    monkeypatch.setattr(fast, "TILE", 8)
+    network, feature = accelerate(BasicVSR(num_feat=4, num_block=0)), torch.randn(1, 4, 40, 40)
     assert allocated_by(lambda: head.enlarged_detail(network, feature), feature.device) < 64 * 160 * 160 * 4 / 2
 
 
 @torch.no_grad()
 def test_a_hook_gets_the_whole_output_of_its_layer(monkeypatch):
-    monkeypatch.setattr(head, "TILE", 8)
-    network, shapes = BasicVSR(num_feat=4, num_block=0), []
+    monkeypatch.setattr(fast, "TILE", 8)
+    network, shapes = accelerate(BasicVSR(num_feat=4, num_block=0)), []
     network.upconv1.register_forward_hook(lambda module, given, out: shapes.append(out.shape))
     head.enlarged_detail(network, torch.randn(1, 4, 16, 20))
     assert shapes == [(1, 16, 16, 20)]

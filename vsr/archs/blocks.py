@@ -12,8 +12,6 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 from torch.utils.checkpoint import checkpoint
 
-from vsr.ops.winograd import Conv2d, convolve, in_layout_of
-
 
 @torch.no_grad()
 def scaled_kaiming_(layers: Iterable[nn.Module], scale: float) -> None:
@@ -42,16 +40,13 @@ class ResidualBlockNoBN(nn.Module):
     def __init__(self, num_feat: int, *, res_scale: float = 1.0, pytorch_init: bool = False) -> None:
         super().__init__()
         self.res_scale = res_scale
-        self.conv1 = Conv2d(num_feat, num_feat, 3, padding=1)
-        self.conv2 = Conv2d(num_feat, num_feat, 3, padding=1)
+        self.conv1 = nn.Conv2d(num_feat, num_feat, 3, padding=1)
+        self.conv2 = nn.Conv2d(num_feat, num_feat, 3, padding=1)
         if not pytorch_init:
             scaled_kaiming_((self.conv1, self.conv2), 0.1)
 
     def forward(self, x: Tensor) -> Tensor:
-        hidden = convolve(self.conv1, x, slope=0.0)
-        if self.res_scale == 1:
-            return in_layout_of(x, convolve(self.conv2, hidden, add=x))
-        return torch.add(x, self.conv2(hidden), alpha=self.res_scale)
+        return torch.add(x, self.conv2(F.relu(self.conv1(x))), alpha=self.res_scale)
 
 
 def residual_blocks(number: int, num_feat: int) -> nn.Sequential:
@@ -82,17 +77,8 @@ class Upsample(nn.Sequential):
         steps = [3] if scale == 3 else [2] * (scale.bit_length() - 1)
         layers: list[nn.Module] = []
         for step in steps:
-            layers += [Conv2d(num_feat, step**2 * num_feat, 3, padding=1), nn.PixelShuffle(step)]
+            layers += [nn.Conv2d(num_feat, step**2 * num_feat, 3, padding=1), nn.PixelShuffle(step)]
         super().__init__(*layers)
-
-    def forward(self, x: Tensor) -> Tensor:
-        out = x
-        layers: list[Any] = list(self)
-        while layers:
-            layer = layers.pop(0)
-            shuffle = layers.pop(0).upscale_factor if layers and type(layers[0]) is nn.PixelShuffle else 1
-            out = convolve(layer, out, shuffle=shuffle)
-        return in_layout_of(x, out)
 
 
 def channel_mean(rgb_mean: Sequence[float], channels: int) -> Tensor:

@@ -1,17 +1,9 @@
 """The output layers that EDVR and the recurrent networks share: features to the detail of a larger picture."""
 
-import itertools
-from collections.abc import Iterator
 from typing import Any
 
-import torch
-from torch import Tensor
-
-from vsr.ops import library
-from vsr.ops.winograd import convolve, fuses
-
-TILE = 64  # largest side in pixels of the features; four times enlarged, a tile with 64 channels takes 19 MB
-REACH = 2  # pixels of the features that the layers see around each one
+import torch.nn.functional as F
+from torch import Tensor, nn
 
 
 def last_step(scale: int) -> int:
@@ -22,42 +14,27 @@ def last_step(scale: int) -> int:
     return 3 if scale == 3 else 2
 
 
+class OutputLayers(nn.Module):
+    """A base class, because official checkpoints have these convolutions at the top level of the network."""
+
+    def add_output_layers(self, num_feat: int, enlarges_by: int = 4) -> None:
+        """Create the layers, for a factor of 2, 3 or 4."""
+        self.enlarges_by = enlarges_by
+        if enlarges_by == 4:
+            self.upconv1 = nn.Conv2d(num_feat, num_feat * 4, 3, padding=1)
+        self.upconv2 = nn.Conv2d(num_feat, 64 * last_step(enlarges_by) ** 2, 3, padding=1)
+        self.conv_hr = nn.Conv2d(64, 64, 3, padding=1)
+        self.conv_last = nn.Conv2d(64, 3, 3, padding=1)
+
+    def upsample(self, x: Tensor) -> Tensor:
+        """Map features (b, num_feat, h, w) to detail (b, 3, s*h, s*w), where s is ``enlarges_by``."""
+        if self.enlarges_by == 4:
+            x = F.leaky_relu(F.pixel_shuffle(self.upconv1(x), 2), 0.1)
+        x = F.leaky_relu(F.pixel_shuffle(self.upconv2(x), last_step(self.enlarges_by)), 0.1)
+        detail: Tensor = self.conv_last(F.leaky_relu(self.conv_hr(x), 0.1))
+        return detail
+
+
 def enlarged_detail(network: Any, feature: Tensor) -> Tensor:
-    """Map features (b, c, h, w) to (b, k, s*h, s*w), where s is the network's ``enlarges_by``.
-
-    The layers have 64 channels at the output's size: 2 GB each for a 4K frame. So CPU inference runs them in tiles,
-    with the same result up to rounding.
-
-    Args:
-        network: Has the layers ``upconv2``, ``conv_hr``, ``conv_last``, and for s = 4 ``upconv1``.
-    """
-    scale = network.enlarges_by
-    steps = [(network.upconv1, 2)] if scale == 4 else []
-    steps += [(network.upconv2, last_step(scale)), (network.conv_hr, 1)]
-
-    def run(x: Tensor) -> Tensor:
-        for layer, factor in steps:
-            x = convolve(layer, x, slope=0.1, shuffle=factor)
-        return convolve(network.conv_last, x)
-
-    in_tiles = (
-        library.runs_eagerly_on_cpu(feature)
-        and not torch.is_grad_enabled()
-        and max(feature.shape[2:]) > TILE
-        and all(fuses(layer) and layer.kernel_size == (3, 3) for layer, _ in (*steps, (network.conv_last, 1)))
-    )
-    if not in_tiles:
-        return run(feature).contiguous()
-    strips = [
-        torch.cat([run(feature[..., rows, seen])[..., high, wide] for seen, wide in _spans(feature.shape[3], scale)], 3)
-        for rows, high in _spans(feature.shape[2], scale)
-    ]
-    return torch.cat(strips, 2).contiguous()
-
-
-def _spans(size: int, scale: int) -> Iterator[tuple[slice, slice]]:
-    """Cut a side into similar parts; yield the input of each, and the part of its output to keep."""
-    count = -(-size // TILE)
-    for first, stop in itertools.pairwise(i * size // count for i in range(count + 1)):
-        begin = max(0, first - REACH)
-        yield slice(begin, stop + REACH), slice(scale * (first - begin), scale * (stop - begin))
+    """Run ``OutputLayers.upsample`` for any network that has its layers."""
+    return OutputLayers.upsample(network, feature)

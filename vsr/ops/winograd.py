@@ -11,10 +11,14 @@ from typing import Any
 import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
+from torch._jit_internal import is_scripting
+from torch.autograd import forward_ad
 
 from vsr.ops import library
 
 LEAST_PIXELS = 256  # per image, so that its result does not depend on the batch; below, transforming weights costs more
+LEAST_CHANNELS = 48  # in and out, if both change their memory format for the kernel; below, that costs more
+SIDES = (3, 5, 7)  # of the kernels of layers
 
 
 def usable(x: Tensor, weight: Tensor) -> bool:
@@ -22,9 +26,12 @@ def usable(x: Tensor, weight: Tensor) -> bool:
     return (
         library.runs_eagerly_on_cpu(x)  # first, so that a trace meets no condition on a dynamic size
         and x.dtype == weight.dtype == torch.float32
+        and type(weight) in (Tensor, nn.Parameter)
         and x.dim() == 4
+        and len(x) > 0
         and x.shape[2] * x.shape[3] >= LEAST_PIXELS
         and not torch.is_autocast_enabled("cpu")
+        and forward_ad._current_level < 0  # the op has no forward derivative
         and _have_kernel()
     )
 
@@ -54,22 +61,61 @@ def conv2d(x: Tensor, weight: Tensor, bias: Tensor | None, *, slope: float = 1.0
     return out.permute(0, 3, 1, 2)
 
 
+def keeps_size(layer: nn.Conv2d, side: int, groups: int = 1) -> bool:
+    """Whether a layer has a kernel of side x side pixels, no stride or dilation, and zeros that keep the size."""
+    return (
+        layer.weight.shape[2:] == (side, side)
+        and layer.stride == layer.dilation == (1, 1)
+        and layer.padding in ((side // 2, side // 2), "same")
+        and layer.padding_mode == "zeros"
+        and layer.groups == groups
+    )
+
+
 class Conv2d(nn.Conv2d):
-    """``nn.Conv2d`` with an odd kernel, stride 1 and the padding that keeps the size, in the fastest way there is."""
+    """``nn.Conv2d`` that uses the compiled kernel wherever that computes the same and is faster.
+
+    ``accelerate`` gives this class to a network's convolutions.
+    """
+
+    channels_last = False  # True: the kernel's results stay channels last, whatever the memory format of the input
 
     def forward(self, x: Tensor, slope: float = 1.0, add: Tensor | None = None, shuffle: int = 1) -> Tensor:
-        """Also apply a leaky ReLU or add a tensor (see ``conv2d``), or end with a pixel shuffle by this factor."""
-        if usable(x, self.weight):
-            if shuffle > 1:
-                assert add is None
-                return _conv_and_shuffle(x, self.weight, self.bias, slope, shuffle)
-            return conv2d(x, self.weight, self.bias, slope=slope, add=add)
-        return _finish(super().forward(x), slope, add, shuffle)
+        """Convolve; then optionally a pixel shuffle, a leaky ReLU and a sum, which the kernel does in the same pass."""
+        if not is_scripting():  # TorchScript skips this branch
+            out = self._by_kernel(x, slope, add, shuffle)
+            if out is not None:
+                return out
+        return _finish(self._conv_forward(x, self.weight, self.bias), slope, add, shuffle, inplace=True)
+
+    def _by_kernel(self, x: Tensor, slope: float, add: Tensor | None, shuffle: int) -> Tensor | None:
+        if type(x) is not Tensor or not library.runs_eagerly_on_cpu(x) or type(self) is not Conv2d:
+            return None  # a subclass may have another ``_conv_forward``, or compute its weight anew at each reading
+        weight, bias = self.weight, self.bias
+        if not (usable(x, weight) and weight.shape[2] in SIDES and keeps_size(self, weight.shape[2])):
+            return None
+        if x.shape[1] != weight.shape[1] or (bias is not None and bias.dtype != x.dtype):
+            return None  # PyTorch has the message
+        last = self.channels_last or _is_last(x) or _is_last(weight)
+        if not last and min(weight.shape[:2]) < LEAST_CHANNELS:
+            return None
+        if add is not None and (slope != 1 or shuffle > 1 or add.shape != (len(x), len(weight), *x.shape[2:])):
+            return None
+        if shuffle > 1:
+            out = _conv_and_shuffle(x, weight, bias, slope, shuffle)
+        else:
+            out = conv2d(x, weight, bias, slope=slope, add=add)
+        return out if last else out.contiguous()
+
+
+def _is_last(x: Tensor) -> bool:
+    """Whether ``F.conv2d`` returns channels last for such an input or weight."""
+    return x.stride(1) == 1 and not x.is_contiguous()
 
 
 def fuses(layer: nn.Module) -> bool:
     """Whether a layer may apply the steps after it, too."""
-    return library.is_plain(layer, Conv2d)
+    return library.is_plain(layer, Conv2d) and "forward" not in vars(layer)
 
 
 def convolve(layer: nn.Module, x: Tensor, slope: float = 1.0, add: Tensor | None = None, shuffle: int = 1) -> Tensor:
@@ -78,11 +124,11 @@ def convolve(layer: nn.Module, x: Tensor, slope: float = 1.0, add: Tensor | None
     return out
 
 
-def _finish(out: Tensor, slope: float, add: Tensor | None, shuffle: int) -> Tensor:
+def _finish(out: Tensor, slope: float, add: Tensor | None, shuffle: int, inplace: bool = False) -> Tensor:
     if shuffle > 1:
         out = F.pixel_shuffle(out, shuffle)
     if slope != 1:
-        out = F.leaky_relu(out, slope) if slope else F.relu(out)
+        out = F.leaky_relu(out, slope, inplace) if slope != 0 else F.relu(out, inplace)
     return out if add is None else add + out
 
 

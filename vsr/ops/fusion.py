@@ -1,0 +1,171 @@
+"""Fast paths, put on a network from outside: the fast convolution, and the methods in ``vsr.archs.fast``.
+
+A fast path runs only if it computes what is written. At each call it checks its layers (``is_plain``) and the code
+that it stands in for (``Source``); otherwise it calls the written method.
+"""
+
+import ast
+import functools
+import hashlib
+import importlib
+import importlib.util
+import inspect
+import logging
+import operator
+import textwrap
+from collections.abc import Callable
+from types import CodeType, FunctionType, ModuleType
+from typing import Any, TypeVar
+
+import torch
+from torch import Tensor, nn
+from torch.nn.modules.module import _has_any_global_hook
+
+from vsr.interfaces import Network, with_defaults
+from vsr.ops import winograd
+
+log = logging.getLogger(__name__)
+
+T = TypeVar("T")
+Fast = TypeVar("Fast", bound=Callable[..., Any])
+_written: dict[object, Callable[..., Any]] = {}  # the methods as they are written, by what replaced them
+
+
+def accelerate(network: T) -> T:
+    """Make any network faster, in place, and return it. Its keys stay, and within rounding its results.
+
+    Every ``nn.Conv2d`` becomes a ``vsr.ops.Conv2d``, and vsr's own modules get their fast paths. In a network with
+    ``channels_last = True`` the features on a CPU are in that memory format. Calling it again does no harm.
+    """
+    if not isinstance(network, nn.Module):
+        return network
+    for module in network.modules():  # parents before their children
+        if type(module) is nn.Conv2d:
+            module.__class__ = winograd.Conv2d
+        if any([_load_fast_paths(kind) for kind in type(module).__mro__]):  # noqa: C419 - all are to be loaded
+            vars(module)["_accelerated"] = True
+    for module in network.modules():
+        if not isinstance(module, winograd.Conv2d) and with_defaults(module, Network).channels_last is True:
+            for layer in module.modules():
+                if isinstance(layer, winograd.Conv2d):
+                    layer.channels_last = True
+    return network
+
+
+@functools.cache
+def _load_fast_paths(kind: type) -> bool:
+    """Return whether a class is from a file ``vsr/archs/NAME.py``; import ``vsr/archs/fast/NAME.py`` if it exists."""
+    package, _, name = kind.__module__.rpartition(".")
+    if package != "vsr.archs":
+        return False
+    if issubclass(kind, Network) and kind.channels_last and kind.temporal == "image" and "forward" in vars(kind):
+        replaces(kind, "forward")(_in_layout_of_input)
+    try:
+        if importlib.util.find_spec(f"{package}.fast.{name}"):
+            importlib.import_module(f"{package}.fast.{name}")
+    except (ImportError, AttributeError) as error:  # an edit has renamed or removed something
+        log.info("%s runs as written, without its fast paths: %s", kind.__name__, error)
+    return True
+
+
+def _in_layout_of_input(written: Callable[..., Any], network: nn.Module, *args: Any, **kwargs: Any) -> Any:
+    out = written(network, *args, **kwargs)
+    x = next(iter((*args, *kwargs.values())), None)
+    return winograd.in_layout_of(x, out) if isinstance(x, Tensor) and isinstance(out, Tensor) else out
+
+
+def replaces(kind: type, name: str) -> Callable[[Fast], Fast]:
+    """Decorate ``fast(written, module, *args)``, which accelerated modules of a class then run for a method.
+
+    ``written`` is the method as the class has it. Other modules run that, and so does all that is compiled or traced.
+    """
+
+    def install(fast: Fast) -> Fast:
+        written = operator.attrgetter(name)(kind)
+
+        @functools.wraps(written)
+        def method(module: nn.Module, *args: Any, **kwargs: Any) -> Any:
+            if torch.compiler.is_compiling() or torch.jit.is_tracing() or "_accelerated" not in vars(module):  # type: ignore[attr-defined]
+                return written(module, *args, **kwargs)
+            if len(args) + len(kwargs) + 1 != arguments:  # an edit has added one
+                return written(module, *args, **kwargs)
+            return fast(written, module, *args, **kwargs)
+
+        arguments = len(inspect.signature(written).parameters)
+        _written[method] = written
+        setattr(kind, name, method)
+        return fast
+
+    return install
+
+
+class Source:
+    """The functions that a fast path stands in for, known by a digest of their code without comments and docstrings.
+
+    Args:
+        module: Their file.
+        names: 'function' or 'Class.method', of all that the fast path does not call.
+        digest: What ``digest()`` returned when the fast path was last made to agree with them.
+    """
+
+    def __init__(self, module: ModuleType, *names: str, digest: str) -> None:
+        self.module, self.names, self.expected = module, names, digest
+        self._getters = [operator.attrgetter(name) for name in names]
+        self._verdicts: dict[tuple[CodeType | None, ...], bool] = {}
+
+    def unchanged(self) -> bool:
+        """Whether none of them was edited in the file or replaced at run time; logs once if one was."""
+        codes = self._codes()
+        if codes not in self._verdicts:
+            self._verdicts[codes] = self.digest() == self.expected
+            if not self._verdicts[codes]:
+                names = ", ".join(self.names)
+                log.info("%s: one of %s was changed; they run as written, not fused", self.module.__name__, names)
+        return self._verdicts[codes]
+
+    def digest(self) -> str:
+        return hashlib.sha256("\n".join(map(_text, self._codes())).encode()).hexdigest()[:8]
+
+    def _codes(self) -> tuple[CodeType | None, ...]:
+        found = [get(self.module) for get in self._getters]
+        found = [_written.get(function, function) for function in found]
+        return tuple(function.__code__ if isinstance(function, FunctionType) else None for function in found)
+
+
+def _text(code: CodeType | None) -> str:
+    try:
+        function = ast.parse(textwrap.dedent(inspect.getsource(code))).body[0] if code else None
+    except (OSError, SyntaxError):  # typed in at a prompt, or a lambda within a longer line
+        return ""
+    if not isinstance(function, ast.FunctionDef):
+        return ""
+    function.body = function.body[ast.get_docstring(function) is not None :]
+    return ast.unparse(function)
+
+
+def is_plain(layer: object, *kinds: type) -> bool:
+    """Whether a layer is of exactly one of these classes and nothing would notice if it were not called.
+
+    Hooks, parametrizations, and a ``forward`` that was set on the layer or on one of torch's classes would.
+    """
+    if type(layer) not in kinds:
+        return False
+    assert isinstance(layer, nn.Module)
+    forward = type(layer).forward
+    return (
+        not is_hooked(layer)
+        and "forward" not in vars(layer)
+        and isinstance(forward, FunctionType)
+        and forward.__globals__["__name__"].startswith(("torch.nn.", "vsr."))
+    )
+
+
+def is_hooked(layer: nn.Module) -> bool:
+    """Whether a hook fires when the layer is called."""
+    own = layer._forward_hooks or layer._forward_pre_hooks or layer._backward_hooks or layer._backward_pre_hooks
+    return bool(own or _has_any_global_hook())  # type: ignore[no-untyped-call]
+
+
+def is_conv(layer: Any, side: int, groups: int = 1) -> bool:
+    """Whether a layer is a plain convolution of side x side pixels that keeps the size by a border of zeros."""
+    return is_plain(layer, winograd.Conv2d, nn.Conv2d) and winograd.keeps_size(layer, side, groups)
