@@ -2,19 +2,25 @@
 
 Inherit from a class, override the defaults that differ and register it: see docs/extending.md. Inheriting is optional,
 also for a module or function given to ``vsr.restore``: the framework reads all attributes through ``with_defaults``,
-which adds missing ones without changing the object.
+which adds missing ones without changing the object. Only ``RecurrentNetwork`` and ``WindowNetwork`` must be inherited.
 
 Attributes without a default are required unless their comment says otherwise.
 """
 
+import copy
 import inspect
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Literal, TypeVar, cast
+from typing import Any, Literal, Self, TypeGuard, TypeVar, cast
 
 import numpy.typing as npt
+import torch
 from torch import Tensor, nn
 from torch.utils.data import Dataset
+
+from vsr import propagation
+from vsr.propagation import Chunk as Chunk
+from vsr.propagation import Features as Features
 
 T = TypeVar("T")
 Array = npt.NDArray[Any]
@@ -45,6 +51,83 @@ class Network(nn.Module):
     fixed_size: tuple[int, int]  # height and width that the network was built for; (0, 0): any size
     input_shapes: Callable[[tuple[int, int]], tuple[tuple[int, ...], ...]]  # of all inputs, for a height and width
     frames_first: Callable[[], Any]  # returns a function of (b, t, c, h, w), if ``forward`` has another layout
+
+
+class RecurrentNetwork(Network):
+    """Takes features from frame to frame, in one or more branches. Define ``update`` and ``decode``, not ``forward``.
+
+    The loop over the frames is in ``vsr.propagation``. It trains the network, and restores videos of any length in
+    chunks. A network with its own ``forward`` gets overlapping chunks through that instead.
+    """
+
+    temporal = "clip"
+    checkpointed: tuple[type[nn.Module], ...] = (propagation.Step,)
+    branches: Sequence[str] = ("forward",)  # in their order; names that start with 'backward' start at the last frame
+    context: int = 0  # frames that ``encode_clip`` needs before and after a frame
+    cpu_cache_length: int | None = None  # longer clips keep features and output in CPU memory; None: no limit
+    fades: bool = False  # set by ``stabilized``
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.run_step = propagation.Step()
+
+    def flows(self, x: Tensor) -> tuple[Tensor | None, Tensor | None]:
+        """Return the optical flows (b, t - 1, 2, h, w) of clips: from frame i + 1 to i, and from i to i + 1."""
+        return None, None
+
+    def encode(self, frame: Tensor) -> Features:
+        """Return the features that a frame (b, c, h, w) has by itself."""
+        return {}
+
+    def update(self, branch: str, features: Features, state: Any, flow: Tensor | None) -> tuple[Features, Any]:
+        """Return the features that a branch adds to a frame or replaces, and its state for the next frame.
+
+        Args:
+            branch: One of ``branches``.
+            features: 'frame', and what ``encode`` and the earlier branches returned for it.
+            state: Returned for the frame that the branch comes from; None at its first frame. The propagated features
+                (b, c, h, w), or a tuple that starts with them.
+            flow: Warps that frame onto this one; None without a state, or without ``flows``.
+        """
+        raise NotImplementedError
+
+    def decode(self, features: Features) -> Tensor:
+        """Return the restored frame (b, c, s*h, s*w) from its features after the last branch."""
+        raise NotImplementedError
+
+    def forward(self, x: Tensor) -> Tensor:
+        """Map clips (b, t, c, h, w) to (b, t, c, s*h, s*w), on the CPU if t > cpu_cache_length."""
+        frames = self.propagate(x)
+        return torch.stack([frame.cpu() if propagation.offloads(self, x.shape[1]) else frame for frame in frames], 1)
+
+    def propagate(self, x: Tensor, chunk: Chunk | None = None) -> Iterator[Tensor]:
+        """Yield the restored frames (b, c, s*h, s*w) of clips x, or of a chunk of them, as soon as each exists."""
+        return propagation.propagate(self, x, chunk)
+
+    def encode_clip(self, x: Tensor, frames: range, start: int) -> Iterator[Features]:
+        """Yield ``encode`` of these frames of x. Override it if that needs their neighbours or numbers.
+
+        x begins with frame ``start`` of the clip, and has ``context`` frames around ``frames`` unless the clip ends.
+        """
+        return propagation.encoded(self, x[:, frames.start : frames.stop])
+
+    def light(self, state: Any) -> Any:
+        """Return a state without what only saves time, to wait for the next chunk."""
+        return state
+
+    def stabilized(self) -> Self:
+        """Return a network with the same weights for videos that are much longer than its training clips.
+
+        Errors in propagated features can grow from frame to frame until they fill the picture (Chiche et al., CVPR
+        2022, arXiv:2112.08950). In the returned network the features fade.
+        """
+        network = copy.copy(self)
+        network._modules = {
+            name: part.stabilized() if isinstance(part, RecurrentNetwork) else part
+            for name, part in self._modules.items()
+        }
+        network.fades = True
+        return network
 
 
 class DataSet(Dataset[Any]):
@@ -184,6 +267,35 @@ def temporal_of(network: object) -> Temporal:
     """Return ``temporal`` of a video network; without this attribute 'window' if it has a ``num_frame``."""
     window: int | None = with_defaults(network, Network, num_frame=None).num_frame
     return with_defaults(network, Network, temporal="image" if window is None else "window").temporal
+
+
+def streams(network: object) -> TypeGuard[RecurrentNetwork]:
+    """Return whether calling ``network`` only stacks the frames of ``propagate``, so that this may run in its place.
+
+    It does not if ``forward`` is overridden, replaced, edited, wrapped or compiled, or if the network has hooks.
+    """
+    if not isinstance(network, RecurrentNetwork):
+        return False
+    for part in network.modules():
+        if isinstance(part, RecurrentNetwork):
+            nearest = next(kind for kind in type(part).__mro__ if "forward" in vars(kind))
+            if "propagate" not in vars(nearest) or not is_called_plainly(part):
+                return False
+    # An edit of the source shows when ``forward`` gets a loop that only hands its frames back.
+    x, probe = torch.linspace(-300, 300, 96, device="cpu").view(1, 2, 3, 4, 4), copy.copy(network)
+    vars(probe).update(propagate=lambda clip, chunk=None: iter((clip * clip.flip(1)[:, :1] + 1).unbind(1)))
+    try:
+        with torch.no_grad():
+            return torch.equal(probe.forward(x), x * x[:, 1:] + 1)
+    except (RuntimeError, TypeError, ValueError):  # it does more, with layers that cannot take these frames
+        return False
+
+
+def is_called_plainly(module: nn.Module) -> bool:
+    """Return whether calling a module runs the ``forward`` of its class and nothing else."""
+    hooks = module._forward_hooks or module._forward_pre_hooks
+    wrapped = "forward" in vars(module) or module._compiled_call_impl or type(module).__call__ is not nn.Module.__call__
+    return not (hooks or wrapped)
 
 
 def as_metric(thing: Any) -> Metric:
