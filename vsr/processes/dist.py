@@ -40,7 +40,7 @@ GRACE = 5.0  # seconds within which torchrun stops the remaining processes after
 PATIENCE = 24 * 3600.0  # timeout of ``wait_for_all`` in seconds
 
 
-def init(timeout: float) -> torch.device:
+def init(timeout: float, device: str | torch.device | None = None) -> torch.device:
     """Join the other processes, if torchrun or srun has started any, and return this process's device.
 
     The device comes from ``choose_device``. NCCL connects NVIDIA and AMD GPUs, gloo CPUs; on other devices a run has a
@@ -48,13 +48,14 @@ def init(timeout: float) -> torch.device:
 
     Args:
         timeout: Seconds to wait for other processes before an error is raised.
+        device: As for ``choose_device``; 'cuda' is the GPU of this process's local rank.
 
     Raises:
         ValueError: More processes than GPUs on this machine.
         TimeoutError: Other processes did not connect.
     """
     local_rank = int(os.environ.get("LOCAL_RANK", "0"))
-    device = choose_device()
+    device = choose_device(device)
     if device.type in ("xpu", "mps") and int(os.environ.get("WORLD_SIZE", "1")) > 1:
         log.warning("several processes compute on the CPU: '%s' supports only one process per run", device.type)
         device = torch.device("cpu")

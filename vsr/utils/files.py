@@ -42,7 +42,7 @@ def replacing(path: Path, *, size: int = 0, durable: bool = True, temporary: Pat
     """
     temporary = temporary or temporary_beside(path)
     try:
-        if size and size > shutil.disk_usage(path.parent).free:
+        if size and path.parent.is_dir() and size > shutil.disk_usage(path.parent).free:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
         yield temporary
         if durable:
