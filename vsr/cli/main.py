@@ -153,7 +153,8 @@ def start(name: str = "") -> NoReturn:
         restart_tuned()
     for stream in (sys.stdout, sys.stderr):  # the encoding of files and pipes on Windows (cp1252) lacks many characters
         if isinstance(stream, io.TextIOWrapper) and "utf" not in stream.encoding.lower():
-            stream.reconfigure(errors="replace")
+            chosen = stream.isatty() or os.environ.get("PYTHONIOENCODING")
+            stream.reconfigure(encoding=None if chosen else "utf-8", errors="replace")
     leave(run_command(name) if name else main())
 
 
