@@ -221,7 +221,7 @@ def emulated(tmp_path_factory: pytest.TempPathFactory) -> Path:
     (version,) = (flag for flag in build.COMMON if "TORCH_TARGET_VERSION" in flag)
     return compile_shared(
         tmp_path_factory.mktemp("emulated") / "emulated.so",
-        *("-O1", version, "-Wno-unknown-pragmas", "-isystem", f"{torch_folder}/include"),
+        *("-O1", version, "-Wno-unknown-pragmas", "-isystem", str(build.installed_torch().headers)),
         *("-x", "c++", str(build.SOURCES / "deform_conv_cuda.cu")),
         *(f"-L{torch_folder}/lib", "-ltorch_cpu"),
     )

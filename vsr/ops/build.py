@@ -68,6 +68,12 @@ class Torch:
     cuda: str | None
     folder: Path
 
+    @property
+    def headers(self) -> Path:
+        """The folder of its headers: inside torch, or with conda's packages in the environment."""
+        places = [folder / "include" for folder in (self.folder, Path(sys.prefix))]
+        return next((place for place in places if (place / "torch" / "csrc" / "stable").is_dir()), places[0])
+
 
 @dataclass(frozen=True)
 class Compiler:
@@ -355,7 +361,7 @@ def compile_library(recipe: Recipe, compiler: Compiler, folder: Path, log: Path)
     unknown = {
         f"-gencode={code}" for name in recipe.architectures if name not in architectures for code in _codes(name)
     }
-    include = ("-isystem", str(recipe.torch.folder / "include"))
+    include = ("-isystem", str(recipe.torch.headers))
     objects = [folder / name for _, name, _ in recipe.units]
     commands = [
         (
