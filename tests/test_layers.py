@@ -23,7 +23,8 @@ import pytest
 ROOT = Path(__file__).parents[1]
 LAYERS = {
     "_moved": 0,
-    "interfaces": 0,  # imports nothing of vsr
+    "propagation": -1,  # the loop of RecurrentNetwork
+    "interfaces": 0,
     "registry": 0,  # imports nothing of vsr; its `suggest` serves every error message
     "utils": 1,
     "processes": 2,
