@@ -24,7 +24,7 @@ from vsr.engine.guards.hangs import HangWatch
 from vsr.engine.guards.stopping import StopRequest
 from vsr.engine.reports.results import REFERENCES
 from vsr.engine.reports.summary import Results
-from vsr.inference.parts import AHEAD, BEHIND
+from vsr.inference import AHEAD, BEHIND
 from vsr.interfaces import with_defaults
 from vsr.media.images import to_8_bits, to_uint8, write_image
 from vsr.models.restoration import Batch, OnFrame, RestorationModel
@@ -72,13 +72,22 @@ class EvaluationSet:
         return "bicubic" if self.scale > 1 else "input"
 
     def measure(
-        self, model: RestorationModel, on_frame: OnFrame | None = None, *, stop: StopRequest | None = None
+        self,
+        model: RestorationModel,
+        on_frame: OnFrame | None = None,
+        *,
+        stop: StopRequest | None = None,
+        restore: Callable[[Batch], Tensor] | None = None,
     ) -> list[Record]:
         """Restore and measure the whole set, split over the processes; every process returns all records.
 
-        A process that is asked to stop skips the rest of its share.
+        A process that is asked to stop skips the rest of its share. ``restore`` replaces the model's network.
         """
-        return self._validate(model, stop, on_frame=on_frame)
+        watch = HangWatch(dist.patience())
+        with closing(self._loader(model)) as loader:
+            items = with_progress(watch.each(stop.until(loader) if stop else loader), self.name, self._frames(loader))
+            lead, gaps = self._lead(model), self._after_gaps()
+            return model.validate(items, restore=restore, on_frame=on_frame, lead=lead, after_gaps=gaps)
 
     def baseline(self, model: RestorationModel, *, stop: StopRequest | None = None) -> list[Record] | None:
         """Measure the input, upsampled if necessary, with the model's metrics; None if it should not be compared."""
@@ -95,7 +104,7 @@ class EvaluationSet:
     ) -> list[Record]:
         if name in self._measured:
             return self._measured[name]
-        records = self._validate(model, stop, restore=restore)
+        records = self.measure(model, stop=stop, restore=restore)
         if stop is None or not stop.asked():
             self._measured[name] = records
         return records
@@ -106,13 +115,6 @@ class EvaluationSet:
             self._loader(model)
         except ValueError as error:
             raise ValueError(f"datasets.{self.key}: {error}") from error
-
-    def _validate(self, model: RestorationModel, stop: StopRequest | None, **how: Any) -> list[Record]:
-        watch = HangWatch(dist.patience())
-        with closing(self._loader(model)) as loader:
-            items = watch.each(stop.until(loader) if stop else loader)
-            named = with_progress(items, self.name, self._frames(loader))
-            return model.validate(named, lead=self._lead(model), after_gaps=self._after_gaps(), **how)
 
     def _after_gaps(self) -> Collection[str]:
         clips = getattr(self.dataset, "clips", None)

@@ -162,7 +162,8 @@ class PredictionModel(RestorationModel):
         """Return the divisor of an output in losses: width and height for a flow, else 1."""
         if self.test_type != "opticalflow":
             return 1.0
-        return target.new_tensor([target.shape[-1], target.shape[-2]]).view(2, 1, 1)
+        height, width = target.shape[-2:]  # filled on the device: an upload would wait for it
+        return torch.stack([target.new_full((1, 1), side) for side in (width, height)])
 
     # ---------------------------------------------------------------- inference
 

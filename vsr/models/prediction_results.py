@@ -12,24 +12,22 @@ earlier experiments, exactly so with prediction.legacy_names, although some memo
 their training states; nothing is read from this folder.
 """
 
+import contextlib
 import logging
 from collections.abc import Iterator, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 
 import cv2
 import numpy as np
 import torch
-from torch import Tensor
+from torch import Tensor, nn
 
 from vsr.config import Component, Options, PredictionOptions
 from vsr.media.images import Frame, to_uint8, write_image
 from vsr.models.restorer import Totals
 from vsr.optim import state_by_name
 from vsr.utils.files import atomic_write
-
-if TYPE_CHECKING:
-    from vsr.models.prediction import PredictionModel
 
 log = logging.getLogger(__name__)
 
@@ -39,7 +37,22 @@ WORDS_HEIGHT, WORDS_WIDTH = 16, 168  # size in pixels of the text below a pictur
 Pictures = dict[str, Frame]
 
 
-def results_folder(options: Options, model: "PredictionModel") -> Path:
+class Predictor(Protocol):
+    """The parts of ``PredictionModel`` from which the folder is written."""
+
+    options: Options
+    prediction: PredictionOptions
+    network_g: nn.Module
+    optimizer: torch.optim.Optimizer
+
+    @property
+    def inference_network(self) -> nn.Module: ...
+    def prepare(self, batch: Mapping[str, Any]) -> dict[str, Any]: ...
+    def as_frame(self, output: Tensor, batch: Mapping[str, Any]) -> Tensor: ...
+    def uncompiled(self) -> contextlib.AbstractContextManager[Any]: ...
+
+
+def results_folder(options: Options, model: Predictor) -> Path:
     """Return the path of a run's results, relative to its folder."""
     train, prediction = options.train, options.prediction or PredictionOptions()
     assert train is not None
@@ -74,7 +87,7 @@ def memory_name(net: Mapping[str, Any], *, legacy: bool) -> str:
     return "_".join(parts)
 
 
-def _rate(model: "PredictionModel", part: str) -> float | None:
+def _rate(model: Predictor, part: str) -> float | None:
     """Return the initial learning rate of a part of the network; None if there is no such part."""
     parameter = next((value for name, value in model.network_g.named_parameters() if name.startswith(part)), None)
     if parameter is None:
@@ -122,7 +135,7 @@ class PredictionResults:
         root: The run's folder.
     """
 
-    def __init__(self, model: "PredictionModel", dataset: Any, root: Path) -> None:
+    def __init__(self, model: Predictor, dataset: Any, root: Path) -> None:
         self.model, self.dataset = model, dataset
         self.folder = root / results_folder(model.options, model)
 
@@ -153,7 +166,7 @@ class PredictionResults:
         }
 
 
-def write_pictures(model: "PredictionModel", dataset: Any, folder: Path) -> Pictures:
+def write_pictures(model: Predictor, dataset: Any, folder: Path) -> Pictures:
     """Write pictures of samples and of their weights to ``folder``; return those of the first sample's weights."""
     shown: Pictures = {}
     for number, (images, weights) in enumerate(_samples(model, dataset)):
@@ -166,7 +179,7 @@ def write_pictures(model: "PredictionModel", dataset: Any, folder: Path) -> Pict
     return shown
 
 
-def _samples(model: "PredictionModel", dataset: Any) -> Iterator[tuple[Pictures, Pictures]]:
+def _samples(model: Predictor, dataset: Any) -> Iterator[tuple[Pictures, Pictures]]:
     """Yield the pictures of each selected sample, and those of its weights."""
     count = min(model.prediction.pictures, len(dataset))
     model.inference_network.eval()
@@ -179,14 +192,14 @@ def _samples(model: "PredictionModel", dataset: Any) -> Iterator[tuple[Pictures,
         yield images, weight_pictures(weights, images["target"].shape[:2])
 
 
-def _pictures(model: "PredictionModel", out: Tensor, batch: Mapping[str, Any]) -> Pictures:
+def _pictures(model: Predictor, out: Tensor, batch: Mapping[str, Any]) -> Pictures:
     frames = {f"input_{number:02d}": frame for number, frame in enumerate(batch["lq"][0])}
     frames |= {"prediction": model.as_frame(out, batch)[0], "target": batch["gt"][0]}
-    if model.test_type == "subtract":
+    if model.prediction.test_type == "subtract":
         true = batch["gt"] - batch["lq"][:, -1]
         frames |= {"difference": 0.5 + out[0] / 2, "difference_target": 0.5 + true[0] / 2}
     pictures = {name: to_uint8(frame) for name, frame in frames.items()}
-    if model.test_type == "opticalflow":
+    if model.prediction.test_type == "opticalflow":
         longest = float(batch["flow"].norm(dim=1).max())
         flows = {"flow": out[0], "flow_target": batch["flow"][0]}
         pictures |= {name: flow_picture(flow.cpu().numpy(), longest) for name, flow in flows.items()}

@@ -19,8 +19,8 @@ log = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, kw_only=True)
-class Source:
-    """Pictures of one run.
+class PictureSeries:
+    """The pictures of one run, of the input, or of the ground truth.
 
     Args:
         name: Label on the page.
@@ -39,7 +39,7 @@ class Source:
 
 def originals(
     runs: Sequence[Run], name: str, frames: Sequence[str], size: tuple[int, int], folder: Path
-) -> list[Source]:
+) -> list[PictureSeries]:
     """Write the enlarged input and the ground truth of some frames as pictures.
 
     Args:
@@ -68,7 +68,7 @@ def originals(
                     path.parent.mkdir(parents=True, exist_ok=True)
                     write_image(path, image)
                     found[kind][key] = [(None, path)]
-            return [Source(name=kind, run=None, files=files) for kind, files in found.items() if files]
+            return [PictureSeries(name=kind, run=None, files=files) for kind, files in found.items() if files]
         except (ValueError, OSError, RuntimeError, ImportError, LookupError) as error:  # moved data, another version
             reason = str(error).splitlines()[0]
     log.info("%s: shown without input and ground truth: %s", name, reason)

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from vsr.engine.evaluate import frame_file
-from vsr.engine.experiments.originals import Source, originals
+from vsr.engine.experiments.originals import PictureSeries, originals
 from vsr.engine.experiments.runs import Run, frames_of, metrics_of, worst_frames
 from vsr.engine.reports.comparison import spread
 from vsr.engine.reports.results import decimals_of
@@ -32,7 +32,7 @@ class SetOfPictures:
     frames: Sequence[str]
     steps: Sequence[int]
     size: tuple[int, int]
-    sources: Sequence[Source]
+    sources: Sequence[PictureSeries]
     urls: dict[Path, str] = field(default_factory=dict)
 
     def files(self) -> list[Path]:
@@ -97,7 +97,8 @@ def _of_set(runs: Sequence[Run], name: str, most: int, made: Path) -> SetOfPictu
         part = run.measured.get(name)
         values = {r.key: r.metrics.get(metric) for r in part.records} if part else {}
         texts = {key: f"{metric} {v:.{decimals_of([v])}f}" for key in frames if (v := values.get(key)) is not None}
-        sources.append(Source(name=run.name, run=number, files=files, values=texts, step=part.step if part else None))
+        step = part.step if part else None
+        sources.append(PictureSeries(name=run.name, run=number, files=files, values=texts, step=step))
     first = next((path for source in sources for files in source.files.values() for _, path in files), None)
     if first is None:
         return None

@@ -162,7 +162,9 @@ class Layer(NamedTuple):
     icc_profile: bytes | None = None
 
 
-def start_page(title: str, *, script: str = SCRIPT, style: str = "", images: str = "data:", refresh: int = 0) -> str:
+def start_page(
+    title: str, *, script: str = SCRIPT, style: str = "", images: str = "data:", media: str = "", refresh: int = 0
+) -> str:
     """Return the beginning of a page that loads nothing from elsewhere; its content security policy forbids it.
 
     It also works without JavaScript: the pictures are then placed below each other.
@@ -172,10 +174,12 @@ def start_page(title: str, *, script: str = SCRIPT, style: str = "", images: str
         script: The only script that the policy allows.
         style: CSS in addition to that of all pages.
         images: Allowed sources of pictures, in the syntax of the policy.
+        media: Allowed sources of videos; '': no videos.
         refresh: Seconds between reloads by the browser; 0: never.
     """
     script_hash = base64.b64encode(hashlib.sha256(script.encode()).digest()).decode()
     policy = f"default-src 'none'; img-src {images}; style-src 'unsafe-inline'; script-src 'sha256-{script_hash}'"
+    policy += f"; media-src {media}" if media else ""
     again = f'<meta http-equiv="refresh" content="{refresh}">\n' if refresh else ""
     return (
         f'<!DOCTYPE html>\n<html lang="en">\n<head>\n<meta charset="utf-8">\n'
