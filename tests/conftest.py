@@ -17,7 +17,7 @@ from kit import write_frames
 
 from vsr.processes import logs
 
-if os.path.isdir("/dev/shm") and shutil.disk_usage("/dev/shm").free > 8 * 2**30:
+if sys.platform == "linux" and os.path.isdir("/dev/shm") and shutil.disk_usage("/dev/shm").free > 8 * 2**30:
     os.environ.setdefault("PYTEST_DEBUG_TEMPROOT", "/dev/shm")  # the tests write much, and wait for the disk to have it
 os.environ.setdefault("VSR_READ_WAIT", "1")  # seconds, not a minute, for folders that a test has removed
 torch.set_num_threads(1)  # the suite's sums must not depend on the machine's cores

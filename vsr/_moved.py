@@ -172,6 +172,7 @@ MOVED = {old: f"{package}.{new}" for package, names in _ROOMS.items() for old, n
 RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or ':name' in the same module}
     "vsr.config": {"FMANET_LOSSES": "vsr.models.fmanet_options:FMANET_LOSSES"},
     "vsr.data.loading.bad_samples": {"TOLD": ":SHOWN"},
+    "vsr.engine.experiments.originals": {"Source": ":PictureSeries"},
     "vsr.engine.reports.report": {"LARGEST_PNG": "vsr.engine.reports.report_page:LARGEST_PNG"},
     "vsr.engine.reports.visdom_plots": {"WAITING": "vsr.engine.reports.sender:WAITING"},
     "vsr.prepare.check_names": {"Tell": ":Report"},
