@@ -1,48 +1,61 @@
-"""Option file inheritance: ``base: other.yml``."""
+"""Option file inheritance, ``base: other.yml``, and the merging of files and overrides."""
 
+import logging
 import os
+from collections.abc import Collection, Sequence
 from pathlib import Path
 from typing import Any
 
 from vsr.config.dialects.foreign import read_option_file
 from vsr.config.dialects.renames import MOVES
 from vsr.config.packaged import find_recipe
-from vsr.config.reader import Node, OptionError, show
+from vsr.config.reader import Mark, Node, OptionError, one_line, plain, show
+
+log = logging.getLogger(__name__)
 
 MAX_CHAIN = 10  # files
 
 
-def read_chain(path: str | Path) -> list[Node]:
+def read_chain(path: str | Path, overrides: Sequence[Node] = ()) -> list[Node]:
     """Read an option file and its bases; return them with the lowest base first.
 
-    ``base`` names one file, relative to the file that names it, or else a recipe of vsr.
+    ``base`` names one file, relative to the file that names it, or else a recipe of vsr. An experiment.cfg takes its
+    own keys out of the files above it and out of ``overrides``.
 
     Raises:
         FileNotFoundError: there is no such file.
         OptionError: a file is not valid, or the chain is circular or too long.
     """
-    chain, files = [read_option_file(path)], [Path(path)]
+    chain, files = [read_option_file(path, overrides)], [Path(path)]
     while "base" in chain[0]:
         name, mark = chain[0].take("base")
         if not isinstance(name, str) or not name:
             raise OptionError([f"{mark}: expected the path of an option file, got {show(name)}. Name one file."])
-        file = Path(os.path.normpath(files[0].parent / Path(name).expanduser()))
-        if not file.exists():
-            file = find_recipe(name) or file
-        if not file.is_file():
-            found = "a folder" if file.is_dir() else "nothing"
+        file = _find_base(name, files[0])
+        if not os.path.isfile(file):
+            found = f"found {'a folder' if os.path.isdir(file) else 'nothing'} at {one_line(str(file))}"
             raise OptionError(
-                [f"{mark}: expected an option file, found {found} at {file}. The path is relative to this file."]
+                [f"{mark}: expected an option file, {found}. The path is relative to this file.{mark.hint}"]
             )
         if any(file.samefile(each) for each in files) or len(files) == MAX_CHAIN:
             names = " -> ".join(each.name for each in [*reversed(files), file])
             raise OptionError([f"{mark}: expected at most {MAX_CHAIN} files, each once, got {names}."])
         files.insert(0, file)
         try:
-            chain.insert(0, read_option_file(file))
+            chain.insert(0, read_option_file(file, [*chain, *overrides]))
         except OptionError as error:
             raise OptionError([*error.problems, f"{mark}: expected a base that can be read, got {file}."]) from error
     return chain
+
+
+def _find_base(name: str, file: Path) -> Path:
+    """Return the base that ``file`` names. With links: beside the file, beside its target, or along the typed path."""
+    given = os.path.expanduser(name)
+    typed = Path(os.path.normpath(file.parent / given))  # 'link/..' is not the folder that holds the link
+    for place in (file.parent / given, file.resolve().parent / given):
+        if os.path.exists(place):
+            return typed if os.path.exists(typed) and typed.samefile(place) else place.parent.resolve() / place.name
+    return typed if os.path.exists(typed) else find_recipe(name) or typed
 
 
 def mark_merging(layer: Node, below: Node) -> None:
@@ -50,10 +63,30 @@ def mark_merging(layer: Node, below: Node) -> None:
 
     Call it before the file is translated, because the translation may rename sections.
     """
+    _drop_empty_sections(layer, below)
     layer.on_path = True
     for key, value in layer.items():
-        if isinstance(value, Node) and isinstance(below.get(MOVES.get(key, key)), Node):
+        if isinstance(value, Node) and isinstance(_counterpart(key, below), Node):
             _mark_all(value)
+
+
+def _counterpart(key: str, below: Node) -> Any:
+    """Return what a translated section has for a key that is not translated yet."""
+    losses = below.get("losses")
+    if key.endswith("_opt") and isinstance(losses, Node):
+        return losses.get(key.removesuffix("_opt"))
+    return below.get(MOVES.get(key, key))
+
+
+def _drop_empty_sections(layer: Node, below: Node) -> None:
+    """Keep a section of the base where the file has only its heading, as when all entries are commented out."""
+    for key, value in list(layer.items()):
+        there = _counterpart(key, below)
+        if isinstance(there, Node) and layer.where(key).empty:
+            _, mark = layer.take(key)
+            log.warning("%s: is empty, so the section of the base is kept. To remove it, write null", mark)
+        elif isinstance(there, Node) and isinstance(value, Node) and _fit_together(value, there):
+            _drop_empty_sections(value, there)
 
 
 def _mark_all(node: Node) -> None:
@@ -63,25 +96,51 @@ def _mark_all(node: Node) -> None:
             _mark_all(value)
 
 
-def merge(root: Node, layer: Node, problems: list[str], *, is_file: bool = False) -> None:
-    """Merge an override, or an option file with a base, into ``root``.
+def merge(root: Node, layer: Node, problems: list[str], *, is_file: bool = False, keep: Collection[Mark] = ()) -> None:
+    """Merge an override, or an option file with a base, into ``root``, and log what is lost by that.
 
     A component of a file (a mapping with a ``type``) replaces a component of another type completely. An override
     replaces it only if it sets the whole component: ``--set network_g.type=X`` keeps the other arguments.
+
+    ``keep`` has the marks of values in ``root`` that come from later layers, and so take precedence.
     """
     for key, value in layer.items():
         target: Any = root.get(key)
         if not (isinstance(value, Node) and value.on_path) or (is_file and not _fit_together(value, target)):
+            if key in root and root.where(key) in keep:
+                log.info("%s: overruled by %s", layer.where(key), root.where(key))
+                continue
+            if key in root:
+                _log_loss(target, root.where(key), value, layer.where(key))
             root.put(key, value, layer.where(key))
             continue
         if target is None:
             target = Node(value.mark)
             root.put(key, target, value.mark)
         if isinstance(target, Node):
-            merge(target, value, problems, is_file=is_file)
+            merge(target, value, problems, is_file=is_file, keep=keep)
         else:
             where = value.mark.source
             problems.append(f"{where}: expected a mapping at {value.mark.path}, got {show(target)}. Set all of it.")
+
+
+def _log_loss(old: Any, old_mark: Mark, new: Any, mark: Mark) -> None:
+    """Log a replacement that does more than change the value of a file: it removes entries, or undoes an override."""
+    if old is None or plain(old) == plain(new):
+        return
+    if old_mark.is_override:
+        log.warning("%s: overruled by %s", old_mark, mark)
+    elif isinstance(old, Node):
+        lost = [key for key in old if old[key] is not None and not (isinstance(new, Node) and key in new)]
+        if lost:
+            verb = "removes" if new is None else "replaces"
+            log.info("%s: %s the section at %s, with its keys %s", mark, verb, old_mark.source, ", ".join(lost))
+    elif new is None:
+        log.info("%s: removes %s, set at %s", mark, show(old), old_mark.source)
+    elif isinstance(old, list) and isinstance(new, list):
+        gone = [entry.get("type") if isinstance(entry, Node) else entry for entry in old if entry not in new]
+        if any(isinstance(entry, str) for entry in gone):  # names and components, not numbers such as milestones
+            log.info("%s: replaces the list at %s, with its entries %s", mark, old_mark.source, show(gone))
 
 
 def _fit_together(value: Node, target: Any) -> bool:

@@ -33,7 +33,7 @@ _NEVER_IN_FILE = frozenset({"params", "base_lr", "channels", "slots", "center", 
 
 def table_named(name: str) -> Registry:
     """Return a table of vsr.registry by its name, 'NETWORKS'."""
-    table: Registry = getattr(vsr.registry, name)
+    table: Registry = vars(vsr.registry)[name]
     return table
 
 
@@ -68,7 +68,7 @@ class Checker:
     def lines(self) -> list[str]:
         """Return the errors, one per line: by file and line, then those of overrides."""
         ordered = sorted(self.problems, key=lambda problem: problem[0].place)
-        return list(dict.fromkeys(f"{mark}: {text}" for mark, text in ordered))
+        return list(dict.fromkeys(f"{mark}: {text}{mark.hint}" for mark, text in ordered))
 
     def options(self, root: Node) -> Options:
         """Check a whole file, whose ``imports`` are imported already; invalid parts are INVALID."""
@@ -169,7 +169,7 @@ class Checker:
 
     def _unregistered(self, table_name: str, name: str) -> str:
         """Return what to do if a module in ``imports`` has a class of this name that it does not register."""
-        module = next((module for module in self._imported if hasattr(sys.modules[module], name)), None)
+        module = next((module for module in self._imported if name in vars(sys.modules[module])), None)
         return f" Put @{table_name}.register, from vsr.registry, above {name} in {module}." if module else ""
 
     def entry(self, table: Registry, name: str, mark: Mark) -> Any:

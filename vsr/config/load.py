@@ -1,11 +1,15 @@
 """Load option files: read, translate, merge, override, check."""
 
+import os
 from collections.abc import Sequence
 from pathlib import Path
+from typing import Any
 
 from vsr.config.base import mark_merging, merge, read_chain
 from vsr.config.check import Checker
 from vsr.config.dialects.basicsr import refuse_absent, translate
+from vsr.config.dialects.dependent import move_down
+from vsr.config.dialects.edvr_2019 import gpus_of_2019
 from vsr.config.packaged import find_demo_data, option_file
 from vsr.config.protocols import expand_protocol
 from vsr.config.reader import Node, OptionError, read_override
@@ -34,23 +38,8 @@ def load_options(path: str | Path, overrides: Sequence[str] = ()) -> Options:
 def read_options(path: str | Path, overrides: Sequence[str] = ()) -> tuple[Options, Node]:
     """Return the options, and the merged nodes of all files and overrides, translated to vsr's keys."""
     problems: list[str] = []
-    root, *above = read_chain(option_file(path))
-    translate(root, problems)
-    for file in above:
-        mark_merging(file, root)
-        translate(file, problems, over=root)
-        merge(root, file, problems, is_file=True)
-    for text in [overrides] if isinstance(overrides, str) else overrides:
-        try:
-            override = read_override(text)
-        except OptionError as error:
-            problems += error.problems
-            continue
-        if "base" in override:
-            _, mark = override.take("base")
-            problems.append(f"{mark}: expected a base in an option file, got an override. Write a file with it.")
-        translate(override, problems, over=root)
-        merge(root, override, problems)
+    root = _merged(path, [overrides] if isinstance(overrides, str) else overrides, problems)
+    _expand_home(root.get("path"))
     refuse_absent(root)
     checker = Checker()
     checker.import_modules(root)
@@ -61,3 +50,36 @@ def read_options(path: str | Path, overrides: Sequence[str] = ()) -> tuple[Optio
     if problems:
         raise OptionError(problems) from checker.cause
     return find_demo_data(options), root
+
+
+def _merged(path: str | Path, overrides: Sequence[str], problems: list[str]) -> Node:
+    """Translate the files and the overrides, and merge them in their order."""
+    changes = []
+    for text in overrides:
+        try:
+            changes.append(read_override(text))
+        except OptionError as error:
+            problems += error.problems
+            continue
+        if "base" in changes[-1]:
+            _, mark = changes[-1].take("base")
+            problems.append(f"{mark}: expected a base in an option file, got an override. Write a file with it.")
+    files = read_chain(option_file(path), changes)
+    root, *above = layers = [*files, *changes]
+    moved, gpus = move_down(layers), gpus_of_2019(layers)
+    translate(root, problems)
+    for number, layer in enumerate(above, 1):
+        is_file = number < len(files)
+        if is_file:
+            mark_merging(layer, root)
+        translate(layer, problems, over=root, gpus_2019=gpus)
+        merge(root, layer, problems, is_file=is_file, keep={mark for mark in moved if moved[mark] > number})
+    return root
+
+
+def _expand_home(paths: Any) -> None:
+    """Expand ~ in the section ``path``, unless the path exists as it is written. Data sets expand their own."""
+    for key, value in paths.items() if isinstance(paths, Node) else ():
+        if isinstance(value, str) and not os.path.exists(value):
+            paths[key] = os.path.expanduser(value)
+        _expand_home(value)

@@ -2,11 +2,13 @@
 
 import dataclasses
 import difflib
+import os
 from collections.abc import Mapping
 from pathlib import Path, PurePath
 from typing import Any
 
 from vsr.config.schema import Options
+from vsr.utils.pasted import pasted_hint
 
 _PACKAGE = Path(__file__).resolve().parents[1]
 _SHARE = _PACKAGE / "share"  # setup.py creates it for wheels; in a checkout the folders are next to the package
@@ -33,14 +35,15 @@ def option_file(name: str | Path) -> Path:
     Raises:
         FileNotFoundError: neither exists; suggests similar recipes.
     """
-    path = Path(name)
-    if path.exists():
-        return path
+    for path in (name, os.path.expanduser(name)):
+        if os.path.exists(path):  # Path.exists raises an error for a name that is too long
+            return Path(path)
     if recipe := find_recipe(name):
         return recipe
     stem, names = _plain(name), recipe_names()
     near = [each for each in names if PurePath(each).name == stem] or difflib.get_close_matches(stem, names, n=3)
     hint = f"Did you mean {' or '.join(near)}?" if near else "`vsr recipes list` prints the recipes."
+    hint += pasted_hint(str(name))
     raise FileNotFoundError(f"{name}: expected an option file or the name of a recipe, found neither. {hint}")
 
 
@@ -58,8 +61,8 @@ def find_demo_data(options: Options) -> Options:
 
 
 def _found(value: Any) -> Any:
-    if isinstance(value, str) and value.startswith(DEMO_DATA) and not Path(value).exists():
-        return str(ROOT / value) if (ROOT / value).exists() else value
+    if isinstance(value, str) and value.startswith(DEMO_DATA) and not os.path.exists(value):
+        return str(ROOT / value) if os.path.exists(ROOT / value) else value
     if isinstance(value, Mapping):
         return {key: _found(each) for key, each in value.items()}
     return [_found(each) for each in value] if isinstance(value, list) else value

@@ -22,7 +22,11 @@ def expand_protocol(root: Node) -> None:
         metrics.put(key, mapping(mark, **metric), mark)
     for key, metric in (own or {}).items():
         assert own is not None
-        metrics.put(key, metric, own.where(key))
+        if isinstance(metric, Node) and "type" not in metric and key in metrics:  # only some arguments differ
+            for argument, value in metric.items():
+                metrics[key].put(argument, value, metric.where(argument))
+        else:
+            metrics.put(key, metric, own.where(key))
     val.put("metrics", metrics, val.where("metrics"))
     if "totals" not in val:
         val.put("totals", protocol["totals"], mark)

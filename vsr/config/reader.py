@@ -5,16 +5,21 @@ The rules are those of the YAML 1.2 core schema: ``true`` and ``false`` are the 
 objects and aliases that expand to huge documents are errors.
 """
 
+import logging
 import math
+import os
 import re
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
 import yaml
 
 from vsr.utils.files import decode_text
+from vsr.utils.pasted import INVISIBLE, QUOTES, pasted_hint
+
+log = logging.getLogger(__name__)
 
 MAX_BYTES = 2**20  # of an option file
 MAX_NODES = 20_000  # values in a file after its aliases are expanded; large option files have a few hundred
@@ -50,15 +55,23 @@ class Mark:
         source: 'file:12', or the override '--set a.b=v'.
         path: The key as in the file, 'train.pixel_opt.loss_weight'; empty: the whole file.
         line: From 1; 0 in an override.
+        hint: The end of error messages, if the line has a character that is easily overlooked.
+        empty: Nothing follows the key's colon in the file, not even null.
     """
 
     source: str
     path: str = ""
     line: int = 0
+    hint: str = field(default="", compare=False)
+    empty: bool = field(default=False, compare=False)
 
     def __str__(self) -> str:
         key = self.source.removeprefix("--set ").partition("=")[0].replace(":", ".")  # an override contains its key
         return self.source if not self.path or key == self.path else f"{self.source} {one_line(self.path)}"
+
+    @property
+    def is_override(self) -> bool:
+        return self.source.startswith("--set ")
 
     @property
     def place(self) -> tuple[bool, str, int]:
@@ -68,8 +81,8 @@ class Mark:
     def below(self, key: str | int) -> "Mark":
         """Return the mark of an entry that has no separate line."""
         if isinstance(key, int):
-            return Mark(self.source, f"{self.path}[{key}]", self.line)
-        return Mark(self.source, f"{self.path}.{key}" if self.path else key, self.line)
+            return Mark(self.source, f"{self.path}[{key}]", self.line, self.hint)
+        return Mark(self.source, f"{self.path}.{key}" if self.path else key, self.line, self.hint)
 
 
 class Node(dict[str, Any]):
@@ -113,9 +126,9 @@ def read_file(path: str | Path) -> Node:
         OptionError: the file is not valid YAML as described above.
     """
     file = Path(path)
-    if file.is_dir():
+    if os.path.isdir(file):
         raise OptionError([f"{path}: expected an option file, got a folder. Name a .yml file in it."])
-    if not file.exists():
+    if not os.path.exists(file):
         raise FileNotFoundError(f"{path}: expected an option file, found nothing there. Check the path.")
     with file.open("rb") as stream:
         raw = stream.read(MAX_BYTES + 1)
@@ -135,19 +148,40 @@ def read_file(path: str | Path) -> Node:
 
 def read_override(text: str) -> Node:
     """Return an override ``a.b=v`` (or ``a:b=v``) as nested mappings: {a: {b: v}}."""
-    mark = Mark(f"--set {one_line(text)}")
+    mark = Mark(f"--set {one_line(text)}", hint=pasted_hint(text))
     name, equals, value = text.partition("=")
     keys = [key.strip() for key in re.split("[.:]", name)]
     if not equals or not all(keys):
-        raise OptionError([f"{mark}: expected key.path=value, got {show(text)}. For example: train.total_iter=100"])
+        advice = mark.hint or " For example: train.total_iter=100"
+        raise OptionError([f"{mark}: expected key.path=value, got {show(text)}.{advice}"])
     root = node = Node(mark, on_path=True)
     for key in keys[:-1]:
         child = Node(node.mark.below(key), on_path=True)
         node.put(key, child, child.mark)
         node = child
     at = node.mark.below(keys[-1])
-    node.put(keys[-1], parse(value, mark.source, at), at)
+    if _is_text(value.strip()):
+        _warn_of_pasted(value.strip(), at)
+        node.put(keys[-1], value.strip(), at)
+    else:
+        node.put(keys[-1], parse(value, mark.source, at), at)
     return root
+
+
+def _is_text(value: str) -> bool:
+    """Return whether the value of an override is text that YAML would cut or refuse: 'take #2', '/a: b', '%d.png'."""
+    if re.match(r"""[\[{"'!]|- |\w+:\s""", value) or one_line(value) != value:
+        return False
+    first = re.split(r"\s#", value)[0].strip()
+    if first in (*_BOOLS, "~", "null") or _INT.fullmatch(first) or _FLOAT.fullmatch(first):
+        return False
+    return re.search(r"^[#%@`*&,]|\s#|:(?:\s|$)", value) is not None
+
+
+def _warn_of_pasted(text: str, mark: Mark) -> None:
+    """Warn of text that is valid, but hardly what was meant."""
+    if INVISIBLE.search(text) or (text and text[0] in QUOTES and text[-1] in QUOTES):
+        log.warning("%s: read as %s.%s", mark, show(text), pasted_hint(text))
 
 
 def parse(text: str, source: str, at: Mark | None = None) -> Any:
@@ -158,20 +192,25 @@ def parse(text: str, source: str, at: Mark | None = None) -> Any:
         source: File name, for the marks.
         at: The mark of an override, which all values get instead of line numbers.
     """
+    lines = enumerate([] if text.isascii() else text.split("\n"), 1)
+    hints = {number: hint for number, line in lines if (hint := pasted_hint(re.split(r"(?:^|\s)#", line)[0]))}
     try:
         loader = _Composer(text)
         root = loader.get_single_node()
     except yaml.MarkedYAMLError as error:
         spot = error.problem_mark or error.context_mark
         problem = " ".join(str(error.problem or error.context).split())
-        raise OptionError([_invalid(source, spot.line + 1 if spot and not at else 0, problem)]) from error
+        line = spot.line + 1 if spot else 0
+        cause = max((number for number in hints if number <= line), default=0)  # YAML may fail some lines later
+        hint = hints[cause].replace(" It ", " It " if at or cause == line else f" Line {cause} ", 1) if cause else ""
+        raise OptionError([_invalid(source, 0 if at else line, problem) + hint]) from error
     except yaml.reader.ReaderError as error:
         line = text.count("\n", 0, error.position) + 1
         problem = f"the character U+{ord(text[error.position]):04X} is not allowed"
         raise OptionError([_invalid(source, 0 if at else line, problem)]) from error
     if root is None:
         return None
-    converter = _Converter(source, at)
+    converter = _Converter(source, at, hints)
     value = converter.convert(root, at or Mark(f"{source}:{root.start_mark.line + 1}", line=root.start_mark.line + 1))
     if converter.problems:
         raise OptionError(converter.problems)
@@ -253,8 +292,8 @@ class _Composer(
 class _Converter:
     """Converts YAML nodes to Node, list and scalars, and collects all errors."""
 
-    def __init__(self, source: str, at: Mark | None) -> None:
-        self.source, self.at = source, at
+    def __init__(self, source: str, at: Mark | None, hints: dict[int, str]) -> None:
+        self.source, self.at, self.hints = source, at, hints
         self.problems: list[str] = []
         self.count = 0
         self.open: list[yaml.Node] = []  # the nodes around the current one
@@ -277,10 +316,13 @@ class _Converter:
         if isinstance(node, yaml.SequenceNode) and kind == "seq":
             return [self.convert(child, self._at(child, mark.below(i))) for i, child in enumerate(node.value)]
         if isinstance(node, yaml.ScalarNode) and kind in {*_TYPES, "merge"}:
+            _warn_of_pasted(node.value, mark)
             try:
                 return _scalar("str" if kind == "merge" else kind, node.value)
             except (ValueError, OverflowError):
-                self.problems.append(f"{mark}: expected {_TYPES[kind]}, got {show(node.value)}. Correct the value.")
+                self.problems.append(
+                    f"{mark}: expected {_TYPES[kind]}, got {show(node.value)}.{mark.hint or ' Correct the value.'}"
+                )
                 return None
         tag = node.tag.replace(_TAG, "!!")
         self.problems.append(f"{mark}: expected plain data, got the tag '{tag}'. Remove the tag.")
@@ -290,7 +332,7 @@ class _Converter:
         if self.at:
             return mark
         line = node.start_mark.line + 1
-        return Mark(f"{self.source}:{line}", mark.path, line)
+        return Mark(f"{self.source}:{line}", mark.path, line, self.hints.get(line, ""))
 
     def _mapping(self, node: yaml.MappingNode, mark: Mark) -> Node:
         result, merged = Node(mark), Node(mark)
@@ -309,11 +351,13 @@ class _Converter:
                 continue
             key = key_node.value
             at = at.below(key)
+            _warn_of_pasted(key, at)
             if key in result.marks:
                 first = "" if self.at else f" (first in line {result.marks[key].line})"
                 self.problems.append(f"{at}: expected each key once, got it twice{first}. Remove one of them.")
                 continue
-            result.put(key, self.convert(child, at), at)
+            empty = not self.at and child.tag == f"{_TAG}null" and child.value == ""
+            result.put(key, self.convert(child, at), replace(at, empty=empty))
         for key in (key for key in merged if key not in result):
             result.put(key, merged[key], merged.marks[key])
         return result

@@ -115,7 +115,7 @@ def plain_name(text: str, *, windows: bool = sys.platform == "win32") -> bool:
     """Return whether ``text`` is a valid name for a single folder on this system."""
     if windows and _NOT_ON_WINDOWS.search(text):
         return False
-    if not text or len(text.encode()) > MAX_NAME or text != text.strip() or text[0] in ".-~":
+    if not text or len(text.encode(errors="surrogateescape")) > MAX_NAME or text != text.strip() or text[0] in ".-~":
         return False
     return re.search(r"[/\\\x00-\x1f\x7f]", text) is None
 

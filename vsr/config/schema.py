@@ -335,8 +335,8 @@ class DistOptions:
 @dataclass(frozen=True, kw_only=True)
 class FileOptions:
     """Option file inheritance. A file with `base` states only what differs from the base: sections are merged; lists,
-    and components of another `type`, are replaced; null removes a data set, a loss or a metric. The complete options
-    are saved in the run folder."""
+    and components of another `type`, are replaced; null removes a data set, a loss or a metric; a section that is left
+    empty keeps that of the base. The log names what is removed. The complete options are saved in the run folder."""
 
     base: str | None = None  # Another option file, relative to this one, or the name of a recipe.
 

@@ -2,7 +2,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
+from good_options import GOOD
 
+from vsr.cli.recipes.convert import convert_file
 from vsr.config import load_options
 from vsr.config.dialects.convert import convert
 
@@ -180,3 +182,13 @@ def test_a_file_with_a_base_is_merged_with_the_comments_of_both(case: "Case", tm
     assert converted.text.endswith("\n# the end\n")
     case.path.write_text(converted.text, encoding="utf-8")
     assert load_options(case.path) == options
+
+
+def test_a_conversion_never_replaces_what_it_reads(tmp_path: Path) -> None:
+    (tmp_path / "base.yml").write_text(GOOD)
+    (tmp_path / "mine.yml").write_text("base: base.yml\nname: mine\n")
+    (tmp_path / "link.yml").symlink_to("mine.yml")
+    for name in ("mine.yml", "base.yml", "link.yml"):
+        with pytest.raises(FileExistsError, match="one that is being converted"):
+            convert_file(tmp_path / "mine.yml", tmp_path / name, force=True)
+    assert (tmp_path / "base.yml").read_text() == GOOD

@@ -23,7 +23,11 @@ def run(given: argparse.Namespace) -> int:
     if not given.old.is_dir():
         convert_file(given.old, given.output, force=given.force)
         return 0
-    files = sorted(path for path in given.old.rglob("*") if path.suffix in (".yml", ".yaml"))
+    files = sorted(path for path in given.old.rglob("*") if path.suffix.lower() in (".yml", ".yaml") and path.is_file())
+    if (
+        given.output is not None and given.old.resolve() in given.output.resolve().parents
+    ):  # not an earlier run's output
+        files = [file for file in files if given.output.resolve() not in file.resolve().parents]
     if given.output is None or not files:
         wanted = "-o FOLDER as well" if files else "a folder with .yml files"
         raise ValueError(f"{given.old}: expected {wanted}, got none.")
@@ -42,14 +46,18 @@ def convert_file(old: Path, new: Path | None, *, force: bool) -> None:
     """Convert one file; if ``new`` is None, print the result.
 
     Raises:
-        ValueError, OSError: The file cannot be converted or written, or the new file exists and ``force`` is off.
+        ValueError, OSError: The file cannot be converted or written, or the new file is the old one or its base,
+            or it exists and ``force`` is off.
     """
     from vsr.config.dialects.convert import convert
     from vsr.utils.files import atomic_write
 
-    if new is not None and new.exists() and not force:
-        raise FileExistsError(f"{new}: expected no such file, found one. Choose another name, or add --force.")
     converted = convert(old)
+    if new is not None and new.exists():
+        if any(map(new.samefile, converted.sources)):
+            raise FileExistsError(f"{new}: expected a new file, got one that is being converted. Choose another name.")
+        if not force:
+            raise FileExistsError(f"{new}: expected no such file, found one. Choose another name, or add --force.")
     if new is None:
         sys.stdout.write(converted.text)
     else:

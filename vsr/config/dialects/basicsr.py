@@ -14,7 +14,7 @@ from vsr.config.dialects.edvr_2019 import refuse_overrides, rename_arguments, tr
 from vsr.config.dialects.memory import translate_mode
 from vsr.config.dialects.realesrgan import MODELS as REALESRGAN_MODELS
 from vsr.config.dialects.realesrgan import translate_realesrgan
-from vsr.config.dialects.renames import mapping, move, move_keys
+from vsr.config.dialects.renames import find_paths, mapping, move, move_keys, overrule, put, sets
 from vsr.config.reader import Node, OptionError, show
 
 log = logging.getLogger(__name__)
@@ -73,33 +73,34 @@ _IGNORED = {
 }
 
 
-def translate(root: Node, problems: list[str], *, over: Node | None = None) -> None:
+def translate(root: Node, problems: list[str], *, over: Node | None = None, gpus_2019: int | None = None) -> None:
     """Translate an option file or an override in place to the keys of ``schema.py``.
 
     Args:
         root: The file, or the nested mappings of an override.
         problems: Errors are appended to it.
         over: For an override, or a file with a base: the translated file that it is merged into.
+        gpus_2019: If ``over`` was a file of 2019 or 2020: the number of GPUs that share its ``batch_size``.
     """
     if over is not None:
         refuse_overrides(root, problems)
         rename_arguments(root, problems)
-    translate_batches(root, problems)
+    translate_batches(root, problems, gpus=gpus_2019)
     move_keys(root, problems)
     if root.get("manual_seed", 0) is None:
         _, mark = root.take("manual_seed")
         log.info("%s: null is read as the default, 0: vsr's runs are always reproducible", mark)
         if over is not None:
             root.put("manual_seed", 0, mark)
-    translate_2019(root, problems)
-    translate_realesrgan(root)
+    translate_2019(root, problems, over=over, old_base=gpus_2019 is not None)
+    translate_realesrgan(root, over)
     if over is None:
         _count_reference_batch(root)
     train = root.get("train")
     merges = over is not None and isinstance(train, Node) and train.on_path
     below = over.get("train") if over is not None and merges else None  # the section that train is merged into
     if root.get("model_type") == "ImageRestorationModel":
-        _read_as_nafnet(root)
+        _read_as_nafnet(root, over)
         _clip_as_nafnet(train, below, problems)
     elif over is not None and isinstance(train, Node) and "use_grad_clip" in train:
         _clip_as_nafnet(train, below, problems)
@@ -110,7 +111,7 @@ def translate(root: Node, problems: list[str], *, over: Node | None = None) -> N
     _rename_model(root)
     _rename_discriminator(root)
     _drop_ignored(root)
-    translate_sets(root)
+    translate_sets(root, over)
     _translate_grids(root, problems)
     _translate_tiles(root, problems)
     _fix_edvr(root, problems)
@@ -153,11 +154,10 @@ def _count_reference_batch(root: Node) -> None:
         train.put("reference_batch", gpus * samples, mark)
 
 
-def _read_as_nafnet(root: Node) -> None:
+def _read_as_nafnet(root: Node, over: Node | None) -> None:
     """Translate what differs in NAFNet's files: the model type of stereo pairs, and the default of calculate_ssim."""
-    datasets = root.get("datasets")
-    sets = datasets.values() if isinstance(datasets, Node) else ()
-    if any(isinstance(dataset, Node) and dataset.get("type") == "PairedStereoImageDataset" for dataset in sets):
+    types = [each["type"] for each in sets(root) if "type" in each] or [each.get("type") for each in sets(over or root)]
+    if "PairedStereoImageDataset" in types:
         log.info("%s: ImageRestorationModel with stereo pairs is read as StereoModel", root.where("model_type"))
         root["model_type"] = "StereoModel"
     val = root.get("val")
@@ -218,7 +218,8 @@ def _translate_grids(root: Node, problems: list[str]) -> None:
     for key in ("crop_size_h", "crop_size_w", "crop_size_h_ratio", "crop_size_w_ratio"):
         if key in val:
             sizes[key], mark = val.take(key)
-            log.info("%s: a setting of val.grids, which is read as val.tile", mark)
+            used = val.get("grids") and not key.endswith("_ratio")
+            log.info("%s: %s", mark, "read as val.tile" if used else "ignored: val.tile sets the size of tiles")
     if "grids" not in val:
         return
     value, mark = val.take("grids")
@@ -230,27 +231,29 @@ def _translate_grids(root: Node, problems: list[str]) -> None:
         return
     tile = max(1, min(height, width) // scale)  # type: ignore[type-var]  # all are int
     log.info("%s: crops of %d x %d pixels of GT are read as val.tile: %d", mark, height, width, tile)
-    val.put("tile", tile, mark)
+    overrule(root, ["val", "tile"], tile, mark)
     if tile <= 32 and "tile_overlap" not in val:
         val.put("tile_overlap", tile // 2, mark)
 
 
 def _translate_tiles(root: Node, problems: list[str]) -> None:
     """Translate HAT's ``tile``, whose tile_size excludes the padding, to val.tile and val.tile_overlap."""
-    tile = root.get("tile")
+    tile = root.get("tile", False)
+    if tile is None:  # no tiles
+        _, mark = root.take("tile")
+        if root.on_path and not find_paths(root, ["val", "tile"]):
+            put(root, ["val", "tile"], 0, mark, problems)
     if not isinstance(tile, Node):
         return
+    for key in [key for key in tile if key not in ("tile_size", "tile_pad")]:
+        log.warning("%s: ignored: tile has only tile_size and tile_pad", tile.where(key))
     size, pad, (_, mark) = tile.get("tile_size"), tile.get("tile_pad", 0), root.take("tile")
     if type(size) is not int or type(pad) is not int or size < 1 or pad < 0:
         problems.append(f"{mark}: expected tile_size and tile_pad, in pixels, got {show(size)} and {show(pad)}.")
         return
     log.info("%s: read as val.tile: %d with val.tile_overlap: %d", mark, size + 2 * pad, 2 * pad)
-    val = root.get("val")
-    if not isinstance(val, Node):
-        val = mapping(mark)
-        root.put("val", val, mark)
-    val.put("tile", size + 2 * pad, mark)
-    val.put("tile_overlap", 2 * pad, mark)
+    overrule(root, ["val", "tile"], size + 2 * pad, tile.where("tile_size"))
+    overrule(root, ["val", "tile_overlap"], 2 * pad, tile.where("tile_pad"))
 
 
 def _fix_edvr(root: Node, problems: list[str]) -> None:
@@ -368,3 +371,5 @@ def _gather_mixing(train: Node, problems: list[str]) -> None:
             continue
         if stages:
             train.put("batch_augment", stages, mark)
+        elif train.on_path:
+            log.info("%s: ignored: train.batch_augment is kept as it is; [] removes its stages", mark)

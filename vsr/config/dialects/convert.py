@@ -2,6 +2,7 @@
 
 import dataclasses
 import math
+import os
 import re
 import tempfile
 from collections.abc import Iterable
@@ -30,10 +31,12 @@ class Converted:
     Args:
         text: Content of the new file, which loads to the same options.
         lost: Lines of the old file whose comments are missing in the new one: those of ignored keys.
+        sources: The old file and its bases.
     """
 
     text: str
     lost: list[int]
+    sources: tuple[str, ...] = ()
 
 
 def convert(path: str | Path) -> Converted:
@@ -44,15 +47,17 @@ def convert(path: str | Path) -> Converted:
     """
     path = option_file(path)
     options, root = read_options(path)
+    sources = tuple(file for file in sorted({str(path), *_sources(root)}) if os.path.isfile(file))
     text = ""
     for short in (True, False):  # first try to omit keys whose value is null
         # the comments of an INI file are not at vsr's keys
         comments = _Comments()
-        for file in [] if Path(path).suffix == ".cfg" else sorted({str(path), *_sources(root)}):
-            comments.read(file, base=file != str(path))
+        for file in sources:
+            if Path(file).suffix.lower() != ".cfg":
+                comments.read(file, base=file != str(path))
         text = "\n".join(_Writer(comments, skip_null=short).file(root)) + "\n"
         if _load(text) == options:
-            return Converted(text, comments.left())
+            return Converted(text, comments.left(), sources)
     raise AssertionError(f"{path}: the converted file has other options:\n{text}")
 
 

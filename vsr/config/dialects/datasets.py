@@ -1,9 +1,10 @@
 """Translate BasicSR's data sets: their lists of clips, their types, and keys that vsr does not need."""
 
 import logging
+import os
 from pathlib import Path
 
-from vsr.config.dialects.renames import mapping, sets
+from vsr.config.dialects.renames import mapping, overrule, sets, type_of_set
 from vsr.config.reader import Node
 
 log = logging.getLogger(__name__)
@@ -42,8 +43,11 @@ _PREDICTION = {
 _PAIRS = ("PairedImageDataset", "PairedStereoImageDataset", "SingleImageDataset")
 
 
-def translate_sets(root: Node) -> None:
-    """Translate the data sets of an option file in place, and log each change."""
+def translate_sets(root: Node, over: Node | None = None) -> None:
+    """Translate the data sets of an option file in place, and log each change.
+
+    ``over`` is the file that ``root`` is merged into: it has the types that ``root`` does not repeat.
+    """
     for dataset in sets(root):
         name = _PREDICTION.get(str(dataset.get("type")).lower())
         if name and dataset["type"] != name:
@@ -52,25 +56,29 @@ def translate_sets(root: Node) -> None:
         if dataset.get("type") == "ImageNetPairedDataset":  # HAT's
             log.info("%s: read as PairedImageDataset, which makes LQ from GT", dataset.where("type"))
             dataset["type"] = "PairedImageDataset"
+        own = dataset.get("type") or type_of_set(over, dataset.mark.path.removeprefix("datasets."))
         for (kind, key), instead in _UNUSED.items():
-            if dataset.get("type") == kind and key in dataset:
+            if own == kind and key in dataset:
                 _, mark = dataset.take(key)
                 log.info("%s: ignored: %s", mark, instead)
         _make_lq_of_duf(dataset)
-        _drop_neutral(dataset)
+        if own in _PAIRS:
+            _drop_neutral(dataset)
         _read_files(dataset)
         _replace_list(dataset)
 
 
 def _replace_list(dataset: Node) -> None:
     """Replace a missing meta_info file of BasicSR by the clips that it lists."""
-    path = Path(str(dataset.get("meta_info_file") or "")).expanduser()
-    if not path.parent.name.endswith("meta_info") or path.name not in _LISTS or path.exists():
+    path = Path(os.path.expanduser(str(dataset.get("meta_info_file") or "")))
+    if not path.parent.name.endswith("meta_info") or path.name not in _LISTS or os.path.exists(path):
         return
     clips = _LISTS[path.name]
     _, mark = dataset.take("meta_info_file")
     if clips is None:
         log.info("%s: %s does not exist; BasicSR's list has all files, so all files are used", mark, path)
+    elif dataset.get("clips") is not None:
+        log.info("%s: %s does not exist; the clips of %s are used", mark, path, dataset.where("clips"))
     else:
         log.info("%s: %s does not exist; BasicSR's list has the clips [%s]", mark, path, ", ".join(clips))
         dataset.put("clips", clips, mark)
@@ -85,13 +93,13 @@ def _make_lq_of_duf(dataset: Node) -> None:
     if "use_duf_downsampling" in dataset and dataset.take("use_duf_downsampling")[0]:
         log.info("%s: read as VideoTestDataset with degradations: [{type: DUFDown}]", mark)
         if "dataroot_lq" in dataset:
-            dataset.take("dataroot_lq")
-        dataset.put("degradations", [mapping(mark, type="DUFDown")], mark)
+            log.info("%s: ignored: use_duf_downsampling makes LQ from GT", dataset.take("dataroot_lq")[1])
+        overrule(dataset, ["degradations"], [mapping(mark, type="DUFDown")], mark)
 
 
 def _drop_neutral(dataset: Node) -> None:
     for key, values in _NEUTRAL.items():
-        if dataset.get("type") in _PAIRS and key in dataset and dataset[key] in values:
+        if key in dataset and dataset[key] in values:
             _, mark = dataset.take(key)
             log.info("%s: ignored: this value has no effect", mark)
 
@@ -99,9 +107,10 @@ def _drop_neutral(dataset: Node) -> None:
 def _read_files(dataset: Node) -> None:
     """Replace memcached, which keeps files in the memory of a cluster, by reading the files."""
     backend = dataset.get("io_backend")
-    if isinstance(backend, Node) and backend.get("type") == "memcached":
+    if not isinstance(backend, Node):
+        return
+    for key in [key for key in ("server_list_cfg", "client_cfg", "sys_path") if key in backend]:
+        log.info("%s: ignored: vsr reads the files", backend.take(key)[1])
+    if backend.get("type") == "memcached":
         log.info("%s: memcached is read as disk: vsr reads the files", backend.where("type"))
         backend["type"] = "disk"
-        for key in ("server_list_cfg", "client_cfg", "sys_path"):
-            if key in backend:
-                backend.take(key)

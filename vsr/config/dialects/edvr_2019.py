@@ -4,10 +4,11 @@
 """
 
 import logging
+from collections.abc import Sequence
 from itertools import accumulate
 from typing import Any
 
-from vsr.config.dialects.renames import mapping, move, put
+from vsr.config.dialects.renames import find_paths, mapping, move, put, type_of_set
 from vsr.config.reader import Node, show
 
 log = logging.getLogger(__name__)
@@ -95,15 +96,31 @@ def rename_arguments(root: Node, problems: list[str]) -> None:
                 move(network, old, new, problems)
 
 
-def translate_batches(root: Node, problems: list[str]) -> None:
-    """Translate ``batch_size``, the total over all GPUs; call it before keys are moved, which identify such files."""
+def gpus_of_2019(layers: Sequence[Node]) -> int | None:
+    """Return the number of GPUs that files and overrides state last, if one of them is of 2019 or 2020; else None."""
+    signs = ("network_G.which_model_G", "datasets.*.n_workers", "datasets.*.num_worker")
+    if not any(find_paths(layer, sign.split(".")) for layer in layers for sign in signs):
+        return None
+    return next((_gpus(layer) for layer in reversed(layers) if "gpu_ids" in layer or "num_gpu" in layer), 1)
+
+
+def _gpus(root: Node) -> int:
     gpus = root.get("gpu_ids") if "gpu_ids" in root else root.get("num_gpu")
-    count = max(1, len(gpus)) if isinstance(gpus, list) else gpus if isinstance(gpus, int) and gpus > 0 else 1
+    return max(1, len(gpus)) if isinstance(gpus, list) else gpus if isinstance(gpus, int) and gpus > 0 else 1
+
+
+def translate_batches(root: Node, problems: list[str], *, gpus: int | None = None) -> None:
+    """Translate ``batch_size``, the total over all GPUs; call it before keys are moved, which identify such files.
+
+    ``gpus`` is their number if ``root`` changes such a file, whose numbers of steps stay meant for its own batch.
+    """
+    count = gpus or _gpus(root)
     datasets = root.get("datasets")
     for name, dataset in datasets.items() if isinstance(datasets, Node) else ():
         if not isinstance(dataset, Node) or "batch_size" not in dataset:
             continue
-        if not ("gpu_ids" in root or "n_workers" in dataset or "num_worker" in dataset):
+        own = "gpu_ids" in root or "n_workers" in dataset or "num_worker" in dataset
+        if not own and gpus is None:
             continue
         value, mark = dataset.take("batch_size")
         if not isinstance(value, int) or isinstance(value, bool) or value % count:
@@ -112,18 +129,22 @@ def translate_batches(root: Node, problems: list[str]) -> None:
             continue
         log.info("%s: the total of %d GPUs is read as batch_size_per_gpu: %d", mark, count, value // count)
         put(dataset, ["batch_size_per_gpu"], value // count, mark, problems)
-        if name == "train" and isinstance(root.get("train"), Node):
+        if own and name == "train" and isinstance(root.get("train"), Node):
             put(root, ["train", "reference_batch"], value, mark, problems)
 
 
-def translate_2019(root: Node, problems: list[str]) -> None:
-    """Translate such a file, or an override for one, in place to BasicSR 1.4."""
+def translate_2019(root: Node, problems: list[str], *, over: Node | None = None, old_base: bool = False) -> None:
+    """Translate such a file, or an override for one, in place to BasicSR 1.4.
+
+    ``over`` is the translated file that ``root`` is merged into, and ``old_base`` whether that was such a file.
+    """
     old = any(isinstance(root.get(key), Node) and f"which_model_{key[-1].upper()}" in root[key] for key in _BOTH)
     if old:
         for key in _BOTH:
             if isinstance(root.get(key), Node):
                 _network(root[key], root.get("scale"), problems)
-        _sets(root, problems)
+    if old or old_base:
+        _sets(root, problems, None if old else over)
     _rename(root, "model_type", _MODELS)
     train = root.get("train")
     if isinstance(train, Node):
@@ -131,7 +152,7 @@ def translate_2019(root: Node, problems: list[str]) -> None:
         _schedule(train, problems)
         _pixel_loss(train, root.get("model_type"), problems)
         _other_losses(root, train, problems)
-    if old and "metrics" not in (root.get("val") or ()):
+    if old and not any(find_paths(each, ["val", "metrics"]) for each in (root, over or root)):
         _metrics(root, problems)
 
 
@@ -163,10 +184,10 @@ def _network(network: Node, scale: Any, problems: list[str]) -> None:
             network.put("unshuffle", False, network.where("type"))
 
 
-def _sets(root: Node, problems: list[str]) -> None:
+def _sets(root: Node, problems: list[str], over: Node | None) -> None:
     datasets = root.get("datasets")
-    for dataset in datasets.values() if isinstance(datasets, Node) else ():
-        if not isinstance(dataset, Node):
+    for name, dataset in datasets.items() if isinstance(datasets, Node) else ():
+        if not isinstance(dataset, Node) or (over is not None and not _changes_old_set(name, dataset, over)):
             continue
         if isinstance(dataset.get("mode"), str) and dataset["mode"].endswith("_mc"):
             log.info("%s: memcached is read as disk: vsr reads the files", dataset.where("mode"))
@@ -184,12 +205,18 @@ def _sets(root: Node, problems: list[str]) -> None:
             if value != expected:
                 problems.append(f"{mark}: expected {show(expected)}, got {show(value)}. Remove it: {instead}.")
         for key in ("cache_keys", "subset_file"):
-            if dataset.get(key) is None or key == "cache_keys":
+            if (dataset.get(key) is None and over is None) or key == "cache_keys":
                 _drop(dataset, key, "vsr searches the dataroots for files")
         move(dataset, "subset_file", "meta_info_file", problems)
         for key in ("data_type", "phase", "scale", "reverse", "dataroot_ref", "dataroot_HR_bg", "metric_mode"):
             _drop(dataset, key, "it follows from the other keys")
         _crops(root, dataset)
+
+
+def _changes_old_set(name: str, dataset: Node, over: Node) -> bool:
+    """Return whether a section is about a set of 2019. Users' own sets may have arguments such as ``mode``."""
+    kind = dataset.get("type") or type_of_set(over, name)
+    return kind is None or kind in _SETS.values()
 
 
 def _crops(root: Node, dataset: Node) -> None:
@@ -248,9 +275,12 @@ def _schedule(train: Node, problems: list[str]) -> None:
         periods, weights = scheduler.get("periods"), scheduler.get("restart_weights")
         if not isinstance(periods, list) or not all(type(period) is int for period in periods):
             return
-        if restarts is not None and restarts != list(accumulate(periods))[:-1]:
+        changed = not mark.is_override and mark.place[:2] != scheduler.where("periods").place[:2]  # by another layer
+        if restarts is not None and changed:
+            log.info("%s: ignored: the restarts follow from %s", mark, scheduler.where("periods"))
+        elif restarts is not None and restarts != list(accumulate(periods))[:-1]:
             problems.append(f"{mark}: expected the sums of T_period {show(periods)}, got {show(restarts)}. Correct it.")
-        if weights is None or (isinstance(weights, list) and len(weights) == len(periods) - 1):
+        if weights is None or (isinstance(weights, list) and (changed or len(weights) == len(periods) - 1)):
             at = scheduler.where("restart_weights" if weights is not None else "periods")
             log.info("%s: added the weight of the first period, 1, to restart_weights", at)
             scheduler.put("restart_weights", [1, *(weights or [1] * (len(periods) - 1))], at)
@@ -297,7 +327,7 @@ def _other_losses(root: Node, train: Node, problems: list[str]) -> None:
         if loss.get(weight) == 0:
             log.info("%s: 0 is read as no loss", loss.where(weight))
             train.take(slot)
-        elif slot == "perceptual_opt":
+        elif slot == "perceptual_opt" and "layer_weights" not in loss:
             loss.put("layer_weights", mapping(loss.mark, conv5_4=1), loss.mark)
         elif slot == "gan_opt":
             _gan_type(root, loss, problems)

@@ -1,13 +1,15 @@
 """Translate FMA-Net's experiment.cfg, an INI file in which all keys are required."""
 
 import configparser
+import json
 import logging
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 from vsr.config.reader import Mark, Node, OptionError, parse, show
 from vsr.utils.files import read_text
+from vsr.utils.pasted import pasted_hint
 
 log = logging.getLogger(__name__)
 
@@ -32,8 +34,10 @@ _USED = {
 }  # fmt: skip
 
 
-def read_cfg(path: str | Path) -> Node:
+def read_cfg(path: str | Path, changes: Sequence[Node] = ()) -> Node:
     """Read an experiment.cfg; return it translated to vsr's keys, and log each translation.
+
+    Keys such as ``training.stage`` are taken out of ``changes``, the files and overrides above it, and replace its own.
 
     Raises:
         FileNotFoundError: the file does not exist.
@@ -42,7 +46,7 @@ def read_cfg(path: str | Path) -> Node:
     file = Path(path)
     if not file.is_file():
         raise FileNotFoundError(f"{path}: expected an option file, found nothing there. Check the path.")
-    ini = configparser.ConfigParser(interpolation=None)
+    ini = configparser.ConfigParser(interpolation=None, inline_comment_prefixes=("#", ";"))
     ini.optionxform = str  # type: ignore[assignment,method-assign]  # keys are case-sensitive
     try:
         text = read_text(file)
@@ -53,6 +57,8 @@ def read_cfg(path: str | Path) -> Node:
     except ValueError as error:
         raise OptionError([str(error)]) from error
     reader = _Reader(str(path), ini, text.splitlines())
+    for change in changes:
+        reader.take_changes(change)
     root = reader.translated()
     if reader.problems:
         raise OptionError(dict.fromkeys(reader.problems))
@@ -63,16 +69,30 @@ class _Reader:
     def __init__(self, source: str, ini: configparser.ConfigParser, lines: list[str]) -> None:
         self.source, self.ini, self.lines = source, ini, lines
         self.problems: list[str] = []
+        self.changed: dict[tuple[str, str], Mark] = {}
+
+    def take_changes(self, layer: Node) -> None:
+        for section in [name for name in _SECTIONS if isinstance(layer.get(name), Node)]:
+            entries, _ = layer.take(section)
+            if not self.ini.has_section(section):
+                self.ini.add_section(section)
+            for key, value in entries.items():
+                if before := self.changed.get((section, key)):
+                    log.info("%s: overruled by %s", before, entries.where(key))
+                self.ini.set(section, key, value if isinstance(value, str) else json.dumps(value))
+                self.changed[section, key] = entries.where(key)
 
     def mark(self, section: str, key: str = "") -> Mark:
         """Return the mark of a key or a section."""
+        if (section, key) in self.changed:
+            return self.changed[section, key]
         inside, path = "", f"{section}.{key}" if key else section
         for number, line in enumerate(self.lines, 1):
             name = line.strip()
             if name.startswith("["):
-                inside = name.strip("[]")
+                inside = name[1:].partition("]")[0]
             if inside == section and (not key or name.partition("=")[0].strip() == key):
-                return Mark(f"{self.source}:{number}", path, number)
+                return Mark(f"{self.source}:{number}", path, number, pasted_hint(line))
         return Mark(self.source, path)
 
     def get(self, section: str, key: str, kind: type) -> Any:
@@ -81,11 +101,14 @@ class _Reader:
             self.problems.append(f"{self.source} {section}.{key}: expected a value, got nothing. Add this key.")
             return kind(1)
         text = self.ini.get(section, key)
+        if kind is str and len(text) > 1 and text[0] == text[-1] and text[0] in "'\"":
+            text = text[1:-1]
         value = text if kind is str else parse(text, self.source, self.mark(section, key))
         value = float(value) if kind is float and type(value) is int else value
         if type(value) is not kind or (isinstance(value, int | float) and value < 0):
             names = {int: "a whole number", float: "a number", bool: "True or False"}
-            self.problems.append(f"{self.mark(section, key)}: expected {names[kind]}, got {show(value)}.")
+            mark = self.mark(section, key)
+            self.problems.append(f"{mark}: expected {names[kind]}, got {show(value)}.{mark.hint}")
             return kind(1)
         return value
 

@@ -1,7 +1,7 @@
 """Recognise files that are not option files of vsr, and report what they are and what to do."""
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -26,15 +26,17 @@ _WAY_OUT = "Start from a file in options/train; docs/dialects.md translates the 
 _SHOWN = 8  # number of translated keys in the message
 
 
-def read_option_file(path: str | Path) -> Node:
+def read_option_file(path: str | Path, changes: Sequence[Node] = ()) -> Node:
     """Read an option file in YAML, or FMA-Net's experiment.cfg; report what other files are.
+
+    ``changes`` are the files and overrides above it; see ``read_cfg``.
 
     Raises:
         FileNotFoundError: the file does not exist.
         OptionError: the file is not YAML, or belongs to a program whose options vsr does not translate.
     """
-    if Path(path).suffix == ".cfg":
-        return read_cfg(path)
+    if Path(path).suffix.lower() == ".cfg":
+        return read_cfg(path, changes)
     try:
         root = read_file(path)
     except OptionError as error:

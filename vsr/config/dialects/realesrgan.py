@@ -3,8 +3,8 @@
 import logging
 from typing import Any
 
-from vsr.config.dialects.renames import mapping, sets
-from vsr.config.reader import Mark, Node, OptionError
+from vsr.config.dialects.renames import find_paths, mapping, sets
+from vsr.config.reader import Mark, Node, OptionError, show
 
 log = logging.getLogger(__name__)
 
@@ -15,11 +15,12 @@ _NOISE = ("gaussian_noise_prob", "noise_range", "poisson_scale_range", "gray_noi
 _USM = {"l1_gt_usm": "pixels", "percep_gt_usm": "features", "gan_gt_usm": "the discriminator", "gt_usm": "pixels"}
 _RESIZE = ("resize_prob", "resize_range")
 # Keys of the first degradation; those of the second one end in 2.
-_MAKE_LQ = {*_BLUR, *_RESIZE, *_NOISE, "jpeg_range", "second_blur_prob", "final_sinc_prob", "queue_size"}
+DEGRADATION_KEYS = (*_BLUR, *_RESIZE, *_NOISE, "jpeg_range", "second_blur_prob", "final_sinc_prob", "queue_size")
+SHARPENING_KEYS = tuple(_USM)
 
 
-def translate_realesrgan(root: Node) -> None:
-    """Translate such a file in place, and log the keys of each stage.
+def translate_realesrgan(root: Node, over: Node | None = None) -> None:
+    """Translate such a file in place, and log the keys of each stage; ``over`` is the file that it is merged into.
 
     Raises:
         OptionError: the file sets high_order_degradation: false, but no dataroot_lq.
@@ -35,7 +36,14 @@ def translate_realesrgan(root: Node) -> None:
             pairs["type"] = "PairedImageDataset"
     datasets = root.get("datasets")
     dataset = datasets.get("train") if isinstance(datasets, Node) else None
-    if root.get("model_type") not in MODELS or not isinstance(dataset, Node):
+    if not isinstance(dataset, Node):
+        return
+    own_keys = any(key.removesuffix("2") in (*DEGRADATION_KEYS, *_USM) for key in (*root, *dataset))
+    if over is not None and not own_keys and find_paths(over, ["datasets", "train", "degradations"]):
+        if dataset.get("type") == "RealESRGANDataset":  # the stages of the base stay
+            dataset["type"] = "PairedImageDataset"
+        return
+    if root.get("model_type") not in MODELS:
         return
     if _has_pairs(root, dataset):
         _keep_pairs(root, dataset)
@@ -56,8 +64,11 @@ def translate_realesrgan(root: Node) -> None:
     ]
     if "degradations" not in dataset:
         dataset.put("degradations", stages, dataset.mark)
+    else:
+        log.warning("%s: replaces the stages of Real-ESRGAN, whose keys are ignored", dataset.where("degradations"))
     if "gt_size" in root:  # the size of the crop after the degradations, which replaces that of the data set
         size, mark = root.take("gt_size")
+        log.info("%s: read as datasets.train.gt_size, instead of %s", mark, show(dataset.get("gt_size")))
         dataset.put("gt_size", size, mark)
     if "queue_size" in root:
         _, mark = root.take("queue_size")
@@ -76,16 +87,20 @@ def _has_pairs(root: Node, dataset: Node) -> bool:
 def _keep_pairs(root: Node, dataset: Node) -> None:
     """Remove the degradations: the file trains on pairs."""
     for node in (root, dataset):
-        for key in [key for key in node if key.removesuffix("2") in _MAKE_LQ]:
+        for key in [key for key in node if key.removesuffix("2") in DEGRADATION_KEYS]:
             _, mark = node.take(key)
             log.info("%s: ignored: LQ is read from dataroot_lq", mark)
     if "gt_size" in root:  # the size of the crop after the degradations
         size, mark = root.take("gt_size")
         if "gt_size" not in dataset:
             dataset.put("gt_size", size, mark)
+        elif size != dataset["gt_size"]:
+            log.info("%s: ignored: pairs are cropped to %s", mark, dataset.where("gt_size"))
     stages = _sharpening(root, pairs=True)
     if stages and "degradations" not in dataset:
         dataset.put("degradations", stages, dataset.mark)
+    elif stages:
+        log.warning("%s: replaces the stage USM", dataset.where("degradations"))
 
 
 def _stage(

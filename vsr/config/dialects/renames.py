@@ -1,5 +1,6 @@
 """Rename keys of older option files: BasicSR 1.0 to 1.3, its first form of 2020, EDVR and mmsr of 2019."""
 
+import functools
 import logging
 from collections.abc import Iterator, Sequence
 from typing import Any
@@ -72,7 +73,7 @@ def move_keys(root: Node, problems: list[str]) -> None:
 
 def move(root: Node, old: str, new: str, problems: list[str], *, tell: bool = True) -> None:
     """Move the value at path ``old`` below ``root`` to path ``new``; it keeps its mark. ``tell``: log the move."""
-    for path in _paths(root, old.split(".")):
+    for path in find_paths(root, old.split(".")):
         keys = [path[i] if key == "*" else key for i, key in enumerate(new.split("."))]
         node: Any = root
         for key in path[:-1]:
@@ -100,6 +101,16 @@ def put(root: Node, keys: Sequence[str], value: Any, mark: Mark, problems: list[
         node.put(keys[-1], value, mark)
 
 
+def overrule(root: Node, keys: Sequence[str], value: Any, mark: Mark) -> None:
+    """Set a value like ``put``, but replace one that is there, and log that."""
+    for path in find_paths(root, keys):
+        node = functools.reduce(Node.__getitem__, path[:-1], root)
+        old, there = node.take(path[-1])
+        if old != value:
+            log.warning("%s: overruled by %s", there, mark)
+    put(root, keys, value, mark, [])
+
+
 def mapping(mark: Mark, **entries: Any) -> Node:
     """Return a mapping whose keys all have the same mark."""
     node = Node(mark)
@@ -118,7 +129,12 @@ def sets(root: Node) -> Iterator[Node]:
         yield from (part for part in (nested if isinstance(nested, list) else ()) if isinstance(part, Node))
 
 
-def _paths(root: Node, keys: Sequence[str]) -> list[tuple[str, ...]]:
+def type_of_set(root: Node | None, name: str) -> Any:
+    """Return the type of the data set under a key of ``datasets``; None if there is none."""
+    return root["datasets"][name]["type"] if root and find_paths(root, ["datasets", name, "type"]) else None
+
+
+def find_paths(root: Node, keys: Sequence[str]) -> list[tuple[str, ...]]:
     """Return the paths below ``root`` that match a pattern."""
     found: list[tuple[tuple[str, ...], Any]] = [((), root)]
     for key in keys:

@@ -1,0 +1,125 @@
+"""Change keys of other programs that are translated together with their neighbours.
+
+``--set tile.tile_size=128`` means nothing without the file's ``tile_pad``. Such a key of an override, or of a file with
+a base, is therefore moved into the file that has its neighbours, before anything is translated.
+"""
+
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from vsr.config.dialects.realesrgan import DEGRADATION_KEYS, SHARPENING_KEYS
+from vsr.config.dialects.renames import find_paths
+from vsr.config.reader import Mark, Node
+
+
+def _below(section: str, *keys: str) -> tuple[str, ...]:
+    return tuple(f"{section}.{key}" for key in keys)
+
+
+# Each group is translated as a whole. '*' matches every key of a level.
+_GROUPS = (
+    _below("tile", "tile_size", "tile_pad"),
+    _below("val", "grids", "crop_size_h", "crop_size_w", "crop_size_h_ratio", "crop_size_w_ratio"),
+    _below("train.mixing_augs", "mixup", "mixup_beta", "use_identity"),
+    ("train.mixup",),
+    _below("train", "beta1", "beta2", "beta1_G", "beta2_G", "beta1_D", "beta2_D"),
+    _below("train", "lr_scheme", "T_period", "restarts", "restart_weights"),
+    ("train.pixel_criterion",),
+    ("train.gan_type",),
+    ("network_g.predeblur",),
+    ("network_g.ema_decay",),
+    *(
+        (f"network_{which}.{key}",)
+        for which in "GD"
+        for key in (f"which_model_{which}", "mode", "group", "act_type", "norm_type", "scale", "upscale")
+    ),
+    ("datasets.*.meta_info_file",),  # a list of BasicSR's that is missing becomes `clips`
+    ("datasets.*.use_duf_downsampling",),
+    (
+        "gt_size",
+        "high_order_degradation",
+        *SHARPENING_KEYS,
+        *(
+            f"{above}{key}{order}"
+            for above in ("", "datasets.train.")
+            for key in DEGRADATION_KEYS
+            for order in ("", "2")
+        ),
+    ),
+)
+
+KeyPath = tuple[str, ...]
+
+
+def move_down(layers: Sequence[Node]) -> dict[Mark, int]:
+    """Move each dependent key into the nearest lower layer that has a key of its group.
+
+    Args:
+        layers: The files, from the lowest base, and then the overrides; not translated yet.
+
+    Returns:
+        The number of the layer that each moved key came from, by its mark.
+    """
+    moved = {}
+    for number, layer in enumerate(layers[1:], 1):
+        for path, group in list(_dependent_keys(layer)):
+            home = _home(path, group, layer, layers[:number])
+            if home is not None:
+                value, mark = _take(layer, path)
+                _set(home, path, value, mark)
+                moved[mark] = number
+    return moved
+
+
+def _dependent_keys(layer: Node) -> Iterator[tuple[KeyPath, list[KeyPath]]]:
+    """Yield the paths of a layer's dependent keys, each with those of its group."""
+    for group in _GROUPS:
+        for pattern in group:
+            for path in find_paths(layer, pattern.split(".")):
+                yield path, [path] if len(group) == 1 else [tuple(each.split(".")) for each in group]
+
+
+def _home(path: KeyPath, group: Sequence[KeyPath], layer: Node, below: Sequence[Node]) -> Node | None:
+    """Return the layer with a key of the group; None if there is none, or if a higher layer replaces its section."""
+    above = [layer]
+    for lower in reversed(below):
+        if any(find_paths(lower, each) for each in group):
+            return None if any(_replaces(upper, lower, path[:-1]) for upper in above) else lower
+        above.append(lower)
+    return None
+
+
+def _replaces(upper: Node, lower: Node, section: KeyPath) -> bool:
+    """Return whether a layer replaces or removes a section of a lower one, or a section around it."""
+    new: Any = upper
+    old: Any = lower
+    for key in section:
+        if key not in new or new.where(key).empty:
+            return False
+        new, old = new[key], old.get(key)
+        if not isinstance(new, Node) or not isinstance(old, Node):
+            return not isinstance(new, Node) or old is not None
+        if upper.on_path and not new.on_path:  # an override of the whole section
+            return True
+        types = ("type", "which_model_G", "which_model_D")
+        if not upper.on_path and any(name in new and new[name] != old.get(name) for name in types):
+            return True
+    return False
+
+
+def _take(node: Node, path: KeyPath) -> tuple[Any, Mark]:
+    """Remove a key, and the sections that had nothing else."""
+    if len(path) == 1:
+        return node.take(path[0])
+    taken = _take(node[path[0]], path[1:])
+    if not node[path[0]]:
+        node.take(path[0])
+    return taken
+
+
+def _set(node: Node, path: KeyPath, value: Any, mark: Mark) -> None:
+    for key in path[:-1]:
+        if node.get(key) is None:
+            node.put(key, Node(mark, on_path=node.on_path), mark)
+        node = node[key]
+    node.put(path[-1], value, mark)
