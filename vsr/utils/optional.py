@@ -1,10 +1,16 @@
 """Import optional packages, or explain what to install."""
 
+import contextlib
 import importlib
 import importlib.metadata
+import re
+from collections.abc import Iterator
 from types import ModuleType
 
 import torch
+
+# Raised by packages that were built for another torch, NumPy or protobuf
+_BROKEN = (ImportError, RuntimeError, AttributeError, OSError, TypeError, ValueError)
 
 
 def require(module: str, wanted_by: str, install: str) -> ModuleType:
@@ -16,15 +22,31 @@ def require(module: str, wanted_by: str, install: str) -> ModuleType:
         install: Requirement for pip, such as 'torchmetrics>=1.8'.
 
     Raises:
-        ImportError: The module is missing, or cannot be imported.
+        ImportError: The module is missing, cannot be imported, or is older than ``install`` allows.
     """
     try:
-        return importlib.import_module(module)
-    except (ImportError, RuntimeError, AttributeError) as error:  # a mismatched torchvision raises the other two
+        imported = importlib.import_module(module)
+    except _BROKEN as error:
         raise ImportError(
             f"{wanted_by}: needs the package {module.split('.')[0]}, which cannot be imported ({_first_line(error)}). "
             f"pip install '{install}' {_this_torch()}"
         ) from error
+    package, _, least = install.partition(">=")
+    if least and (found := _installed(package)) and _numbers(found) < _numbers(least):
+        raise ImportError(
+            f"{wanted_by}: expected {package} {least} or newer, got {found}. pip install '{install}' {_this_torch()}"
+        )
+    return imported
+
+
+@contextlib.contextmanager
+def may_be_too_old(package: str) -> Iterator[None]:
+    """Advise an upgrade if the block, or the decorated function, uses a name or argument that ``package`` lacks."""
+    try:
+        yield
+    except (TypeError, AttributeError) as error:
+        advice = f"{package} {_installed(package)} may be too old: pip install -U {package}"
+        raise ImportError(f"{_first_line(error).rstrip('.')}. {advice}") from error
 
 
 def require_torchvision(wanted_by: str) -> ModuleType:
@@ -35,16 +57,26 @@ def require_torchvision(wanted_by: str) -> ModuleType:
     """
     try:
         return importlib.import_module("torchvision")
-    except (ImportError, RuntimeError, AttributeError) as error:
+    except _BROKEN as error:
         fits = _version_for(torch.__version__)
-        try:
-            found = f"got {importlib.metadata.version('torchvision')}, which cannot be imported ({_first_line(error)})"
-        except importlib.metadata.PackageNotFoundError:
-            found = "found none"
+        version = _installed("torchvision")
+        found = f"got {version}, which cannot be imported ({_first_line(error)})" if version else "found none"
         raise ImportError(
             f"{wanted_by}: expected torchvision {fits} for torch {torch.__version__}, {found}. "
             f"pip install 'torchvision=={fits}.*' {_this_torch()}, with the --index-url that torch came from, if any"
         ) from error
+
+
+def _installed(package: str) -> str:
+    """Return the installed version; '' if it is unknown."""
+    try:
+        return importlib.metadata.version(package)
+    except importlib.metadata.PackageNotFoundError:
+        return ""
+
+
+def _numbers(version: str) -> list[int]:
+    return [int(number) for number in re.findall(r"\d+", version)]
 
 
 def _this_torch() -> str:

@@ -13,7 +13,7 @@ from vsr.config import MlflowOptions, TrackioOptions, WandbOptions
 from vsr.config.dump import flatten
 from vsr.config.reader import plain, read_file
 from vsr.media.images import Frame
-from vsr.utils.optional import require
+from vsr.utils.optional import may_be_too_old, require
 
 log = logging.getLogger(__name__)
 
@@ -58,14 +58,19 @@ class Client(Protocol):
 class Wandb:
     """Weights & Biases, or your own server ($WANDB_BASE_URL)."""
 
+    @may_be_too_old("wandb")
     def __init__(self, options: WandbOptions, start: Start) -> None:
         self._wandb = require("wandb", "logger.wandb", "wandb")
         self._wandb.setup(self._wandb.Settings(silent=True))  # otherwise it asks for a missing key on the screen
         run_id = options.resume_id or start.run_id or uuid.uuid4().hex[:8]
-        settings = {"console": "off", "silent": True, "init_timeout": SECONDS, "finish_timeout": SECONDS}
+        common = {"console": "off", "silent": True, "init_timeout": SECONDS}
+        try:
+            settings = self._wandb.Settings(**common, finish_timeout=SECONDS)
+        except (ValueError, TypeError):  # wandb 0.25 has no such setting; Sender limits the wait, too
+            settings = self._wandb.Settings(**common)
         self._run = self._wandb.init(
             project=options.project, entity=options.entity, mode=options.mode, name=start.folder.name, id=run_id,
-            resume="allow", dir=str(start.folder), config=start.options(), settings=self._wandb.Settings(**settings),
+            resume="allow", dir=str(start.folder), config=start.options(), settings=settings,
         )  # fmt: skip
         start.remember(run_id)
         log.info("logger.wandb: %s", self._run.url or f"offline; upload with `wandb sync {self._run.dir}/..`")
@@ -85,6 +90,7 @@ class Wandb:
 class Mlflow:
     """MLflow: a tracking server, or a database file."""
 
+    @may_be_too_old("mlflow")
     def __init__(self, options: MlflowOptions, start: Start) -> None:
         self._mlflow = require("mlflow", "logger.mlflow", "mlflow")
         self._client = self._mlflow.MlflowClient(tracking_uri=options.tracking_uri)
@@ -105,6 +111,7 @@ class Mlflow:
         now, metric = int(1000 * time.time()), self._mlflow.entities.Metric
         self._client.log_batch(self._run, [metric(self._name(key), value, now, step) for key, value in values.items()])
 
+    @may_be_too_old("mlflow")
     def image(self, tag: str, image: Frame, step: int) -> None:
         self._client.log_image(self._run, image, key=self._name(tag), step=step)
 
@@ -120,6 +127,7 @@ class Mlflow:
 class Trackio:
     """trackio: files on this machine, or a Space on Hugging Face."""
 
+    @may_be_too_old("trackio")
     def __init__(self, options: TrackioOptions, start: Start) -> None:
         self._trackio = require("trackio", "logger.trackio", "trackio")
         name = start.run_id or f"{start.folder.name}-{uuid.uuid4().hex[:4]}"  # trackio identifies runs by name
@@ -131,6 +139,7 @@ class Trackio:
     def log(self, values: Mapping[str, float], step: int) -> None:
         self._run.log(dict(values), step=step)
 
+    @may_be_too_old("trackio")
     def image(self, tag: str, image: Frame, step: int) -> None:
         self._run.log({tag: self._trackio.Image(image)}, step=step)
 
