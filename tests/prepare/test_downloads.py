@@ -92,7 +92,7 @@ def test_a_web_page_instead_of_an_archive_is_reported_and_deleted(
 ) -> None:
     with pytest.raises(InterruptedTransferError):
         fetch_archives([archive(handler, "page")], tmp_path, server="here", page="")
-    assert "expected a zip archive, got something that starts with b'<!DOCTYPE html" in caplog.text
+    assert "page.zip: expected a file, got a web page" in caplog.text
     assert os.listdir(tmp_path) == []
 
 

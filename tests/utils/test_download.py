@@ -3,13 +3,16 @@
 import hashlib
 import http.server
 import os
+import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 from servers import serving, without_proxy
 
 from vsr.utils.download import InterruptedTransferError, check, download, fetch_once
+from vsr.utils.locks import lock_file
 
 DATA = bytes(range(256)) * 4000
 DIGEST = hashlib.sha256(DATA).hexdigest()
@@ -247,3 +250,29 @@ def test_a_weak_etag_is_not_trusted(server: Server, target: Path) -> None:
     download(server.url, target)
     assert server.asked == [None, None]
     assert target.read_bytes() == DATA
+
+
+@pytest.mark.parametrize("digest", [DIGEST, ""])
+def test_who_waits_for_the_lock_does_not_download_again(
+    server: Server, target: Path, digest: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    both_have_looked = threading.Barrier(2)
+
+    def lock(path: Path, *, wait: bool) -> object:
+        both_have_looked.wait(30)
+        return lock_file(path, wait=wait)
+
+    monkeypatch.setattr("vsr.utils.download.lock_file", lock)
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lambda _: download(server.url, target, digest=digest), range(2)))
+    assert (server.asked, target.read_bytes(), names(target.parent)) == ([None], DATA, ["net.pth"])
+
+
+def test_a_download_writes_through_no_link(server: Server, tmp_path: Path) -> None:
+    (tmp_path / "mine").write_bytes(b"mine")
+    (tmp_path / "net.pth.part").symlink_to("mine")
+    download(server.url, tmp_path / "net.pth", digest=DIGEST)
+    assert (tmp_path / "mine").read_bytes() == b"mine"
+    (tmp_path / "link.pth").symlink_to("on_another_disk.pth")
+    with pytest.raises(FileExistsError, match="a broken link"):
+        download(server.url, tmp_path / "link.pth")

@@ -1,25 +1,27 @@
-"""Download files atomically, and verify them."""
+"""Download files atomically, one process at a time, and verify them."""
 
 import contextlib
 import http.client
 import logging
 import os
+import re
 import ssl
 import urllib.error
 import urllib.parse
 import urllib.request
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from email.message import Message
 from pathlib import Path
 from typing import Any
 
-from vsr.utils.files import cache_root, sha256
-from vsr.utils.locks import lock_file
+from vsr.utils.files import DISK_FULL, cache_root, sha256, take_place
+from vsr.utils.locks import NoLocksError, lock_file
 
 log = logging.getLogger(__name__)
 
 BLOCK = 1 << 20
 TIMEOUT = 30  # seconds without a response or further data
+_WEB_PAGE = re.compile(rb"\s*<(!doctype html|html)", re.IGNORECASE)
 
 
 class InterruptedTransferError(OSError):
@@ -32,6 +34,7 @@ def download(url: str, target: Path, *, digest: str = "", report: Callable[[int,
     Partial data is kept beside it with the suffix '.part'. After an interruption the next call continues there if the
     server supports it, and if either a digest can prove that the parts fit or the server confirms that its file is
     unchanged (by its ETag or date, stored in '.part.tag'). Proxies come from the environment (``https_proxy``).
+    If several processes call this, one downloads and the others wait.
 
     Args:
         url: An http or https address.
@@ -41,30 +44,58 @@ def download(url: str, target: Path, *, digest: str = "", report: Callable[[int,
 
     Raises:
         InterruptedTransferError: The download is incomplete; call again to continue.
-        ValueError: The content does not match the digest; it is deleted.
+        ValueError: The content is a web page or does not match the digest; it is deleted.
     """
     if not url.startswith(("http://", "https://")):
         raise ValueError(f"{url}: expected an http or https address.")
+    existed = target.is_file()
+    with locked(target):
+        if target.is_file() and (sha256(target).startswith(digest) if digest else not existed):
+            return  # another process has just downloaded it
+        part = target.with_name(f"{target.name}.part")
+        tag = _tag_file(part)
+        if part.is_symlink() or not (digest or tag.is_file()):
+            part.unlink(missing_ok=True)  # without a digest or tag, nothing proves that two parts belong together
+        try:
+            _transfer(url, part, report)
+        except (urllib.error.URLError, http.client.HTTPException, ConnectionError, TimeoutError, ssl.SSLError) as error:
+            come = part.stat().st_size if part.is_file() else 0
+            raise InterruptedTransferError(f"{url}: the download failed after {come} bytes: {error}.") from error
+        except OSError as error:
+            if error.errno not in DISK_FULL:
+                raise
+            raise OSError(error.errno, f"{target}: no space left. Free some; the same command continues") from error
+        tag.unlink(missing_ok=True)
+        _refuse_web_page(part, url, target)
+        if digest:
+            check(part, digest)
+        take_place(part, target)
+
+
+@contextlib.contextmanager
+def locked(target: Path) -> Iterator[None]:
+    """Let one process at a time create ``target``; create its folder.
+
+    Raises:
+        FileExistsError: A folder or a broken link has that name.
+    """
+    if os.path.lexists(target) and not target.is_file():
+        found = "a folder" if target.is_dir() else "a broken link"
+        raise FileExistsError(f"{target}: expected a file or nothing, got {found}. Move it away, then run this again.")
     target.parent.mkdir(parents=True, exist_ok=True)
-    part = target.with_name(f"{target.name}.part")
-    tag = _tag_file(part)
-    if not digest and not tag.is_file():
-        part.unlink(missing_ok=True)  # without a digest or tag, nothing proves that two parts belong to the same file
-    try:
-        _transfer(url, part, report)
-    except (urllib.error.URLError, http.client.HTTPException, ConnectionError, TimeoutError, ssl.SSLError) as error:
-        come = part.stat().st_size if part.is_file() else 0
-        raise InterruptedTransferError(f"{url}: the download failed after {come} bytes: {error}.") from error
-    if digest:
-        check(part, digest)
-    os.replace(part, target)
-    tag.unlink(missing_ok=True)
+    lock = target.with_name(f".{target.name[:50]}.lock")
+    with contextlib.ExitStack() as stack:
+        with contextlib.suppress(NoLocksError):  # a single process needs none
+            stack.enter_context(lock_file(lock, wait=True))
+        try:
+            yield
+        finally:
+            with contextlib.suppress(OSError):  # Windows keeps a locked file
+                lock.unlink()
 
 
 def fetch_once(url: str, digest: str, *, folder: Path | None = None) -> Path:
     """Return the file of ``url`` in ``folder``, downloading it if it is missing.
-
-    If several processes call this, one downloads and the others wait.
 
     Args:
         url: http or https; its last part names the file.
@@ -79,20 +110,16 @@ def fetch_once(url: str, digest: str, *, folder: Path | None = None) -> Path:
     if not name or not digest:
         raise ValueError(f"{url}: expected the address of a file, and its SHA-256, got {name!r} and {digest!r}.")
     target = (folder or cache_root() / "weights") / name
-    if _is_there(target, digest):  # first without the lock: a shared cache may be read-only
+    if is_there(target, digest):  # first without the lock: a shared cache may be read-only
         return target
-    target.parent.mkdir(parents=True, exist_ok=True)
-    with lock_file(target.with_name(f".{name}.lock"), wait=True):
-        if _is_there(target, digest):  # another process has just downloaded it
-            return target
-        log.info("fetching %s", url)
-        try:
-            download(url, target, digest=digest)
-        except InterruptedTransferError as error:
-            raise InterruptedTransferError(
-                f"{error} Behind a proxy, set https_proxy. For a machine without a connection, download it elsewhere "
-                f"and save it as {target}"
-            ) from error
+    log.info("fetching %s", url)
+    try:
+        download(url, target, digest=digest)
+    except InterruptedTransferError as error:
+        raise InterruptedTransferError(
+            f"{error} Behind a proxy, set https_proxy. For a machine without a connection, download it elsewhere "
+            f"and save it as {target}"
+        ) from error
     return target
 
 
@@ -108,13 +135,14 @@ def one_at_a_time(name: str) -> contextlib.AbstractContextManager[Any]:
     return lock_file(path, wait=True)
 
 
-def _is_there(target: Path, digest: str) -> bool:
+def is_there(target: Path, digest: str) -> bool:
+    """Return whether the file exists; raise ValueError if its SHA-256 does not begin with ``digest``."""
     if not target.is_file():
         return False
-    if not (found := sha256(target)).startswith(digest):
+    if digest and not (found := sha256(target)).startswith(digest):
         raise ValueError(
             f"{target}: expected a file whose SHA-256 begins with {digest}, got {found}. "
-            "Correct the digest, or delete the file to download it again."
+            "Move it away to download the file again, or correct the digest if you gave it."
         )
     return True
 
@@ -127,6 +155,17 @@ def check(file: Path, digest: str) -> None:
         raise ValueError(
             f"{file}: expected a file whose SHA-256 begins with {digest}, got {found}. "
             "It was deleted. Download it again; if the error persists, the source or a proxy has changed the file."
+        )
+
+
+def _refuse_web_page(part: Path, url: str, target: Path) -> None:
+    with part.open("rb") as file:
+        start = file.read(512)
+    if _WEB_PAGE.match(start):
+        part.unlink()
+        raise ValueError(
+            f"{url}: expected a file, got a web page, which may ask for a login or report a limit. Use the direct "
+            f"address of the file, or download it in a browser and save it as {target.absolute()}"
         )
 
 
