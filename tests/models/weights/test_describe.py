@@ -50,8 +50,10 @@ def test_a_file_of_torch_is_described(content: Any, phrase: str, tmp_path: Path)
 def test_other_files_are_described(tmp_path: Path) -> None:
     (tmp_path / "net.onnx").write_bytes(b"model")
     (tmp_path / "page.pth").write_text("<html>")
+    (tmp_path / "notes.pth").write_text("notes")
     assert describe_file(tmp_path / "net.onnx").startswith("an ONNX model")
-    assert describe_file(tmp_path / "page.pth") == "a file that is damaged, or not a checkpoint"
+    assert describe_file(tmp_path / "page.pth").startswith("a web page")
+    assert describe_file(tmp_path / "notes.pth") == "a file that is damaged, or not a checkpoint"
     assert describe_file(tmp_path) == "a folder"
     with pytest.raises(FileNotFoundError):
         describe_file(tmp_path / "none")

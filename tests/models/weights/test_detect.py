@@ -174,7 +174,7 @@ def test_shapes_that_make_no_sense_are_refused() -> None:
     with pytest.raises(ValueError, match="expected a square, got 5"):
         deduce_option(shapes)
     shapes["conv_first.weight"] = ()
-    with pytest.raises(ValueError, match="Is the checkpoint complete"):
+    with pytest.raises(ValueError, match="another network, or the checkpoint is incomplete"):
         deduce_option(shapes)
 
 

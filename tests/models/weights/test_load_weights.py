@@ -102,7 +102,7 @@ def test_a_file_cut_short_is_named(network: tiny_networks.WindowNet, tmp_path: P
 
 def test_a_web_page_is_refused_as_checkpoint_without_advice_to_run_it(tmp_path: Path) -> None:
     (tmp_path / "net.pth").write_text("<!DOCTYPE html><html><body>Sign in</body></html>")
-    with pytest.raises(ValueError, match="could not read it") as refused:
+    with pytest.raises(ValueError, match="got a web page") as refused:
         read_weights(tmp_path / "net.pth")
     assert "weights_only" not in str(refused.value)
 

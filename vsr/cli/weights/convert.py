@@ -3,7 +3,7 @@
     vsr weights convert their.pth mine.safetensors
 
 Supported: early versions of ESRGAN, EDSR, RCAN and EDVR, KAIR, OpenMMLab, Lightning, FMA-Net, and training states.
-The output is only written if vsr can load it.
+The output is only written if vsr can load it. A file with other content is only replaced with --overwrite.
 """
 
 import argparse
@@ -20,6 +20,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )  # fmt: skip
     parser.add_argument("--options", metavar="YML", help="an option file with the network_g of the weights")
     parser.add_argument("--param_key", help="the entry to convert, for example params instead of params_ema")
+    parser.add_argument("--overwrite", action="store_true", help="replace an existing new_file")
 
 
 def run(given: argparse.Namespace) -> int:
@@ -27,6 +28,8 @@ def run(given: argparse.Namespace) -> int:
     from vsr.processes import logs
 
     logs.setup()
-    convert(given.file, given.new_file, given.param_key, bgr=given.bgr, options=given.options)
+    convert(
+        given.file, given.new_file, given.param_key, bgr=given.bgr, options=given.options, overwrite=given.overwrite
+    )
     print(f"wrote {given.new_file}")
     return 0

@@ -19,11 +19,11 @@ def run(given: argparse.Namespace) -> int:
     from vsr.models.weights.describe import describe_file, describe_use
     from vsr.models.weights.find import find_weights
     from vsr.models.weights.published import TABLE
-    from vsr.models.weights.zoo import listing
+    from vsr.models.weights.zoo import describe_published
 
     for name in given.files:
         if name in TABLE and not Path(name).exists():
-            print(listing([f"{name}:"]))
+            print(describe_published(name))
             continue
         file = find_weights(name)
         content = describe_file(file)

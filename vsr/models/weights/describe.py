@@ -1,6 +1,7 @@
 """Describe what a file contains, and which option takes it."""
 
 import math
+import shlex
 from pathlib import Path
 from typing import Any
 
@@ -61,7 +62,7 @@ def describe_use(path: str | Path, content: str | None = None) -> list[str]:
         return [f"cannot be loaded without options: {str(error).removeprefix(f'{path}: ')}"]
     named = yaml.safe_dump(option, default_flow_style=True, sort_keys=False, width=math.inf).strip()
     imported = ["imports: [vsr.archs.from_spandrel]"] if option["type"] == "Spandrel" else []
-    return [*imported, f"network_g: {named}", f"vsr restore INPUT --weights {path}"]
+    return [*imported, f"network_g: {named}", f"vsr restore INPUT --weights {shlex.quote(str(path))}"]
 
 
 def _describe_weights(content: Any) -> str:

@@ -32,7 +32,7 @@ from vsr.models.weights.shapes import Assumed, Shapes, count, has_any, in_out, r
 log = logging.getLogger(__name__)
 
 _ADVICE = 'Name the network: options={"type": ..., ...}, or the path of an option file.'
-_PACKAGE = "Or try the package spandrel, which supports many more: pip install 'vsr[spandrel]'."
+_PACKAGE = "Or try the package spandrel, which supports many more: pip install spandrel."
 
 
 class UnknownNetworkError(ValueError):
@@ -90,9 +90,10 @@ def deduce_option(shapes: Shapes) -> tuple[dict[str, Any], list[tuple[str, dict[
                 option = family(shapes, assumed)
             except (KeyError, IndexError, ZeroDivisionError) as error:
                 name = family.__name__.removeprefix("_")
-                raise ValueError(
-                    f"expected all tensors of a network of the family '{name}', to which the names belong, "
-                    f"got {len(shapes)} without {error}. Is the checkpoint complete?"
+                fault = f"without {error}" if isinstance(error, KeyError) else "of other shapes"
+                raise UnknownNetworkError(
+                    f"expected all tensors of a network of the family '{name}', which the names resemble, "
+                    f"got {len(shapes)} {fault}. It is another network, or the checkpoint is incomplete."
                 ) from error
             for _, values in assumed.notes:
                 option |= values
@@ -285,7 +286,7 @@ _FAMILIES: tuple[tuple[tuple[str, ...], Callable[[Shapes, Assumed], dict[str, An
     ((r"intro\.", r"body\.0\.module\.blk\."), _nafssr),
     ((r"layers\.0\.residual_group\.overlap_attn\.",), hat),
     ((r"layers\.0\.residual_group\.blocks\.",), swinir),
-    ((r"block_1\.c1_r\.",), span),
+    ((r"block_1\.c1_r\.", r"conv_cat\."), span),
     ((r"body\.0\.residual_group\.0\.rcab\.",), rcan),
     ((r"body\.0\.rdb1\.",), rrdbnet),
     ((r"conv_first\.", r"upconv1\.", r"body\.0\.conv1\."), msrresnet),

@@ -46,6 +46,9 @@ _SIGNATURES: tuple[tuple[int, bytes, str, str], ...] = (
     (257, b"ustar", "an archive (tar)", _UNPACK),
     (0, b"\x89PNG", "a picture", "Use a checkpoint."),
     (0, b"\xff\xd8\xff", "a picture", "Use a checkpoint."),
+    (4, b"ftyp", "a video or a picture", "Use a checkpoint."),
+    (0, b"\x1aE\xdf\xa3", "a video", "Use a checkpoint."),
+    (4, b"TFL3", "a TensorFlow Lite model", _PYTORCH),
 )
 # Files without a distinctive start, by their suffix.
 _SUFFIXES = {
@@ -57,6 +60,11 @@ _SUFFIXES = {
     ".trt": ("a TensorRT engine", _SOURCE),
     ".yml": ("an option file", "Use a checkpoint."),
     ".yaml": ("an option file", "Use a checkpoint."),
+    ".json": ("a JSON file", "Use a checkpoint."),
+    ".py": ("Python code", "Use a checkpoint."),
+    ".glsl": ("a shader", _PYTORCH),
+    ".mlmodel": ("a Core ML model", _SOURCE),
+    ".t7": ("a network of Lua Torch", _PYTORCH),
 }
 # Kinds of zip archives by their members; torch.save also writes a zip archive.
 _MEMBERS = (
@@ -146,6 +154,19 @@ def write_file(path: Path, weights: Mapping[str, Tensor]) -> None:
             torch.save({"params": dict(weights)}, file)
 
 
+def holds(path: Path, weights: Mapping[str, Tensor]) -> bool:
+    """Return whether a file contains these tensors as ``write_file`` writes them, and nothing else."""
+    try:
+        content = read_file(path)
+    except (OSError, ValueError):
+        return False
+    if isinstance(content, dict) and content.keys() == {"params"}:
+        content = content["params"]
+    if not isinstance(content, dict) or content.keys() != weights.keys():
+        return False
+    return all(isinstance(value, Tensor) and torch.equal(value, weights[name]) for name, value in content.items())
+
+
 def _start(path: Path) -> bytes:
     with path.open("rb") as file:
         return file.read(512)
@@ -172,6 +193,8 @@ def other_kind(path: Path) -> tuple[str, str] | None:
                 return what, advice
         if is_frozen(names):
             return "a frozen TorchScript program, whose weights are constants in its code", _SOURCE
+    if start.lstrip().lower().startswith((b"<!doctype html", b"<html")):
+        return "a web page", "Download the file itself, not the page that links to it."
     if archive or start.startswith(_TORCH_PICKLE):
         return None
     if start.startswith(b"\x80") and start[1:2] <= b"\x05":

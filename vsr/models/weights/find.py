@@ -1,46 +1,73 @@
-"""Find a checkpoint by a path, a run folder, or a published name."""
+"""Find a checkpoint by a path, a run folder, a published name or an address."""
 
 import difflib
 import logging
+import os
+import re
 from pathlib import Path
 
+from vsr.models.weights.hub import fetch_from_hub
 from vsr.models.weights.published import TABLE
-from vsr.models.weights.zoo import FOLDER, Report, fetch
-from vsr.utils.files import cache_root
+from vsr.models.weights.zoo import FOLDER, Report, advice, fetch, fetch_url, invisible
+from vsr.utils.files import cache_root, sha256
 
 log = logging.getLogger(__name__)
 
 BEST_WEIGHTS = "net_g_best.pth"  # by the metric in val.best
 SUFFIXES = (".pth", ".pt", ".safetensors", ".ckpt")
 _NEAREST = 5
+_ADDRESS = re.compile(r"(https?|hf):[/\\]+(.*)", re.DOTALL)  # a Path has made one slash of the two
 
 
 def find_weights(named: str | Path, *, report: Report | None = None) -> Path:
     """Return the checkpoint that ``named`` refers to.
 
     Args:
-        named: A file; a run folder, whose best or else newest weights are used; a folder with one checkpoint; or a
-            published name, whose file is downloaded once.
+        named: A file; a run folder, whose best or else newest weights are used; a folder with one checkpoint; or
+            what ``local_path`` downloads.
         report: See ``vsr.models.weights.zoo.fetch``.
 
     Raises:
         FileNotFoundError: It is none of these.
         ValueError: A folder with several checkpoints.
-        RuntimeError: A published file could not be downloaded.
+        RuntimeError: The file could not be downloaded.
     """
-    path = Path(named)
-    if path.is_dir():
+    path = local_path(named, report=report)
+    if os.path.isdir(path):
         return _in_folder(path)
-    if path.is_file():
+    if os.path.isfile(path):
         return path
-    if (name := str(named)) in TABLE:
-        return _published(name, report)
-    near = difflib.get_close_matches(name.lower(), TABLE, n=_NEAREST, cutoff=0.5)
-    known = f"Published weights with a similar name: {', '.join(near)}. " if near else ""
     raise FileNotFoundError(
-        f"{named}: expected a checkpoint, a run folder or a published name, found nothing there. {known}"
-        "`vsr weights list` lists all published ones."
+        f"{named}: expected a checkpoint, a run folder or a published name, found nothing there. "
+        f"{not_found(path, '`vsr weights list` lists all published ones.')}"
     )
+
+
+def local_path(named: str | Path, *, report: Report | None = None) -> Path:
+    """Download a published name, a URL or hf://owner/repo/file once, and return its file; return any other path.
+
+    An existing file or folder comes first. See ``find_weights`` for the errors.
+    """
+    name = str(named)
+    if os.path.exists(name):
+        return Path(name)
+    if name in TABLE:
+        return _published(name, report)
+    if not (found := _ADDRESS.fullmatch(name)):
+        return Path(os.path.expanduser(name))
+    if hidden := invisible(name):
+        raise ValueError(f"{name}: expected the address of a file.{hidden}")
+    address = f"{found[1]}://{found[2]}".replace("\\", "/")
+    return fetch_from_hub(address) if found[1] == "hf" else fetch_url(address, report=report)
+
+
+def not_found(path: Path, otherwise: str = "Check the path.") -> str:
+    """Return the likely reason why there is no checkpoint at ``path``, and what to do."""
+    if os.path.islink(path):
+        return f"It is a link to {os.readlink(path)}, which does not exist."
+    near = difflib.get_close_matches(str(path).lower(), TABLE, n=_NEAREST, cutoff=0.5)
+    similar = f"Published weights with a similar name: {', '.join(near)}. " if near else ""
+    return invisible(str(path)).strip() or advice(path) or similar + otherwise
 
 
 def best_weights(models: Path) -> Path | None:
@@ -79,5 +106,7 @@ def _published(name: str, report: Report | None) -> Path:
     entry = TABLE[name]
     log.info("weights: %s (%s, %s; licence: %s)", name, entry.network, entry.what, entry.licence)
     if (here := Path(FOLDER) / entry.file).is_file():
+        if entry.digest and not sha256(here).startswith(entry.digest):
+            log.warning("%s: is used, but is NOT the published %s: its SHA-256 differs. Move it away", here, name)
         return here
     return fetch(name, cache_root() / "weights", report=report)

@@ -26,6 +26,15 @@ _COLOURS: tuple[tuple[str, int, tuple[int, ...]], ...] = (
 )
 
 
+def parts_beside(path: Path) -> list[Path]:
+    """Return the files that ``read_parts`` may read in addition to ``path``."""
+    return [path / name for name in _FILES] if path.is_dir() else [_net_d(path)]
+
+
+def _net_d(path: Path) -> Path:
+    return path.with_name(re.sub(r"_R(?=[_.])", "_D", path.name, count=1))
+
+
 def read_parts(path: Path, read: Callable[[Path], dict[Any, Any]]) -> list[dict[Any, Any]]:
     """Return the contents of all files that belong to ``path``: one, or two for FMA-Net.
 
@@ -48,7 +57,7 @@ def read_parts(path: Path, read: Callable[[Path], dict[Any, Any]]) -> list[dict[
     content = read(path)
     if NET_R not in content or NET_D in content:
         return [content]
-    beside = path.with_name(re.sub(r"_R(?=[_.])", "_D", path.name, count=1))
+    beside = _net_d(path)
     if beside == path or not beside.is_file():
         raise FileNotFoundError(
             f"{path}: expected Net^D's checkpoint beside that of FMA-Net's Net^R, found no {beside.name}. "

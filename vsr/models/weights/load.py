@@ -3,6 +3,7 @@
 import difflib
 import logging
 import math
+import os
 import re
 from collections.abc import Collection, Mapping
 from pathlib import Path
@@ -16,12 +17,13 @@ from vsr.inference.complexity import input_channels
 from vsr.interfaces import Network, with_defaults
 from vsr.models.weights import fmanet_weights
 from vsr.models.weights.detect import deduce, deduce_option
-from vsr.models.weights.files import read_file, write_file
+from vsr.models.weights.files import holds, read_file, write_file
+from vsr.models.weights.find import local_path, not_found
 from vsr.models.weights.input_kind import state_temporal
 from vsr.models.weights.key_maps import red_first, translate, unwrap
 from vsr.models.weights.layouts import as_mapping, describe_state, find_network, get_entry
 from vsr.models.weights.other_networks import name_other
-from vsr.models.weights.zoo import advice
+from vsr.ops import accelerate
 from vsr.registry import NETWORKS, Option
 from vsr.utils.text import and_more
 
@@ -50,7 +52,7 @@ def for_inference(network: nn.Module) -> nn.Module:
 
 def build_network(option: Option) -> nn.Module:
     """Build a network from ``{"type": "EDVR", "num_feat": 64, ...}``, or from ``network_g`` of loaded options."""
-    network: Any = NETWORKS.build(option)
+    network: Any = accelerate(NETWORKS.build(option))
     if not isinstance(network, nn.Module):
         raise ValueError(f"{type(network).__name__}: expected a network, a torch.nn.Module, got none. Inherit from it.")
     arguments = option if isinstance(option, Mapping) else option.as_option()
@@ -73,6 +75,7 @@ def load_network(
         path: A .pth or .safetensors file from vsr, BasicSR, NAFNet, KAIR, OpenMMLab (mmagic), Lightning, or from early
             versions of ESRGAN, EDSR, RCAN and EDVR. Other data in the file are ignored, as in a training state.
             FMA-Net writes two files, model_D_best.pt and model_R_best.pt: name the second, or the folder with both.
+            A published name, a URL or hf://owner/repo/file is downloaded once.
         options: The network's ``{"type": ..., **arguments}``, or an option file or its path. None: the options.yml
             beside the checkpoint or in its run folder; without one, the network is detected from the tensors, and
             assumptions are logged.
@@ -85,7 +88,8 @@ def load_network(
         FileNotFoundError: The checkpoint does not exist.
         ValueError: The file is not a checkpoint, or belongs to another network.
     """
-    option, weights = _with_option(Path(path), read_weights(path, param_key, bgr=bgr), options)
+    path = local_path(path)
+    option, weights = _with_option(path, read_weights(path, param_key, bgr=bgr), options)
     network = build_network(option)
     fill(network, weights, source=str(path))
     channels = input_channels(network)
@@ -96,7 +100,9 @@ def load_network(
 
 def find_option(path: str | Path) -> dict[str, Any]:
     """Return the option ``{"type": ..., **arguments}`` with which ``load_network`` builds a checkpoint's network."""
-    return _with_option(Path(path), read_weights(path), None)[0]
+    option, weights = _with_option(Path(path), read_weights(path), None)
+    _fitting_option(option, weights, str(path))
+    return option
 
 
 def _with_option(
@@ -131,24 +137,44 @@ def convert(
     *,
     bgr: bool | None = None,
     options: Options | Mapping[str, Any] | str | Path | None = None,
+    overwrite: bool = True,
 ) -> None:
     """Convert a checkpoint of any framework to vsr's names, which are those of BasicSR and NAFNet.
 
     Args:
         path, param_key, bgr, options: See ``load_network``.
-        target: A .pth file, which gets ``{"params": ...}``, or a .safetensors file; an existing one is replaced.
+        target: A .pth file, which gets ``{"params": ...}``, or a .safetensors file.
+        overwrite: Replace an existing target that has other content. The files that are read are never replaced.
 
     Raises:
         ValueError: None of vsr's networks has these tensors, or several do and ``options`` is missing. Nothing is
             written.
+        FileExistsError: The target must not be replaced.
     """
-    if Path(target).suffix in (".onnx", ".pt2"):
+    target = Path(target)
+    if target.suffix in (".onnx", ".pt2"):
         raise ValueError(f"{target}: expected a .pth or .safetensors file to write. `vsr export` exports programs.")
+    if target.is_dir():
+        raise FileExistsError(f"{target}: expected a .pth or .safetensors file to write, got a folder.")
+    path = local_path(path)
+    sources = [path, *fmanet_weights.parts_beside(path), *([options] if isinstance(options, str | Path) else [])]
+    if target.exists() and any(os.path.exists(source) and target.samefile(source) for source in sources):
+        raise FileExistsError(f"{target}: expected a new file, got one that is converted. Choose another name.")
     weights = _translated(read_weights(path, param_key, bgr=bgr), str(path))
+    weights = _fitting_option(_network_option(options, weights, str(path)), weights, str(path))
+    if overwrite or not os.path.lexists(target):
+        write_file(target, weights)
+    elif not holds(target, weights):
+        raise FileExistsError(
+            f"{target}: expected a new file, got one with other content. Choose another name, or add --overwrite."
+        )
+
+
+def _fitting_option(option: Option, weights: Mapping[str, Tensor], source: str) -> dict[str, Tensor]:
+    """Return ``weights`` by the names of the network of ``option``; raise ValueError unless all match."""
     with torch.device("meta"):  # only names and shapes
-        network = build_network(_network_option(options, weights, str(path)))
-    weights = _fitting(network, weights, source=str(path), strict=True)
-    write_file(Path(target), weights)
+        network = build_network(option)
+    return _fitting(network, weights, source=source, strict=True)
 
 
 def read_weights(
@@ -166,11 +192,9 @@ def read_weights(
         averaged: Without ``param_key``, prefer params_ema to params.
         bgr: See ``load_network``.
     """
-    path = Path(path)
-    if not path.exists():
-        raise FileNotFoundError(
-            f"{path}: expected a checkpoint, found no such file. {advice(path) or 'Check the path.'}"
-        )
+    path = local_path(path)
+    if not os.path.exists(path):
+        raise FileNotFoundError(f"{path}: expected a checkpoint, found no such file. {not_found(path)}")
     content, *others = fmanet_weights.read_parts(path, _read)
     official = param_key is None and fmanet_weights.is_official(content)
     if official:
@@ -248,9 +272,11 @@ def _fitting(network: nn.Module, weights: Mapping[str, Tensor], *, source: str, 
     if missing or unexpected or unlike:
         report = _mismatch(network, own, weights, missing, unexpected, unlike)
         if strict or not fitting:
-            advice = ", or path.strict_load_g: false to load what matches" if fitting else ""
+            left = _random_share(network, fitting)
+            advice = f", or path.strict_load_g: false to load what matches{left}" if fitting else ""
             raise ValueError(f"{source}: {report} Set network_g (options) to the network of the checkpoint{advice}.")
-        log.warning("%s: %d of %d tensors loaded. %s", source, len(fitting), len(own), report)
+        left = _random_share(network, fitting)
+        log.warning("%s: %d of %d tensors loaded%s. %s", source, len(fitting), len(own), left, report)
     # Buffers may contain infinite values by design, such as attention masks.
     wrong = [name for name, value in fitting.items() if not _finite(value)]
     broken = [name for name in wrong if own[name].is_meta or _finite(own[name])]
@@ -258,8 +284,18 @@ def _fitting(network: nn.Module, weights: Mapping[str, Tensor], *, source: str, 
         report = f"expected finite weights, got NaN or infinite values in {len(broken)} tensors: {and_more(broken)}."
         if strict:
             raise ValueError(f"{source}: {report} Use a checkpoint of an earlier step, or download the file again.")
-        log.warning("%s: %s They are not loaded.", source, report)
+        log.warning("%s: %s They are not loaded%s.", source, report, _random_share(network, own.keys() - broken))
     return {name: value for name, value in fitting.items() if name not in broken}
+
+
+def _random_share(network: nn.Module, loaded: Collection[str]) -> str:
+    """Return the end of a sentence about the parameters that keep their initial values; '' if there are none."""
+    sizes = {name: value.numel() for name, value in network.named_parameters()}
+    left = sum(size for name, size in sizes.items() if name not in loaded)
+    if not left:
+        return ""
+    share = 100 * left / sum(sizes.values())
+    return f": {share:.3g}% of the parameters stay RANDOM, so the results are wrong until the network is trained"
 
 
 def _is_same(value: Tensor, buffer: Tensor | None) -> bool:

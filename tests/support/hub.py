@@ -1,0 +1,100 @@
+"""A stand-in for the Hugging Face Hub on this machine, with the requests that downloads and small uploads make."""
+
+import base64
+import hashlib
+import http.server
+import json
+import re
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+from servers import serving, without_proxy
+
+COMMIT = "c" * 40
+
+
+class Hub(http.server.ThreadingHTTPServer):
+    """``files``: the contents by 'owner/repo/name'. ``private``: by repository. ``sent``: the downloaded names."""
+
+    def __init__(self) -> None:
+        super().__init__(("127.0.0.1", 0), _Handler)
+        self.url = f"http://127.0.0.1:{self.server_port}"
+        self.files: dict[str, bytes] = {}
+        self.private: dict[str, bool] = {}
+        self.sent: list[str] = []
+
+
+class _Handler(http.server.BaseHTTPRequestHandler):
+    server: Hub
+
+    def log_message(self, *_: Any) -> None: ...
+
+    def answer(self, content: Any, status: int = 200, **headers: str) -> None:
+        data = content if isinstance(content, bytes) else json.dumps(content).encode()
+        self.send_response(status)
+        for name, value in {"Content-Length": str(len(data)), "X-Repo-Commit": COMMIT, **headers}.items():
+            self.send_header(name.replace("_", "-"), value)
+        self.end_headers()
+        if self.command != "HEAD":
+            self.wfile.write(data)
+
+    def do_GET(self) -> None:
+        name = re.sub(r"/resolve/[^/]+", "", self.path.partition("?")[0])[1:]
+        if (repository := name.removeprefix("api/models/")) in self.server.private:
+            self.answer({"id": repository, "private": self.server.private[repository]})
+        elif (data := self.server.files.get(name)) is not None:
+            self.server.sent += [name] * (self.command == "GET")
+            self.answer(data, ETag=f'"{hashlib.sha256(data).hexdigest()}"')
+        else:
+            self.answer({}, 404, X_Error_Code="EntryNotFound")
+
+    def do_HEAD(self) -> None:
+        self.do_GET()
+
+    def do_POST(self) -> None:
+        entries = [json.loads(line) for line in self.rfile.read(int(self.headers["Content-Length"])).splitlines()]
+        repository = "/".join(self.path.split("/")[3:5])
+        if self.headers["Authorization"] != "Bearer right":
+            self.answer({"error": "Invalid token"}, 401)
+        elif self.path == "/api/repos/create":
+            given = entries[0]
+            repository = f"{given['organization']}/{given['name']}"
+            self.server.private.setdefault(
+                repository, bool(given.get("private")) or given.get("visibility") == "private"
+            )
+            self.answer({"url": f"{self.server.url}/{repository}"})
+        elif "/preupload/" in self.path:
+            self.answer(
+                {"files": [file | {"uploadMode": "regular", "shouldIgnore": False} for file in entries[0]["files"]]}
+            )
+        elif "/commit/" in self.path:
+            for file in (entry["value"] for entry in entries if entry["key"] == "file"):
+                self.server.files[f"{repository}/{file['path']}"] = base64.b64decode(file["content"])
+            self.answer({"commitUrl": f"{self.server.url}/{repository}/commit/{COMMIT}", "commitOid": COMMIT})
+        else:  # the check of the model card
+            self.answer({})
+
+
+@pytest.fixture
+def hub(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Hub]:
+    """A running stand-in, which huggingface_hub uses with the token 'right' and an empty cache."""
+    without_proxy(monkeypatch)
+    server = Hub()
+    constants = pytest.importorskip("huggingface_hub.constants")
+    settings = {
+        "ENDPOINT": server.url,
+        "HUGGINGFACE_CO_URL_TEMPLATE": server.url + "/{repo_id}/resolve/{revision}/{filename}",
+        "HF_HUB_CACHE": str(tmp_path / "hub"),
+        "HF_TOKEN_PATH": str(tmp_path / "token"),
+        "HF_HUB_OFFLINE": False,
+        "HF_HUB_DISABLE_TELEMETRY": True,
+        "HF_HUB_DISABLE_XET": True,
+    }
+    for name, value in settings.items():
+        monkeypatch.setattr(constants, name, value)
+    monkeypatch.setenv("HF_TOKEN", "right")
+    monkeypatch.setenv("VSR_CACHE", str(tmp_path / "cache"))
+    with serving(server):
+        yield server

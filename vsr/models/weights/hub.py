@@ -1,0 +1,91 @@
+"""Download weights from the Hugging Face Hub, and upload published folders, with the package huggingface_hub.
+
+Its settings apply: `hf auth login` or HF_TOKEN, HF_HOME, HF_ENDPOINT for a mirror, HF_HUB_OFFLINE.
+"""
+
+import contextlib
+import re
+import shlex
+from pathlib import Path
+from typing import Any
+
+from vsr.utils.optional import require
+
+WEIGHTS, OPTIONS = "model.safetensors", "options.yml"  # in a folder of `vsr publish`
+_REPOSITORY = r"[\w.-]+/[\w.-]+"
+
+
+def fetch_from_hub(address: str) -> Path:
+    """Download hf://owner/repo/file into the Hub's cache, unless it is there, and return its path.
+
+    'repo@revision' selects a branch, tag or commit. Without a file, the repository is a folder of `vsr publish`.
+
+    Raises:
+        ValueError: The address has another form.
+        ImportError: huggingface_hub is missing.
+        RuntimeError: The download failed.
+    """
+    found = re.fullmatch(rf"hf://({_REPOSITORY})(?:@([^/]+))?(?:/(.*))?", address)
+    if not found:
+        raise ValueError(f"{address}: expected hf://owner/repo/file, or hf://owner/repo for a folder of `vsr publish`.")
+    repository, revision, file = found[1], found[2], found[3] or WEIGHTS
+    hub = _library(address)
+    try:
+        path = Path(hub.hf_hub_download(repository, file, revision=revision))
+        if file == WEIGHTS:
+            with contextlib.suppress(hub.errors.EntryNotFoundError):  # the folder of the same commit gets it
+                hub.hf_hub_download(repository, OPTIONS, revision=path.parent.name)
+    except Exception as error:  # its kinds depend on the versions of the package and of its HTTP client
+        raise RuntimeError(
+            f"{address}: could not download {file}: {_reason(error)}. Check the address and the connection; a private "
+            "or gated repository needs `hf auth login`."
+        ) from error
+    return path
+
+
+def check_push(repository: str) -> None:
+    """Raise an error if ``push`` would lack the package, a login or a valid name; ask no server."""
+    if not re.fullmatch(_REPOSITORY, repository.removeprefix("hf://")):
+        raise ValueError(f"--push: expected OWNER/REPO, got {repository!a}.")
+    if not _library("--push").get_token():
+        raise ValueError("--push: expected a login to the Hub, found none. Run `hf auth login`, or set HF_TOKEN.")
+
+
+def push(folder: Path, repository: str, *, private: bool = False) -> str:
+    """Upload a folder as one commit, and return the address of its weights.
+
+    Args:
+        folder: Written by `vsr publish`.
+        repository: OWNER/REPO; created if necessary. Earlier files stay in its history.
+        private: Create it as private.
+
+    Raises:
+        ValueError: As in ``check_push``, or the repository should be private but is public.
+        RuntimeError: The upload failed.
+    """
+    check_push(repository)
+    repository = repository.removeprefix("hf://")
+    api = _library("--push").HfApi()
+    try:
+        api.create_repo(repository, private=private or None, exist_ok=True)  # None: as its organisation prescribes
+        exposed = private and not api.model_info(repository).private
+        if not exposed:
+            api.upload_folder(repo_id=repository, folder_path=folder, commit_message="Publish weights with vsr")
+    except Exception as error:  # as in fetch_from_hub
+        again = shlex.join(["hf", "upload", repository, str(folder), ".", *(["--private"] if private else [])])
+        raise RuntimeError(
+            f"--push: could not upload to {repository}: {_reason(error)}. The folder is complete; run: {again}"
+        ) from error
+    if exposed:
+        raise ValueError(f"--private: expected a private repository, but {repository} is public. Nothing was uploaded.")
+    return f"hf://{repository}"
+
+
+def _library(wanted_by: str) -> Any:
+    require("huggingface_hub.errors", wanted_by, "huggingface_hub>=0.34")
+    return require("huggingface_hub", wanted_by, "huggingface_hub")
+
+
+def _reason(error: Exception) -> str:
+    """Return the first lines of an error: the status, and what is missing."""
+    return " ".join([line for line in str(error).splitlines() if line][:2]).rstrip(".") or type(error).__name__
