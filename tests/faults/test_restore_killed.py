@@ -23,7 +23,7 @@ import vsr.jobs.run, vsr.utils.devices  # once, before the forks
 from vsr.cli.main import main
 from vsr.jobs import clips
 
-clips.PART = 11
+clips.SEGMENT = 11
 
 
 def begin(name):

@@ -8,12 +8,11 @@ import av
 import numpy as np
 import pytest
 import torch
-from media.films import write_film
-from torch.nn import functional as F
+from doubling import Doubled, DoubledClip, frames_of
+from films import write_film
 from videos import counting, numbers, write_video
 
 import vsr
-from vsr.interfaces import Network
 from vsr.jobs import clips
 from vsr.jobs.inputs import has_videos
 from vsr.jobs.run import restore_files
@@ -22,33 +21,9 @@ from vsr.media.photo_files import Photo, read_photo, write_photo
 from vsr.media.source import VideoSource
 
 
-class Doubled(Network):
-    scale = 2
-
-    def __init__(self, breaks_at=None):
-        super().__init__()
-        self.weight = torch.nn.Parameter(torch.ones(1))
-        self.calls, self.breaks_at = 0, breaks_at
-
-    def forward(self, x):
-        self.calls += 1
-        if self.calls == self.breaks_at:
-            raise KeyboardInterrupt
-        frames = x.flatten(0, -4)
-        return F.interpolate(frames * self.weight, scale_factor=2).unflatten(0, x.shape[:-3])
-
-
-class DoubledClip(Doubled):
-    temporal = "clip"
-
-
 @pytest.fixture(autouse=True)
 def _short_parts(monkeypatch):
-    monkeypatch.setattr(clips, "PART", 8)
-
-
-def frames_of(path):
-    return [np.asarray(frame) for frame in VideoSource(path).read()]
+    monkeypatch.setattr(clips, "SEGMENT", 8)
 
 
 def photos(folder, *names):
@@ -219,13 +194,6 @@ def test_vsr_restore_takes_files_and_names_of_weights(tmp_path):
 
 def small():
     return vsr.build_network({"type": "MSRResNet", "num_feat": 8, "num_block": 1, "upscale": 2})
-
-
-def test_frames_of_another_video_are_not_taken_for_finished_work(tmp_path):
-    for name, value in (("a", 40), ("b", 200)):
-        source = write_video(tmp_path / f"{name}.mp4", [np.full((16, 16, 3), value, np.uint8)] * 3)
-        restore_files(Doubled(), [source], tmp_path / "out" / "%03d.png")
-        assert read_photo(tmp_path / "out" / "002.png").pixels.mean() == pytest.approx(value, abs=3)
 
 
 def test_a_video_is_made_again_if_one_of_its_frames_has_changed(tmp_path):

@@ -40,7 +40,7 @@ class Meeting(Network):
 
 @pytest.fixture(autouse=True)
 def _short_parts_and_waits(monkeypatch):
-    monkeypatch.setattr(clips, "PART", 8)
+    monkeypatch.setattr(clips, "SEGMENT", 8)
     monkeypatch.setattr(work_queue, "SECONDS_BETWEEN_LOOKS", 0.01)
 
 

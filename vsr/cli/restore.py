@@ -11,15 +11,34 @@ examples:
 """
 
 import argparse
+import logging
 from pathlib import Path
+from typing import Any
 
 from vsr.cli.main import importing
+
+log = logging.getLogger(__name__)
 
 STOPPED = "stopped: the same command continues"
 PHOTO_WEIGHTS, VIDEO_WEIGHTS = "realesrgan_x4plus", "basicvsr_reds4"  # defaults
 
 
+class _Last(argparse.Action):
+    """Stores the last value of a flag, as argparse does, and notes the values that it overrules."""
+
+    def __call__(
+        self, parser: argparse.ArgumentParser, given: argparse.Namespace, value: Any, flag: str | None = None
+    ) -> None:
+        values, name = vars(given), self.option_strings[-1] if self.option_strings else ""
+        if name in given.seen and values[self.dest] != value:
+            given.overruled += (f"{name} {values[self.dest]} is ignored: {name} {value} comes after it",)
+        values[self.dest] = value
+        given.seen += (name,)
+
+
 def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.register("action", None, _Last)
+    parser.set_defaults(seen=(), overruled=())
     parser.add_argument(
         "files", nargs="+", metavar="INPUT [OUTPUT]",
         help="videos, photos, patterns or folders, then a file or folder for the result (default: beside the input)",
@@ -30,7 +49,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="a checkpoint, a run folder or a published name (`vsr weights list`); default: "
         f"{VIDEO_WEIGHTS} for videos, {PHOTO_WEIGHTS} for photos",
     )  # fmt: skip
-    parser.add_argument("--overwrite", action="store_true", help="replace files that vsr restore did not write")
+    parser.add_argument("--overwrite", action="store_true", help="also replace your files, and results of other inputs")
     parser.add_argument("--compare", action="store_true", help="also write a comparison with bicubic enlargement")
 
     network = parser.add_argument_group("network")
@@ -61,18 +80,20 @@ def run(given: argparse.Namespace) -> int:
     with importing():
         from vsr.inference.fallback import Tiling
         from vsr.jobs.inputs import has_videos
+        from vsr.jobs.output_folder import OccupiedError
         from vsr.jobs.run import restore_files
         from vsr.models.weights.find import find_weights
         from vsr.models.weights.load import load_network
         from vsr.processes import dist, logs
-        from vsr.utils.devices import choose_device
 
     logs.setup()
+    for line in given.overruled:
+        log.warning("%s", line)
     inputs, output = split_files(given.files, given.output)
-    device = dist.init(600)  # always: processes started by torchrun share the work
-    if given.device is not None:
-        device = choose_device(given.device)
+    device = dist.init(600, given.device)  # always: processes started by torchrun share the work
     weights = given.weights or (VIDEO_WEIGHTS if has_videos(inputs) else PHOTO_WEIGHTS)
+    if not given.weights:
+        log.info("weights: %s; --weights chooses others", weights)
     network = load_network(find_weights(weights), device=device)
     how = {
         "tiling": Tiling(given.tile, shrink=True, option="--tile"),
@@ -83,7 +104,15 @@ def run(given: argparse.Namespace) -> int:
     }
     named = ("outscale", "hdr", "codec", "crf", "pix_fmt", "lossless", "fps", "alpha", "quality")
     options = {name: getattr(given, name) for name in (*named, "overwrite", "compare")}
-    outcome = restore_files(network, inputs, output, how=how, **options)
+    try:
+        outcome = restore_files(network, inputs, output, how=how, **options)
+    except OccupiedError as error:
+        if given.output is not None or not _like_two_matches(given.files):
+            raise
+        raise ValueError(
+            f"{output}: expected a name for the result of {inputs[0]}, got {error.found}. If both are inputs, as "
+            "from a pattern, name a folder for the results with --output. Otherwise choose another name."
+        ) from error
     dist.wait_for_all()  # torchrun kills the other processes as soon as one exits with status 1
     dist.shutdown()
     return 1 if outcome.failed else 0
@@ -104,3 +133,9 @@ def split_files(files: list[str], output: str | None) -> tuple[list[str], str | 
             "To restore it as well, name the output folder with --output."
         )
     return inputs, last
+
+
+def _like_two_matches(files: list[str]) -> bool:
+    """Return whether two files could be all that the shell has found for a pattern such as *.jpg."""
+    paths = [Path(file) for file in files]
+    return len(paths) == 2 and all(path.is_file() for path in paths) and len(paths[0].parts) == len(paths[1].parts)

@@ -1,5 +1,7 @@
-"""Restore a long clip in parts: an interrupted job continues, and several processes share the work."""
+"""Restore a long clip in segments: an interrupted job continues, and several processes share the work."""
 
+import bisect
+import itertools
 from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import Any, Protocol
@@ -9,6 +11,7 @@ import numpy.typing as npt
 import torch
 from torch import Tensor
 
+from vsr.engine.reports.comparison import Frames
 from vsr.inference.frames import device_of
 from vsr.inference.parts import restore_part
 from vsr.inference.tiles import Restorer
@@ -19,48 +22,39 @@ from vsr.utils.progress import Progress
 
 Picture = npt.NDArray[Any]  # uint8 or uint16 (h, w, 3), RGB
 
-PART = 120  # frames; the most that an interrupted job loses
+SEGMENT = 120  # frames; the most that an interrupted job loses
 AHEAD = 8  # maximum number of frames queued for restoring or writing
 
 
-class Source(Protocol):
-    """Provides frames: a video file or a folder of pictures."""
+class Sink(Protocol):
+    """Receives restored frames, one segment at a time."""
 
-    frames: int
+    def has(self, segment: range) -> bool:
+        """Return whether a segment is complete, written by this job or an earlier one."""
 
-    def read(self, first: int, stop: int) -> Iterator[Picture]:
-        """Yield the frames from number ``first`` up to ``stop``."""
+    def free(self, segments: Sequence[range]) -> Iterator[range]:
+        """Yield the segments that this process has to write."""
 
-
-class Target(Protocol):
-    """Receives restored frames, one part at a time."""
-
-    def has(self, part: range) -> bool:
-        """Return whether a part is complete, written by this job or an earlier one."""
-
-    def free(self, parts: Sequence[range]) -> Iterator[range]:
-        """Yield the parts that this process has to write."""
-
-    def write(self, part: range, frames: Iterator[Picture]) -> object:
-        """Write the frames of a part atomically."""
+    def write(self, segment: range, frames: Iterator[Picture]) -> object:
+        """Write the frames of a segment atomically."""
 
 
-def parts_of(frames: int) -> list[range]:
-    """Return the parts in which a clip is restored; they only depend on its length."""
-    return [range(first, min(first + PART, frames)) for first in range(0, frames, PART)]
+def segments_of(frames: int) -> list[range]:
+    """Return the segments in which a clip is restored; they only depend on its length."""
+    return [range(first, min(first + SEGMENT, frames)) for first in range(0, frames, SEGMENT)]
 
 
 def restore_clip(
     network: Restorer,
-    source: Source,
-    target: Target,
+    source: Frames,
+    target: Sink,
     *,
     name: str,
     bits: int = 8,
     size: tuple[int, int],
     **how: Any,
 ) -> list[range]:
-    """Restore the parts of a clip that the target assigns to this process; return all parts.
+    """Restore the segments of a clip that the target assigns to this process; return all segments.
 
     Reading, restoring and writing run concurrently.
 
@@ -72,31 +66,31 @@ def restore_clip(
         size: Height and width of the output.
         how: See ``restore_part``.
     """
-    clip, parts = _Clip(source, device_of(network, how.get("device"))), parts_of(source.frames)
+    clip, segments = _Tensors(source, device_of(network, how.get("device"))), segments_of(source.frames)
 
-    def done() -> int:
-        return sum(len(each) for each in parts if target.has(each))
-
-    progress = Progress(name, source.frames, unit="frames" if source.frames != 1 else "frame", done=done())
-    for each in target.free(parts):
-        progress.others(done())
+    had = [each for each in segments if target.has(each)]
+    before = list(itertools.accumulate(map(len, had), initial=0))  # frames of the first 0, 1, 2 ... of these
+    progress = Progress(name, source.frames, unit="frames" if source.frames != 1 else "frame", done=before[-1])
+    for each in target.free(segments):
+        # all earlier segments are complete, or other processes work on them
+        progress.others(each.start + before[-1] - before[bisect.bisect(had, each.start, key=min)])
         with handing_over(partial(target.write, each), AHEAD, "writing") as write:
             for frame in restore_part(network, clip, each.start, each.stop, report=progress.step, **how):
                 write(to_levels(resize(frame[None].float(), *size)[0], bits))
-    if done() == source.frames:
+    if all(map(target.has, segments)):
         progress.others(source.frames)
         progress.end()
-    return parts
+    return segments
 
 
-class _Clip:
+class _Tensors:
     """Frames as tensors (3, h, w), prefetched by a thread.
 
     They are on the network's device, so the results stay there until they have been resized and rounded: a GPU sends
     a quarter of the bytes, and does not wait for the CPU to do that.
     """
 
-    def __init__(self, source: Source, device: torch.device | str | None) -> None:
+    def __init__(self, source: Frames, device: torch.device | str | None) -> None:
         self._source, self._device = source, device
 
     def __len__(self) -> int:

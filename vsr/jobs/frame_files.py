@@ -1,10 +1,7 @@
 """Read a clip from numbered pictures in a folder, and write a restored one."""
 
-import hashlib
 import logging
 import os
-import re
-import shutil
 from collections import Counter
 from collections.abc import Generator, Iterable, Iterator, Sequence
 from functools import partial
@@ -12,8 +9,10 @@ from pathlib import Path
 
 import numpy as np
 
+from vsr.jobs.names import folded, frame_names, is_pattern, numbered
+from vsr.jobs.origins import clip_identity, file_id, short_hash
 from vsr.jobs.output_folder import ResultFolder
-from vsr.media.images import IMAGE_SUFFIXES, MORE_IMAGE_SUFFIXES, UNREAD_IMAGE_SUFFIXES, natural_key
+from vsr.jobs.work_folder import WorkFolder
 from vsr.media.photo_files import (
     FORMATS,
     QUALITY,
@@ -25,14 +24,14 @@ from vsr.media.photo_files import (
     photo_header,
     read_photo,
 )
-from vsr.processes.work_queue import claim_parts
+from vsr.media.source import VideoSource
+from vsr.processes.work_queue import claim_segments
 from vsr.utils.files import temporary_beside
 from vsr.utils.parallel_map import map_ahead
 
 log = logging.getLogger(__name__)
 
 THREADS = min(4, os.cpu_count() or 1)  # for decoding and encoding frames
-_NUMBER = re.compile(r"%(0\d+)?d")
 
 
 class FrameFolder:
@@ -40,6 +39,7 @@ class FrameFolder:
 
     Args:
         path: The folder; subfolders are ignored.
+        names: Of the frames; None: all pictures in the folder.
 
     Attributes:
         frames: Number of frames.
@@ -52,9 +52,9 @@ class FrameFolder:
         ValueError: The folder has no pictures, or they differ in size.
     """
 
-    def __init__(self, path: str | Path) -> None:
+    def __init__(self, path: str | Path, names: Sequence[str] | None = None) -> None:
         self.path = Path(path)
-        self.names = _picture_names(self.path)
+        self.names = list(names or frame_names(self.path))
         files = [self.path / name for name in self.names]
         headers = list(map_ahead(photo_header, files, threads=THREADS))
         self.frames, (self.height, self.width) = len(files), headers[0].size
@@ -94,19 +94,20 @@ class FrameFolder:
 
 
 class FrameSequence:
-    """Writes a restored clip as pictures, each atomically; parts that already exist can be skipped.
+    """Writes a restored clip as pictures, each atomically; segments that already exist can be skipped.
 
     Args:
         target: A folder, or a pattern such as ``out/frame_%06d.png``, with numbers from 1.
-        source: The clip's frames, or their number: in a folder the results get the names of the source's files, or
-            frame_000001.png and so on if there are none.
+        source: The clip, or the number of its frames. In a folder the results get the names of the source's files,
+            or frame_000001.png and so on if there are none.
         made_by: Identifies the weights and options.
         quality: JPEG and WebP quality, 1 to 100.
-        overwrite: Replace files that vsr did not write, including the source.
-        wait: See ``claim_parts``: several processes may share the clip.
+        overwrite: See ``ResultFolder``.
+        wait: See ``claim_segments``: several processes may share the clip.
 
     Attributes:
         bits: Useful number of bits per channel: that of a source folder, as far as the format supports it.
+        work: For locks and features; removed when all frames are there.
 
     Raises:
         ValueError: A file of the user would be replaced, or the format is unknown.
@@ -115,7 +116,7 @@ class FrameSequence:
     def __init__(
         self,
         target: str | Path,
-        source: FrameFolder | int,
+        source: FrameFolder | VideoSource | int,
         made_by: str,
         *,
         quality: int = QUALITY,
@@ -125,54 +126,59 @@ class FrameSequence:
         check_quality(quality)
         files = source if isinstance(source, FrameFolder) else None
         count = source if isinstance(source, int) else source.frames
-        folder, self.names = sequence_names(Path(target), files.names if files else None, count)
+        self._sources = [] if isinstance(source, int) else [source.path]
+        self._target = Path(target)
+        folder, self.names = sequence_names(self._target, files.names if files else None, count)
         self.bits = min(files.bits if files else 16, *(format_of(name).bits for name in self.names))
-        self._profile, self._quality = files.icc_profile if files else None, quality
-        made_by = f"{made_by} {files.identity} {quality}" if files else f"{made_by} {quality}"
-        self._results = ResultFolder(folder, made_by, overwrite=overwrite)
-        self._results.check(self.names, [files.path / name for name in files.names] if files else [])
-        self._results.create()
-        self._locks, self._wait = temporary_beside(folder / f"{self.names[0]}.locks"), wait
+        self._profile, self._quality, self._wait = files.icc_profile if files else None, quality, wait
+        self._results = results = ResultFolder(folder, f"{made_by} {quality}", overwrite=overwrite)
+        missing = [name for name in self.names if not results.has(name, self._sources)]
+        results.check(missing, self._sources)
+        if files and file_id(folder) == file_id(files.path) and self.names != files.names:
+            raise ValueError(f"{target}: expected another folder than that of the frames. Choose another output.")
+        if missing and results.is_outdated(missing[0], self._sources):
+            log.warning("%s: replacing the frames of an earlier content of %s", target, self._sources[0])
+        results.create()
+        origin = results.origin(self._sources[0]) if self._sources and missing else None
+        identity = short_hash((results.made_by, origin and origin.stored()["sha256"]))
+        self.work = WorkFolder(temporary_beside(folder / f"{self.names[0]}.locks"), identity, None)
         self._complete: set[range] = set()
 
-    def has(self, part: range) -> bool:
-        """Return whether all frames of a part exist, written by any process with the same options."""
-        if part not in self._complete and all(self._results.has(self.names[number], ()) for number in part):
-            self._complete.add(part)
-        return part in self._complete
+    def has(self, segment: range) -> bool:
+        """Return whether all frames of a segment exist, written by any process with the same options."""
+        if segment not in self._complete and self.exists(segment):
+            self._complete.add(segment)
+        return segment in self._complete
 
-    def free(self, parts: Sequence[range]) -> Iterator[range]:
-        """Yield the parts that this process has to write, each locked for it."""
-        yield from claim_parts(parts, self.has, self._locks, wait=self._wait)
-        if all(map(self.has, parts)):
-            shutil.rmtree(self._locks, ignore_errors=True)
+    def exists(self, frames: range) -> bool:
+        """Return whether frames are there now, even if they were seen before."""
+        return all(self._results.has(self.names[number], self._sources) for number in frames)
 
-    def write(self, part: range, frames: Iterable[Pixels]) -> None:
-        """Write the frames of a part, arrays (h, w, 3) in RGB, uint8 or uint16."""
+    def free(self, segments: Sequence[range]) -> Iterator[range]:
+        """Yield the segments that this process has to write, each locked for it."""
+        if not all(map(self.has, segments)):
+            with self.work.running(self._target):
+                yield from claim_segments(segments, self.has, self.work.path, wait=self._wait)
+        if all(map(self.has, segments)):
+            self.work.remove()
+
+    def write(self, segment: range, frames: Iterable[Pixels]) -> None:
+        """Write the frames of a segment, arrays (h, w, 3) in RGB, uint8 or uint16."""
         encode = partial(_encode, profile=self._profile, quality=self._quality)
-        named = ((self.names[number], frame) for number, frame in zip(part, frames, strict=True))
+        named = ((self.names[number], frame) for number, frame in zip(segment, frames, strict=True))
         for name, data in map_ahead(encode, named, threads=THREADS):
-            self._results.write(name, data)
-
-
-def clip_identity(path: Path) -> str:
-    """Return a hash that changes when a video, or a frame in a folder, changes."""
-    files = [path / name for name in _picture_names(path)] if path.is_dir() else [path]
-    facts = [(file.name, (status := file.stat()).st_size, status.st_mtime_ns) for file in files]
-    return hashlib.sha256(repr(facts).encode()).hexdigest()[:16]
+            self._results.write(name, data, self._sources)
 
 
 def sequence_names(target: Path, known: Sequence[str] | None, count: int) -> tuple[Path, list[str]]:
     """Return the folder of a sequence and the names of its files; see ``FrameSequence``."""
-    if "%" in target.name:
-        if len(_NUMBER.findall(target.name)) != 1 or target.name.count("%") != 1:
-            raise ValueError(f"{target}: expected one number in the pattern, such as frame_%06d.png.")
+    if is_pattern(target):
         format_of(target.name)
-        return target.parent, [target.name % number for number in range(1, count + 1)]
+        return target.parent, numbered(target, count)
     if known is None:
         return target, [f"frame_{number:06d}.png" for number in range(1, count + 1)]
-    names = [name if _suffix(name) in FORMATS else f"{Path(name).stem}.png" for name in known]
-    if twice := [name for name, times in Counter(names).items() if times > 1]:
+    names = [name if Path(name).suffix.lower() in FORMATS else f"{Path(name).stem}.png" for name in known]
+    if twice := [name for name, times in Counter(map(folded, names)).items() if times > 1]:
         raise ValueError(f"{target}: expected one result for each frame, got {twice[0]} twice. Name a pattern.")
     return target, names
 
@@ -180,19 +186,3 @@ def sequence_names(target: Path, known: Sequence[str] | None, count: int) -> tup
 def _encode(named: tuple[str, Pixels], profile: bytes | None, quality: int) -> tuple[str, bytes]:
     name, frame = named
     return name, encode_photo(name, Photo(frame, profile), quality=quality)
-
-
-def _picture_names(folder: Path) -> list[str]:
-    if not folder.is_dir():
-        raise ValueError(f"{folder}: expected a folder of frames, got {'a file' if folder.exists() else 'nothing'}.")
-    names = [name for name in os.listdir(folder) if not name.startswith(".")]
-    found = [name for name in names if _suffix(name) in (*IMAGE_SUFFIXES, *MORE_IMAGE_SUFFIXES)]
-    if not found:
-        other = next((name for name in names if _suffix(name) in UNREAD_IMAGE_SUFFIXES), None)
-        way_out = f" It has {other}. {UNREAD_IMAGE_SUFFIXES[_suffix(other)]}" if other else ""
-        raise ValueError(f"{folder}: expected pictures ({' '.join(IMAGE_SUFFIXES)}), got none.{way_out}")
-    return sorted(found, key=natural_key)
-
-
-def _suffix(name: str) -> str:
-    return os.path.splitext(name)[1].lower()

@@ -2,6 +2,7 @@
 
 import errno
 import hashlib
+import itertools
 import json
 import logging
 import os
@@ -16,6 +17,8 @@ from torch import nn
 
 from vsr.inference.tiles import Restorer
 from vsr.interfaces import Network, with_defaults
+from vsr.jobs.names import absolute, distinct, folded, lengthened, listed
+from vsr.jobs.origins import file_ids
 from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.photo_channels import PhotoOptions, check_options
 from vsr.jobs.photo_channels import restore_pair as restore_pair
@@ -38,11 +41,11 @@ from vsr.utils.progress import Progress
 log = logging.getLogger(__name__)
 
 Files = tuple[Path, ...]  # a photo, or the left and right view of a pair
-_FATAL = (errno.ENOSPC, errno.EDQUOT, errno.EROFS)  # errors that would affect all other photos
+FATAL = (errno.ENOSPC, errno.EDQUOT, errno.EROFS)  # errors that would affect all other results
 
 
 @dataclass
-class Job:
+class PhotoTask:
     """The state of one photo or pair.
 
     Args:
@@ -56,6 +59,12 @@ class Job:
     names: tuple[str, ...]
     photos: tuple[Photo, ...] = ()
     error: Exception | None = None
+
+    def is_done(self, results: ResultFolder) -> bool:
+        try:
+            return all(results.has(name, self.sources) for name in self.names)
+        except OSError:  # reported when the source is read
+            return False
 
     def results(self, folder: Path) -> list[tuple[Path, Path]]:
         """Return each source with its result."""
@@ -98,7 +107,7 @@ def restore_photos(
         root: Results are named after their sources' paths below this folder; None: the common parent of all.
         suffix: Of the results, such as '.png'; '': that of each source.
         quality: JPEG and WebP quality, 1 to 100.
-        overwrite: Replace files that vsr did not write, including the sources.
+        overwrite: See ``ResultFolder``.
         options: See ``restore_photo``.
 
     Raises:
@@ -107,38 +116,60 @@ def restore_photos(
     """
     check_quality(quality)
     sources = list(
-        dict.fromkeys(tuple(map(Path, part)) if isinstance(part, tuple) else (Path(part),) for part in files)
+        dict.fromkeys(tuple(map(Path, each)) if isinstance(each, tuple) else (Path(each),) for each in files)
     )
     folder, names = result_names(sources, Path(target), suffix, root)
     check_options(network, options, views=min(map(len, sources)))
-    results = ResultFolder(folder, fingerprint(network, {**options, "quality": quality}), overwrite=overwrite)
-    jobs = [Job(*pair) for pair in zip(sources, names, strict=True)]
-    jobs = jobs[dist.rank() % dist.world_size() :: dist.world_size()]
-    results.check((name for job in jobs for name in job.names), (path for part in sources for path in part))
-    outcome, todo = Outcome(), list[Job]()
-    for job in jobs:
-        if all(results.has(name, job.sources) for name in job.names):
-            outcome.finished += job.results(folder)
-        else:
-            todo.append(job)
-    if len(todo) < len(jobs):
-        log.info("%s: skipped %d of %d photos, which are already restored", target, len(jobs) - len(todo), len(jobs))
+    made_by, inputs = fingerprint(network, {**options, "quality": quality}), file_ids(itertools.chain(*sources))
+    results = ResultFolder(folder, made_by, overwrite=overwrite, inputs=inputs)
+    tasks = [PhotoTask(*pair) for pair in zip(sources, names, strict=True)]
+    tasks = tasks[dist.rank() % dist.world_size() :: dist.world_size()]
+    todo = _missing(tasks, results)
+    if len(todo) < len(tasks):
+        log.info("%s: skipped %d of %d photos, which are already restored", target, len(tasks) - len(todo), len(tasks))
     if todo:
         results.create()
     _report_losses(todo)
-    unit = "photos" if len(jobs) != 1 else "photo"
-    progress = Progress(str(target), len(jobs), unit=unit, done=len(jobs) - len(todo))
-    for job in _Steps(network, options, results, quality).run(todo):
-        if job.error is None:
-            outcome.finished += job.results(folder)
-        else:
-            text = str(job.error)
-            outcome.failed[job.sources[0]] = text
-            log.error("%s", text if str(job.sources[0]) in text else f"{job.sources[0]}: {text}")
+    unit = "photos" if len(tasks) != 1 else "photo"
+    progress = Progress(str(target), len(tasks), unit=unit, done=len(tasks) - len(todo))
+    for task in _Steps(network, options, results, quality).run(todo):
+        if task.error is not None:
+            _log_error(task)
         progress.step()
+    outcome = _outcome(tasks, results)
     if todo:
         progress.end(f" ({len(outcome.failed)} failed)" if outcome.failed else "")
     return outcome
+
+
+def _missing(tasks: Iterable[PhotoTask], results: ResultFolder) -> list[PhotoTask]:
+    """Return the tasks whose results are not there yet; raise ValueError if one of these may not be written."""
+    todo = [task for task in tasks if not task.is_done(results)]
+    there = [task for task in todo if all(map(os.path.exists, task.sources))]  # the others fail when they are read
+    for task in there:
+        results.check(task.names, task.sources)
+    if outdated := [task.names[0] for task in there if results.is_outdated(task.names[0], task.sources)]:
+        log.warning("%s: replacing the result of an earlier content of its source", listed(outdated))
+    return todo
+
+
+def _outcome(tasks: Iterable[PhotoTask], results: ResultFolder) -> Outcome:
+    """Return what has failed, and the results that are there at the end."""
+    outcome = Outcome()
+    for task in tasks:
+        if task.error is None and not task.is_done(results):
+            task.error = ValueError(f"{results.folder / task.names[0]} was moved or changed during the job")
+            _log_error(task)
+        if task.error is None:
+            outcome.finished += task.results(results.folder)
+        else:
+            outcome.failed[task.sources[0]] = str(task.error)
+    return outcome
+
+
+def _log_error(task: PhotoTask) -> None:
+    text = str(task.error)
+    log.error("%s", text if str(task.sources[0]) in text else f"{task.sources[0]}: {text}")
 
 
 @dataclass
@@ -150,46 +181,48 @@ class _Steps:
     results: ResultFolder
     quality: int
 
-    def run(self, jobs: Iterable[Job]) -> Iterator[Job]:
-        """Yield the jobs when they are finished or have failed; threads read and write while the network runs.
+    def run(self, tasks: Iterable[PhotoTask]) -> Iterator[PhotoTask]:
+        """Yield the tasks when they are finished or have failed; threads read and write while the network runs.
 
         Raises:
             OSError: The disk is full or not writable.
         """
-        restored = map(_tried(self.restore), map_ahead(_tried(self.read), jobs))
-        for job in map_ahead(_tried(self.write), restored):
-            if isinstance(job.error, OSError) and job.error.errno in _FATAL:
-                raise job.error
-            job.photos = ()
-            yield job
+        restored = map(_tried(self.restore), map_ahead(_tried(self.read), tasks))
+        for task in map_ahead(_tried(self.write), restored):
+            if isinstance(task.error, OSError) and task.error.errno in FATAL:
+                raise task.error
+            task.photos = ()
+            yield task
 
-    def read(self, job: Job) -> None:
-        job.photos = tuple(read_photo(path) for path in job.sources)
+    def read(self, task: PhotoTask) -> None:
+        task.photos = tuple(read_photo(path) for path in task.sources)
+        for path in task.sources:
+            self.results.origin(path).stored()  # now: the file may change while the network runs
         scale = self.options.get("outscale") or with_defaults(self.network, Network, scale=1).scale
-        for name, photo in zip(job.names, job.photos, strict=True):
+        for name, photo in zip(task.names, task.photos, strict=True):
             check_room(name, *(round(side * scale) for side in photo.pixels.shape[:2]))
 
-    def restore(self, job: Job) -> None:
-        if len(job.photos) == 2:
-            job.photos = restore_pair(self.network, *job.photos, **self.options)
+    def restore(self, task: PhotoTask) -> None:
+        if len(task.photos) == 2:
+            task.photos = restore_pair(self.network, *task.photos, **self.options)
         else:
-            job.photos = (restore_photo(self.network, job.photos[0], **self.options),)
+            task.photos = (restore_photo(self.network, task.photos[0], **self.options),)
 
-    def write(self, job: Job) -> None:
-        for name, photo in zip(job.names, job.photos, strict=True):
-            self.results.write(name, encode_photo(name, photo, quality=self.quality), job.sources)
+    def write(self, task: PhotoTask) -> None:
+        for name, photo in zip(task.names, task.photos, strict=True):
+            self.results.write(name, encode_photo(name, photo, quality=self.quality), task.sources)
 
 
-def _tried(step: Callable[[Job], None]) -> Callable[[Job], Job]:
-    """Return a step that stores its error in the job, and skips failed jobs."""
+def _tried(step: Callable[[PhotoTask], None]) -> Callable[[PhotoTask], PhotoTask]:
+    """Return a step that stores its error in the task, and skips failed tasks."""
 
-    def run(job: Job) -> Job:
-        if job.error is None:
+    def run(task: PhotoTask) -> PhotoTask:
+        if task.error is None:
             try:
-                step(job)
+                step(task)
             except (ValueError, OSError, RuntimeError, MemoryError) as error:
-                job.error = error
-        return job
+                task.error = error.with_traceback(None)  # which would keep the pictures in memory
+        return task
 
     return run
 
@@ -217,17 +250,18 @@ def result_names(
         return target.parent, [(target.name,)]
     if suffix and suffix.lower() not in FORMATS:
         raise ValueError(f"suffix: expected one of {', '.join(FORMATS)}, got '{suffix}'.")
-    paths = list(dict.fromkeys(Path(os.path.abspath(path)) for files in sources for path in files))
-    common = Path(os.path.abspath(root) if root is not None else os.path.commonpath([path.parent for path in paths]))
-    names = {}
-    for path in paths:
-        own = suffix or (path.suffix if path.suffix.lower() in FORMATS else ".png")
-        names[path] = path.relative_to(common).with_suffix(own).as_posix()
-    counts = Counter(name.casefold() for name in names.values())  # some file systems are not case-sensitive
-    for path, name in names.items():
-        if counts[name.casefold()] > 1:  # a.jpg and a.png as PNG: a.jpg.png and a.png.png
-            names[path] = path.relative_to(common).as_posix() + Path(name).suffix
-    return target, [tuple(names[Path(os.path.abspath(path))] for path in files) for files in sources]
+    paths = list(dict.fromkeys(absolute(path) for files in sources for path in files))
+    common = absolute(root if root is not None else os.path.commonpath([path.parent for path in paths]))
+    below = [path.relative_to(common) for path in paths]
+    endings = [suffix or (path.suffix if path.suffix.lower() in FORMATS else ".png") for path in paths]
+    names = [lengthened(path, ending).as_posix() for path, ending in zip(below, endings, strict=True)]
+    counts = Counter(map(folded, names))
+    names = [  # a.jpg and a.png as PNG: a.jpg.png and a.png.png
+        name if counts[folded(name)] == 1 else lengthened(path, ending, keep_suffix=True).as_posix()
+        for name, path, ending in zip(names, below, endings, strict=True)
+    ]
+    by_path = dict(zip(paths, distinct(names), strict=True))
+    return target, [tuple(by_path[absolute(path)] for path in files) for files in sources]
 
 
 def fingerprint(network: Restorer, options: PhotoOptions | dict[str, object]) -> str:
@@ -242,11 +276,11 @@ def fingerprint(network: Restorer, options: PhotoOptions | dict[str, object]) ->
     return digest.hexdigest()
 
 
-def _report_losses(jobs: Sequence[Job]) -> None:
+def _report_losses(tasks: Sequence[PhotoTask]) -> None:
     """Log what the formats of the results cannot store: one line for each kind of loss, before the work starts."""
     lines: dict[str, list[str]] = {}
-    for job in jobs:
-        for path, name in zip(job.sources, job.names, strict=True):
+    for task in tasks:
+        for path, name in zip(task.sources, task.names, strict=True):
             try:
                 header = photo_header(path)
             except (OSError, ValueError):  # reported later, when the file is read
@@ -254,5 +288,4 @@ def _report_losses(jobs: Sequence[Job]) -> None:
             if text := losses(name, bits=header.bits, alpha=header.alpha):
                 lines.setdefault(text.partition(": ")[2], []).append(name)
     for text, names in lines.items():
-        others = f" and {len(names) - 1} more" if len(names) > 1 else ""
-        log.warning("%s%s: %s", names[0], others, text)
+        log.warning("%s: %s", listed(names), text)

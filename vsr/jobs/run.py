@@ -1,30 +1,35 @@
 """Restore videos, frames, photos and stereo pairs from files to files."""
 
+import functools
 import inspect
 import logging
-import shutil
 from collections import deque
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any, TypedDict, Unpack, overload
 
 from torch import Tensor
 
-from vsr.engine.reports.comparison import compare_clips, compare_photos
+from vsr.engine.reports.comparison import page_of_clips, page_of_photos
+from vsr.engine.reports.side_by_side import compare_frames
 from vsr.inference.arrays import Settings
 from vsr.inference.arrays import restore as restore_frames
 from vsr.inference.tiles import Restorer
-from vsr.interfaces import Array
-from vsr.jobs.clips import restore_clip
-from vsr.jobs.frame_files import FrameFolder, FrameSequence, clip_identity
+from vsr.interfaces import Array, temporal_of
+from vsr.jobs.clips import restore_clip, segments_of
+from vsr.jobs.extras import Extras
+from vsr.jobs.frame_files import FrameFolder, FrameSequence, sequence_names
 from vsr.jobs.frame_video import FrameVideo
-from vsr.jobs.inputs import find_inputs
+from vsr.jobs.inputs import COMPARED, Found, find_inputs
+from vsr.jobs.names import is_pattern, output_path
+from vsr.jobs.origins import file_id, file_ids
 from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.photo_channels import Alpha, check_outscale
-from vsr.jobs.photos import Outcome, fingerprint, restore_photos
-from vsr.jobs.video import VideoJob, compare_videos, folder_beside, remove_joined_parts, scale_of
+from vsr.jobs.photos import FATAL, Outcome, fingerprint, restore_photos
+from vsr.jobs.video import VideoJob, remove_joined_parts, scale_of
 from vsr.media.encoding.encoders import CONTAINERS
-from vsr.media.photo_files import QUALITY
+from vsr.media.photo_files import FORMATS, QUALITY, format_of
 from vsr.media.source import VideoSource
 from vsr.models.weights.find import find_weights
 from vsr.models.weights.load import load_network
@@ -33,7 +38,6 @@ from vsr.utils.devices import choose_device
 
 log = logging.getLogger(__name__)
 
-COMPARED = "_compared"  # in the names of comparisons
 RATE = 25.0  # frames a second of a video that is made of pictures
 _OF_PHOTOS = ("tiling", "self_ensemble", "device", "precision")
 
@@ -44,8 +48,8 @@ class FileOptions(TypedDict, total=False):
     ``outscale``: size of a result by that of its source; the network's scale without it. ``hdr``: of videos, see
     ``VideoSource``. ``codec``, ``crf``, ``pix_fmt``, ``lossless``: of videos, see ``plan_output``.
     ``fps``: of a video that is made of pictures. ``alpha``: of photos, see ``restore_photo``. ``quality``: of JPEG and
-    WebP, 1 to 100. ``overwrite``: replace files that vsr did not write. ``compare``: write a page that compares the
-    results with bicubic enlargement, and of a video a second video.
+    WebP, 1 to 100. ``overwrite``: see ``ResultFolder``. ``compare``: write a page that compares the results
+    with bicubic enlargement, and of a video a second video.
     """
 
     outscale: float | None
@@ -122,39 +126,73 @@ def restore_files(
     """
     how = how or {}
     check_outscale(options.get("outscale"))
-    found = find_inputs(network, inputs, output)
-    target = Path(output) if output is not None else found.default_output()
+    target = None if output is None else output_path(output)
+    found = find_inputs(network, inputs, target)
+    target = target or found.default_output()
     found.check_output(target)
-    outcome = Outcome()
-    if found.photos:
-        some = restore_photos(
-            network, found.photos, target, quality=options.get("quality", QUALITY),
-            overwrite=options.get("overwrite", False), alpha=options.get("alpha", "network"),
-            outscale=options.get("outscale"), root=found.root, **{key: how[key] for key in _OF_PHOTOS if key in how},
-        )  # fmt: skip
-        outcome.finished += some.finished
-        outcome.failed |= some.failed
-        if options.get("compare") and some.finished and dist.is_main():
-            page = target.with_name(f"{target.stem}{COMPARED}.html")
-            compare_photos(page, some.finished)
-            log.info("comparison: %s", page)
     clips = [(source, found.result(source, target)) for source in (*found.videos, *found.clips)]
+    _report_unused(network, found, [result for _, result in clips], target, how, options)
+    outcome = _restore_photos(network, found, target, how, options) if found.photos else Outcome()
     written = {key: value for key, value in options.items() if key not in ("overwrite", "compare")}
-    made_by = fingerprint(network, {**how, **written}) if clips else ""
+    made_by, read = fingerprint(network, {**how, **written}) if clips else "", file_ids(found.videos)
+    folder = functools.cache(
+        partial(ResultFolder, made_by=made_by, overwrite=options.get("overwrite", False), inputs=read)
+    )
     # A clip on which other processes still work goes to the end of the queue: only there it is waited for.
     queue = deque((source, result, len(clips) == 1) for source, result in clips)
     while queue:
         source, result, wait = queue.popleft()
         try:
-            if restore_clip_file(network, source, result, made_by, how, options, wait=wait):
+            if restore_clip_file(
+                network, source, result, made_by, how, options, wait=wait, results=folder(result.parent)
+            ):
                 outcome.finished.append((source, result))
+            elif wait:
+                raise ValueError(f"{result}: was moved or changed during the job. The same command restores it again.")
             else:
                 queue.append((source, result, True))
-        except (ValueError, RuntimeError) as error:
-            if len(found) == 1:
+        except (ValueError, RuntimeError, OSError) as error:
+            if len(found) == 1 or (isinstance(error, OSError) and error.errno in FATAL):
                 raise
             log.error("%s", error if str(source) in str(error) else f"{source}: {error}")
             outcome.failed[source] = str(error)
+    return outcome
+
+
+def _report_unused(
+    network: Restorer, found: Found, clips: Sequence[Path], target: Path, how: Mapping[str, Any], options: FileOptions
+) -> None:
+    """Log the options that affect no result of this job."""
+    to_video = any(result.suffix.lower() in CONTAINERS for result in clips)
+    pictures = (
+        [target] if target.suffix.lower() in FORMATS else [path for path in found.photos if isinstance(path, Path)]
+    )
+    lossy = any(path.suffix.lower() in FORMATS and format_of(path).name in ("JPEG", "WEBP") for path in pictures)
+    uses = {  # option: its default, whether it is used, and for what
+        **dict.fromkeys(("codec", "crf", "pix_fmt"), (None, to_video, "results that are videos")),
+        "lossless": (False, to_video, "results that are videos"),
+        "fps": (None, to_video and bool(found.clips), "videos made from pictures"),
+        "hdr": ("bt709", bool(found.videos), "videos"),
+        "alpha": ("network", bool(found.photos), "photos"),
+        "quality": (QUALITY, lossy or not (pictures or to_video), "JPEG and WebP"),
+        "exact": (False, bool(clips) and temporal_of(network) == "clip", "recurrent networks on clips"),
+    }
+    for name, (default, used, purpose) in uses.items():
+        if not used and {**how, **options}.get(name, default) != default:
+            log.warning("--%s is ignored: it is for %s", name.replace("_", "-"), purpose)
+
+
+def _restore_photos(
+    network: Restorer, found: Found, target: Path, how: Mapping[str, Any], options: FileOptions
+) -> Outcome:
+    outcome = restore_photos(
+        network, found.photos, target, quality=options.get("quality", QUALITY),
+        overwrite=options.get("overwrite", False), alpha=options.get("alpha", "network"),
+        outscale=options.get("outscale"), root=found.root, **{key: how[key] for key in _OF_PHOTOS if key in how},
+    )  # fmt: skip
+    if options.get("compare") and outcome.finished and dist.is_main():
+        place = Extras(target, COMPARED, [source for source, _ in outcome.finished], options.get("overwrite", False))
+        log.info("comparison: %s", place.write_page(page_of_photos(outcome.finished)))
     return outcome
 
 
@@ -167,51 +205,63 @@ def restore_clip_file(
     options: FileOptions,
     *,
     wait: bool = True,
+    results: ResultFolder | None = None,
 ) -> bool:
     """Restore a video or a folder of frames to a video, or to pictures if the target is not a video.
+
+    Args:
+        results: The target's folder, if several videos share it.
 
     Returns:
         Whether the result is complete. Without ``wait``, other processes may still work on it.
     """
-    is_video = target.suffix.lower() in CONTAINERS
-    if is_video == source.is_dir():  # from video to video and from frames to frames, the records identify the source
-        made_by = f"{made_by} {clip_identity(source)}"
-    results = ResultFolder(target.parent, made_by, overwrite=options.get("overwrite", False)) if is_video else None
-    done = results is not None and results.has(target.name, [source])
+    is_video = target.suffix.lower() in CONTAINERS and not target.is_dir()
+    results = results or ResultFolder(target.parent, made_by, overwrite=options.get("overwrite", False))
+    done = is_video and results.has(target.name, [source])
     if done:
-        log.info("%s was already restored in the same way", target)
-        remove_joined_parts(target)
+        log.info("%s was already restored in the same way; delete it to restore it again", target)
+        remove_joined_parts(target, results.origin(source))
         if not options.get("compare"):
             return True
-    clip: VideoSource | FrameFolder
-    fps = options.get("fps")
-    if not source.is_dir():
-        if fps is not None:
-            log.warning("%s: keeps its own timing; --fps is for videos made from pictures", source)
-        clip = VideoSource(source, hdr=options.get("hdr", "bt709"))
     elif is_video:
-        clip = FrameVideo(source, RATE if fps is None else fps)
-    else:
-        clip = FrameFolder(source)
+        results.check([target.name], [source])
+        if results.is_outdated(target.name, [source]):
+            log.warning("%s: replacing the result of an earlier content of %s", target, source)
+        results.create()
+    clip = _open_clip(source, options, as_video=is_video)
     scale = options.get("outscale") or scale_of(network)
-    if results is None:
+    if not is_video:
         done = _to_pictures(network, clip, target, made_by, scale, how, options, wait=wait)
     elif isinstance(clip, VideoSource) and not done:
-        results.check([target.name], [source])
-        results.create()
         encoding = {key: value for key, value in options.items() if key in ("codec", "crf", "pix_fmt", "lossless")}
         done = VideoJob(
             network, clip, target, made_by=made_by, scale=scale, encoding=encoding, results=results, wait=wait, **how
         ).run()
     if done and options.get("compare") and dist.is_main():
-        restored = VideoSource(target) if is_video else FrameFolder(target if target.is_dir() else target.parent)
-        page = target.with_name(f"{source.stem if '%' in target.name else target.stem}{COMPARED}.html")
-        compare_clips(page, source.name, clip, restored)
-        log.info("comparison: %s", page)
-        if isinstance(clip, VideoSource):
-            compare_videos(clip, restored, page.with_suffix(".mp4"))
-            log.info("comparison: %s", page.with_suffix(".mp4"))
+        _compare_clip(clip, target, options)
     return done
+
+
+def _open_clip(source: Path, options: FileOptions, *, as_video: bool) -> VideoSource | FrameFolder:
+    if not source.is_dir():
+        return VideoSource(source, hdr=options.get("hdr", "bt709"))
+    fps = options.get("fps")
+    return FrameVideo(source, RATE if fps is None else fps) if as_video else FrameFolder(source)
+
+
+def _compare_clip(clip: VideoSource | FrameFolder, target: Path, options: FileOptions) -> None:
+    restored: VideoSource | FrameFolder
+    if target.is_file():
+        restored = VideoSource(target)
+    else:
+        restored = FrameFolder(
+            *sequence_names(target, clip.names if isinstance(clip, FrameFolder) else None, clip.frames)
+        )
+    named = target.with_name(clip.path.name) if is_pattern(target) else target
+    place = Extras(named, COMPARED, [clip.path], options.get("overwrite", False))
+    log.info("comparison: %s", place.write_page(page_of_clips(clip.path.name, clip, restored)))
+    if isinstance(clip, VideoSource):
+        log.info("comparison: %s", place.write_video(clip, compare_frames(clip.read(), restored.read())))
 
 
 def _to_pictures(
@@ -226,14 +276,13 @@ def _to_pictures(
     wait: bool,
 ) -> bool:
     pictures = FrameSequence(
-        target, clip if isinstance(clip, FrameFolder) else clip.frames, made_by,
-        quality=options.get("quality", QUALITY), overwrite=options.get("overwrite", False), wait=wait,
+        target, clip, made_by, quality=options.get("quality", QUALITY), overwrite=options.get("overwrite", False),
+        wait=wait,
     )  # fmt: skip
+    if scale != 1 and len(segments_of(clip.frames)) > 1 and file_id(target) == file_id(clip.path):
+        raise ValueError(f"{target}: expected another folder than the input, whose frames later segments still need.")
     size = round(clip.height * scale), round(clip.width * scale)
     bits = pictures.bits if clip.bits > 8 else 8
-    features = folder_beside(target) / f"{made_by} {clip_identity(clip.path)}" if how.get("exact") else None
-    parts = restore_clip(network, clip, pictures, name=str(target), bits=bits, size=size, **{**how, "exact": features})
-    complete = all(map(pictures.has, parts))
-    if complete and features:
-        shutil.rmtree(folder_beside(target), ignore_errors=True)
-    return complete
+    features = pictures.work.path / "features" if how.get("exact") else None
+    restore_clip(network, clip, pictures, name=str(target), bits=bits, size=size, **{**how, "exact": features})
+    return pictures.exists(range(clip.frames))

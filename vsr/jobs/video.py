@@ -1,29 +1,29 @@
 """Restore a video file through segments that survive an interruption."""
 
 import contextlib
-import hashlib
-import itertools
 import logging
-import shutil
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from types import MappingProxyType
 from typing import Any
 
 import av
+import av.error
 import torch
 
-from vsr.engine.reports.side_by_side import compare_frames
 from vsr.inference.calls import infer
 from vsr.inference.tiles import Restorer, frames_first
 from vsr.interfaces import Network, temporal_of, with_defaults
-from vsr.jobs.clips import Picture, Source, restore_clip
-from vsr.jobs.output_folder import ResultFolder
+from vsr.jobs.clips import Picture, restore_clip
+from vsr.jobs.origins import Origin, short_hash
+from vsr.jobs.output_folder import OccupiedError, ResultFolder
+from vsr.jobs.work_folder import SOURCE, WorkFolder, folder_beside
 from vsr.media.encoding.plan import Plan
 from vsr.media.encoding.writer import join, plan_output, write_segment
+from vsr.media.reader import count_frames
 from vsr.media.source import VideoSource
 from vsr.processes.work_queue import SECONDS_BETWEEN_LOOKS as SECONDS_BETWEEN_LOOKS
-from vsr.processes.work_queue import claim_parts
+from vsr.processes.work_queue import claim_segments
 from vsr.utils.files import temporary_beside
 
 log = logging.getLogger(__name__)
@@ -38,7 +38,7 @@ class VideoJob:
     Args:
         network: See ``vsr.restore``.
         source: The video.
-        target: The output file; an existing one is replaced.
+        target: The output file.
         made_by: Identifies the weights and options.
         scale: Output size / input size.
         encoding: See ``plan_output``: codec, crf, pix_fmt, lossless.
@@ -69,34 +69,35 @@ class VideoJob:
         for note in self.plan.notes:
             log.info("%s: %s", target, note)
         self.segments = Segments(self.plan, made_by, results=results, wait=wait)
+        if temporal_of(network) != "clip" and not source.interlaced:  # others were restored differently
+            self.segments.take_over()
+        self.segments.report_others()
         self.how = {**how, "exact": self.segments.folder / "features" if exact else None}
 
     def run(self) -> bool:
-        """Restore the missing parts, and join all; return False if other processes still work on the video.
+        """Restore the missing segments, and join all; return False if other processes still work on the video.
 
         Raises:
-            ValueError: The source is damaged.
+            ValueError: The source is damaged, another job writes the target, or the segments cannot be joined.
             OSError: The disk is full.
         """
+        with self.segments.work.running(self.plan.target):
+            try:
+                done = self._restore()
+            except DamagedSegmentError as error:
+                log.warning("%s; restoring these frames again", error)
+                done = self._restore()
+        if done:
+            self.segments.work.remove()
+        return done
+
+    def _restore(self) -> bool:
         deep = av.VideoFormat(self.plan.encoding.pix_fmt).components[0].bits > 8
-        parts = restore_clip(
+        segments = restore_clip(
             self.network, self.source, self.segments, name=str(self.plan.target), bits=16 if deep else 8,
             size=(self.plan.height, self.plan.width), **self.how,
         )  # fmt: skip
-        return all(map(self.segments.has, parts)) and self.segments.finish(parts)
-
-
-def compare_videos(source: VideoSource, restored: Source, target: Path) -> None:
-    """Write a video with the enlarged source on the left and the restored frames on the right."""
-    pictures = compare_frames(source.read(), restored.read(0, source.frames))
-    first = next(pictures)
-    plan = plan_output(source, target, size=(first.shape[1], first.shape[0]))
-    segment = temporary_beside(target.with_name(f"segment.{target.name}"))
-    try:
-        write_segment(plan, itertools.chain([first], pictures), 0, segment)
-        join(plan, [segment])
-    finally:
-        segment.unlink(missing_ok=True)
+        return self.segments.finish(segments)
 
 
 def scale_of(network: Restorer) -> int:
@@ -110,82 +111,115 @@ def scale_of(network: Restorer) -> int:
     return scale
 
 
+class DamagedSegmentError(ValueError):
+    """Segments were missing or damaged; the damaged ones have been removed."""
+
+
 class Segments:
-    """The folder ``TARGET.parts`` with the segments of an unfinished video.
+    """The segments of an unfinished video, in ``TARGET.parts``.
 
     Several processes may share one video, on one machine or on several with a shared folder: each takes the next free
-    part, and one joins them.
+    segment, and one joins them.
 
     Args:
         plan: Of the video.
-        made_by: Identifies the weights and options; segments with other ones are removed.
-        results: The target's folder, in which the joined file is recorded.
-        wait: See ``claim_parts``.
+        made_by: Identifies the weights and options; segments with other ones are not used.
+        results: The target's folder, in which the joined file is recorded; None: an existing target is replaced.
+        wait: See ``claim_segments``.
     """
 
     def __init__(self, plan: Plan, made_by: str, *, results: ResultFolder | None = None, wait: bool = True) -> None:
-        self.plan, self._results, self._wait = plan, results, wait
-        status = plan.source.path.stat()
-        facts = (plan.identity, made_by, status.st_size, status.st_mtime_ns)
-        self._root = folder_beside(plan.target)
-        self.folder = self._root / hashlib.sha256(repr(facts).encode()).hexdigest()[:16]
-        self._old = self._target()
-        self._done = results is not None and results.has(plan.target.name, [plan.source.path])
-        with contextlib.suppress(FileNotFoundError):
-            for other in set(self._root.iterdir()) - {self.folder}:
-                log.info("%s: removing restored parts, because the weights, options or input have changed", plan.target)
-                shutil.rmtree(other, ignore_errors=True)
+        self.plan, self._made_by, self._wait = plan, made_by, wait
+        self._results = results or ResultFolder(plan.target.parent, f"{made_by} {plan.identity}", overwrite=True)
+        self._origin = self._results.origin(plan.source.path)
+        identity = short_hash((plan.identity, made_by, self._origin.stored()["sha256"]))
+        self.work = WorkFolder(folder_beside(plan.target), identity, self._origin)
+        self.folder = self.work.path
 
-    def has(self, part: range) -> bool:
-        return self._path(part).exists() or self._joined()
+    def take_over(self) -> None:
+        """Continue the stopped job of an earlier version, whose folder is named by the size and date of the source."""
+        status, frames = self.plan.source.path.stat(), self.plan.source.path.is_dir()
+        made_by = f"{self._made_by} {self._origin.dates}" if frames else self._made_by
+        with contextlib.suppress(OSError):  # there is none, or another process has taken it
+            old = self.work.root / short_hash((self.plan.identity, made_by, status.st_size, status.st_mtime_ns))
+            old.rename(self.folder)
 
-    def write(self, part: range, frames: Iterator[Picture]) -> None:
+    def report_others(self) -> None:
+        """Log why the segments of other jobs are not used."""
+        for other in self.work.others():
+            if not any(other.glob(f"[0-9]*{self.plan.target.suffix}")):
+                continue
+            if not self.work.is_of_this_source(other):
+                log.info("%s: holds segments of another video, which are kept", other)
+                continue
+            changed = "weights, options or input" if (other / SOURCE).exists() else "weights, options, input or vsr"
+            log.info(
+                "%s: not continuing the segments in %s, because the %s have changed. They are removed when the video "
+                "is complete", self.plan.target, other, changed,
+            )  # fmt: skip
+
+    def has(self, segment: range) -> bool:
+        return self._path(segment).exists() or self._joined()
+
+    def write(self, segment: range, frames: Iterator[Picture]) -> None:
         self.folder.mkdir(parents=True, exist_ok=True)
-        write_segment(self.plan, frames, part.start, self._path(part))
+        write_segment(self.plan, frames, segment.start, self._path(segment))
 
-    def free(self, parts: Sequence[range]) -> Iterator[range]:
-        """Yield the parts to write, each locked for this process."""
-        return claim_parts(parts, self.has, self.folder, wait=self._wait)
+    def free(self, segments: Sequence[range]) -> Iterator[range]:
+        """Yield the segments to write, each locked for this process."""
+        return claim_segments(segments, self.has, self.folder, wait=self._wait)
 
-    def finish(self, parts: Sequence[range]) -> bool:
-        """Join all parts to the target and remove them; return False if another process is still doing this."""
-        joining = range(self.plan.source.frames, self.plan.source.frames)  # claimed like one more part
-        for _ in claim_parts([joining], lambda _: self._joined(), self.folder, wait=self._wait):
-            join(self.plan, [self._path(part) for part in parts], record=self._record)
-            self._done = True
-        if joined := self._joined():
-            shutil.rmtree(self._root, ignore_errors=True)
-        return joined
+    def finish(self, segments: Sequence[range]) -> bool:
+        """Join the segments to the target; return whether it is there. Without ``wait``, others may still work.
 
-    def _record(self, size: int) -> None:
-        if self._results:
-            self._results.record(self.plan.target.name, [self.plan.source.path], size=size)
+        Raises:
+            ValueError: Joining has failed. The segments are kept.
+            OSError: The disk is full.
+        """
+        if self._wait or all(map(self.has, segments)):
+            joining = range(self.plan.source.frames, self.plan.source.frames)  # claimed like one more segment
+            for _ in claim_segments([joining], lambda _: self._joined(), self.folder, wait=self._wait):
+                self._join(segments)
+        return self._joined()
+
+    def _join(self, segments: Sequence[range]) -> None:
+        source, target = self.plan.source.path, self.plan.target
+        if self._origin.changed():
+            raise ValueError(f"{source}: expected the same content until the end of the job, got another. Start again.")
+        paths = [self._path(segment) for segment in segments]
+        try:
+            self._results.check([target.name], [source])
+            join(
+                self.plan, paths, record=lambda _: self._results.record(target.name, [source], temporary_beside(target))
+            )
+        except OccupiedError as error:
+            raise ValueError(f"{error} The restored frames are kept: the same command then joins them.") from error
+        except (ValueError, FileNotFoundError, av.error.FFmpegError) as error:
+            if damaged := [path for path, segment in zip(paths, segments, strict=True) if not _holds(path, segment)]:
+                for path in damaged:
+                    path.unlink(missing_ok=True)
+                raise DamagedSegmentError(f"{', '.join(map(str, damaged))}: missing or damaged") from error
+            raise ValueError(
+                f"{target}: joining has failed: {error}. The restored frames are kept in {self.folder}, as videos that "
+                "can be played; the same command tries again."
+            ) from error
 
     def _joined(self) -> bool:
-        """Return whether another process has joined the parts, and perhaps removed them."""
-        return self._done or self._target() != self._old
+        """Return whether the result is there, whichever process has joined it."""
+        return self._results.has(self.plan.target.name, [self.plan.source.path])
 
-    def _target(self) -> tuple[int, int] | None:
-        """Return values that change when the target is written."""
-        try:
-            status = self.plan.target.stat()
-        except FileNotFoundError:
-            return None
-        return status.st_ino, status.st_mtime_ns
-
-    def _path(self, part: range) -> Path:
-        return self.folder / f"{part.start:08d}{self.plan.target.suffix}"
+    def _path(self, segment: range) -> Path:
+        return self.folder / f"{segment.start:08d}{self.plan.target.suffix}"
 
 
-def folder_beside(target: Path) -> Path:
-    """Return the folder for the segments of an unfinished video."""
-    return target.with_name(f"{target.name}.parts")
+def _holds(path: Path, segment: range) -> bool:
+    """Return whether a file is a whole video with the number of frames of a segment."""
+    try:
+        return count_frames(path) == len(segment)
+    except (ValueError, OSError):
+        return False
 
 
-def remove_joined_parts(target: Path) -> None:
-    """Remove what a job has left that was killed after joining a video; keep the parts of a later, unfinished job."""
-    folder = folder_beside(target)
-    with contextlib.suppress(OSError):  # another process is removing them
-        parts = [path for path in folder.rglob("*") if path.is_file() and path.suffix != ".lock"]
-        if all(path.stat().st_mtime_ns <= target.stat().st_mtime_ns for path in parts):
-            shutil.rmtree(folder)
+def remove_joined_parts(target: Path, origin: Origin | None = None) -> None:
+    """Remove what a job has left that was killed after joining a video; keep the segments of a later job."""
+    WorkFolder(folder_beside(target), short_hash(None), origin).remove(target)

@@ -1,4 +1,4 @@
-"""Share the parts of a job among processes by file locks, on one machine or on several with a shared folder."""
+"""Share the segments of a job among processes by file locks, on one machine or on several with a shared folder."""
 
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -6,29 +6,31 @@ from pathlib import Path
 
 from filelock import FileLock, Timeout
 
-SECONDS_BETWEEN_LOOKS = 1.0  # interval for checking the parts of other processes
+SECONDS_BETWEEN_LOOKS = 1.0  # interval for checking the segments of other processes
 
 
-def claim_parts(parts: Sequence[range], has: Callable[[range], bool], folder: Path, *, wait: bool) -> Iterator[range]:
-    """Yield each missing part that no other process works on; it stays locked until the next one is requested.
+def claim_segments(
+    segments: Sequence[range], has: Callable[[range], bool], folder: Path, *, wait: bool
+) -> Iterator[range]:
+    """Yield each missing segment that no other process works on; it stays locked until the next one is requested.
 
     Args:
-        has: Returns whether a part is complete, whichever process wrote it.
-        folder: For the locks. It may be removed once all parts are complete.
-        wait: Wait for the parts of other processes, and take over those of a killed one; False: skip them.
+        has: Returns whether a segment is complete, whichever process wrote it.
+        folder: For the locks. It may be removed once all segments are complete.
+        wait: Wait for the segments of other processes, and take over those of a killed one; False: skip them.
     """
     while True:
         busy = []
-        for part in (part for part in parts if not has(part)):
+        for segment in (segment for segment in segments if not has(segment)):
             try:
-                lock = FileLock(folder / f"{part.start:08d}.lock").acquire(timeout=0)
+                lock = FileLock(folder / f"{segment.start:08d}.lock").acquire(timeout=0)
             except (Timeout, FileNotFoundError, FileExistsError):  # or the folder is being removed
-                busy.append(part)
+                busy.append(segment)
                 continue
             with lock:
-                if not has(part):
-                    yield part
+                if not has(segment):
+                    yield segment
         if not (wait and busy):
             return
-        parts = busy
+        segments = busy
         time.sleep(SECONDS_BETWEEN_LOOKS)

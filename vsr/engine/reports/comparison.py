@@ -1,6 +1,6 @@
 """The page of ``vsr restore --compare``: restored photos or frames under a slider, against bicubic enlargement."""
 
-from collections.abc import Generator, Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Protocol
 
@@ -17,12 +17,12 @@ MOST = 8  # pictures on a page
 LARGEST = (2000, 1500)  # pixels, width and height; larger pictures are cropped
 
 
-class Clip(Protocol):
+class Frames(Protocol):
     """A video or a folder of frames."""
 
     frames: int
 
-    def read(self, first: int, stop: int) -> Generator[Pixels]:
+    def read(self, first: int, stop: int) -> Iterator[Pixels]:
         """Yield the frames from number ``first`` up to ``stop``."""
 
 
@@ -33,12 +33,17 @@ def compare_photos(page: str | Path, photos: Sequence[tuple[Path, Path]]) -> Non
         page: The HTML file, self-contained.
         photos: Files of a photo and of the restored one.
     """
+    _write(Path(page), page_of_photos(photos))
+
+
+def page_of_photos(photos: Sequence[tuple[Path, Path]]) -> bytes:
+    """Return the page of ``compare_photos``."""
     chosen = [photos[number] for number in spread(len(photos))]
     figures = (_figure(before.name, read_photo(before), read_photo(after)) for before, after in chosen)
-    _write(Path(page), figures, len(photos), "photos")
+    return _page(figures, len(photos), "photos")
 
 
-def compare_clips(page: str | Path, name: str, before: Clip, after: Clip) -> None:
+def compare_clips(page: str | Path, name: str, before: Frames, after: Frames) -> None:
     """Write a page with 8 frames of a clip, including the first, a middle and the last one.
 
     Args:
@@ -46,13 +51,18 @@ def compare_clips(page: str | Path, name: str, before: Clip, after: Clip) -> Non
         name: Of the clip.
         before, after: The clip and the restored one.
     """
+    _write(Path(page), page_of_clips(name, before, after))
+
+
+def page_of_clips(name: str, before: Frames, after: Frames) -> bytes:
+    """Return the page of ``compare_clips``."""
     frames = (
         _figure(
             f"{name}, frame {number + 1}", *(Photo(next(clip.read(number, number + 1))) for clip in (before, after))
         )
         for number in spread(min(before.frames, after.frames))
     )
-    _write(Path(page), frames, before.frames, "frames")
+    return _page(frames, before.frames, "frames")
 
 
 def spread(count: int, most: int = MOST) -> list[int]:
@@ -60,14 +70,16 @@ def spread(count: int, most: int = MOST) -> list[int]:
     return sorted({round(number) for number in np.linspace(0, count - 1, min(count, most))})
 
 
-def _write(page: Path, figures: Iterable[str], count: int, kind: str) -> None:
+def _page(figures: Iterable[str], count: int, kind: str) -> bytes:
     shown = f"{MOST} of {count} {kind}. " if count > MOST else ""
-    with atomic_write(page, "w") as file:
-        file.write(start_page("Restored and bicubic"))
-        file.write(f'<p class="faint">{shown}Left of the slider: the input, enlarged bicubically.</p>\n{HINT}')
-        for text in figures:
-            file.write(text)
-        file.write(END_OF_PAGE)
+    hint = f'<p class="faint">{shown}Left of the slider: the input, enlarged bicubically.</p>\n{HINT}'
+    text = "".join([start_page("Restored and bicubic"), hint, *figures, END_OF_PAGE])
+    return text.encode(errors="replace")  # the name of a file may be in another encoding
+
+
+def _write(page: Path, data: bytes) -> None:
+    with atomic_write(page) as file:
+        file.write(data)
 
 
 def _figure(name: str, before: Photo, after: Photo) -> str:

@@ -1,0 +1,47 @@
+"""Quick networks and inputs for tests of ``vsr restore``."""
+
+import numpy as np
+import torch
+from torch.nn import functional as F
+
+from vsr.interfaces import Network
+from vsr.media.photo_files import Photo, read_photo, write_photo
+from vsr.media.source import VideoSource
+
+
+class Doubled(Network):
+    """Repeats each pixel 2x2 times, times a weight. It raises KeyboardInterrupt at one call, and runs ``events``."""
+
+    scale = 2
+
+    def __init__(self, breaks_at=None, *, weight=1.0, events=None):
+        super().__init__()
+        self.weight = torch.nn.Parameter(torch.full((1,), weight))
+        self.calls, self.breaks_at, self.events = 0, breaks_at, events or {}
+
+    def forward(self, x):
+        self.calls += 1
+        if self.calls == self.breaks_at:
+            raise KeyboardInterrupt
+        self.events.get(self.calls, lambda: None)()
+        frames = x.flatten(0, -4)
+        return F.interpolate(frames * self.weight, scale_factor=2).unflatten(0, x.shape[:-3])
+
+
+class DoubledClip(Doubled):
+    temporal = "clip"
+
+
+def frames_of(path):
+    return [np.asarray(frame) for frame in VideoSource(path).read()]
+
+
+def photo(path, level=0):
+    """Write a photo of one level."""
+    path.parent.mkdir(parents=True, exist_ok=True)
+    write_photo(path, Photo(np.full((12, 16, 3), level, np.uint8)))
+    return path
+
+
+def level_of(path):
+    return int(read_photo(path).pixels.max())

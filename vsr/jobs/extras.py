@@ -1,0 +1,68 @@
+"""Write comparisons and previews: a page and a video beside a result, under a name that is free."""
+
+import contextlib
+import itertools
+import logging
+import tempfile
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+
+from vsr.engine.reports.comparison import Frames
+from vsr.engine.reports.side_by_side import compare_frames
+from vsr.jobs.names import lengthened
+from vsr.jobs.origins import file_ids
+from vsr.jobs.output_folder import ResultFolder
+from vsr.media.encoding.writer import join, plan_output, write_segment
+from vsr.media.pictures import Picture
+from vsr.media.source import VideoSource
+from vsr.utils.files import temporary_beside
+
+log = logging.getLogger(__name__)
+
+
+class Extras:
+    """The files NAME.html and NAME.mp4. They replace earlier ones of vsr; beside a user's files they get a number.
+
+    Args:
+        beside: The file or folder after which they are named.
+        ending: Appended to its name.
+        inputs: Files that are never replaced.
+        overwrite: Replace the user's other files.
+    """
+
+    def __init__(self, beside: Path, ending: str, inputs: Iterable[Path], overwrite: bool) -> None:
+        first = lengthened(beside, f"{ending}.html")
+        self._results = ResultFolder(first.parent, ending, overwrite=overwrite, inputs=file_ids(inputs))
+        self._results.create()
+        for number in itertools.chain([""], (f"_{number}" for number in itertools.count(2))):
+            self.page = lengthened(beside, f"{ending}{number}.html")
+            self.video = self.page.with_suffix(".mp4")
+            with contextlib.suppress(ValueError):
+                self._results.check([self.page.name, self.video.name], ())
+                break
+        if self.page != first:
+            log.warning("%s or its video is not known as a file of vsr restore, and is kept", first)
+
+    def write_page(self, data: bytes) -> Path:
+        self._results.write(self.page.name, data)
+        return self.page
+
+    def write_video(self, source: VideoSource, frames: Iterator[Picture]) -> Path:
+        """Write a frame for each frame of the source, with its sound."""
+        _write_video(source, frames, self.video, self._results)
+        return self.video
+
+
+def compare_videos(source: VideoSource, restored: Frames, target: Path) -> None:
+    """Write a video with the enlarged source on the left and the restored frames on the right."""
+    frames = compare_frames(source.read(), restored.read(0, source.frames))
+    _write_video(source, frames, target, ResultFolder(target.parent, "", overwrite=True))
+
+
+def _write_video(source: VideoSource, frames: Iterator[Picture], target: Path, results: ResultFolder) -> None:
+    first = next(frames)
+    plan = plan_output(source, target, size=(first.shape[1], first.shape[0]))
+    with tempfile.TemporaryDirectory(prefix=".vsr.", dir=target.parent) as folder:
+        segment = Path(folder, f"segment{target.suffix}")
+        write_segment(plan, itertools.chain([first], frames), 0, segment)
+        join(plan, [segment], record=lambda _: results.record(target.name, (), temporary_beside(target)))

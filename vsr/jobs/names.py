@@ -1,0 +1,148 @@
+"""Names of inputs and outputs: typed paths, patterns for frames, and names that fit and do not collide."""
+
+import glob
+import hashlib
+import os
+import re
+import unicodedata
+from collections.abc import Sequence
+from pathlib import Path
+
+from vsr.data.files.folders import kind_of
+from vsr.media.images import IMAGE_SUFFIXES, MORE_IMAGE_SUFFIXES, UNREAD_IMAGE_SUFFIXES, natural_key
+
+LONGEST = 255  # bytes of a file's name
+_FIELD = re.compile(r"%%|%(0\d+)?d")  # as in ffmpeg's patterns
+
+
+def absolute(path: str | Path) -> Path:
+    """Return an absolute path that keeps its links, except those before a '..', which only the system can follow."""
+    parts = Path(path).parts
+    if ".." not in parts:
+        return Path(os.path.abspath(path))
+    end = len(parts) - parts[::-1].index("..")
+    return Path(os.path.realpath(Path(*parts[:end])), *parts[end:])
+
+
+def matching(text: str | Path) -> list[Path]:
+    """Return the path, or the files that match it as a pattern (the shell of Windows does not expand patterns).
+
+    Raises:
+        FileNotFoundError: Nothing matches.
+    """
+    if os.path.exists(text) and str(text):
+        return [absolute(text)]
+    pattern = os.path.expanduser(text)
+    for tried in (pattern.replace("[", "[[]"), pattern):  # brackets are more often part of a name than of a pattern
+        if files := glob.glob(tried, recursive=True):
+            return [absolute(file) for file in sorted(files)]
+    if os.path.islink(text):
+        found = f"a broken link to {os.readlink(text)}."
+    elif hidden := _invisible(str(text)):
+        found = f"nothing there. The name contains {hidden}: type it instead of pasting it."
+    elif is_pattern(Path(text)):
+        found = "nothing there. For numbered frames, name their folder."
+    else:
+        found = "nothing there."
+    raise FileNotFoundError(f"{text}: expected a video, a picture or a folder, found {found}")
+
+
+def output_path(text: str | Path) -> Path:
+    """Return the output that a user means: with the home folder for '~', and for a link the file that it points to.
+
+    Raises:
+        ValueError: The name is empty, or starts or ends with an invisible character, which would hide its suffix.
+    """
+    if not str(text):
+        raise ValueError("output: expected a file or a folder, got an empty name.")
+    path = Path(text if os.path.lexists(text) else os.path.expanduser(text))
+    if not os.path.lexists(path) and (hidden := _invisible(str(path)[0] + str(path)[-1], spaces=True)):
+        raise ValueError(f"{str(text)!a}: expected a name without {hidden} at its ends. Type it instead of pasting it.")
+    if os.path.islink(path) and not path.is_dir() and (real := Path(os.path.realpath(path))).suffix == path.suffix:
+        return real
+    return path
+
+
+def _invisible(text: str, *, spaces: bool = False) -> str:
+    """Return the name of the first character that cannot be seen, or told from a space; '' if there is none."""
+    for character in text:
+        if unicodedata.category(character) in ("Cc", "Cf", "Zs", "Zl", "Zp") and (spaces or character != " "):
+            return f"the invisible character U+{ord(character):04X} ({unicodedata.name(character, 'control').lower()})"
+    return ""
+
+
+def lengthened(path: Path, ending: str, *, keep_suffix: bool = False) -> Path:
+    """Return the path beside ``path`` whose name has an ending: after the suffix of ``path``, or instead of it.
+
+    A name that would be too long is cut, and gets a hash of what it was.
+    """
+    path = absolute(path) if path.name in ("", "..") else path
+    start = path.name if keep_suffix else path.stem
+    if len(os.fsencode(start + ending)) > LONGEST:
+        ending = f"~{hashlib.sha256(os.fsencode(start)).hexdigest()[:8]}{ending}"
+        while len(os.fsencode(start + ending)) > LONGEST:
+            start = start[:-1]
+    return path.parent / (start + ending)
+
+
+def folded(name: str) -> str:
+    """Return a name as the file systems of macOS and Windows compare it: without case and Unicode form."""
+    return unicodedata.normalize("NFC", name).casefold()
+
+
+def distinct(names: Sequence[str]) -> list[str]:
+    """Return the names, with a number in each that a file system could take for an earlier one."""
+    given, last = set(map(folded, names)), dict[str, int]()
+    result = []
+    for name in names:
+        key, new = folded(name), name
+        while key in last and folded(new) in given:
+            last[key] += 1
+            new = lengthened(Path(name), f"_{last[key]}{Path(name).suffix}").as_posix()
+        last.setdefault(key, 1)
+        given.add(folded(new))
+        result.append(new)
+    return result
+
+
+def listed(names: Sequence[object]) -> str:
+    """Return the first name and the number of the others, for a message."""
+    return f"{names[0]} and {len(names) - 1} more" if len(names) > 1 else str(names[0])
+
+
+def is_pattern(path: Path) -> bool:
+    """Return whether a name is meant for numbered pictures; in other names a percent sign is an ordinary character."""
+    is_picture = kind_of(path) == "image" or path.suffix.lower() in UNREAD_IMAGE_SUFFIXES
+    return "%" in path.name and is_picture and not path.is_dir()
+
+
+def numbered(pattern: Path, count: int) -> list[str]:
+    """Return the names of ``count`` frames by a pattern such as frame_%06d.png, from 1.
+
+    Raises:
+        ValueError: The pattern has no number, or several.
+    """
+    fields = [field for field in _FIELD.finditer(pattern.name) if field[0] != "%%"]
+    if len(fields) != 1:
+        raise ValueError(f"{pattern}: expected one number in the pattern, such as frame_%06d.png.")
+    start, end = (
+        text.replace("%%", "%") for text in (pattern.name[: fields[0].start()], pattern.name[fields[0].end() :])
+    )
+    return [f"{start}{fields[0][0] % number}{end}" for number in range(1, count + 1)]
+
+
+def frame_names(folder: Path) -> list[str]:
+    """Return the names of the pictures in a folder, in the order of their numbers.
+
+    Raises:
+        ValueError: There are none.
+    """
+    if not folder.is_dir():
+        raise ValueError(f"{folder}: expected a folder of frames, got {'a file' if folder.exists() else 'nothing'}.")
+    suffixes = {name: os.path.splitext(name)[1].lower() for name in os.listdir(folder) if not name.startswith(".")}
+    found = [name for name, suffix in suffixes.items() if suffix in (*IMAGE_SUFFIXES, *MORE_IMAGE_SUFFIXES)]
+    if not found:
+        other = next((name for name, suffix in suffixes.items() if suffix in UNREAD_IMAGE_SUFFIXES), None)
+        way_out = f" It has {other}. {UNREAD_IMAGE_SUFFIXES[suffixes[other]]}" if other else ""
+        raise ValueError(f"{folder}: expected pictures ({' '.join(IMAGE_SUFFIXES)}), got none.{way_out}")
+    return sorted(found, key=natural_key)
