@@ -12,9 +12,9 @@ import torch
 from torch import Tensor
 
 from vsr.engine.reports.comparison import Frames
+from vsr.inference import AnyNetwork
 from vsr.inference.frames import device_of
 from vsr.inference.parts import restore_part
-from vsr.inference.tiles import Restorer
 from vsr.jobs.photo_channels import resize
 from vsr.utils.background import handing_over, working_ahead
 from vsr.utils.levels import to_levels
@@ -44,8 +44,11 @@ def segments_of(frames: int) -> list[range]:
     return [range(first, min(first + SEGMENT, frames)) for first in range(0, frames, SEGMENT)]
 
 
+parts_of = segments_of
+
+
 def restore_clip(
-    network: Restorer,
+    network: AnyNetwork,
     source: Frames,
     target: Sink,
     *,

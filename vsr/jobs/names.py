@@ -32,13 +32,15 @@ def matching(text: str | Path) -> list[Path]:
     """
     if os.path.exists(text) and str(text):
         return [absolute(text)]
+    if os.path.islink(text):
+        raise FileNotFoundError(
+            f"{text}: expected a video, a picture or a folder, got a broken link to {os.readlink(text)}."
+        )
     pattern = os.path.expanduser(text)
     for tried in (pattern.replace("[", "[[]"), pattern):  # brackets are more often part of a name than of a pattern
         if files := glob.glob(tried, recursive=True):
             return [absolute(file) for file in sorted(files)]
-    if os.path.islink(text):
-        found = f"a broken link to {os.readlink(text)}."
-    elif hidden := _invisible(str(text)):
+    if hidden := _invisible(str(text)):
         found = f"nothing there. The name contains {hidden}: type it instead of pasting it."
     elif is_pattern(Path(text)):
         found = "nothing there. For numbered frames, name their folder."

@@ -7,12 +7,12 @@ import torch
 from torch import Tensor
 from torch.nn import functional as F
 
+from vsr.inference import AnyNetwork
 from vsr.inference.calls import Precision
 from vsr.inference.fallback import Tiling
 from vsr.inference.frames import check_restores, stated_channels
 from vsr.inference.pairs import average_flips
 from vsr.inference.restore import restore
-from vsr.inference.tiles import Restorer
 from vsr.interfaces import Network, with_defaults
 from vsr.media.photo_files import Photo
 
@@ -30,7 +30,7 @@ class PhotoOptions(TypedDict, total=False):
     precision: Precision
 
 
-def restore_photo(network: Restorer, photo: Photo, **options: Unpack[PhotoOptions]) -> Photo:
+def restore_photo(network: AnyNetwork, photo: Photo, **options: Unpack[PhotoOptions]) -> Photo:
     """Restore a photo; the result has its bit depth, channels, ICC profile, EXIF and resolution.
 
     For a colour network a grey photo is expanded to three equal channels. For a grey network each channel of a colour
@@ -51,7 +51,9 @@ def restore_photo(network: Restorer, photo: Photo, **options: Unpack[PhotoOption
     return _restore_views(network, (photo,), options)[0]
 
 
-def restore_pair(network: Restorer, left: Photo, right: Photo, **options: Unpack[PhotoOptions]) -> tuple[Photo, Photo]:
+def restore_pair(
+    network: AnyNetwork, left: Photo, right: Photo, **options: Unpack[PhotoOptions]
+) -> tuple[Photo, Photo]:
     """Restore the two views of a stereo pair: jointly with a stereo network, separately with any other.
 
     Args:
@@ -71,7 +73,7 @@ def restore_pair(network: Restorer, left: Photo, right: Photo, **options: Unpack
     return first, second
 
 
-def check_options(network: Restorer, options: PhotoOptions, *, views: int = 1) -> None:
+def check_options(network: AnyNetwork, options: PhotoOptions, *, views: int = 1) -> None:
     """Raise ValueError if a network cannot restore photos, or this number of views, with these options."""
     check_restores(network)
     if views == 1 and with_defaults(network, Network).kind == "stereo":
@@ -86,7 +88,7 @@ def check_outscale(outscale: float | None) -> None:
         raise ValueError(f"outscale: expected a number above 0, got {outscale}.")
 
 
-def _restore_views(network: Restorer, photos: tuple[Photo, ...], options: PhotoOptions) -> list[Photo]:
+def _restore_views(network: AnyNetwork, photos: tuple[Photo, ...], options: PhotoOptions) -> list[Photo]:
     """Restore photos of the same shape, stacked along the channels."""
     outscale = options.get("outscale")
     wanted = (stated_channels(network)[1] or 3 * len(photos)) // len(photos)
@@ -108,7 +110,7 @@ def _restore_views(network: Restorer, photos: tuple[Photo, ...], options: PhotoO
     return [_with_pixels(photo, view) for photo, view in zip(photos, result, strict=True)]
 
 
-def _through(network: Restorer, views: Tensor, wanted: int, options: PhotoOptions) -> Tensor:
+def _through(network: AnyNetwork, views: Tensor, wanted: int, options: PhotoOptions) -> Tensor:
     """Restore views (v, c, h, w) with a network that takes ``wanted`` channels per view."""
     channels = views.shape[1]
     if channels == 1 and wanted > 1:

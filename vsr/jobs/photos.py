@@ -15,7 +15,7 @@ from typing import Unpack
 import torch
 from torch import nn
 
-from vsr.inference.tiles import Restorer
+from vsr.inference import AnyNetwork
 from vsr.interfaces import Network, with_defaults
 from vsr.jobs.names import absolute, distinct, folded, lengthened, listed
 from vsr.jobs.origins import file_ids
@@ -85,7 +85,7 @@ class Outcome:
 
 
 def restore_photos(
-    network: Restorer,
+    network: AnyNetwork,
     files: Iterable[str | Path | tuple[str | Path, str | Path]],
     target: str | Path,
     *,
@@ -176,7 +176,7 @@ def _log_error(task: PhotoTask) -> None:
 class _Steps:
     """Reads, restores and writes each photo or pair."""
 
-    network: Restorer
+    network: AnyNetwork
     options: PhotoOptions
     results: ResultFolder
     quality: int
@@ -264,7 +264,7 @@ def result_names(
     return target, [tuple(by_path[absolute(path)] for path in files) for files in sources]
 
 
-def fingerprint(network: Restorer, options: PhotoOptions | dict[str, object]) -> str:
+def fingerprint(network: AnyNetwork, options: PhotoOptions | dict[str, object]) -> str:
     """Return a hash of a network's weights and of the options that affect the results."""
     digest = hashlib.blake2b(type(network).__name__.encode(), digest_size=16)
     if isinstance(network, nn.Module):

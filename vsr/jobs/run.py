@@ -13,9 +13,9 @@ from torch import Tensor
 
 from vsr.engine.reports.comparison import page_of_clips, page_of_photos
 from vsr.engine.reports.side_by_side import compare_frames
+from vsr.inference import AnyNetwork
 from vsr.inference.arrays import Settings
 from vsr.inference.arrays import restore as restore_frames
-from vsr.inference.tiles import Restorer
 from vsr.interfaces import Array, temporal_of
 from vsr.jobs.clips import restore_clip, segments_of
 from vsr.jobs.extras import Extras
@@ -67,16 +67,16 @@ class FileOptions(TypedDict, total=False):
 
 @overload
 def restore(
-    network: Restorer | str | Path, frames: str | Path, output: str | Path | None = None, **options: Any
+    network: AnyNetwork | str | Path, frames: str | Path, output: str | Path | None = None, **options: Any
 ) -> Outcome: ...
 @overload
 def restore(  # type: ignore[overload-overlap]  # an array could be iterated over, too
-    network: Restorer | str | Path, frames: Array, **options: Unpack[Settings]
+    network: AnyNetwork | str | Path, frames: Array, **options: Unpack[Settings]
 ) -> Array: ...
 @overload
-def restore(network: Restorer | str | Path, frames: Tensor, **options: Unpack[Settings]) -> Tensor: ...
+def restore(network: AnyNetwork | str | Path, frames: Tensor, **options: Unpack[Settings]) -> Tensor: ...
 @overload
-def restore(network: Restorer | str | Path, frames: Iterable[Any], **options: Unpack[Settings]) -> Iterator[Any]: ...
+def restore(network: AnyNetwork | str | Path, frames: Iterable[Any], **options: Unpack[Settings]) -> Iterator[Any]: ...
 def restore(network: Any, frames: Any, output: Any = None, **options: Any) -> Any:
     if isinstance(network, str | Path):
         network = load_network(find_weights(network), device=choose_device(options.get("device")))
@@ -98,7 +98,7 @@ restore.__signature__ = inspect.Signature([_first, _second, _output, *_others]) 
 
 
 def restore_files(
-    network: Restorer,
+    network: AnyNetwork,
     inputs: Iterable[str | Path],
     output: str | Path | None = None,
     *,
@@ -160,7 +160,7 @@ def restore_files(
 
 
 def _report_unused(
-    network: Restorer, found: Found, clips: Sequence[Path], target: Path, how: Mapping[str, Any], options: FileOptions
+    network: AnyNetwork, found: Found, clips: Sequence[Path], target: Path, how: Mapping[str, Any], options: FileOptions
 ) -> None:
     """Log the options that affect no result of this job."""
     to_video = any(result.suffix.lower() in CONTAINERS for result in clips)
@@ -183,7 +183,7 @@ def _report_unused(
 
 
 def _restore_photos(
-    network: Restorer, found: Found, target: Path, how: Mapping[str, Any], options: FileOptions
+    network: AnyNetwork, found: Found, target: Path, how: Mapping[str, Any], options: FileOptions
 ) -> Outcome:
     outcome = restore_photos(
         network, found.photos, target, quality=options.get("quality", QUALITY),
@@ -197,7 +197,7 @@ def _restore_photos(
 
 
 def restore_clip_file(
-    network: Restorer,
+    network: AnyNetwork,
     source: Path,
     target: Path,
     made_by: str,
@@ -265,7 +265,7 @@ def _compare_clip(clip: VideoSource | FrameFolder, target: Path, options: FileOp
 
 
 def _to_pictures(
-    network: Restorer,
+    network: AnyNetwork,
     clip: VideoSource | FrameFolder,
     target: Path,
     made_by: str,

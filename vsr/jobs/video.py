@@ -11,8 +11,8 @@ import av
 import av.error
 import torch
 
+from vsr.inference import AnyNetwork, frames_first
 from vsr.inference.calls import infer
-from vsr.inference.tiles import Restorer, frames_first
 from vsr.interfaces import Network, temporal_of, with_defaults
 from vsr.jobs.clips import Picture, restore_clip
 from vsr.jobs.origins import Origin, short_hash
@@ -52,7 +52,7 @@ class VideoJob:
 
     def __init__(
         self,
-        network: Restorer,
+        network: AnyNetwork,
         source: VideoSource,
         target: Path,
         *,
@@ -100,7 +100,7 @@ class VideoJob:
         return self.segments.finish(segments)
 
 
-def scale_of(network: Restorer) -> int:
+def scale_of(network: AnyNetwork) -> int:
     """Return the network's output size / input size, by a test run if it does not state it."""
     scale: int | None = with_defaults(network, Network, scale=None).scale
     if scale is None:
