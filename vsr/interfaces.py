@@ -16,6 +16,7 @@ from typing import Any, Literal, Self, TypeGuard, TypeVar, cast
 import numpy.typing as npt
 import torch
 from torch import Tensor, nn
+from torch.nn.modules.module import _global_forward_hooks, _global_forward_pre_hooks
 from torch.utils.data import Dataset
 
 from vsr import propagation
@@ -53,6 +54,33 @@ class Network(nn.Module):
     frames_first: Callable[[], Any]  # returns a function of (b, t, c, h, w), if ``forward`` has another layout
 
 
+class WindowNetwork(Network):
+    """Restores a frame from the window around it. Define ``extract`` and ``reconstruct``, not ``forward``.
+
+    Neighbouring windows share frames, so inference extracts each frame only once. A network with its own ``forward``,
+    or with hooks, gets every window through ``forward`` instead.
+    """
+
+    temporal = "window"
+
+    def extract(self, frames: Tensor) -> list[Tensor]:
+        """Map frames (n, c, h, w), each by itself, to their features: tensors of n entries each."""
+        raise NotImplementedError
+
+    def reconstruct(self, pyramid: Sequence[Tensor], center: Tensor) -> Tensor:
+        """Map the features of windows, tensors (b, t, ...), and their centre frames (b, c, h, w) to the output."""
+        raise NotImplementedError
+
+    def forward(self, x: Tensor) -> Tensor:
+        """Map windows (b, num_frame, c, h, w) to one frame each, (b, c, s*h, s*w)."""
+        channels = getattr(self, "num_in_ch", None)
+        if x.dim() != 5 or x.shape[1] != self.num_frame or channels not in (None, x.shape[2]):
+            expected = f"(b, {self.num_frame}, {channels or 'c'}, h, w)"
+            raise ValueError(f"x: expected {expected}, got {tuple(x.shape)}.")
+        pyramid = [level.unflatten(0, x.shape[:2]) for level in self.extract(x.flatten(0, 1))]
+        return self.reconstruct(pyramid, x[:, getattr(self, "center_frame_idx", self.num_frame // 2)])
+
+
 class RecurrentNetwork(Network):
     """Takes features from frame to frame, in one or more branches. Define ``update`` and ``decode``, not ``forward``.
 
@@ -63,6 +91,7 @@ class RecurrentNetwork(Network):
     temporal = "clip"
     checkpointed: tuple[type[nn.Module], ...] = (propagation.Step,)
     branches: Sequence[str] = ("forward",)  # in their order; names that start with 'backward' start at the last frame
+    coupled: bool = True  # False: forward branches read nothing that backward branches return, which saves work
     context: int = 0  # frames that ``encode_clip`` needs before and after a frame
     cpu_cache_length: int | None = None  # longer clips keep features and output in CPU memory; None: no limit
     fades: bool = False  # set by ``stabilized``
@@ -272,7 +301,7 @@ def temporal_of(network: object) -> Temporal:
 def streams(network: object) -> TypeGuard[RecurrentNetwork]:
     """Return whether calling ``network`` only stacks the frames of ``propagate``, so that this may run in its place.
 
-    It does not if ``forward`` is overridden, replaced, edited, wrapped or compiled, or if the network has hooks.
+    It does not if ``forward`` is overridden, replaced, edited or wrapped, or if the network has hooks.
     """
     if not isinstance(network, RecurrentNetwork):
         return False
@@ -293,8 +322,8 @@ def streams(network: object) -> TypeGuard[RecurrentNetwork]:
 
 def is_called_plainly(module: nn.Module) -> bool:
     """Return whether calling a module runs the ``forward`` of its class and nothing else."""
-    hooks = module._forward_hooks or module._forward_pre_hooks
-    wrapped = "forward" in vars(module) or module._compiled_call_impl or type(module).__call__ is not nn.Module.__call__
+    hooks = module._forward_hooks or module._forward_pre_hooks or _global_forward_hooks or _global_forward_pre_hooks
+    wrapped = "forward" in vars(module) or type(module).__call__ is not nn.Module.__call__
     return not (hooks or wrapped)
 
 

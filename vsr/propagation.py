@@ -5,13 +5,10 @@ Training, whole clips, chunks and ``exact`` differ only in the ``Chunk`` that th
 
 import dataclasses
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 
 import torch
 from torch import Tensor, nn
-
-if TYPE_CHECKING:
-    from vsr.interfaces import RecurrentNetwork
 
 Features = dict[str, Tensor]  # of one frame, by name; 'frame' is the frame itself
 FADE = 0.2  # share of the propagated features that a stabilized network loses in each frame
@@ -70,12 +67,28 @@ class Step(nn.Module):
         return function(*args)
 
 
+class Recurrent(Protocol):
+    """What the loop uses of a network; ``vsr.interfaces.RecurrentNetwork`` explains it."""
+
+    branches: Sequence[str]
+    cpu_cache_length: int | None
+    fades: bool
+    run_step: Step
+
+    def flows(self, x: Tensor) -> tuple[Tensor | None, Tensor | None]: ...
+    def encode(self, frame: Tensor) -> Features: ...
+    def encode_clip(self, x: Tensor, frames: range, start: int) -> Iterator[Features]: ...
+    def update(self, branch: str, features: Features, state: Any, flow: Tensor | None) -> tuple[Features, Any]: ...
+    def decode(self, features: Features) -> Tensor: ...
+    def light(self, state: Any) -> Any: ...
+
+
 def is_backward(branch: str) -> bool:
     """Return whether a branch runs from the last frame to the first."""
     return branch.startswith("backward")
 
 
-def propagate(network: "RecurrentNetwork", x: Tensor, chunk: Chunk | None) -> Iterator[Tensor]:
+def propagate(network: Recurrent, x: Tensor, chunk: Chunk | None) -> Iterator[Tensor]:
     """Run the branches of a network over a chunk of x, or over all of x; yield the restored frames in order."""
     continues = chunk is not None
     chunk = chunk or Chunk(range(x.shape[1]), range(x.shape[1]))
@@ -116,7 +129,7 @@ def propagate(network: "RecurrentNetwork", x: Tensor, chunk: Chunk | None) -> It
         yield from _decoded(network, [_moved(features.pop(i), x.device)])
 
 
-def offloads(network: "RecurrentNetwork", frames: int) -> bool:
+def offloads(network: Recurrent, frames: int) -> bool:
     """Return whether features and output of so many frames wait in CPU memory. With gradients that saves nothing."""
     return network.cpu_cache_length is not None and frames > network.cpu_cache_length and not torch.is_grad_enabled()
 
@@ -128,7 +141,7 @@ def frames_at_once(x: Tensor) -> int:
     return max(1, BATCH_PIXELS // (x.shape[0] * x.shape[3] * x.shape[4]))
 
 
-def encoded(network: "RecurrentNetwork", x: Tensor) -> Iterator[Features]:
+def encoded(network: Recurrent, x: Tensor) -> Iterator[Features]:
     """Yield the result of ``encode`` for each frame of clips x."""
     for group in x.split(frames_at_once(x), 1):
         found = network.run_step(network.encode, group.transpose(0, 1).flatten(0, 1))
@@ -137,7 +150,7 @@ def encoded(network: "RecurrentNetwork", x: Tensor) -> Iterator[Features]:
             yield {name: values[i] for name, values in parts.items()}
 
 
-def _decoded(network: "RecurrentNetwork", group: list[Features]) -> Sequence[Tensor]:
+def _decoded(network: Recurrent, group: list[Features]) -> Sequence[Tensor]:
     """Return the result of ``decode`` for each frame."""
     if len(group) == 1 or any(own.keys() != group[0].keys() for own in group):
         return [network.run_step(network.decode, own) for own in group]
@@ -150,7 +163,7 @@ def _split(batch: Tensor, frames: int) -> Sequence[Tensor]:
 
 
 def _flows(
-    network: "RecurrentNetwork", x: Tensor, seen: range, neighbours: Mapping[str, Tensor]
+    network: Recurrent, x: Tensor, seen: range, neighbours: Mapping[str, Tensor]
 ) -> tuple[dict[int, Tensor], dict[int, Tensor]]:
     """Return by index the flow from each frame to the one before it, and to the one after it.
 

@@ -1,6 +1,5 @@
 """BasicVSR and IconVSR: official numbers and keys, clips of any length and size, and published weights."""
 
-import contextlib
 import shutil
 from pathlib import Path
 from typing import Any
@@ -10,11 +9,10 @@ import torch
 import torch.nn.functional as F
 from golden.verify import check_official
 from torch import Tensor, nn
-from torch.autograd.graph import saved_tensors_hooks
 
-from vsr.archs import spynet
 from vsr.archs.basicvsr import BasicVSR, IconVSR, window_frames
 from vsr.archs.blocks import checkpoint_activations
+from vsr.ops import warp
 from vsr.registry import NETWORKS
 
 ROOT = Path(__file__).parents[2]
@@ -71,7 +69,7 @@ def test_one_frame_meets_features_of_zero_in_both_directions() -> None:
     alone = torch.cat((frame, torch.zeros(1, 8, 8, 8)), 1)
     both = torch.cat((network.backward_trunk(alone), network.forward_trunk(alone)), 1)
     fused = F.leaky_relu(network.fusion(both), 0.1)
-    torch.testing.assert_close(network(frame[None])[0], network._upsample(fused, frame))
+    torch.testing.assert_close(network(frame[None])[0], network.enlarge(fused, frame))
 
 
 @pytest.mark.parametrize("name", NAMES)
@@ -99,7 +97,7 @@ def test_detecting_a_mirrored_clip_does_not_change_the_result(name: str, monkeyp
     clip, network = torch.cat((half, half.flip(1)), 1), small(name)
     with torch.no_grad():
         noticed = network(clip)
-        monkeypatch.setattr(spynet, "_is_mirrored", lambda clip: False)
+        monkeypatch.setattr(warp, "_is_mirrored", lambda clip: False)
         torch.testing.assert_close(noticed, network(clip))
 
 
@@ -153,7 +151,9 @@ def test_windows_at_the_ends_of_a_clip_are_the_official_ones() -> None:
 @pytest.mark.parametrize(("frames", "stride", "expected"), [(1, 5, [0]), (5, 3, [0, 3, 4]), (5, 2, [0, 2, 4])])
 def test_keyframes_are_every_so_many_and_the_last_one(frames: int, stride: int, expected: list[int]) -> None:
     network, clip = small("IconVSR", keyframe_stride=stride), torch.rand(1, frames, 3, 8, 8)
-    found = dict(network._keyframes(clip, 0, frames, frames))
+    found = {
+        i: own["keyframe"] for i, own in enumerate(network.encode_clip(clip, range(frames), 0)) if "keyframe" in own
+    }
     assert list(found) == expected
     shown = window_frames(frames, 1)
     for i, feature in found.items():
@@ -232,11 +232,12 @@ def test_what_a_training_step_computes_twice_changes_no_gradient(name: str) -> N
     network = NETWORKS.build({"type": name, **arguments}).train()
     clip = torch.rand(1, 3, 3, 16, 16)  # large enough for the fast convolutions
     gradients = []
-    for keeping_all in (contextlib.nullcontext(), saved_tensors_hooks(lambda x: x, lambda x: x)):
+    for recompute in (False, True):
+        if recompute:
+            checkpoint_activations(network)
         network.zero_grad()
         torch.manual_seed(1)
-        with keeping_all:
-            out = network(clip)
+        out = network(clip)
         out.square().sum().backward()
         gradients.append({key: p.grad for key, p in network.named_parameters() if p.grad is not None})
     torch.testing.assert_close(*gradients)

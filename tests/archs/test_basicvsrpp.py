@@ -8,8 +8,8 @@ import torch.nn.functional as F
 from golden.verify import check_official
 from torch import nn
 
-from vsr.archs import spynet
 from vsr.archs.basicvsrpp import BRANCHES, BasicVSRPlusPlus, SecondOrderDeformableAlignment
+from vsr.ops import warp
 
 
 def small(**arguments: Any) -> BasicVSRPlusPlus:
@@ -62,7 +62,7 @@ def test_a_single_frame_passes_the_branches_without_alignment() -> None:
     for branch in BRANCHES:
         known.append(network.backbone[branch](torch.cat((*known, torch.zeros(1, 8, 8, 8)), 1)))
     feature = network.reconstruction(torch.cat(known, 1))
-    torch.testing.assert_close(network(frame[None])[0], network._upsample(feature, frame))
+    torch.testing.assert_close(network(frame[None])[0], network.enlarge(feature, frame))
 
 
 def test_a_new_alignment_reads_half_of_what_the_flows_point_at() -> None:
@@ -101,7 +101,7 @@ def test_detecting_a_mirrored_clip_does_not_change_the_result(monkeypatch: pytes
         noticed = network(clip)
         other = network(torch.rand(1, 4, 3, 8, 8))  # a clip that is none, after one that is
         torch.manual_seed(0)
-        monkeypatch.setattr(spynet, "_is_mirrored", lambda clip: False)
+        monkeypatch.setattr(warp, "_is_mirrored", lambda clip: False)
         torch.testing.assert_close(noticed, network(clip))
     assert other.isfinite().all()
 

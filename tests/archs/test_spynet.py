@@ -9,8 +9,8 @@ from golden import recipe
 from golden.verify import build, check_outputs, manifest, state_of
 from torch import Tensor
 
-from vsr.archs import spynet
 from vsr.archs.spynet import SpyNet
+from vsr.ops import warp
 
 
 @pytest.fixture(scope="module")
@@ -80,7 +80,7 @@ def test_a_flow_is_x_then_y_in_pixels_of_the_image_as_it_was() -> None:
 def test_flows_along_a_clip_are_those_of_its_pairs(
     network: SpyNet, frames: int, pixels: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setitem(spynet.PAIR_PIXELS, "cpu", pixels)
+    monkeypatch.setitem(warp.PAIR_PIXELS, "cpu", pixels)
     clip = torch.rand(2, frames, 3, 20, 40)
     with torch.no_grad():
         forward, backward = network.along(clip)
@@ -104,7 +104,7 @@ def test_a_mirrored_clip_has_the_same_flows_for_half_the_work(
     network.basic_module[0].register_forward_hook(lambda _, x, y: pairs.append(len(y)))
     with torch.no_grad():
         got = network.along(clip)
-        monkeypatch.setattr(spynet, "_is_mirrored", lambda clip: False)
+        monkeypatch.setattr(warp, "_is_mirrored", lambda clip: False)
         for flow, expected in zip(got, network.along(clip), strict=True):
             torch.testing.assert_close(flow, expected)
     network.basic_module[0]._forward_hooks.clear()
@@ -114,12 +114,12 @@ def test_a_mirrored_clip_has_the_same_flows_for_half_the_work(
 def test_a_clip_is_mirrored_only_if_every_frame_of_every_sample_is() -> None:
     half = torch.rand(2, 3, 3, 4, 4)
     clip = torch.cat((half, half.flip(1)), 1)
-    assert spynet._is_mirrored(clip)
-    assert not spynet._is_mirrored(clip[:, 1:])
+    assert warp._is_mirrored(clip)
+    assert not warp._is_mirrored(clip[:, 1:])
     for sample, frame in itertools.product(range(2), range(6)):
         other = clip.clone()
         other[sample, frame, 0, 0, 0] += 0.5
-        assert not spynet._is_mirrored(other)
+        assert not warp._is_mirrored(other)
 
 
 def test_flows_keep_their_fractions_at_half_precision(network: SpyNet) -> None:

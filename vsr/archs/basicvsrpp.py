@@ -3,23 +3,22 @@
 Shapes: b batch, t frames of the clip, c feature channels, h w size of the features.
 """
 
-from collections.abc import Sequence
-
 import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr.archs.basicvsr import ConvResidualBlocks, Step, Upsampler, check_clip
+from vsr.archs.basicvsr import ConvResidualBlocks
 from vsr.archs.blocks import check_counts, check_positive
 from vsr.archs.edvr import chosen_scale, conv
-from vsr.archs.spynet import BasicModule, SpyNet
+from vsr.archs.recurrent import FlowGuidedNetwork, SecondOrder, chained
+from vsr.archs.spynet import SpyNet
+from vsr.interfaces import Features
 from vsr.ops.deform_conv import ModulatedDeformConv2d
 from vsr.ops.warp import flow_warp
 from vsr.registry import NETWORKS
 
 BRANCHES = ("backward_1", "forward_1", "backward_2", "forward_2")
 DEFORMABLE_GROUPS = 16
-State = tuple[Tensor, Tensor]  # features (b, c, h, w) of the last frame and of the one before it
 
 
 class SecondOrderDeformableAlignment(ModulatedDeformConv2d):
@@ -58,14 +57,14 @@ class SecondOrderDeformableAlignment(ModulatedDeformConv2d):
             near, far: (b, 2, h, w), the flows to the two frames.
         """
         found = self.conv_offset(torch.cat((condition, near.to(condition.dtype), far.to(condition.dtype)), 1))
-        first, second, mask = found.chunk(3, 1)
-        flows = [flow.flip(1).repeat(1, first.shape[1] // 2, 1, 1) for flow in (near, far)]  # offsets have y first
-        residue = self.max_residue_magnitude * torch.tanh(torch.cat((first, second), 1))
-        return super().forward(x, residue + torch.cat(flows, 1), torch.sigmoid(mask))
+        residue, mask = found.split((18 * DEFORMABLE_GROUPS, 9 * DEFORMABLE_GROUPS), 1)
+        residue = self.max_residue_magnitude * torch.tanh(residue).unflatten(1, (2, -1, 2))  # frame, tap, (y, x)
+        offset = residue + torch.stack((near, far), 1).flip(2)[:, :, None]
+        return super().forward(x, offset.flatten(1, 3), torch.sigmoid(mask))
 
 
 @NETWORKS.register
-class BasicVSRPlusPlus(Upsampler):
+class BasicVSRPlusPlus(FlowGuidedNetwork):
     """Video restoration of whole clips by four alternating backward and forward propagations.
 
     Args:
@@ -80,11 +79,8 @@ class BasicVSRPlusPlus(Upsampler):
         scale: Output size / input size: 2, 3 or 4; None: 4, or 1 without is_low_res_input.
     """
 
-    temporal = "clip"
-    checkpointed: tuple[type[nn.Module], ...] = (ConvResidualBlocks, BasicModule, Step)
+    branches = BRANCHES
     channels_last = True
-    passes = tuple(branch.partition("_")[0] for branch in BRANCHES)
-    context = 2
 
     def __init__(
         self,
@@ -132,88 +128,37 @@ class BasicVSRPlusPlus(Upsampler):
             )
             self.backbone[branch] = ConvResidualBlocks((2 + i) * mid_channels, mid_channels, num_blocks)
         self.reconstruction = ConvResidualBlocks(5 * mid_channels, mid_channels, 5)
-        self._add_upsampler(mid_channels, self.scale if is_low_res_input else 4)
+        self.add_output_layers(mid_channels, self.scale if is_low_res_input else 4)
 
-    def forward(self, x: Tensor) -> Tensor:
-        """Map clips (b, t, 3, H, W), RGB in [0, 1], to (b, t, 3, s*H, s*W), on the CPU if t > cpu_cache_length.
-
-        Raises:
-            ValueError: The shape is wrong, or a side is not a multiple of ``size_multiple``.
-        """
-        return self.between(x, (None,) * len(BRANCHES), 0, x.shape[1], x.shape[1])[0]  # type: ignore[return-value]
-
-    def between(
-        self, x: Tensor, states: Sequence[State | None], first: int, stop: int, total: int
-    ) -> tuple[Tensor | None, State]:
-        """Run a part of a clip through the first passes, see ``vsr.inference.exact.PassingNetwork``."""
-        check_clip(x, self.size_multiple)
-        kept_on = torch.device("cpu") if x.shape[1] > self.cpu_cache_length else x.device
-        small = x
+    def flows(self, x: Tensor) -> tuple[Tensor | None, Tensor | None]:
         if not self.is_low_res_input:
-            small = F.interpolate(x.flatten(0, 1), scale_factor=0.25, mode="bicubic").unflatten(0, x.shape[:2])
-        forward_flows, backward_flows = self.spynet.along(small)
-        start, t = min(first, self.context), stop - first
-        x = x[:, start : start + t]
-        # for each frame a list of features: first its own, then one from each branch
-        known = [[self.feat_extract(x[:, i]).to(kept_on)] for i in range(t)]
-        for branch, state in zip(BRANCHES, states, strict=False):
-            if branch.startswith("forward"):
-                last = self._propagate(known, forward_flows[:, : start + t - 1], branch, kept_on, state)
-            else:  # the same for the reversed clip
-                last = self._propagate(known[::-1], backward_flows[:, start:].flip(1), branch, kept_on, state)
-        if len(states) < len(BRANCHES):
-            return None, last
-        out = []
-        for i in range(t):
-            enlarged = self.step(self._reconstructed, x[:, i], *(f.to(x.device) for f in known[i]))
-            out.append(enlarged.to(kept_on))
-            known[i].clear()
-        return torch.stack(out, 1), last
+            x = F.interpolate(x.flatten(0, 1), scale_factor=0.25, mode="bicubic").unflatten(0, x.shape[:2])
+        return super().flows(x)
 
-    def trunks(self) -> dict[str, nn.Module]:
-        """Return the module that each pass calls once per frame."""
-        return dict(self.backbone.items())
+    def encode(self, frame: Tensor) -> Features:
+        return {"spatial": self.feat_extract(frame)}
 
-    def _propagate(
-        self, known: list[list[Tensor]], flows: Tensor, branch: str, kept_on: torch.device, state: State | None
-    ) -> State:
-        """Propagate features through the frames in the order of ``known``, and append the result to each frame's list.
+    def update(
+        self, branch: str, features: Features, state: SecondOrder | None, flow: Tensor | None
+    ) -> tuple[Features, SecondOrder]:
+        own = [features[name] for name in ("spatial", *self.branches[: self.branches.index(branch)])]
+        aligned = torch.zeros_like(own[0]) if state is None or flow is None else self.align(branch, own[0], state, flow)
+        feature = aligned + self.backbone[branch](torch.cat((*own, aligned), 1))
+        return {branch: feature}, (feature, None if state is None else state[0], flow)
 
-        Args:
-            known: List of features (b, c, h, w) for each frame.
-            flows: (b, t - 1, 2, h, w); entry i warps frame i to frame i + 1. With a state there are two more entries
-                at the start, or one if there was only one previous frame.
-            branch: Name of the branch.
-            kept_on: Device on which features of clips are stored.
-            state: Returned for the previous frames; None for the first ones.
-
-        Returns:
-            The features of the last frame and of the one before it.
-        """
-        zeros = flows.new_zeros(known[0][0].shape, dtype=known[0][0].dtype)
-        feature, before = state or (zeros, zeros)  # of the previous frame, and of the one before it
-        for i, frame in enumerate(known, flows.shape[1] + 1 - len(known)):
-            own = [f.to(flows.device) for f in frame]
-            if i > 0:
-                near = flows[:, i - 1]
-                far = near + flow_warp(flows[:, i - 2], near) if i > 1 else None
-                aligned = self.step(self._aligned, feature, before, own[0], near, far, branch)
-            else:
-                aligned = feature
-            before = feature
-            feature = aligned + self.backbone[branch](torch.cat((*own, aligned), 1))
-            frame.append(feature.to(kept_on))
-        return feature, before
-
-    def _aligned(
-        self, feature: Tensor, before: Tensor, own: Tensor, near: Tensor, far: Tensor | None, branch: str
-    ) -> Tensor:
-        """Align the features of the two previous frames with the frame's own; ``far`` is None where one is missing."""
-        far_warped = torch.zeros_like(feature) if far is None else flow_warp(before, far)
-        condition = torch.cat((flow_warp(feature, near), own, far_warped), 1)
-        far = torch.zeros_like(near) if far is None else far
-        aligned: Tensor = self.deform_align[branch](torch.cat((feature, before), 1), condition, near, far)
+    def align(self, branch: str, present: Tensor, state: SecondOrder, flow: Tensor) -> Tensor:
+        """Align the features of the two previous frames with those of the present one."""
+        near, far, further = state
+        if far is None or further is None:
+            far = far_warped = torch.zeros_like(near)
+            far_flow = torch.zeros_like(flow)
+        else:
+            far_flow = chained(flow, further)
+            far_warped = flow_warp(far, far_flow)
+        condition = torch.cat((flow_warp(near, flow), present, far_warped), 1)
+        aligned: Tensor = self.deform_align[branch](torch.cat((near, far), 1), condition, flow, far_flow)
         return aligned
 
-    def _reconstructed(self, frame: Tensor, *features: Tensor) -> Tensor:
-        return self._enlarged(self.reconstruction(torch.cat(features, 1)), frame)
+    def decode(self, features: Features) -> Tensor:
+        joined = torch.cat([features[name] for name in ("spatial", *self.branches)], 1)
+        return self.enlarge(self.reconstruction(joined), features["frame"])

@@ -11,18 +11,17 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr.archs.basicvsr import Step, Upsampler, check_clip, thrifty
 from vsr.archs.blocks import check_counts, check_positive, recomputed
 from vsr.archs.edvr import chosen_scale, conv
-from vsr.archs.spynet import BasicModule, SpyNet
+from vsr.archs.recurrent import FlowGuidedNetwork, SecondOrder, chained
+from vsr.archs.spynet import SpyNet
 from vsr.archs.swinir import DropPath, Mlp
-from vsr.ops.warp import flow_warp
+from vsr.interfaces import Features
 from vsr.ops.window_attention import Projection, position_bias, projection, window_attention
 from vsr.registry import NETWORKS
 
 BRANCHES = ("backward_1", "forward_1", "backward_2", "forward_2")
 FRAMES = 3  # per window
-State = tuple[Tensor, ...]  # features (b, c, h, w) of the previous two frames, and additional state of a network
 DROP_PATH = 0.1  # probability of dropping a branch of the last block in training; it increases from 0 at the first
 
 
@@ -186,9 +185,6 @@ class ImplicitWarp(nn.Module):
             present: (b, c, h, w), of the frame where the flow starts; it provides the queries.
             flow: (b, 2, h, w), x then y, in pixels.
         """
-        return thrifty(self._sampled, feature, present, flow)  # type: ignore[no-any-return]
-
-    def _sampled(self, feature: Tensor, present: Tensor, flow: Tensor) -> Tensor:
         b, c, h, w = present.shape
         rows, columns = (torch.arange(side, device=flow.device, dtype=torch.float32) for side in (h, w))
         places = torch.stack((flow[:, 1].float() + rows[:, None], flow[:, 0].float() + columns), -1).flatten(0, 2)
@@ -225,13 +221,10 @@ def encoded(angles: Tensor, dim: int) -> Tensor:
     return torch.stack((turns[..., ::2].sin(), turns[..., 1::2].cos()), 3).flatten(1)
 
 
-class TransformerVSR(Upsampler):
+class TransformerVSR(FlowGuidedNetwork):
     """Common base of IART and MIAVSR: their arguments, and four alternating backward and forward passes."""
 
-    temporal = "clip"
-    passes = tuple(branch.partition("_")[0] for branch in BRANCHES)
-    context = 2
-    scale = 4
+    branches = BRANCHES
 
     def __init__(
         self,
@@ -275,44 +268,11 @@ class TransformerVSR(Upsampler):
         self.spynet = SpyNet(load_path=spynet_path)
         self.conv_first = conv(3, embed_dim)
 
-    def forward(self, x: Tensor) -> Tensor:
-        """Map clips (b, t, 3, h, w), RGB in [0, 1], to (b, t, 3, s*h, s*w), on the CPU if t > cpu_cache_length."""
-        return self.between(x, (None,) * len(BRANCHES), 0, x.shape[1], x.shape[1])[0]  # type: ignore[return-value]
+    def encode(self, frame: Tensor) -> Features:
+        return {"feature": self.conv_first(frame)}  # each branch replaces it
 
-    def between(
-        self, x: Tensor, states: Sequence[State | None], first: int, stop: int, total: int
-    ) -> tuple[Tensor | None, State]:
-        """Run a part of a clip through the first passes, see ``vsr.inference.exact.PassingNetwork``."""
-        check_clip(x)
-        kept_on = torch.device("cpu") if x.shape[1] > self.cpu_cache_length else x.device
-        forward_flows, backward_flows = self.spynet.along(x)
-        start, t = min(first, self.context), stop - first
-        x = x[:, start : start + t]
-        features = [self.conv_first(frame).to(kept_on) for frame in x.unbind(1)]
-        for branch, state in zip(BRANCHES, states, strict=False):
-            if branch.startswith("forward"):
-                features, last = self._propagate(features, forward_flows[:, : start + t - 1], branch, kept_on, state)
-            else:  # the same for the reversed clip
-                flows = backward_flows[:, start:].flip(1)
-                features, last = self._propagate(features[::-1], flows, branch, kept_on, state)
-                features.reverse()
-        if len(states) < len(BRANCHES):
-            return None, last
-        out = []
-        for feature, frame in zip(features, x.unbind(1), strict=True):
-            enlarged = self._upsample(self.conv_before_upsample(feature.to(x.device)), frame)
-            out.append(enlarged.to(kept_on))
-        return torch.stack(out, 1), last
-
-    def _propagate(
-        self, features: list[Tensor], flows: Tensor, branch: str, kept_on: torch.device, state: State | None
-    ) -> tuple[list[Tensor], State]:
-        """Return the features of one pass, in the order of ``features``, and the state for the next frames.
-
-        Entry i of ``flows`` (b, t - 1, 2, h, w) warps frame i to frame i + 1. With a state there are two more
-        entries at the start, or one if there was only one previous frame.
-        """
-        raise NotImplementedError
+    def decode(self, features: Features) -> Tensor:
+        return self.enlarge(self.conv_before_upsample(features["feature"]), features["frame"])
 
 
 @NETWORKS.register
@@ -335,8 +295,6 @@ class IART(TransformerVSR):
             checkpoint of the whole network.
         scale: Output size / input size: 2, 3 or 4.
     """
-
-    checkpointed: tuple[type[nn.Module], ...] = (SwinBlock, ImplicitWarp, BasicModule, Step)
 
     def __init__(
         self,
@@ -377,34 +335,25 @@ class IART(TransformerVSR):
         self.swin_backbone = nn.ModuleDict(
             {branch: Backbone(embed_dim, depths, num_heads, window_size[-1]) for branch in BRANCHES}
         )
-        self._add_upsampler(mid_channels, scale)
+        self.add_output_layers(mid_channels, scale)
         self.implicit_warp = ImplicitWarp(embed_dim, num_heads[0])
 
-    def trunks(self) -> dict[str, nn.Module]:
-        """Return the module that each pass calls once per frame."""
-        return dict(self.swin_backbone.items())
+    def update(
+        self, branch: str, features: Features, state: SecondOrder | None, flow: Tensor | None
+    ) -> tuple[Features, SecondOrder]:
+        inputs = (branch, features["feature"], state, flow)
+        feature = recomputed(self._next, *inputs) if self.recomputes[branch] else self._next(*inputs)
+        return {"feature": feature}, (feature, None if state is None else state[0], flow)
 
-    def _propagate(
-        self, features: list[Tensor], flows: Tensor, branch: str, kept_on: torch.device, state: State | None
-    ) -> tuple[list[Tensor], State]:
-        out: list[Tensor] = []
-        last, before = state or [flows.new_zeros(())] * 2  # features of the previous frame, and of the one before it
-        for i, kept in enumerate(features, flows.shape[1] + 1 - len(features)):
-            present = kept.to(flows.device)
-            near = flows[:, i - 1] if i > 0 else None
-            far = near + flow_warp(flows[:, i - 2], near) if i > 1 and near is not None else None
-            inputs = (branch, present, last, before, near, far)
-            before = last
-            last = recomputed(self._next, *inputs) if self.recomputes[branch] else self._next(*inputs)
-            out.append(last.to(kept_on))
-        return out, (last, before)
-
-    def _next(
-        self, branch: str, present: Tensor, last: Tensor, before: Tensor, near: Tensor | None, far: Tensor | None
-    ) -> Tensor:
-        """Return a frame's features of one pass from its own and the two previous ones, to which the flows lead."""
-        if near is None:  # the first frame replaces all three
-            return self.swin_backbone[branch](present, present, present)  # type: ignore[no-any-return]
-        last = self.implicit_warp(last, present, near)
-        before = torch.zeros_like(present) if far is None else self.implicit_warp(before, present, far)
-        return self.swin_backbone[branch](last, present, before)  # type: ignore[no-any-return]
+    def _next(self, branch: str, present: Tensor, state: SecondOrder | None, flow: Tensor | None) -> Tensor:
+        """Return a frame's features of one branch from its own and those of the two previous frames."""
+        near = far = present  # the first frame replaces all three
+        if state is not None and flow is not None:
+            last, before, further = state
+            near = self.implicit_warp(last, present, flow)
+            if further is None:
+                far = torch.zeros_like(present)
+            else:
+                far = self.implicit_warp(before, present, chained(flow, further))
+        feature: Tensor = self.swin_backbone[branch](near, present, far)
+        return feature

@@ -4,26 +4,28 @@ Shapes: b batch, c = embed_dim, h w size of a frame, s = side of a window. Block
 its output for the previous frame, and reuses it where its input has hardly changed.
 """
 
-import itertools
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
 import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr.archs.basicvsr import Step, thrifty
-from vsr.archs.blocks import pad_to_multiple, recomputed
+from vsr.archs.blocks import pad_to_multiple
 from vsr.archs.edvr import conv
-from vsr.archs.iart import BRANCHES, DROP_PATH, FRAMES, State, TransformerVSR, attend_padded, side_by_side
+from vsr.archs.iart import BRANCHES, DROP_PATH, FRAMES, TransformerVSR, attend_padded, side_by_side
+from vsr.archs.recurrent import chained, has_values
 from vsr.archs.spynet import BasicModule
 from vsr.archs.swinir import DropPath, Mlp
+from vsr.interfaces import Chunk, Features
 from vsr.ops.warp import flow_warp
 from vsr.ops.window_attention import position_bias
 from vsr.registry import NETWORKS
 
 PATCH = 8  # side in pixels of the patches that are moved as a whole to align frames
 TEMPERATURE = 2 / 3  # of the soft decisions in training
+# A SecondOrder state, followed by each block's ``Kept`` as a plain tuple.
+State = tuple[Tensor, Tensor | None, Tensor | None, list[tuple[Tensor, ...]]]
 
 
 class Kept(NamedTuple):
@@ -128,15 +130,15 @@ class MaskSwinBlock(nn.Module):
         """
         normed = self.norm1(x)
         attended = self.attn(torch.cat((self.norm1(others).flatten(3), normed), 3), self.shift)
-        mask = None
+        mask = chosen = None
         if before is not None and self.use_mask:
-            with torch.no_grad():
-                change = (normed - self.norm1(before.start)).abs()
-            mask = self.attn.predmask(change)
-        attended = computed_where(mask, self.attn.proj, attended, before and before.attended)
+            mask = self.attn.predmask((normed - self.norm1(before.start)).detach().abs())
+            if not self.training and has_values(mask):  # training needs all pixels for the gradient of the mask
+                chosen = mask[..., 0].nonzero(as_tuple=True)
+        attended = computed_where(mask, self.attn.proj, attended, before and before.attended, chosen)
         start = x
         x = x + self.drop_path(attended)
-        hidden = computed_where(mask, self._branch, x, before and before.hidden)
+        hidden = computed_where(mask, self._branch, x, before and before.hidden, chosen)
         return x + hidden, Kept(start.detach(), attended.detach(), hidden.detach()), mask
 
     def _branch(self, x: Tensor) -> Tensor:
@@ -145,16 +147,20 @@ class MaskSwinBlock(nn.Module):
 
 
 def computed_where(
-    mask: Tensor | None, layer: Callable[[Tensor], Tensor], x: Tensor, otherwise: Tensor | None
+    mask: Tensor | None,
+    layer: Callable[[Tensor], Tensor],
+    x: Tensor,
+    otherwise: Tensor | None,
+    chosen: tuple[Tensor, ...] | None = None,
 ) -> Tensor:
-    """Return ``layer(x)`` where the mask is 1, and ``otherwise`` where it is 0; without a mask ``layer(x)``
-    everywhere."""
+    """Return ``layer(x)`` where the mask is 1 or missing, and ``otherwise`` where it is 0.
+
+    With ``chosen``, the indices of the mask's ones, only these pixels are computed.
+    """
     if mask is None or otherwise is None:
         return layer(x)
-    # In training, for the mask's gradient, or if shapes must not depend on its values.
-    if torch.is_grad_enabled() or torch.compiler.is_compiling() or x.is_meta:
+    if chosen is None:
         return layer(x) * mask + otherwise * (1 - mask)
-    chosen = mask[..., 0] > 0
     out = otherwise.clone()
     out[chosen] = layer(x[chosen])
     return out
@@ -180,7 +186,7 @@ class MaskSwinLayer(nn.Module):
         """Map features (b, h, w, c) to the same shape; append each block's data for the next frame, and its mask."""
         start = x
         for block in self.residual_group["blocks"]:  # type: ignore[attr-defined]
-            x, own, mask = recomputed(block, x, others, before[len(kept)] if before and block.use_mask else None)
+            x, own, mask = block(x, others, before[len(kept)] if before and block.use_mask else None)
             kept.append(own)
             if mask is not None:
                 masks.append(mask)
@@ -219,7 +225,7 @@ class Backbone(nn.Module):
             present: (b, c, h, w).
             before: The blocks' data for the previous frame; empty for the first one.
         """
-        x = thrifty(self.normed, present)[:, :, :, 0]
+        x = self.normed(present)[:, :, :, 0]
         kept: list[Kept] = []
         masks: list[Tensor] = []
         for layer in self.layers:
@@ -263,7 +269,7 @@ class MIAVSR(TransformerVSR):
         scale: Output size / input size: 2, 3 or 4.
     """
 
-    checkpointed: tuple[type[nn.Module], ...] = (BasicModule, Step)
+    checkpointed = (MaskSwinBlock, BasicModule)  # not all of ``update``, which would list its masks twice
 
     def __init__(
         self,
@@ -301,49 +307,28 @@ class MIAVSR(TransformerVSR):
         self.patch_align = nn.ModuleDict(
             {b: Backbone(embed_dim, depths, num_heads, window_size[-1], use_mask=use_mask) for b in BRANCHES}
         )
-        self._add_upsampler(mid_channels, scale)
+        self.add_output_layers(mid_channels, scale)
         self.masks: list[Tensor] = []  # of the last forward pass, for the loss that limits the computed share
 
-    def between(
-        self, x: Tensor, states: Sequence[State | None], first: int, stop: int, total: int
-    ) -> tuple[Tensor | None, State]:
+    def propagate(self, x: Tensor, chunk: Chunk | None = None) -> Iterator[Tensor]:
         self.masks = []
-        return super().between(x, states, first, stop, total)
+        return super().propagate(x, chunk)
+
+    def update(
+        self, branch: str, features: Features, state: State | None, flow: Tensor | None
+    ) -> tuple[Features, State]:
+        backbone, present = self.patch_align[branch], features["feature"]
+        last, before, further, kept = state or (None, None, None, [])
+        near = far = present  # the first frame replaces the two previous ones, the second frame has the first twice
+        if last is not None and flow is not None:
+            near = far = moved_by_patches(last, flow)
+            if before is not None and further is not None:
+                far = moved_by_patches(before, chained(flow, further))
+        others = backbone.normed(far, near)  # type: ignore[operator]
+        feature, kept, masks = backbone(others, present, [Kept(*block) for block in kept])
+        self.masks += masks
+        return {"feature": feature}, (feature, last, flow, [tuple(block) for block in kept])
 
     def light(self, state: State) -> State:
         """Return a state without the data of the blocks, which are then computed once for all pixels."""
-        return state[:2]
-
-    def trunks(self) -> dict[str, nn.Module]:
-        """Return the module that each pass calls once per frame."""
-        return dict(self.patch_align.items())
-
-    def _propagate(
-        self, features: list[Tensor], flows: Tensor, branch: str, kept_on: torch.device, state: State | None
-    ) -> tuple[list[Tensor], State]:
-        backbone = self.patch_align[branch]
-        out: list[Tensor] = []
-        # features of the previous frame, of the one before it, and then the data of each block
-        last, before, *flat = state or [flows.new_zeros(())] * 2
-        kept = [Kept(*flat[i : i + 3]) for i in range(0, len(flat), 3)]
-        for i, stored in enumerate(features, flows.shape[1] + 1 - len(features)):
-            present = stored.to(flows.device)
-            near = flows[:, i - 1] if i > 0 else None
-            far = near + flow_warp(flows[:, i - 2], near) if i > 1 and near is not None else near
-            others = thrifty(self._aligned, present, last, last if i == 1 else before, near, far, branch)
-            before = last
-            last, kept, masks = backbone(others, present, kept)
-            self.masks += masks
-            out.append(last.to(kept_on))
-        return out, (last, before, *itertools.chain(*kept))
-
-    def _aligned(
-        self, present: Tensor, last: Tensor, before: Tensor, near: Tensor | None, far: Tensor | None, branch: str
-    ) -> Tensor:
-        """Move the features of the two previous frames by their flows; the first frame replaces both."""
-        moved = [
-            present if flow is None else moved_by_patches(feature, flow)
-            for feature, flow in ((before, far), (last, near))
-        ]
-        others: Tensor = self.patch_align[branch].normed(*moved)  # type: ignore[operator]
-        return others
+        return *state[:3], []

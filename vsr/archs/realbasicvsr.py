@@ -9,12 +9,15 @@ from collections.abc import Iterator
 import torch
 from torch import Tensor, nn
 
-from vsr.archs.basicvsr import BasicVSR, ConvResidualBlocks, State, Step, check_clip
+from vsr.archs.basicvsr import BasicVSR, ConvResidualBlocks
 from vsr.archs.blocks import check_counts, check_positive
-from vsr.archs.edvr import chosen_scale, conv, last_step
+from vsr.archs.edvr import chosen_scale, conv
+from vsr.archs.head import last_step
 from vsr.archs.parts import load_part
+from vsr.archs.recurrent import FlowGuidedNetwork, check_clip, has_values
+from vsr.archs.recurrent_compat import WithChunkMethods
 from vsr.archs.spynet import LEVELS, BasicModule, SpyNet
-from vsr.interfaces import Network
+from vsr.interfaces import Chunk
 from vsr.registry import NETWORKS
 
 MAX_PASSES = 3  # of the cleaning
@@ -47,19 +50,10 @@ class _SpyNet(SpyNet):
         if load_path is not None:
             load_part(self, load_path, prefix="spynet.", rename=_openmmlab_name)
             return
-        for parameter in self._last_layers():  # never trained: random weights would shift all features at every frame
+        for parameter in self.last_layers():  # never trained: random weights would shift all features at every frame
             nn.init.zeros_(parameter)
 
-    def along(self, clip: Tensor) -> tuple[Tensor, Tensor]:
-        """As SpyNet; on a CPU a flow that is 0, for want of weights, takes no time."""
-        known = clip.device.type == "cpu" and not torch.compiler.is_compiling()
-        if not known or any(parameter.any() for parameter in self._last_layers()):
-            return super().along(clip)
-        b, t, _, h, w = clip.shape
-        flow = clip.new_zeros(b, t - 1, 2, h, w, dtype=torch.promote_types(clip.dtype, torch.float32))
-        return flow, flow
-
-    def _last_layers(self) -> list[nn.Parameter]:
+    def last_layers(self) -> list[nn.Parameter]:
         """Return weights and biases of what each level ends in."""
         return [parameter for name, parameter in self.named_parameters() if ".basic_module.4." in name]
 
@@ -81,7 +75,7 @@ class _BasicVSR(BasicVSR):
     def __init__(
         self, *, num_feat: int, num_block: int, spynet_path: str | None, cpu_cache_length: int, scale: int
     ) -> None:
-        nn.Module.__init__(self)
+        FlowGuidedNetwork.__init__(self)
         self.scale = self.enlarges_by = scale
         self.num_feat, self.cpu_cache_length = num_feat, cpu_cache_length
         self.spynet = _SpyNet(load_path=spynet_path).requires_grad_(False)
@@ -92,7 +86,6 @@ class _BasicVSR(BasicVSR):
             self.upsample1 = _Upsample(num_feat, num_feat)
         self.upsample2 = _Upsample(num_feat, 64, last_step(scale))
         self.conv_hr, self.conv_last = conv(64, 64), conv(64, 3)
-        self.step = Step()
 
     # the names that BasicVSR's own methods use
     backward_trunk = property(lambda self: self.backward_resblocks)
@@ -101,8 +94,12 @@ class _BasicVSR(BasicVSR):
     upconv2 = property(lambda self: self.upsample2.upsample_conv)
 
 
+class Cleaning(nn.Sequential):
+    """Map frames (n, 3, h, w) to what removes their noise and blocks when it is added."""
+
+
 @NETWORKS.register
-class RealBasicVSRNet(Network):
+class RealBasicVSRNet(WithChunkMethods):
     """Real-world video super-resolution: cleans each frame, then enlarges the clip.
 
     The cleaning repeats up to three times, until it changes a clip by less than ``dynamic_refine_thres`` on average.
@@ -117,13 +114,13 @@ class RealBasicVSRNet(Network):
         spynet_pretrained: Pretrained weights of the optical flow network; None: zero flow, until a checkpoint of
             the whole network is loaded.
         is_fix_cleaning: Freeze the cleaning module.
-        is_sequential_cleaning: Clean frame by frame, which takes less memory.
+        is_sequential_cleaning: Clean frame by frame in training, too; that takes less memory.
         cpu_cache_length: Clips with more frames than this keep features and output in CPU memory.
         scale: Output size / input size: 2, 3 or 4.
     """
 
-    temporal = "clip"
-    checkpointed: tuple[type[nn.Module], ...] = (ConvResidualBlocks, BasicModule, Step)
+    branches, coupled = BasicVSR.branches, BasicVSR.coupled
+    checkpointed = (*BasicVSR.checkpointed, Cleaning)
     channels_last = True
     scale = 4
 
@@ -151,9 +148,8 @@ class RealBasicVSRNet(Network):
         if not 0 <= dynamic_refine_thres <= ONE_PASS:
             raise ValueError(f"dynamic_refine_thres: expected 0 to {ONE_PASS}, got {dynamic_refine_thres}.")
         self.threshold, self.is_sequential_cleaning = dynamic_refine_thres / 255, is_sequential_cleaning
-        self.image_cleaning = nn.Sequential(
-            ConvResidualBlocks(3, mid_channels, num_cleaning_blocks), conv(mid_channels, 3)
-        )
+        self.cpu_cache_length = cpu_cache_length
+        self.image_cleaning = Cleaning(ConvResidualBlocks(3, mid_channels, num_cleaning_blocks), conv(mid_channels, 3))
         if is_fix_cleaning:
             self.image_cleaning.requires_grad_(False)
         self.basicvsr = _BasicVSR(
@@ -165,51 +161,34 @@ class RealBasicVSRNet(Network):
         )
         self.cleaned: Tensor | None = None  # clips of the last forward pass in training, for their own loss
 
-    def forward(self, x: Tensor, return_lqs: bool = False) -> Tensor | tuple[Tensor, Tensor]:
+    def forward(self, x: Tensor, return_lqs: bool = False) -> Tensor | tuple[Tensor, Tensor]:  # type: ignore[override]
         """Map clips (b, t, 3, h, w), RGB in [0, 1], to (b, t, 3, s*h, s*w).
 
         ``return_lqs`` adds the cleaned clips, (b, t, 3, h, w), which have a loss of their own in training.
         """
-        check_clip(x)
-        cleaned, _ = self.clean(x)
-        self.cleaned = cleaned if self.training else None
-        out: Tensor = self.basicvsr(cleaned)
-        return (out, cleaned) if return_lqs else out
+        restored = super().forward(x)
+        if not return_lqs:
+            return restored
+        return restored, self.clean(x)[0] if self.cleaned is None else self.cleaned
 
-    def carry(
-        self, x: Tensor, state: tuple[Tensor, State] | None, keep: int, after: State | None = None
-    ) -> tuple[Tensor, tuple[Tensor, State]]:
-        """Continue a clip, see BasicVSR.carry; its first chunk decides how often the frames are cleaned."""
-        check_clip(x)
-        cleaned, passes = self.clean(x, None if state is None else state[0])
-        out, inner = self.basicvsr.carry(cleaned, None if state is None else state[1], keep, after)
-        return out, (passes, inner)
-
-    def stream(
-        self, x: Tensor, state: tuple[Tensor, State] | None, keep: int, *, skip: int = 0
-    ) -> Iterator[tuple[Tensor, tuple[Tensor, State]]]:
-        """See BasicVSR.stream."""
-        check_clip(x)
-        cleaned, passes = self.clean(x, None if state is None else state[0])
-        for out, inner in self.basicvsr.stream(cleaned, None if state is None else state[1], keep, skip=skip):
-            yield out, (passes, inner)
-
-    def trunks(self) -> dict[str, nn.Module]:
-        """Return the module that each pass calls once per frame."""
-        return self.basicvsr.trunks()
-
-    def look_back(self, x: Tensor, after: State | None) -> State:
-        """See BasicVSR.look_back.
+    def propagate(self, x: Tensor, chunk: Chunk | None = None) -> Iterator[Tensor]:
+        """Clean the frames, and pass them to BasicVSR. The first chunk decides how often all are cleaned.
 
         Raises:
-            ValueError: how often frames are cleaned depends on the whole clip.
+            ValueError: The chunk is ``exact``, but how often frames are cleaned depends on the whole clip.
         """
-        if 0 < self.threshold < 1:
+        check_clip(x)
+        if chunk is None:
+            cleaned, _ = self.clean(x)
+            self.cleaned = cleaned if self.training else None
+            return iter(self.basicvsr(cleaned).unbind(1))
+        if chunk.exact and 0 < self.threshold < 1:
             raise ValueError(
                 f"dynamic_refine_thres: expected {ONE_PASS}, got {255 * self.threshold:g}, with which the whole clip "
                 "decides how often its frames are cleaned. Restore it without `exact`, or clean once."
             )
-        return self.basicvsr.look_back(self.clean(x)[0], after)
+        cleaned, chunk.left["cleanings"] = self.clean(x, chunk.states.get("cleanings"))
+        return self.basicvsr.propagate(cleaned, chunk)
 
     def clean(self, x: Tensor, passes: Tensor | None = None) -> tuple[Tensor, Tensor]:
         """Return clips (b, t, 3, h, w) cleaned, and how many passes each took (b,).
@@ -230,12 +209,11 @@ class RealBasicVSRNet(Network):
                 active = active * (residue.detach().float().abs().flatten(1).mean(1) >= self.threshold)
             else:
                 active = (passes > number + 1).to(active)
-            if not (torch.compiler.is_compiling() or x.is_meta) and not active.any():
+            if has_values(x) and not active.any():
                 break
         return x, taken
 
     def _residue(self, x: Tensor) -> Tensor:
-        if self.is_sequential_cleaning:
-            return torch.stack([self.image_cleaning(frame) for frame in x.unbind(1)], 1)
-        residue: Tensor = self.image_cleaning(x.flatten(0, 1))
-        return residue.unflatten(0, x.shape[:2])
+        at_once = 1 if self.is_sequential_cleaning or not self.training else x.shape[1]
+        parts = [self.image_cleaning(part.flatten(0, 1)).unflatten(0, part.shape[:2]) for part in x.split(at_once, 1)]
+        return torch.cat(parts, 1)

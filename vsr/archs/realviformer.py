@@ -4,20 +4,21 @@ Features are only propagated forward in time, so a clip can be restored while it
 t frames, c feature channels, h w size of a level of the network.
 """
 
-from collections.abc import Callable, Iterator, Sequence
-from typing import Any, Literal
+from collections.abc import Sequence
+from typing import Literal
 
 import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr.archs.basicvsr import State, Step, Upsampler, check_clip, collected, thrifty
+from vsr.archs.basicvsr import warped
 from vsr.archs.blocks import check_counts, check_positive
-from vsr.archs.edvr import chosen_scale, conv, last_step
-from vsr.archs.spynet import LEVELS, BasicModule, SpyNet
-from vsr.ops.gate import gated_depthwise
-from vsr.ops.warp import flow_warp
-from vsr.ops.winograd import Conv2d
+from vsr.archs.edvr import chosen_scale, conv
+from vsr.archs.head import last_step
+from vsr.archs.recurrent import FlowGuidedNetwork
+from vsr.archs.spynet import LEVELS, SpyNet
+from vsr.interfaces import Features
+from vsr.ops.warp import flows_between
 from vsr.registry import NETWORKS
 
 NormType = Literal["BiasFree", "WithBias"]
@@ -96,7 +97,8 @@ class FeedForward(nn.Module):
         self.project_out = nn.Conv2d(hidden, dim, 1, bias=bias)
 
     def forward(self, x: Tensor) -> Tensor:
-        out: Tensor = self.project_out(gated_depthwise(self.dwconv, self.project_in(x)))
+        gate, value = self.dwconv(self.project_in(x)).chunk(2, 1)
+        out: Tensor = self.project_out(F.gelu(gate) * value)
         return out
 
 
@@ -115,16 +117,13 @@ class TransformerBlock(nn.Module):
         self.ffn = FeedForward(dim, expansion, bias=bias)
         self.squeeze = squeeze
         if squeeze > 1:
-            self.compress = Conv2d(dim, inner, 3, padding=1, bias=bias)
-            self.expand = Conv2d(inner, dim, 3, padding=1, bias=bias)
+            self.compress = nn.Conv2d(dim, inner, 3, padding=1, bias=bias)
+            self.expand = nn.Conv2d(inner, dim, 3, padding=1, bias=bias)
 
     def forward(self, x: Tensor) -> Tensor:
         attended = self.attn(self.norm1(self.compress(x) if self.squeeze > 1 else x))
         x = x + (self.expand(attended) if self.squeeze > 1 else attended)
-        return x + thrifty(self._fed_forward, x)  # type: ignore[no-any-return]
-
-    def _fed_forward(self, x: Tensor) -> Tensor:
-        out: Tensor = self.ffn(self.norm2(x))
+        out: Tensor = x + self.ffn(self.norm2(x))
         return out
 
 
@@ -136,7 +135,7 @@ class CrossAttention(nn.Module):
         self.temperature = nn.Parameter(torch.ones(num_heads, 1, 1))
         self.kv = nn.Conv2d(dim, 2 * dim, 1, bias=False)
         self.kv_dwconv = nn.Conv2d(2 * dim, 2 * dim, 3, padding=1, groups=2 * dim, bias=False)
-        self.q = Conv2d(dim, dim, 3, padding=1, bias=False)
+        self.q = nn.Conv2d(dim, dim, 3, padding=1, bias=False)
         self.project_out = nn.Conv2d(dim, dim, 1, bias=False)
 
     def forward(self, x: Tensor, other: Tensor) -> Tensor:
@@ -166,14 +165,11 @@ class Merge(nn.Module):
         )
         self.squeeze = squeeze
         if squeeze > 1:
-            self.compress_q = Conv2d(dim, inner, 3, padding=1, bias=False)
-            self.compress_kv = Conv2d(dim, inner, 3, padding=1, bias=False)
-            self.expand = Conv2d(inner, dim, 3, padding=1, bias=False)
+            self.compress_q = nn.Conv2d(dim, inner, 3, padding=1, bias=False)
+            self.compress_kv = nn.Conv2d(dim, inner, 3, padding=1, bias=False)
+            self.expand = nn.Conv2d(inner, dim, 3, padding=1, bias=False)
 
     def forward(self, present: Tensor, before: Tensor) -> Tensor:
-        return thrifty(self._merged, present, before)  # type: ignore[no-any-return]
-
-    def _merged(self, present: Tensor, before: Tensor) -> Tensor:
         if self.squeeze > 1:
             q, kv = self.norm_q(self.compress_q(present)), self.norm_kv(self.compress_kv(before))
             found = self.expand(self.attn(q, kv))
@@ -182,13 +178,6 @@ class Merge(nn.Module):
             found = self.attn(present, self.norm_kv(before))
         out: Tensor = self.ffn(torch.cat((present, self.norm_out(found)), 1))
         return out
-
-
-class KeptStep(Step):
-    """A step whose activations are kept, unless ``train.checkpoint_activations`` is set."""
-
-    def forward(self, function: Callable[..., Any], *args: Any) -> Any:
-        return function(*args)
 
 
 class NarrowSpyNet(SpyNet):
@@ -203,12 +192,12 @@ class NarrowSpyNet(SpyNet):
 
 def _resize(channels: int, factor: float, shuffle: nn.Module) -> nn.ModuleDict:
     """Return a convolution to ``factor`` times the channels, followed by a pixel shuffle or unshuffle."""
-    layers = nn.Sequential(Conv2d(channels, int(channels * factor), 3, padding=1, bias=False), shuffle)
+    layers = nn.Sequential(nn.Conv2d(channels, int(channels * factor), 3, padding=1, bias=False), shuffle)
     return nn.ModuleDict({"body": layers})
 
 
 @NETWORKS.register
-class RealViformer(Upsampler):
+class RealViformer(FlowGuidedNetwork):
     """Real-world video super-resolution by recurrent channel attention: each frame uses features of those before it.
 
     Args:
@@ -229,11 +218,8 @@ class RealViformer(Upsampler):
         scale: Output size / input size: 2, 3 or 4.
     """
 
-    temporal = "clip"
-    checkpointed: tuple[type[nn.Module], ...] = (TransformerBlock, Merge, BasicModule, Step)
-    passes = ("forward",)
-    context = 0
-    scale = 4
+    branches = ("forward",)
+    coupled = False
     size_multiple = 4
     min_size = 4
 
@@ -309,53 +295,25 @@ class RealViformer(Upsampler):
         self.decoder_level1 = blocks(num_blocks[0], 2, 0)
         self.refinement = blocks(num_blocks[3], 2, 0)
         self.compress = conv(2 * num_feat, num_feat, 1)
-        self._add_upsampler(num_feat, scale)
-        self.step = KeptStep()  # the feed-forward networks hold most of the memory here
+        self.add_output_layers(num_feat, scale)
         if scale == 4:  # the first step outputs twice the features
             self.upconv1 = conv(2 * num_feat, 4 * num_feat)
         else:
             self.upconv2 = conv(2 * num_feat, 64 * last_step(scale) ** 2)
 
-    def forward(self, x: Tensor) -> Tensor:
-        """Map clips (b, t, 3, h, w), RGB in [0, 1], sides multiples of 4, to (b, t, 3, s*h, s*w)."""
-        return self.carry(x, None, x.shape[1])[0]
+    def flows(self, x: Tensor) -> tuple[Tensor, None]:
+        return flows_between(self.spynet, x[:, 1:], x[:, :-1]), None
 
-    def carry(self, x: Tensor, state: State | None, keep: int) -> tuple[Tensor, State]:
-        """Continue a clip: restore the first ``keep`` frames of ``x``; the others are ignored.
+    def update(
+        self, branch: str, features: Features, state: Tensor | None, flow: Tensor | None
+    ) -> tuple[Features, Tensor]:
+        frame = features["frame"]
+        merged = self.attn_merge(self.shallow_extraction(frame), warped(state, flow, frame, self.num_feat))
+        detail = self._detail(merged)
+        return {"detail": detail}, self.compress(detail)
 
-        Args:
-            x: (b, n, 3, h, w), the next frames of the clip.
-            state: Returned by the call for the previous frames; None for the first ones.
-            keep: 1 to n.
-
-        Returns:
-            (b, keep, 3, s*h, s*w), and the last of these frames with its features.
-        """
-        return collected(self.stream(x, state, keep))
-
-    def stream(self, x: Tensor, state: State | None, keep: int, *, skip: int = 0) -> Iterator[tuple[Tensor, State]]:
-        """Yield the frames of ``carry`` from number ``skip`` on, one by one, each with the state after it."""
-        check_clip(x, self.size_multiple)
-        kept_on = torch.device("cpu") if x.shape[1] > self.cpu_cache_length else x.device
-        for i, frame in enumerate(x[:, :keep].unbind(1)):
-            if state is None:
-                feature = frame.new_zeros(frame.shape[0], self.num_feat, *frame.shape[2:])
-            else:
-                feature = flow_warp(state[1], self.spynet(frame, state[0]))
-            detail = self._detail(self.attn_merge(self.shallow_extraction(frame), feature))
-            state = (frame.clone(), self.compress(detail))
-            if i >= skip:
-                yield self._upsample(detail, frame).to(kept_on), state
-
-    def trunks(self) -> dict[str, nn.Module]:
-        """Return the module that each pass calls once per frame."""
-        return {"forward": self.refinement}
-
-    def between(
-        self, x: Tensor, states: Sequence[State | None], first: int, stop: int, total: int
-    ) -> tuple[Tensor, State]:
-        """Restore a part of a clip, see ``vsr.inference.exact.PassingNetwork``."""
-        return self.carry(x, states[0], x.shape[1])
+    def decode(self, features: Features) -> Tensor:
+        return self.enlarge(features["detail"], features["frame"])
 
     def _detail(self, feature: Tensor) -> Tensor:
         """Map features (b, c, h, w) through the U-Net to (b, 2c, h, w)."""

@@ -10,15 +10,11 @@ from torch import Tensor, nn
 
 from vsr.archs.parts import load_part
 from vsr.interfaces import Network
-from vsr.ops.warp import flow_warp
-from vsr.ops.winograd import Conv2d
+from vsr.ops.warp import flow_warp, flows_along
 from vsr.registry import NETWORKS
 
 LEVELS = 6
 COARSEST = 2 ** (LEVELS - 1)  # one pixel of the coarsest level is so many of the finest
-# Of a clip, no more pairs are computed at once than have so many pixels together: on a CPU their features shall stay
-# in the cache (all at once takes three times as long), on a GPU every batch costs launches.
-PAIR_PIXELS = {"cpu": 2**16, "cuda": 2**20}
 
 
 class BasicModule(nn.Module):
@@ -28,7 +24,7 @@ class BasicModule(nn.Module):
         super().__init__()
         layers: list[nn.Module] = []
         for inputs, outputs in ((8, 32), (32, 64), (64, 32), (32, 16), (16, 2)):
-            layers += [Conv2d(inputs, outputs, 7, padding=3), nn.ReLU()]
+            layers += [nn.Conv2d(inputs, outputs, 7, padding=3), nn.ReLU()]
         self.basic_module = nn.Sequential(*layers[:-1])
 
     def forward(self, x: Tensor) -> Tensor:
@@ -45,6 +41,7 @@ class SpyNet(Network):
 
     kind = "flow"
     checkpointed = (BasicModule,)
+    channels_last = True
     scale = 1
 
     mean: Tensor
@@ -80,22 +77,7 @@ class SpyNet(Network):
             Two tensors (b, t - 1, 2, h, w). Entry i of the first warps frame i onto frame i + 1 (for what
             travels forward in time), entry i of the second warps frame i + 1 onto frame i.
         """
-        b, t, _, h, w = clip.shape
-        if _is_mirrored(clip):  # the second half sees the first half's flows again, the other way round
-            there, back = self.along(clip[:, : t // 2 + 1])
-            return torch.cat((there, back[:, :-1].flip(1)), 1), torch.cat((back, there[:, :-1].flip(1)), 1)
-        step = max(1, PAIR_PIXELS.get(clip.device.type, 2**20) // (2 * b * h * w))
-        flows = [clip.new_zeros(2, b, 0, 2, h, w, dtype=torch.promote_types(clip.dtype, torch.float32))]
-        for first in range(0, t - 1, step):
-            frames = clip[:, first : first + step + 1]
-            pyramid = [level.unflatten(0, frames.shape[:2]) for level in self._pyramid(frames.flatten(0, 1))]
-            earlier, later = ([level[:, part] for level in pyramid] for part in (slice(None, -1), slice(1, None)))
-            levels = list(zip(earlier, later, strict=True))  # both directions in one batch
-            ref = [torch.cat((late, early)).flatten(0, 1) for early, late in levels]
-            supp = [torch.cat((early, late)).flatten(0, 1) for early, late in levels]
-            flows.append(self._between(ref, supp, (h, w)).unflatten(0, (2, b, -1)))
-        forward, backward = torch.cat(flows, 2)
-        return forward, backward
+        return flows_along(self, clip)
 
     def _pyramid(self, images: Tensor) -> list[Tensor]:
         """Normalise (n, 3, h, w), enlarge it to multiples of 32, and return its levels, the coarsest first."""
@@ -125,17 +107,3 @@ class SpyNet(Network):
             return flow
         flow = F.interpolate(flow, size=size, mode="bilinear", align_corners=False)
         return torch.stack((flow[:, 0] * (size[1] / w), flow[:, 1] * (size[0] / h)), 1)
-
-
-def _is_mirrored(clip: Tensor) -> bool:
-    """Whether the clip's second half is its first in reverse, as training on short clips extends them.
-
-    Not asked where the answer would have to be fetched from a GPU that the host runs ahead of, nor in a
-    graph that is to serve any clip: then more is computed, with the same result.
-    """
-    half = clip.shape[1] // 2
-    if clip.shape[1] % 2 or half < 2 or torch.compiler.is_compiling() or clip.is_meta:
-        return False
-    if clip.is_cuda and torch.is_grad_enabled():
-        return False
-    return torch.equal(clip[:, 0], clip[:, -1]) and torch.equal(clip[:, :half], clip[:, half:].flip(1))

@@ -1,11 +1,19 @@
-"""Backward warping: moving an image or features by an optical flow."""
+"""Backward warping: moving an image or features by an optical flow; and the flows between the frames of a clip."""
+
+import functools
+from collections.abc import Callable
 
 import torch
 import torch.nn.functional as F
 from torch import Tensor
+from torch._subclasses.fake_tensor import is_fake
 
 MODES = ("bilinear", "nearest", "bicubic")
 PADDINGS = ("zeros", "border", "reflection")
+# Of a clip, no more pairs are computed at once than have so many pixels together: on a CPU their features shall stay
+# in the cache (all at once takes three times as long), on a GPU every batch costs launches.
+PAIR_PIXELS = {"cpu": 2**16, "cuda": 2**20}
+Estimator = Callable[[Tensor, Tensor], Tensor]  # two images to the flow that warps the second onto the first
 
 
 def flow_warp(x: Tensor, flow: Tensor, interp_mode: str = "bilinear", padding_mode: str = "zeros") -> Tensor:
@@ -37,18 +45,60 @@ def flow_warp(x: Tensor, flow: Tensor, interp_mode: str = "bilinear", padding_mo
         )
     height, width = x.shape[2:]
     dtype = torch.promote_types(torch.promote_types(x.dtype, flow.dtype), torch.float32)
-    flow = flow.to(dtype)
-    places_x = flow[:, 0] + torch.arange(width, device=x.device, dtype=dtype)
-    places_y = flow[:, 1] + torch.arange(height, device=x.device, dtype=dtype)[:, None]
-    if padding_mode == "reflection":  # the only mode for which grid_sample's two scales really differ
-        grid = [2 * p / max(n - 1, 1) - 1 for p, n in ((places_x, width), (places_y, height))]
-    else:  # this scale also works if a side is one pixel
-        grid = [(2 * p + 1) / n - 1 for p, n in ((places_x, width), (places_y, height))]
-    warped = F.grid_sample(
-        x.to(dtype),
-        torch.stack(grid, -1),
-        mode=interp_mode,
-        padding_mode=padding_mode,
-        align_corners=padding_mode == "reflection",
-    )
-    return warped.to(x.dtype)
+    at_corners = padding_mode == "reflection"  # the only mode for which grid_sample's two scales really differ
+    in_graph = torch.compiler.is_compiling() or torch.jit.is_tracing() or is_fake(flow)  # type: ignore[attr-defined]
+    grid, step = (_grid if in_graph else _kept_grid)(height, width, at_corners, dtype, x.device)
+    places = torch.addcmul(grid, flow.to(dtype), step).permute(0, 2, 3, 1)
+    return F.grid_sample(x.to(dtype), places, interp_mode, padding_mode, at_corners).to(x.dtype)
+
+
+def _grid(height: int, width: int, at_corners: bool, dtype: torch.dtype, device: torch.device) -> tuple[Tensor, Tensor]:
+    """Return the positions (2, h, w) of the pixels for ``grid_sample``, and the distance (2, 1, 1) between two."""
+    axes, steps = [], []
+    for side in (width, height):
+        span, index = max(side - 1, 1) if at_corners else side, torch.arange(side, device=device, dtype=dtype)
+        axes.append((2 * index + (0 if at_corners else 1)) / span - 1)
+        steps.append(index.new_full((1, 1), 2.0) / span)
+    return torch.stack((axes[0].expand(height, width), axes[1][:, None].expand(height, width))), torch.stack(steps)
+
+
+@functools.lru_cache(maxsize=16)  # the levels of SpyNet, and the features, in training and validation
+def _kept_grid(
+    height: int, width: int, at_corners: bool, dtype: torch.dtype, device: torch.device
+) -> tuple[Tensor, Tensor]:
+    with torch.inference_mode(False):  # later calls may train
+        return _grid(height, width, at_corners, dtype, device)
+
+
+def flows_between(estimate: Estimator, ref: Tensor, supp: Tensor) -> Tensor:
+    """Return the flows (b, t, 2, h, w) that warp the frames ``supp`` onto the frames ``ref``, both (b, t, c, h, w)."""
+    b, t, _, h, w = ref.shape
+    if t == 0:
+        return ref.new_zeros(b, 0, 2, h, w, dtype=torch.promote_types(ref.dtype, torch.float32))
+    step = max(1, PAIR_PIXELS.get(ref.device.type, PAIR_PIXELS["cuda"]) // (b * h * w))
+    pairs = ((ref[:, i : i + step].flatten(0, 1), supp[:, i : i + step].flatten(0, 1)) for i in range(0, t, step))
+    return torch.cat([estimate(*pair).unflatten(0, (b, -1)) for pair in pairs], 1)
+
+
+def flows_along(estimate: Estimator, clip: Tensor) -> tuple[Tensor, Tensor]:
+    """Return the flows (b, t - 1, 2, h, w) that warp each frame of clips onto the next one, and the reverse ones."""
+    b, t, _, h, w = clip.shape
+    if _is_mirrored(clip):  # the second half sees the first half's flows again, the other way round
+        there, back = flows_along(estimate, clip[:, : t // 2 + 1])
+        return torch.cat((there, back[:, :-1].flip(1)), 1), torch.cat((back, there[:, :-1].flip(1)), 1)
+    earlier, later = clip[:, :-1], clip[:, 1:]
+    if 2 * b * (t - 1) * h * w > PAIR_PIXELS.get(clip.device.type, PAIR_PIXELS["cuda"]):
+        return flows_between(estimate, later, earlier), flows_between(estimate, earlier, later)
+    both = flows_between(estimate, torch.cat((later, earlier)), torch.cat((earlier, later)))
+    return both[:b], both[b:]
+
+
+def _is_mirrored(clip: Tensor) -> bool:
+    """Whether the clip's second half is its first in reverse, as training on short clips extends them.
+
+    Only asked on a CPU, and not in a graph that is to serve any clip: elsewhere more is computed, with the same result.
+    """
+    half = clip.shape[1] // 2
+    if clip.shape[1] % 2 or half < 2 or torch.compiler.is_compiling() or clip.device.type != "cpu":
+        return False
+    return torch.equal(clip[:, 0], clip[:, -1]) and torch.equal(clip[:, :half], clip[:, half:].flip(1))
