@@ -173,13 +173,27 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
     "vsr.config": {"FMANET_LOSSES": "vsr.models.fmanet_options:FMANET_LOSSES"},
     "vsr.data.loading.bad_samples": {"TOLD": ":SHOWN"},
     "vsr.engine.experiments.originals": {"Source": ":PictureSeries"},
+    "vsr.engine.reports.comparison": {"Clip": ":Frames"},
     "vsr.engine.reports.report": {"LARGEST_PNG": "vsr.engine.reports.report_page:LARGEST_PNG"},
     "vsr.engine.reports.visdom_plots": {"WAITING": "vsr.engine.reports.sender:WAITING"},
+    "vsr.jobs.clips": {
+        "PART": ":SEGMENT",
+        "Source": "vsr.engine.reports.comparison:Frames",
+        "Target": ":Sink",
+        "parts_of": ":segments_of",
+    },
+    "vsr.jobs.photos": {"Job": ":PhotoTask"},
+    "vsr.jobs.video": {"compare_videos": "vsr.jobs.extras:compare_videos"},
+    "vsr.ops.deform_conv": {
+        "ARGUMENTS": "vsr.ops.deform_definition:ARGUMENTS",
+        "BLOCK_BYTES": "vsr.ops.deform_definition:BLOCK_BYTES",
+    },
     "vsr.prepare.check_names": {"Tell": ":Report"},
     "vsr.prepare.jobs": {"script_arguments": "vsr.cli.data.shared:add_work"},
     "vsr.prepare.reds": {"MAX_SAID": ":MAX_NAMED"},
     "vsr.prepare.subimages": {"grid_arguments": "vsr.cli.data.shared:grid_arguments"},
     "vsr.prepare.vimeo90k": {"MAX_SAID": ":MAX_NAMED"},
+    "vsr.processes.work_queue": {"claim_parts": ":claim_segments"},
 }
 
 
