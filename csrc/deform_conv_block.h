@@ -31,6 +31,13 @@
 #define VSR_UNROLL_BY(n)
 #endif
 
+// The tensor cores of capability 7.5 multiply only float16: there the other types take the ordinary cores.
+#if (defined(__CUDA_ARCH__) && __CUDA_ARCH__ < 800) || defined(VSR_EMULATED_TURING)
+#define VSR_AMPERE 0
+#else
+#define VSR_AMPERE 1
+#endif
+
 namespace vsr::cuda {
 
 // ---- phases ---------------------------------------------------------------------------------------------------------
@@ -103,7 +110,13 @@ VSR_DEVICE float to_float(BFloat16 v) { return __bfloat162float(v); }
 VSR_DEVICE float to_float(Half v) { return __half2float(v); }
 VSR_DEVICE void from_float(float v, BFloat16& to) { to = __float2bfloat16_rn(v); }
 VSR_DEVICE void from_float(float v, Half& to) { to = __float2half_rn(v); }
+#if VSR_AMPERE
+using Tf32Operand = nvcuda::wmma::precision::tf32;
 VSR_DEVICE float round_to_tf32(float v) { return nvcuda::wmma::__float_to_tf32(v); }
+#else
+using Tf32Operand = void;
+VSR_DEVICE float round_to_tf32(float v) { return v; }
+#endif
 #else
 using BFloat16 = c10::BFloat16;
 using Half = c10::Half;
@@ -130,12 +143,12 @@ struct Fp32 {
 };
 struct Tf32 {
   using Element = float;
-  static constexpr bool kTensorCores = true;
+  static constexpr bool kTensorCores = VSR_AMPERE;
   static VSR_DEVICE float make(float v) { return round_to_tf32(v); }
 };
 struct Bf16 {
   using Element = BFloat16;
-  static constexpr bool kTensorCores = true;
+  static constexpr bool kTensorCores = VSR_AMPERE;
   static VSR_DEVICE BFloat16 make(float v) {
     BFloat16 r;
     from_float(v, r);
@@ -241,9 +254,10 @@ VSR_DEVICE void add(float* to, const float (&v)[N]) {
 template <typename Math, int M, int N, bool kColumnsOfA, bool = Math::kTensorCores>
 struct Product;
 
-// float32 on the ordinary cores: each thread has kRows rows by four neighbouring columns.
+// On the ordinary cores: each thread has kRows rows by four neighbouring columns.
 template <typename Math, int M, int N, bool kColumnsOfA>
 struct Product<Math, M, N, kColumnsOfA, false> {
+  using Element = typename Math::Element;
   static constexpr int kAcross = N / 4, kDown = kThreads / kAcross, kRows = M / kDown;
   static constexpr int kRun = kColumnsOfA ? (kRows < 4 ? kRows : 4) : 1;  // rows of a thread that are neighbours
   static_assert(kDown * kAcross == kThreads && kRows * kDown == M && kRows % kRun == 0);
@@ -264,15 +278,15 @@ struct Product<Math, M, N, kColumnsOfA, false> {
       for (int c = 0; c < 4; ++c) s.sum[r][c] = 0;
   }
 
-  static VSR_DEVICE void multiply(int thread, State& s, const float* a, int lda, const float* b, int ldb, int k) {
+  static VSR_DEVICE void multiply(int thread, State& s, const Element* a, int lda, const Element* b, int ldb, int k) {
     const int column = across(thread) * 4;
     if constexpr (kColumnsOfA) {
       VSR_UNROLL_BY(4)
       for (int i = 0; i < k; ++i) {
-        const Vector<float, 4> from_b = vector_at<4>(b + i * ldb + column);
+        const Vector<Element, 4> from_b = vector_at<4>(b + i * ldb + column);
         VSR_UNROLL
         for (int r = 0; r < kRows; r += kRun) {
-          const Vector<float, kRun> from_a = vector_at<kRun>(a + i * lda + row(thread, r));
+          const Vector<Element, kRun> from_a = vector_at<kRun>(a + i * lda + row(thread, r));
           VSR_UNROLL
           for (int n = 0; n < kRun; ++n) add_row(s.sum[r + n], from_a.at[n], from_b);
         }
@@ -280,12 +294,12 @@ struct Product<Math, M, N, kColumnsOfA, false> {
     } else {
       VSR_UNROLL_BY(2)
       for (int i = 0; i < k; i += 4) {
-        Vector<float, 4> from_b[4];
+        Vector<Element, 4> from_b[4];
         VSR_UNROLL
         for (int n = 0; n < 4; ++n) from_b[n] = vector_at<4>(b + (i + n) * ldb + column);
         VSR_UNROLL
         for (int r = 0; r < kRows; ++r) {
-          const Vector<float, 4> from_a = vector_at<4>(a + row(thread, r) * lda + i);
+          const Vector<Element, 4> from_a = vector_at<4>(a + row(thread, r) * lda + i);
           VSR_UNROLL
           for (int n = 0; n < 4; ++n) add_row(s.sum[r], from_a.at[n], from_b[n]);
         }
@@ -306,9 +320,9 @@ struct Product<Math, M, N, kColumnsOfA, false> {
   }
 
  private:
-  static VSR_DEVICE void add_row(float (&sum)[4], float a, const Vector<float, 4>& b) {
+  static VSR_DEVICE void add_row(float (&sum)[4], Element a, const Vector<Element, 4>& b) {
     VSR_UNROLL
-    for (int c = 0; c < 4; ++c) sum[c] += a * b.at[c];
+    for (int c = 0; c < 4; ++c) sum[c] += to_float(a) * to_float(b.at[c]);
   }
 };
 
@@ -325,7 +339,7 @@ struct Product<Math, M, N, kColumnsOfA, true> {
   static VSR_DEVICE int first_column(int thread) { return thread / 32 % kWarpsAcross * kAcross * 16; }
 
 #if defined(__CUDACC__)
-  using Operand = std::conditional_t<sizeof(Element) == 4, nvcuda::wmma::precision::tf32, Element>;
+  using Operand = std::conditional_t<sizeof(Element) == 4, Tf32Operand, Element>;
   using OrderOfA = std::conditional_t<kColumnsOfA, nvcuda::wmma::col_major, nvcuda::wmma::row_major>;
   using A = nvcuda::wmma::fragment<nvcuda::wmma::matrix_a, 16, 16, kDepth, Operand, OrderOfA>;
   using B = nvcuda::wmma::fragment<nvcuda::wmma::matrix_b, 16, 16, kDepth, Operand, nvcuda::wmma::row_major>;

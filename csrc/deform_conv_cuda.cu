@@ -1,5 +1,6 @@
-// The deformable convolution on CUDA GPUs: torch.ops.vsr.modulated_deform_conv2d and its backward. Checks, memory and
-// launches are here; the kernels are in deform_conv_tiles.h. vsr/ops/deform_conv.py is the definition.
+// The deformable convolution on CUDA GPUs: torch.ops.vsr.modulated_deform_conv2d_cuda and its backward. Checks, memory
+// and launches are here; the kernels are in deform_conv_tiles.h. vsr/ops/deform_conv.py is the definition, and
+// vsr/ops/deform_choice.py decides whether these operators run.
 //
 // Types: float32, bfloat16, float16; sums are float32. offset and mask: any floating type, any strides. With
 // VSR_CUDA_TF32=1 in the environment float32 is multiplied by the tensor cores as tf32, with 10 bits of fraction; with 0,
@@ -62,7 +63,7 @@ class Device {
     stream_ = static_cast<cudaStream_t>(stream);
   }
 
-  int processors() const { return processors_; }
+  Limits limits() const { return {processors_, size_t(shared_)}; }
 
   template <typename Kernel>
   void launch(const typename Kernel::Params& params, int64_t blocks, size_t shared) const {
@@ -93,7 +94,9 @@ int number_from_environment(const char* name, int otherwise) {
 class Device {
  public:
   explicit Device(const Tensor&) {}
-  int processors() const { return number_from_environment("VSR_EMULATED_PROCESSORS", 2); }
+  Limits limits() const {
+    return {number_from_environment("VSR_EMULATED_PROCESSORS", 2), size_t(VSR_AMPERE ? 99 : 64) << 10};
+  }
 
   template <typename Kernel>
   void launch(const typename Kernel::Params& params, int64_t blocks, size_t shared) const {
@@ -257,26 +260,29 @@ Tensor pack_weight(const Device& device, const Tensor& weight, const Problem& pr
 // ---- the ops --------------------------------------------------------------------------------------------------------
 
 template <typename Math>
-Tensor run_forward(const Device& device, const Call& call, const std::optional<Tensor>& bias) {
+Tensor run_forward(const Device& device, const Call& call, const std::optional<Tensor>& bias, bool compact) {
   using Element = typename Math::Element;
   constexpr int kBytes = sizeof(Element), kVector = 16 / kBytes;
   const Geometry& g = call.g;
   Tensor out = empty(call.x, {g.batch, g.out_channels, g.out_h, g.out_w}, call.x.scalar_type(), format_of(call.x));
   if (out.numel() == 0) return out;
-  const ForwardPlan plan = plan_forward(g, kBytes, device.processors());
+  const ForwardPlan plan = plan_forward(g, kBytes, device.limits(), compact);
   const Tensor image = channels_last<Element>(device, call.x, g);
   const Tensor weight = pack_weight<Math, true>(device, call.weight, plan.problem, plan.packing);
   const Inputs in = call.inputs(plan.problem, plan.tiling, plan.offset_groups, image.const_data_ptr());
-  const size_t shared =
-      forward_shared<kBytes>(plan.pixels, plan.outputs, plan.problem.width, plan.offset_groups).bytes;
 
   const auto launch = [&]<typename Kernel>() {
     device.launch<Kernel>({in, plan.packing, int32_t(plan.out_tiles), weight.const_data_ptr(),
                            bias ? bias->const_data_ptr() : nullptr, output_of(out)},
-                          plan.blocks, shared);
+                          plan.blocks, plan.shared);
   };
   if (!plan.vectors) {
     launch.template operator()<Forward<Math, 64, 64, kNarrowChunk, 1>>();
+  } else if (plan.problem.width == kNarrowChunk) {
+    if constexpr (kBytes == 4) {
+      if (plan.pixels == 64) launch.template operator()<Forward<Math, 64, 64, kNarrowChunk, kVector>>();
+      if (plan.pixels == 32) launch.template operator()<Forward<Math, 32, 64, kNarrowChunk, kVector>>();
+    }
   } else if (plan.outputs == 128) {
     launch.template operator()<Forward<Math, 64, 128, kWideChunk, kVector>>();
   } else if (plan.pixels == 64) {
@@ -329,7 +335,7 @@ Gradients run_backward(const Device& device, const Call& call, const Tensor& gra
   if (grad.numel() == 0) {
     for (Tensor* t : {&grad_offset, &grad_mask, &grad_weight}) torch::stable::zero_(*t);
   } else {
-    const BackwardPlan plan = plan_backward(g, sizeof(Element), device.processors());
+    const BackwardPlan plan = plan_backward(g, sizeof(Element), device.limits());
     const Tensor image = channels_last<Element>(device, call.x, g);
     const Inputs in = call.inputs(plan.problem, plan.tiling, plan.offset_groups, image.const_data_ptr());
     const auto run = plan.vectors ? run_gradients<Math, kWideChunk, kVector> : run_gradients<Math, kNarrowChunk, 1>;
@@ -360,13 +366,13 @@ auto dispatch(const Tensor& x, F f) {
     case ScalarType::Half:
       return f.template operator()<Fp16>();
     default:
-      STD_TORCH_CHECK(false, "x: expected float32, bfloat16 or float16 on a GPU. Set VSR_OPS=off for any other type.");
+      STD_TORCH_CHECK(false, "x: expected float32, bfloat16 or float16.");
   }
 }
 
 Tensor forward(const Tensor& x, const Tensor& offset, const std::optional<Tensor>& mask, const Tensor& weight,
                const std::optional<Tensor>& bias, const Ints& stride, const Ints& padding, const Ints& dilation,
-               int64_t groups, int64_t deform_groups) {
+               int64_t groups, int64_t deform_groups, bool compact) {
   const Device device(x);
   const Call call(x, offset, mask, weight, geometry_of(x, weight, stride, padding, dilation, groups, deform_groups));
   std::optional<Tensor> line;
@@ -375,7 +381,7 @@ Tensor forward(const Tensor& x, const Tensor& offset, const std::optional<Tensor
     STD_TORCH_CHECK(bias->scalar_type() == x.scalar_type(), "bias: expected the type of x.");
     line = torch::stable::contiguous(*bias);
   }
-  return dispatch(x, [&]<typename Math>() { return run_forward<Math>(device, call, line); });
+  return dispatch(x, [&]<typename Math>() { return run_forward<Math>(device, call, line, compact); });
 }
 
 Gradients backward(const Tensor& grad, const Tensor& x, const Tensor& offset, const std::optional<Tensor>& mask,
@@ -396,6 +402,6 @@ STABLE_TORCH_LIBRARY_IMPL(vsr, CUDA, m) {
 #else
 STABLE_TORCH_LIBRARY_IMPL(vsr, CPU, m) {
 #endif
-  m.impl("modulated_deform_conv2d", TORCH_BOX(&vsr::cuda::forward));
-  m.impl("modulated_deform_conv2d_backward", TORCH_BOX(&vsr::cuda::backward));
+  m.impl("modulated_deform_conv2d_cuda", TORCH_BOX(&vsr::cuda::forward));
+  m.impl("modulated_deform_conv2d_backward_cuda", TORCH_BOX(&vsr::cuda::backward));
 }

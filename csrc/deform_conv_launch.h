@@ -21,6 +21,7 @@ constexpr int kGradientPixels = 64;   // tile of the backward kernels
 constexpr int kGradientOutputs = 64;  // output channels of a block of the weight gradient
 constexpr int kMaxSlice = 128;        // output channels that the data gradient holds at a time
 constexpr int kBlocksPerProcessor = 4;
+constexpr size_t kCompactBytes = 32 << 10;      // of shared memory of the compact tiling
 constexpr int64_t kMaxBlocks = 2147483647;      // of gridDim.x
 constexpr int64_t kMaxPartialBytes = 16 << 20;  // of the partial sums of the weight gradient
 
@@ -203,6 +204,12 @@ inline bool whole_vectors(const Geometry& g, int bytes) {
   return g.in_channels / g.groups % vector == 0 && g.in_channels / g.deform_groups % vector == 0;
 }
 
+// What a launch may use of a GPU.
+struct Limits {
+  int processors;
+  size_t shared;  // bytes of a block: 64 KB on capability 7.5, 99 KB or more on newer ones
+};
+
 struct ForwardPlan {
   bool vectors;
   int pixels, outputs;  // of a tile: 32 x 64, 64 x 64 or 64 x 128
@@ -212,26 +219,40 @@ struct ForwardPlan {
   Tiling tiling;
   Packing packing;  // rows: input channels, columns: output channels
   int64_t blocks;
+  size_t shared;  // bytes of a block
 };
 
 // Small tiles where larger ones would leave processors idle; 128 output channels, which are sampled once instead of
-// twice, where there are that many and enough blocks.
-inline ForwardPlan plan_forward(const Geometry& g, int bytes, int processors) {
+// twice, where there are that many and enough blocks. `compact`: float32 in narrow chunks, which take more barriers but
+// let three blocks share a processor instead of one.
+inline ForwardPlan plan_forward(const Geometry& g, int bytes, Limits limits, bool compact) {
   ForwardPlan f{};
   f.vectors = whole_vectors(g, bytes);
-  f.problem = make_problem(g, f.vectors ? kWideChunk : kNarrowChunk);
+  compact = compact && bytes == 4;
+  f.problem = make_problem(g, f.vectors && !compact ? kWideChunk : kNarrowChunk);
   f.offset_groups = most_offset_groups(f.problem);
   f.pixels = 64;
   f.outputs = 64;
   const auto blocks = [&](int pixels, int outputs) {
     return tile_outputs(g, pixels).count * g.groups * divide_up(f.problem.group_out, outputs);
   };
-  if (f.vectors && f.problem.group_out > 64 && blocks(64, 128) >= 2 * processors) f.outputs = 128;
-  if (f.vectors && blocks(64, 64) < 2 * processors) f.pixels = 32;
+  const auto shared = [&](int pixels, int outputs) {
+    return (bytes == 4 ? forward_shared<4> : forward_shared<2>)(pixels, outputs, f.problem.width, f.offset_groups).bytes;
+  };
+  const auto suits = [&](int pixels, int outputs) {
+    return blocks(pixels, outputs) >= 2 * limits.processors &&
+           shared(pixels, outputs) <= (compact ? kCompactBytes : limits.shared);
+  };
+  if (f.vectors && !compact && f.problem.group_out > 64 && suits(64, 128)) {
+    f.outputs = 128;
+  } else if (f.vectors && !suits(64, 64)) {
+    f.pixels = 32;
+  }
   f.tiling = tile_outputs(g, f.pixels);
   f.out_tiles = divide_up(f.problem.group_out, f.outputs);
   f.packing = {int64_t(f.problem.parts) * f.problem.width, f.out_tiles * f.outputs};
   f.blocks = blocks(f.pixels, f.outputs);
+  f.shared = shared(f.pixels, f.outputs);
   return f;
 }
 
@@ -251,16 +272,19 @@ struct BackwardPlan {
   int64_t weight_blocks;
 };
 
-inline BackwardPlan plan_backward(const Geometry& g, int bytes, int processors) {
+inline BackwardPlan plan_backward(const Geometry& g, int bytes, Limits limits) {
   BackwardPlan b{};
   b.vectors = whole_vectors(g, bytes);
   b.problem = make_problem(g, b.vectors ? kWideChunk : kNarrowChunk);
   b.offset_groups = most_offset_groups(b.problem);
   b.tiling = tile_outputs(g, kGradientPixels);
   const Problem& p = b.problem;
-  const int64_t wanted = int64_t(kBlocksPerProcessor) * processors;
+  const int64_t wanted = int64_t(kBlocksPerProcessor) * limits.processors;
 
   b.slice = int(std::min<int64_t>(kMaxSlice, round_up(p.group_out, 16)));
+  const auto shared = bytes == 4 ? data_shared<4> : data_shared<2>;
+  while (b.slice > 16 && shared(p.width, b.offset_groups, b.slice).bytes > limits.shared)
+    b.slice = int(round_up(b.slice / 2, 16));
   b.slices = int(divide_up(p.group_out, b.slice));
   b.packing = {int64_t(b.slice) * b.slices, int64_t(p.parts) * p.width};
   b.tap_shares = int(std::clamp<int64_t>(divide_up(wanted, std::max<int64_t>(1, b.tiling.count)), 1, p.taps));

@@ -193,7 +193,7 @@ def test_a_gpu_machine_is_described(tmp_path: Path, monkeypatch: pytest.MonkeyPa
 
     monkeypatch.setattr(torch.cuda, "is_available", lambda: False)
     monkeypatch.setenv("TORCH_CUDA_ARCH_LIST", "7.5 8.0 9.0+PTX")
-    assert doctor.gpu_kernels().endswith("vsr: none loaded; would be compiled for 8.0 9.0+PTX")
+    assert doctor.gpu_kernels().endswith("vsr: none loaded; would be compiled for 7.5 8.0 9.0+PTX")
 
     with tf32(False):
         assert doctor.tf32_state().startswith("products off, convolutions off, kernels off, until")

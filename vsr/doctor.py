@@ -25,8 +25,9 @@ from torch import Tensor
 
 import vsr
 from vsr.cli.main import run_command
-from vsr.ops import build, deform_conv, gate, library, naf_block, window_attention, winograd
+from vsr.ops import build, deform_choice, deform_conv, gate, library, naf_block, window_attention, winograd
 from vsr.ops.build import BuildError
+from vsr.ops.deform_trial import PRECISIONS
 from vsr.processes import network_interface as interfaces
 from vsr.utils.files import cache_root
 from vsr.utils.precision import full_float32, tf32_allowed
@@ -315,16 +316,52 @@ def text(report: dict[str, Any]) -> str:
         table.append(tuple(cells))
     lines += ["", *aligned(table)]
     lines += ["", *dict.fromkeys(f"{row['device']}: {row['path']}, {row['why']}" for row in report["ops"])]
+    lines += [line for device, verdict in report["trials"].items() for line in trial_table(device, verdict)]
     lines += [f"PROBLEM: {problem}" for problem in report["problems"]]
     return "\n".join(lines)
 
 
 def examination() -> dict[str, Any]:
     """Return what is installed, what each operator runs, and the problems."""
-    with full_float32():  # otherwise definitions with convolutions would differ on GPUs
-        rows = [examine(device, case) for device in devices() for case in cases(device)]
-    problems = list(dict.fromkeys(row["problem"] for row in rows if row["problem"]))
-    return {"installed": installed(), "ops": rows, "problems": problems}
+    cpu, *gpus = devices()
+    # First, while this process does not hold the GPU: some admit only one.
+    trials = {str(gpu): deform_choice.verdict(gpu, again=True) for gpu in gpus if library.mode() != "off"}
+    with full_float32():
+        rows = [examine(cpu, case) for case in cases(cpu)]
+    problems = [row["problem"] for row in rows if row["problem"]] + [gpu_problem(gpu) for gpu in gpus]
+    problems += [f"{gpu}: {fault}" for gpu, verdict in trials.items() for fault in deform_choice.faults(verdict)]
+    return {
+        "installed": installed(),
+        "ops": rows,
+        "trials": trials,
+        "problems": list(dict.fromkeys(filter(None, problems))),
+    }
+
+
+def gpu_problem(device: torch.device) -> str:
+    """Return why torch cannot compute on a GPU, or why VSR_OPS=require fails on it."""
+    try:
+        torch.ones(1, device=device).add(1).item()
+        if device.type == "cuda":
+            library.load("cuda", "modulated_deform_conv2d")
+    except library.LibraryError as error:
+        return str(error)
+    except RuntimeError as error:
+        return (
+            f"{device}: torch {torch.__version__} cannot compute on it ({str(error).splitlines()[0]}). "
+            "Install a build of torch for this GPU, or set VSR_DEVICE=cpu"
+        )
+    return ""
+
+
+def trial_table(device: str, verdict: deform_choice.Verdict) -> list[str]:
+    """Return the lines that show the times of the deformable convolutions on a GPU, and which of them runs."""
+    table = [("ms", *PRECISIONS)]
+    for name, results in verdict.items():
+        times = (results.get(precision, "-") for precision in PRECISIONS)
+        table.append((name, *(f"{ms:.2f}" if isinstance(ms, float) else ms if ms == "-" else "fails" for ms in times)))
+    chosen = deform_choice.describe({precision: deform_choice.ranking(verdict, precision) for precision in PRECISIONS})
+    return ["", f"deformable convolution on {device}: {chosen}", *aligned(table)]
 
 
 def measure_gpu() -> int:

@@ -46,17 +46,16 @@ void chunk(const int64_t* g, int width, int tap, int group, int part, int64_t* o
 }
 
 // pixels, outputs, width, offset groups, blocks, bytes of shared memory
-void forward(const int64_t* g, int bytes, int processors, int64_t* out) {
-  const ForwardPlan p = plan_forward(geometry(g), bytes, processors);
-  const auto shared = bytes == 4 ? forward_shared<4> : forward_shared<2>;
+void forward(const int64_t* g, int bytes, int processors, size_t room, int compact, int64_t* out) {
+  const ForwardPlan p = plan_forward(geometry(g), bytes, {processors, room}, compact);
   out[0] = p.pixels, out[1] = p.outputs, out[2] = p.problem.width, out[3] = p.offset_groups, out[4] = p.blocks;
-  out[5] = int64_t(shared(p.pixels, p.outputs, p.problem.width, p.offset_groups).bytes);
+  out[5] = int64_t(p.shared);
 }
 
 // blocks and bytes of shared memory of the data gradient, then of the weight gradient; bytes of partial sums; shares of
 // the taps, shares of the pixels, tiles
-void backward(const int64_t* g, int bytes, int processors, int64_t* out) {
-  const BackwardPlan p = plan_backward(geometry(g), bytes, processors);
+void backward(const int64_t* g, int bytes, int processors, size_t room, int64_t* out) {
+  const BackwardPlan p = plan_backward(geometry(g), bytes, {processors, room});
   const auto data = bytes == 4 ? data_shared<4> : data_shared<2>;
   const auto weight = bytes == 4 ? weight_shared<4> : weight_shared<2>;
   out[0] = p.data_blocks, out[1] = int64_t(data(p.problem.width, p.offset_groups, p.slice).bytes);

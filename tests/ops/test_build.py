@@ -127,6 +127,19 @@ def test_the_library_for_gpus_is_built_where_it_can_be_used_or_on_demand(
     assert build.kinds(with_cuda(cuda), argument) == (["cpu", "cuda"] if expected else ["cpu"])
 
 
+def test_the_nvcc_of_pip_is_found(workshop: Workshop, monkeypatch: pytest.MonkeyPatch) -> None:
+    toolkit = workshop.root / "site" / "nvidia" / "cu13"
+    (toolkit / "bin").mkdir(parents=True)
+    monkeypatch.setenv("NVCC", "absent")
+    with pytest.raises(BuildError, match=r"pip install 'cuda-toolkit\[nvcc,cccl\]==13\.0\.\*'"):
+        build.find_compiler("cuda", with_cuda())
+    workshop.tool("other", NVCC).rename(toolkit / "bin" / "nvcc")
+    for variable in ("NVCC", "CUDA_HOME", "CUDA_PATH"):
+        monkeypatch.delenv(variable, raising=False)
+    monkeypatch.setattr("sys.path", [str(workshop.root / "site")])
+    assert build.find_compiler("cuda", with_cuda()).command[0] == str(toolkit / "bin" / "nvcc")
+
+
 def test_an_invalid_cuda_setting_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("VSR_BUILD_CUDA", "yes")
     with pytest.raises(ValueError, match="VSR_BUILD_CUDA: expected 1 or 0, got 'yes'"):
@@ -136,21 +149,21 @@ def test_an_invalid_cuda_setting_is_an_error(monkeypatch: pytest.MonkeyPatch) ->
 @pytest.mark.parametrize(
     ("listed", "present", "expected"),
     [
-        ("", (), ("8.0", "9.0+PTX")),
+        ("", (), ("7.5", "8.0", "9.0+PTX")),
         ("", ("8.6", "9.0"), ("8.6", "9.0")),
         ("8.6; 8.0+PTX", ("9.0",), ("8.6", "8.0+PTX")),
         (" 9.0a ", (), ("9.0a",)),
         ("10.0f;9.0A;", (), ("10.0f", "9.0a")),
         ("native", ("8.9",), ("8.9",)),
-        ("native", (), ("8.0", "9.0+PTX")),
-        ("common", ("8.9",), ("8.0", "9.0+PTX")),
+        ("native", (), ("7.5", "8.0", "9.0+PTX")),
+        ("common", ("8.9",), ("7.5", "8.0", "9.0+PTX")),
         ("Ampere;Hopper", (), ("8.0", "8.6+PTX", "9.0+PTX")),
         ("ampere+tegra Hopper+PTX", (), ("8.7", "9.0+PTX")),
         # what the kernels cannot use is left out; the first list is that of NVIDIA's images
-        ("7.5 8.0 8.6 9.0+PTX", (), ("8.0", "8.6", "9.0+PTX")),
-        ("5.2;6.0;7.0+PTX", ("9.0",), ("8.0+PTX",)),
-        ("Volta 8.0 9.0", (), ("8.0+PTX", "9.0")),
-        ("7.0 7.5", (), ("8.0", "9.0+PTX")),
+        ("7.5 8.0 8.6 9.0+PTX", (), ("7.5", "8.0", "8.6", "9.0+PTX")),
+        ("5.2;6.0;7.0+PTX", ("9.0",), ("7.5+PTX",)),
+        ("Volta 8.0 9.0", (), ("7.5+PTX", "8.0", "9.0")),
+        ("6.1 7.0", (), ("7.5", "8.0", "9.0+PTX")),
     ],
 )
 def test_gpus_are_those_listed_else_those_present(
@@ -183,13 +196,13 @@ def test_an_invalid_compute_capability_is_an_error(monkeypatch: pytest.MonkeyPat
 def test_one_line_lists_the_gpus_that_are_left_out(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setenv("TORCH_CUDA_ARCH_LIST", "6.1 7.5 8.0 9.0+PTX")
+    monkeypatch.setenv("TORCH_CUDA_ARCH_LIST", "6.1 7.0 8.0 9.0+PTX")
     build._log_once.cache_clear()
     with caplog.at_level("INFO", logger="vsr"):
         for _ in range(3):
             build.gpu_architectures(())
     assert [record.getMessage() for record in caplog.records] == [
-        "GPU kernels: 6.1, 7.5 left out (8.0 or newer is needed); compiled for 8.0, 9.0+PTX"
+        "GPU kernels: 6.1, 7.0 left out (7.5 or newer is needed); compiled for 8.0, 9.0+PTX"
     ]
 
 
@@ -230,7 +243,7 @@ def test_gpu_code_compiles_without_a_gpu(workshop: Workshop, monkeypatch: pytest
         'extern "C" void vsr_twice(float* x) { twice<<<1, 32>>>(x); }\n'
     )
     monkeypatch.delenv("CXX")
-    monkeypatch.setenv("TORCH_CUDA_ARCH_LIST", "7.5 8.0 99.0")  # the last one is not known to any nvcc of today
+    monkeypatch.setenv("TORCH_CUDA_ARCH_LIST", "7.0 8.0 99.0")  # the last one is not known to any nvcc of today
     recipe = build.recipe("cuda", build.installed_torch())
     assert recipe is not None
     made = build.compile_library(recipe, build.find_compiler("cuda"), workshop.temporary, workshop.root / "log")

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 import torch
 
-from vsr.ops import build
+from vsr.ops import build, deform_choice, library
 
 TESTS = Path(__file__).parents[1]
 SHARED_BYTES = 99 << 10  # that a block may have on every GPU from compute capability 8.0 on
@@ -174,7 +174,9 @@ def test_shared_memory_and_grids_stay_within_the_limits_for_every_shape(
     driver: Driver, processors: int, itemsize: int
 ) -> None:
     for g in geometries():
-        pixels, outputs, width, offset_groups, blocks, shared = driver.many("forward", g.c, itemsize, processors)[:6]
+        pixels, outputs, width, offset_groups, blocks, shared = driver.many(
+            "forward", g.c, itemsize, processors, SHARED_BYTES, 0
+        )[:6]
         assert (pixels, outputs) in {(32, 64), (64, 64), (64, 128)}
         per_group = g.out_channels // g.groups
         tiles = g.batch * -(-g.out_h // (pixels // 16)) * -(-g.out_w // 16)
@@ -182,7 +184,7 @@ def test_shared_memory_and_grids_stay_within_the_limits_for_every_shape(
         assert shared <= SHARED_BYTES, g
         assert offset_groups <= width
         data_blocks, data, weight_blocks, weight, partial, taps, shares, tiles = driver.many(
-            "backward", g.c, itemsize, processors
+            "backward", g.c, itemsize, processors, SHARED_BYTES
         )
         assert max(data, weight) <= SHARED_BYTES, g
         assert data_blocks == tiles * taps <= MOST_BLOCKS
@@ -194,7 +196,7 @@ def test_shared_memory_and_grids_stay_within_the_limits_for_every_shape(
 
 def test_vectors_are_read_where_channels_allow_and_small_outputs_get_small_tiles(driver: Driver) -> None:
     def tile(itemsize: int = 4, **other: int) -> list[int]:
-        return driver.many("forward", Geometry(**other).c, itemsize, 132)[:3]
+        return driver.many("forward", Geometry(**other).c, itemsize, 132, SHARED_BYTES, 0)[:3]
 
     assert tile() == [32, 64, 32]  # 64 x 64 pixels: 64 tiles of 64 would leave half of the GPU idle
     assert tile(batch=8) == [64, 64, 32]
@@ -205,8 +207,22 @@ def test_vectors_are_read_where_channels_allow_and_small_outputs_get_small_tiles
     assert tile(batch=8, in_channels=60, deform_groups=6) == [64, 64, 16]
 
 
+@pytest.mark.parametrize(
+    ("channels", "outputs", "deform_groups"), [(64, 64, 8), (128, 128, 8), (128, 64, 16), (32, 32, 8)]
+)
+@pytest.mark.parametrize("batch", [1, 20])
+def test_the_layers_of_networks_fit_capability_7_5_and_the_compact_tiling_32_kb(
+    driver: Driver, batch: int, channels: int, outputs: int, deform_groups: int
+) -> None:
+    g = Geometry(batch=batch, in_channels=channels, out_channels=outputs, deform_groups=deform_groups).c
+    for itemsize in (4, 2):
+        assert driver.many("forward", g, itemsize, 40, 64 << 10, 0)[5] <= 64 << 10
+        assert max(driver.many("backward", g, itemsize, 40, 64 << 10)[1:4:2]) <= 64 << 10
+    assert driver.many("forward", g, 4, 40, SHARED_BYTES, 1)[5] <= 32 << 10
+
+
 def test_the_gradient_of_the_weights_uses_all_multiprocessors(driver: Driver) -> None:
-    blocks, partial, shares = (driver.many("backward", Geometry(batch=4).c, 4, 132)[i] for i in (2, 4, 6))
+    blocks, partial, shares = (driver.many("backward", Geometry(batch=4).c, 4, 132, SHARED_BYTES)[i] for i in (2, 4, 6))
     assert shares == 30  # 9 taps x 2 chunks x 30 >= 4 blocks x 132
     assert (blocks, partial) == (18 * 30, 30 * 9 * 64 * 64 * 4)
 
@@ -216,11 +232,16 @@ def test_the_gradient_of_the_weights_uses_all_multiprocessors(driver: Driver) ->
 
 @pytest.fixture(scope="module")
 def emulated(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A library of CPU kernels made of the CUDA source."""
+    return emulate(tmp_path_factory.mktemp("emulated"))
+
+
+def emulate(folder: Path, *flags: str) -> Path:
+    """Return a library of CPU kernels made of the CUDA source."""
     torch_folder = Path(torch.__file__).parent
     (version,) = (flag for flag in build.COMMON if "TORCH_TARGET_VERSION" in flag)
     return compile_shared(
-        tmp_path_factory.mktemp("emulated") / "emulated.so",
+        folder / "emulated.so",
+        *flags,
         *("-O1", version, "-Wno-unknown-pragmas", "-isystem", str(build.installed_torch().headers)),
         *("-x", "c++", str(build.SOURCES / "deform_conv_cuda.cu")),
         *(f"-L{torch_folder}/lib", "-ltorch_cpu"),
@@ -264,6 +285,24 @@ def test_tf32_is_an_option(run_emulated: Callable[..., str]) -> None:
     assert passed(run_emulated(*arguments, VSR_CUDA_TF32="1")) == 14
 
 
+def trial_of(emulated: Path, monkeypatch: pytest.MonkeyPatch) -> deform_choice.Verdict:
+    monkeypatch.setattr(library, "find", lambda _: library.State(emulated))
+    return deform_choice._trial(torch.device("cpu"), ["kernel", "compact kernel"])
+
+
+@pytest.mark.slow
+def test_the_trial_accepts_the_kernels(emulated: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    verdict = trial_of(emulated, monkeypatch)
+    assert not deform_choice.faults(verdict)
+    assert [len(results) for results in verdict.values()] == [4, 2]
+
+
+@pytest.mark.slow
+@pytest.mark.long
+def test_the_trial_accepts_the_kernels_for_capability_7_5(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert not deform_choice.faults(trial_of(emulate(tmp_path, "-DVSR_EMULATED_TURING"), monkeypatch))
+
+
 # ---- compilation ----------------------------------------------------------------------------------------------------
 
 
@@ -285,7 +324,7 @@ def test_nvcc_compiles_it_without_warnings_and_with_few_register_spills(
     printed = log.read_text(encoding="utf-8")
     assert "warning" not in printed
     kernels = re.findall(r"Compiling entry function '\S+' for '(sm_\d+)'", printed)
-    assert kernels.count("sm_80") == kernels.count("sm_90") > 20
+    assert kernels.count("sm_75") == kernels.count("sm_80") == kernels.count("sm_90") > 20
     assert max(map(int, re.findall(r"(\d+) bytes spill loads", printed))) <= 32
     if torch.version.cuda is not None:
         return
@@ -302,7 +341,7 @@ except OSError as error:
 ctypes.CDLL({str(stream)!r}, ctypes.RTLD_GLOBAL)
 torch.ops.load_library({str(library)!r})
 for op in ("modulated_deform_conv2d", "modulated_deform_conv2d_backward"):
-    print(torch._C._dispatch_has_kernel_for_dispatch_key("vsr::" + op, "CUDA"))
+    print(vsr.ops.library.has_kernel("cuda", op))
 """
     settings = {**os.environ, "PYTHONPATH": str(TESTS.parent)}
     done = subprocess.run([sys.executable, "-c", code], env=settings, capture_output=True, text=True, check=False)

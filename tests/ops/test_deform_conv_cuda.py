@@ -5,6 +5,7 @@ run on that: test_cuda_source.py runs this file so.
 """
 
 import os
+from collections import defaultdict
 from collections.abc import Iterator
 from typing import Any
 
@@ -16,7 +17,7 @@ from ops.test_deform_conv import INPUTS, Definition, random_inputs, random_shape
 from torch import Tensor
 from torch.library import opcheck
 
-from vsr.ops import deform_conv, library, modulated_deform_conv2d
+from vsr.ops import deform_choice, deform_conv, deform_trial, library, modulated_deform_conv2d
 
 pytestmark = pytest.mark.cuda
 EMULATED = os.environ.get("VSR_EMULATED_CUDA")
@@ -33,13 +34,24 @@ DTYPES = [torch.float32] if TF32 else [torch.float32, torch.bfloat16, HALF]
 def device() -> torch.device:
     if EMULATED:
         torch.ops.load_library(EMULATED)
-        assert library.has_kernel("cpu", "modulated_deform_conv2d")
+        deform_conv.modulated_deform_conv2d_op.register_kernel("cpu", deform_choice.forward)
+        deform_conv.modulated_deform_conv2d_backward_op.register_kernel("cpu", deform_choice.backward)
         return torch.device("cpu")
     if not torch.cuda.is_available():
         pytest.skip("needs a GPU")
     if not library.load("cuda", "modulated_deform_conv2d"):
         pytest.skip(f"nothing is compiled: {library.find('cuda').cause or 'VSR_OPS=off'}")
     return torch.device("cuda")
+
+
+def choose(monkeypatch: pytest.MonkeyPatch, name: str) -> None:
+    monkeypatch.setattr(library, "mode", lambda: "auto")
+    monkeypatch.setattr(deform_choice, "rankings", lambda _: defaultdict(lambda: [name]))
+
+
+@pytest.fixture(autouse=True)
+def _the_kernel_runs(monkeypatch: pytest.MonkeyPatch) -> None:
+    choose(monkeypatch, "kernel")
 
 
 @pytest.fixture(params=[1, 40], ids=["few processors", "many processors"])
@@ -89,6 +101,14 @@ def test_outputs_and_gradients_are_the_official_ones(
     compare(got, {k: tensors[k] for k in NAMES if k in tensors}, LIMITS[torch.float32])
 
 
+@pytest.mark.usefixtures("processors")
+def test_the_compact_tiling_gives_the_outputs_of_the_definition(device: torch.device) -> None:
+    for sample in deform_trial.samples(device):
+        arguments = (*sample.tensors, sample.bias, *sample.settings)
+        got = deform_trial.IMPLEMENTATIONS["compact kernel"].forward(*arguments)
+        compare({"out": got}, {"out": deform_conv.definition(*arguments).cpu()}, LIMITS[torch.float32])
+
+
 # b, c, o, h, w, kernel, stride, padding, dilation, groups, deform_groups
 SHAPES = [
     (2, 64, 64, 9, 20, (3, 3), 1, 1, 1, 1, 8),  # of EDVR
@@ -109,7 +129,7 @@ def test_the_shapes_that_networks_use_match_the_definition(
 ) -> None:
     b, c, o, h, w, kernel, *numbers, groups, deform_groups = shape
     stride, padding, dilation = (deform_conv._pair("", n, 0) for n in numbers)
-    settings = deform_conv._Settings(stride, padding, dilation, groups, deform_groups)
+    settings = deform_conv.Settings(stride, padding, dilation, groups, deform_groups)
     size, taps = settings.output_size((h, w), kernel), deform_groups * kernel[0] * kernel[1]
     rng = torch.Generator().manual_seed(0)
     inputs = [
@@ -137,7 +157,7 @@ def test_any_shape_type_and_memory_format_matches_the_definition(
     last = torch.channels_last if seed % 2 else torch.contiguous_format
     inputs = [t.contiguous(memory_format=last) if t is not None and t.dim() == 4 else t for t in inputs]
     exact = to(inputs, torch.float64)
-    shape = deform_conv._Settings(**settings).output_size(inputs[0].shape[2:], inputs[3].shape[2:])
+    shape = deform_conv.Settings(**settings).output_size(inputs[0].shape[2:], inputs[3].shape[2:])
     grad = torch.randn(len(inputs[0]), len(inputs[3]), *shape).to(dtype)
     wanted = gradients(exact, settings, grad.double(), defined=True)
     got = gradients(to(inputs, device), settings, grad.contiguous(memory_format=last).to(device))
@@ -263,8 +283,7 @@ def test_invalid_arguments_are_reported_by_name(device: torch.device) -> None:
         op(x, offset, mask[:, 1:], weight, None, *settings)
     with pytest.raises(RuntimeError, match="weight: expected the type of x"):
         op(x, offset, mask, weight.half(), None, *settings)
-    with pytest.raises(RuntimeError, match="expected float32, bfloat16 or float16 on a GPU"):
-        op(x.double(), offset, mask, weight.double(), None, *settings)
+    assert op(x.double(), offset, mask, weight.double(), None, *settings).dtype == torch.float64  # by the definition
     with pytest.raises(RuntimeError, match="deform_groups: expected a divisor of 4 channels, got 3"):
         op(x, offset, mask, weight, None, [1, 1], [1, 1], [1, 1], 1, 3)
 
@@ -294,7 +313,7 @@ def test_no_barrier_is_missing(
 ) -> None:
     b, c, o, h, w, kernel, *numbers, groups, deform_groups = shape
     stride, padding, dilation = (deform_conv._pair("", n, 0) for n in numbers)
-    settings = deform_conv._Settings(stride, padding, dilation, groups, deform_groups)
+    settings = deform_conv.Settings(stride, padding, dilation, groups, deform_groups)
     size, taps = settings.output_size((h, w), kernel), deform_groups * kernel[0] * kernel[1]
     shapes = [(b, c, h, w), (b, 2 * taps, *size), (b, taps, *size), (o, c // groups, *kernel), (o,)]
     inputs = [torch.randn(s).to(dtype) for s in shapes]

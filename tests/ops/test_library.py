@@ -346,10 +346,22 @@ def test_a_gpu_needs_code_of_its_generation_or_code_to_translate() -> None:
 
 def test_a_gpu_that_is_too_old_is_named(workshop: Workshop, monkeypatch: pytest.MonkeyPatch) -> None:
     (workshop.sources / "tiny.cu").write_text("")
-    monkeypatch.setattr(build, "present_gpus", lambda: ("7.5", "9.0"))
-    assert "they need GPUs of compute capability 8.0 or newer, and this machine has one of 7.5" in (
-        library.find("cuda").cause
+    monkeypatch.setattr(build, "present_gpus", lambda: ("7.0",))
+    assert library.find("cuda").cause == "vsr has no compiled kernels for GPUs of compute capability 7.0"
+
+
+def test_kernels_from_a_machine_without_a_gpu_are_found_on_the_gpu(
+    workshop: Workshop, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (workshop.sources / "tiny.cu").write_text("")
+    nvcc = workshop.tool("nvcc", "echo 'release 13.0'; while [ $# -gt 0 ]; do [ $1 = -o ] && echo > $2; shift; done")
+    monkeypatch.setenv("NVCC", str(nvcc))
+    made = library.built(
+        workshop.cache / "ops", build.recipe("cuda", build.installed_torch()), build.find_compiler("cuda")
     )
+    monkeypatch.setattr(build, "present_gpus", lambda: ("6.1", "8.9"))  # the first one shows the desktop
+    monkeypatch.setattr(library, "open_library", lambda _: "")
+    assert library.find("cuda") == library.State(made, "cache")
 
 
 def test_code_for_other_gpus_than_the_one_here_is_neither_compiled_nor_used(

@@ -41,8 +41,8 @@ INSTRUCTION_SETS = {
 }
 
 
-OLDEST_GPU = (8, 0)  # the kernels use tensor cores and asynchronous copies of this generation
-EVERY_GPU = ("8.0", "9.0+PTX")  # all supported ones: 8.0 covers all 8.x, PTX everything after 9.0
+OLDEST_GPU = (7, 5)  # the oldest that CUDA 13 compiles for
+EVERY_GPU = ("7.5", "8.0", "9.0+PTX")  # all supported ones: 8.0 covers all 8.x, PTX everything after 9.0
 JETSON = (8, 7)
 NAMED_GPUS = {  # the names used by torch.utils.cpp_extension and CMake's select_compute_arch
     **dict.fromkeys(("common", "all"), EVERY_GPU),
@@ -95,7 +95,7 @@ class Recipe:
         kind: "cpu" or "cuda".
         units: Source, name of the object file, and flags of every call of the compiler.
         architectures: Target GPUs: "8.0", or "9.0+PTX" if newer ones can translate it.
-        gpus: Compute capabilities of the GPUs in this machine.
+        gpus: Compute capabilities of the GPUs in this machine that are new enough.
         sources: Hash of the sources.
     """
 
@@ -112,10 +112,10 @@ class Recipe:
 
     @property
     def key(self) -> str:
-        """Hash of everything except the compiler that decides whether a library compiled elsewhere is usable."""
+        """Hash of what decides whether a library compiled elsewhere is usable, but for its compiler and its GPUs."""
         system = (platform.system(), platform.machine(), *platform.libc_ver())
         torch = (*torch_version(self.torch.version), self.torch.cuda if self.kind == "cuda" else None)
-        flags = [[name, *flags] for _, name, flags in self.units]
+        flags = [[name, *(f for f in flags if not f.startswith("-gencode"))] for _, name, flags in self.units]
         return hashlib.sha256(json.dumps([self.kind, system, torch, flags, self.sources]).encode()).hexdigest()[:16]
 
 
@@ -165,7 +165,7 @@ def recipe(kind: str, torch: Torch) -> Recipe | None:
     gpus: tuple[str, ...] = ()
     units: list[tuple[Path, str, tuple[str, ...]]] = []
     if kind == "cuda":
-        gpus = present_gpus()
+        gpus = tuple(gpu for gpu in present_gpus() if capability(gpu) >= OLDEST_GPU)
         architectures = gpu_architectures(gpus)
         flags = (*NVCC_FLAGS, *(f"-gencode={code}" for a in architectures for code in _codes(a)))
         units = [(path, f"{path.stem}.o", flags) for path in sorted(SOURCES.glob("*.cu"))]
@@ -188,7 +188,7 @@ def recipe(kind: str, torch: Torch) -> Recipe | None:
 
 
 def gpu_architectures(present: tuple[str, ...]) -> tuple[str, ...]:
-    """Return the target GPUs: $TORCH_CUDA_ARCH_LIST, or the GPUs in this machine, or 8.0 and all from 9.0 on.
+    """Return the target GPUs: $TORCH_CUDA_ARCH_LIST, or the GPUs in this machine, or all from 7.5 on.
 
     The list has the format of torch.utils.cpp_extension: '7.5 8.0;9.0+PTX', 'Ampere;Hopper', 'native'. GPUs that are
     too old for the kernels are left out; if they had PTX for newer GPUs, the oldest remaining one gets it instead.
@@ -210,7 +210,7 @@ def gpu_architectures(present: tuple[str, ...]) -> tuple[str, ...]:
             found[number] = found.get(number, False) or ptx
     kept = tuple(f"{number}+PTX" if ptx else number for number, ptx in found.items()) or EVERY_GPU
     if old:
-        _log_once(f"GPU kernels: {', '.join(old)} left out (8.0 or newer is needed); compiled for {', '.join(kept)}")
+        _log_once(f"GPU kernels: {', '.join(old)} left out (7.5 or newer is needed); compiled for {', '.join(kept)}")
     return kept
 
 
@@ -297,8 +297,8 @@ def find_compiler(kind: str, torch: Torch | None = None) -> Compiler:
         nvcc = _nvcc()
         if nvcc is None:
             raise BuildError(
-                "no CUDA compiler: expected nvcc in $NVCC, $CUDA_HOME/bin, $CUDA_PATH/bin, PATH or "
-                "/usr/local/cuda/bin, found none. Install the CUDA toolkit, or set its folder in CUDA_HOME"
+                "no CUDA compiler: expected nvcc in $NVCC, $CUDA_HOME/bin, $CUDA_PATH/bin, this Python's packages, "
+                f"PATH or /usr/local/cuda/bin, found none. {_how_to_get_nvcc(torch)}"
             )
         host = _cxx() if os.environ.get("CXX") else ()
         compiler = _started((nvcc, f"-ccbin={host[0]}") if len(host) == 1 else (nvcc,))
@@ -330,8 +330,15 @@ def _nvcc() -> str | None:
     if named := os.environ.get("NVCC"):
         return shutil.which(named)
     homes = [os.environ.get("CUDA_HOME"), os.environ.get("CUDA_PATH")]
+    homes += [str(home) for folder in sys.path for home in sorted(Path(folder).glob("nvidia/cu[0-9]*"))]  # of pip
     places = [shutil.which("nvcc", path=str(Path(home) / "bin")) for home in homes if home]
     return next(filter(None, [*places, shutil.which("nvcc"), shutil.which("/usr/local/cuda/bin/nvcc")]), None)
+
+
+def _how_to_get_nvcc(torch: Torch | None) -> str:
+    if torch and torch.cuda and torch_version(torch.cuda) >= (13, 0):  # earlier packages lack the program
+        return f"Install it: pip install 'cuda-toolkit[nvcc,cccl]=={torch.cuda}.*'"
+    return "Install the CUDA toolkit, or set its folder in CUDA_HOME"
 
 
 def _started(command: tuple[str, ...]) -> Compiler:
@@ -377,7 +384,7 @@ def compile_library(recipe: Recipe, compiler: Compiler, folder: Path, log: Path)
     ]
     library = folder / recipe.file_name
     unfinished = folder / f"{recipe.file_name}.partial"  # never overwrite a library that a process has loaded
-    link = (*compiler.command, "-shared", "-o", str(unfinished), *map(str, objects), *_linked(recipe))
+    link = (*compiler.command, "-shared", "-o", str(unfinished), *map(str, objects), *_linked(recipe, compiler))
     text = [f"{compiler.version}\nfor torch {recipe.torch.version}\n"]
     try:
         with ThreadPoolExecutor(min(len(commands), processors())) as pool:
@@ -411,11 +418,13 @@ def compile_library(recipe: Recipe, compiler: Compiler, folder: Path, log: Path)
     return library
 
 
-def _linked(recipe: Recipe) -> tuple[str, ...]:
+def _linked(recipe: Recipe, compiler: Compiler) -> tuple[str, ...]:
     # A torch without CUDA has no libtorch_cuda; the library is linked anyway, for use with another torch.
     folder = recipe.torch.folder / "lib"
     cuda = ("-ltorch_cuda",) if recipe.kind == "cuda" and any(folder.glob("libtorch_cuda.*")) else ()
-    return (f"-L{folder}", "-ltorch_cpu", *cuda)
+    toolkit = Path(compiler.command[0]).parents[1] / "lib"  # pip's nvcc does not find its own libraries
+    own = (f"-L{toolkit}",) if recipe.kind == "cuda" and (toolkit / "libcudadevrt.a").is_file() else ()
+    return (f"-L{folder}", "-ltorch_cpu", *cuda, *own)
 
 
 def processors() -> int:

@@ -3,28 +3,26 @@
 Shapes: b batch, c and o input and output channels, h w input size, y x output size, g deformable
 groups, k = kh * kw kernel taps in row-major order.
 
-``definition`` and ``definition_backward`` are plain PyTorch and run on any device. A compiled library registers faster
-kernels for the two operators, which PyTorch's dispatcher then prefers; the operators' Python functions only load that
-library. Callers do not need to know which code runs. Two environment variables affect the kernels:
+``deform_definition`` is plain PyTorch and runs on any device. For CPUs a compiled library registers faster kernels for
+the two operators, which PyTorch's dispatcher then prefers; on GPUs ``deform_choice`` selects the code. Callers do not
+need to know which code runs. Two environment variables affect the kernels:
 ``VSR_CPU_ISA=portable|avx2|avx512`` sets the instruction set, and ``VSR_CUDA_TF32=0|1`` decides whether a GPU
 multiplies float32 as TensorFloat-32, overriding the options (``vsr.utils.precision``).
 """
 
 import math
-from collections.abc import Iterator, Sequence
-from typing import Any, NamedTuple
+from collections.abc import Sequence
+from typing import Any
 
 import torch
-import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr.ops import library, winograd
+from vsr.ops import deform_choice, library, winograd
+from vsr.ops.deform_definition import BACKWARD, FORWARD, Settings, format_of
+from vsr.ops.deform_definition import definition as definition
+from vsr.ops.deform_definition import definition_backward as definition_backward
 
-# Size of the columns that the definition holds at a time. On a CPU they should fit into the cache (larger blocks
-# take twice the time); on a GPU every block costs kernel launches.
-BLOCK_BYTES = {"cpu": 2**24, "cuda": 2**29}
 TYPES = (torch.float32, torch.float64, torch.bfloat16, torch.float16)
-ARGUMENTS = "int[] stride, int[] padding, int[] dilation, int groups, int deform_groups"
 
 
 def modulated_deform_conv2d(
@@ -69,29 +67,11 @@ def modulated_deform_conv2d(
         x, weight = x.to(half), weight.to(half)
         bias = None if bias is None else bias.to(half)
         offset, mask = offset.float(), None if mask is None else mask.float()
-    settings = _Settings(
+    settings = Settings(
         _pair("stride", stride, 1), _pair("padding", padding, 0), _pair("dilation", dilation, 1), groups, deform_groups
     )
     _check(x, offset, mask, weight, bias, settings)
     return modulated_deform_conv2d_op(x, offset, mask, weight, bias, *settings)
-
-
-class _Settings(NamedTuple):
-    """The operator's arguments that are not tensors, in their order."""
-
-    stride: Sequence[int]
-    padding: Sequence[int]
-    dilation: Sequence[int]
-    groups: int
-    deform_groups: int
-
-    def output_size(self, size: Sequence[int], kernel: Sequence[int]) -> tuple[int, int]:
-        """Return (y, x) for an input size (h, w) and a kernel size (kh, kw)."""
-        y, x = (
-            (n + 2 * p - d * (k - 1) - 1) // s + 1
-            for n, k, s, p, d in zip(size, kernel, self.stride, self.padding, self.dilation, strict=True)
-        )
-        return y, x
 
 
 def _pair(name: str, value: int | Sequence[int], least: int) -> tuple[int, int]:
@@ -102,7 +82,7 @@ def _pair(name: str, value: int | Sequence[int], least: int) -> tuple[int, int]:
 
 
 def _check(
-    x: Tensor, offset: Tensor, mask: Tensor | None, weight: Tensor, bias: Tensor | None, settings: _Settings
+    x: Tensor, offset: Tensor, mask: Tensor | None, weight: Tensor, bias: Tensor | None, settings: Settings
 ) -> None:
     """Raise ValueError for the first argument that does not fit the others."""
     for name, tensor in (("x", x), ("weight", weight)):
@@ -136,163 +116,16 @@ def _check(
             raise ValueError(f"{name}: expected {x.dtype}, the type of x, got {given.dtype}.")
 
 
-def _blocks(batch: int, rows: int, row_bytes: int, device: torch.device) -> Iterator[tuple[slice, slice]]:
-    """Yield (samples, output rows) that cover the whole output, with at most BLOCK_BYTES of columns each."""
-    most_rows = max(1, BLOCK_BYTES.get(device.type, 2**29) // max(1, row_bytes))
-    samples = max(1, most_rows // rows)
-    most_rows = min(most_rows, rows)
-    for first in range(0, batch, samples):
-        for row in range(0, rows, most_rows):
-            yield slice(first, min(first + samples, batch)), slice(row, min(row + most_rows, rows))
-
-
-class _Sampler:
-    """Samples the input at the positions of the taps for a block of outputs.
-
-    grid_sample needs positions in [-1, 1]. The conversion is exact for whole numbers if the sides are powers of two,
-    so the image is padded with zeros to such a size: an offset of zero, as at the start of training, then reads
-    exactly one pixel instead of a mixture of two.
-    """
-
-    def __init__(self, x: Tensor, kernel: Sequence[int], settings: _Settings) -> None:
-        self.kernel, self.settings, self.size = kernel, settings, (x.shape[2], x.shape[3])
-        self.side_y, self.side_x = (2 ** math.ceil(math.log2(n)) for n in self.size)
-        dtype = torch.promote_types(x.dtype, torch.float32)
-        padding = (0, self.side_x - self.size[1], 0, self.side_y - self.size[0])
-        self.image = F.pad(x.to(dtype), padding).contiguous()  # (b, c, side_y, side_x)
-
-    def _groups(self, samples: slice) -> Tensor:
-        return self.image[samples].reshape(
-            -1, self.image.shape[1] // self.settings.deform_groups, *self.image.shape[2:]
-        )
-
-    def grid(self, offset: Tensor, first_row: int) -> Tensor:
-        """Convert offsets (n, 2 * g * k, r, x) for r output rows to positions (n * g, k, r * x, 2) in [-1, 1]."""
-        (kh, kw), (h, w), taps = self.kernel, self.size, self.kernel[0] * self.kernel[1]
-        rows, columns = offset.shape[2:]
-        stride, padding, dilation = self.settings[:3]
-        tap_y = (torch.arange(kh, device=offset.device) * dilation[0] - padding[0]).repeat_interleave(kw)
-        tap_x = (torch.arange(kw, device=offset.device) * dilation[1] - padding[1]).repeat(kh)
-        row = torch.arange(first_row, first_row + rows, device=offset.device) * stride[0]
-        column = torch.arange(columns, device=offset.device) * stride[1]
-        offset = offset.to(self.image.dtype).reshape(-1, taps, 2, rows, columns)
-        y = offset[:, :, 0] + (tap_y.view(taps, 1, 1) + row.view(1, rows, 1))
-        x = offset[:, :, 1] + (tap_x.view(taps, 1, 1) + column.view(1, 1, columns))
-        inside = (y > -1) & (y < h) & (x > -1) & (x < w)
-        grid = torch.stack(
-            (x * (2 / self.side_x) + (1 / self.side_x - 1), y * (2 / self.side_y) + (1 / self.side_y - 1)), -1
-        )
-        # -3 is outside at any size; the offset itself may be large enough to overflow an index
-        return torch.where(inside.unsqueeze(-1), grid, -3.0).flatten(2, 3)
-
-    def read(self, samples: slice, grid: Tensor) -> Tensor:
-        """Return (n * g, c / g, k, r * x)."""
-        return torch.ops.aten.grid_sampler_2d(self._groups(samples), grid, 0, 0, False)
-
-    def backward(self, grad: Tensor, samples: slice, grid: Tensor, rows: int) -> tuple[Tensor, Tensor]:
-        """Return the gradients of the image (n, c, h, w) and of the offsets (n, 2 * g * k, r, x)."""
-        image, places = torch.ops.aten.grid_sampler_2d_backward(
-            grad.contiguous(), self._groups(samples), grid, 0, 0, False, [True, True]
-        )
-        n = image.shape[0] // self.settings.deform_groups
-        image = image.view(n, -1, self.side_y, self.side_x)[:, :, : self.size[0], : self.size[1]]
-        offset = torch.stack((places[..., 1] * (2 / self.side_y), places[..., 0] * (2 / self.side_x)), 2)
-        return image, offset.view(n, -1, rows, grid.shape[2] // rows)
-
-
-def _modulate(sampled: Tensor, mask: Tensor | None, samples: slice, rows: slice) -> Tensor:
-    if mask is None:
-        return sampled
-    return sampled * mask[samples, :, rows].to(sampled.dtype).reshape(len(sampled), 1, *sampled.shape[2:])
-
-
-def _format(x: Tensor) -> torch.memory_format:
-    """Return the memory format for results: channels_last if x has it and is not also contiguous."""
-    last = x.is_contiguous(memory_format=torch.channels_last) and not x.is_contiguous()
-    return torch.channels_last if last else torch.contiguous_format
-
-
-def definition(
-    x: Tensor,
-    offset: Tensor,
-    mask: Tensor | None,
-    weight: Tensor,
-    bias: Tensor | None,
-    stride: Sequence[int],
-    padding: Sequence[int],
-    dilation: Sequence[int],
-    groups: int,
-    deform_groups: int,
-) -> Tensor:
-    """Compute ``modulated_deform_conv2d`` after its checks; settings are pairs of numbers."""
-    settings = _Settings(stride, padding, dilation, groups, deform_groups)
-    (b, c), (o, _, kh, kw) = x.shape[:2], weight.shape
-    height, width = settings.output_size(x.shape[2:], (kh, kw))
-    sampler = _Sampler(x, (kh, kw), settings)
-    kernel = weight.reshape(groups, o // groups, -1)  # rows of c / groups * k
-    out = torch.empty((b, o, height, width), dtype=x.dtype, device=x.device, memory_format=_format(x))
-    with torch.autocast(x.device.type, enabled=False):
-        row_bytes = c * kh * kw * width * sampler.image.element_size()
-        for samples, rows in _blocks(b, height, row_bytes, x.device):
-            grid = sampler.grid(offset[samples, :, rows], rows.start)
-            columns = _modulate(sampler.read(samples, grid), mask, samples, rows).to(x.dtype)
-            columns = columns.view(-1, groups, kernel.shape[2], grid.shape[2])
-            out[samples, :, rows] = (kernel @ columns).view(-1, o, rows.stop - rows.start, width)
-    return out if bias is None else out.add_(bias.view(-1, 1, 1))
-
-
-def definition_backward(
-    grad: Tensor,
-    x: Tensor,
-    offset: Tensor,
-    mask: Tensor | None,
-    weight: Tensor,
-    stride: Sequence[int],
-    padding: Sequence[int],
-    dilation: Sequence[int],
-    groups: int,
-    deform_groups: int,
-) -> tuple[Tensor, Tensor, Tensor, Tensor]:
-    """Return the gradients of x, offset, mask (empty if there is none) and weight for a gradient (b, o, y, x).
-
-    The columns are sampled again: storing them would take k times the memory of the input.
-    """
-    settings = _Settings(stride, padding, dilation, groups, deform_groups)
-    (b, c), (o, _, kh, kw), (height, width) = x.shape[:2], weight.shape, grad.shape[2:]
-    sampler = _Sampler(x, (kh, kw), settings)
-    dtype = sampler.image.dtype
-    kernel = weight.reshape(groups, o // groups, -1)
-    grad_x = torch.zeros(x.shape, dtype=dtype, device=x.device)
-    grad_offset = torch.empty(offset.shape, dtype=offset.dtype, device=x.device)
-    grad_mask = x.new_empty(0) if mask is None else torch.empty(mask.shape, dtype=mask.dtype, device=x.device)
-    grad_kernel = torch.zeros(kernel.shape, dtype=dtype, device=x.device)
-    with torch.autocast(x.device.type, enabled=False):
-        for samples, rows in _blocks(b, height, c * kh * kw * width * grad_x.element_size(), x.device):
-            grid = sampler.grid(offset[samples, :, rows], rows.start)
-            sampled = sampler.read(samples, grid)  # (n * g, c / g, k, r * x)
-            columns = _modulate(sampled, mask, samples, rows).to(x.dtype)
-            block = grad[samples, :, rows].reshape(-1, groups, o // groups, grid.shape[2])
-            grad_kernel += (block @ columns.view(len(block), groups, -1, grid.shape[2]).mT).sum(0)
-            grad_columns = (kernel.mT @ block).to(dtype).view(sampled.shape)
-            n_rows = rows.stop - rows.start
-            if mask is not None:
-                grad_mask[samples, :, rows] = (grad_columns * sampled).sum(1).view(len(block), -1, n_rows, width)
-            grad_image, grad_offset[samples, :, rows] = sampler.backward(
-                _modulate(grad_columns, mask, samples, rows), samples, grid, n_rows
-            )
-            grad_x[samples] += grad_image
-    grad_x = grad_x.to(x.dtype, memory_format=_format(x))
-    return grad_x, grad_offset, grad_mask, grad_kernel.to(weight.dtype).view(weight.shape)
-
-
 # The dispatcher calls these functions only while no compiled kernel is registered for the device.
 @torch.library.custom_op(
     "vsr::modulated_deform_conv2d",
     mutates_args=(),
-    schema=f"(Tensor x, Tensor offset, Tensor? mask, Tensor weight, Tensor? bias, {ARGUMENTS}) -> Tensor",
+    schema=f"({FORWARD}) -> Tensor",
 )
 def modulated_deform_conv2d_op(x: Tensor, *arguments: Any) -> Tensor:
-    if library.load(x.device.type, "modulated_deform_conv2d"):
+    if x.device.type != "cpu":
+        return deform_choice.forward(x, *arguments)
+    if library.load("cpu", "modulated_deform_conv2d"):
         return torch.ops.vsr.modulated_deform_conv2d(x, *arguments)
     return definition(x, *arguments)
 
@@ -300,19 +133,20 @@ def modulated_deform_conv2d_op(x: Tensor, *arguments: Any) -> Tensor:
 @torch.library.custom_op(
     "vsr::modulated_deform_conv2d_backward",
     mutates_args=(),
-    schema=f"(Tensor grad, Tensor x, Tensor offset, Tensor? mask, Tensor weight, {ARGUMENTS})"
-    " -> (Tensor, Tensor, Tensor, Tensor)",
+    schema=f"({BACKWARD}) -> (Tensor, Tensor, Tensor, Tensor)",
 )
 def modulated_deform_conv2d_backward_op(grad: Tensor, *arguments: Any) -> tuple[Tensor, Tensor, Tensor, Tensor]:
-    if library.load(grad.device.type, "modulated_deform_conv2d_backward"):
+    if grad.device.type != "cpu":
+        return deform_choice.backward(grad, *arguments)
+    if library.load("cpu", "modulated_deform_conv2d_backward"):
         return torch.ops.vsr.modulated_deform_conv2d_backward(grad, *arguments)
     return definition_backward(grad, *arguments)
 
 
 @modulated_deform_conv2d_op.register_fake
 def _(x: Tensor, offset: Tensor, mask: Tensor | None, weight: Tensor, bias: Tensor | None, *settings: Any) -> Tensor:
-    size = _Settings(*settings).output_size(x.shape[2:], weight.shape[2:])
-    return torch.empty((x.shape[0], weight.shape[0], *size), dtype=x.dtype, device=x.device, memory_format=_format(x))
+    size = Settings(*settings).output_size(x.shape[2:], weight.shape[2:])
+    return torch.empty((x.shape[0], weight.shape[0], *size), dtype=x.dtype, device=x.device, memory_format=format_of(x))
 
 
 @modulated_deform_conv2d_backward_op.register_fake
@@ -320,7 +154,7 @@ def _(
     grad: Tensor, x: Tensor, offset: Tensor, mask: Tensor | None, weight: Tensor, *settings: Any
 ) -> tuple[Tensor, Tensor, Tensor, Tensor]:
     grad_mask = x.new_empty(0) if mask is None else mask.new_empty(mask.shape)
-    grad_x = torch.empty(x.shape, dtype=x.dtype, device=x.device, memory_format=_format(x))
+    grad_x = torch.empty(x.shape, dtype=x.dtype, device=x.device, memory_format=format_of(x))
     return grad_x, offset.new_empty(offset.shape), grad_mask, weight.new_empty(weight.shape)
 
 

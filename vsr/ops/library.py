@@ -127,7 +127,12 @@ def is_plain(layer: torch.nn.Module, kind: type) -> bool:
 def has_kernel(device_type: str, op: str) -> bool:
     """Whether the dispatcher has a kernel for exactly this kind of device, no matter which code loaded it."""
     key = DISPATCH_KEYS.get(device_type)
-    return key is not None and torch._C._dispatch_has_kernel_for_dispatch_key(f"vsr::{op}", key)
+    name = f"vsr::{op}_cuda" if device_type == "cuda" else f"vsr::{op}"  # see deform_choice
+    return (
+        key is not None
+        and torch._C._dispatch_has_kernel(name)
+        and torch._C._dispatch_has_kernel_for_dispatch_key(name, key)
+    )
 
 
 def find(device_type: str) -> State:
@@ -145,6 +150,8 @@ def _first_use(device_type: str) -> State:
     if sys.platform == "win32":
         log.info("vsr has no compiled kernels for Windows; PyTorch code runs instead")
         return State(cause="vsr has no compiled kernels for Windows")
+    if device_type == "cuda" and (gpus := build.present_gpus()) and max(map(build.capability, gpus)) < build.OLDEST_GPU:
+        return State(cause=f"vsr has no compiled kernels for GPUs of compute capability {', '.join(gpus)}")
     refused: list[str] = []  # libraries that were found but are unusable, with the reason
     try:
         recipe = build.recipe(device_type, build.installed_torch())
@@ -218,12 +225,6 @@ def _compiler_for_here(recipe: Recipe) -> Compiler:
     """Return the compiler for a library that this machine can use; BuildError if there is none."""
     if recipe.kind == "cuda" and os.environ.get("VSR_BUILD_CUDA") == "0":
         raise BuildError("VSR_BUILD_CUDA=0 disables compiling them")
-    oldest = build.OLDEST_GPU
-    if old := [gpu for gpu in recipe.gpus if build.capability(gpu) < oldest]:
-        raise BuildError(
-            f"they need GPUs of compute capability {oldest[0]}.{oldest[1]} or newer, and this machine has one of "
-            f"{', '.join(old)}. If there is a newer one, select it alone with CUDA_VISIBLE_DEVICES"
-        )
     if missing := _not_served(recipe, recipe.architectures):
         raise BuildError(
             f"TORCH_CUDA_ARCH_LIST leaves out {', '.join(missing)}, the GPU of this machine. Add or unset it"
@@ -281,8 +282,8 @@ def architectures_of(library: Path) -> list[str]:
 
 
 def _found(root: Path, recipe: Recipe, compiler: Compiler | BuildError, refused: list[str]) -> Path | None:
-    """Return a complete library from a cache. Without a compiler, one from any compiler is accepted."""
-    last = "*" if isinstance(compiler, BuildError) else compiler.key
+    """Return a complete library from a cache. For GPUs, or without a compiler, any compiler's is accepted."""
+    last = "*" if isinstance(compiler, BuildError) or recipe.kind == "cuda" else compiler.key
     for library in sorted(root.glob(f"{recipe.kind}-{recipe.key}-{last}/{recipe.file_name}")):
         why = refusal(library, recipe)
         if not why:
@@ -310,7 +311,7 @@ def private_temporary() -> Path:
 
 def cache_folder(root: Path, recipe: Recipe, compiler: Compiler) -> Path:
     """Return the folder of a cache for a recipe and a compiler."""
-    return root / f"{recipe.kind}-{recipe.key}-{compiler.key}"
+    return root / "-".join((recipe.kind, recipe.key, compiler.key, *recipe.architectures))
 
 
 def built(root: Path, recipe: Recipe, compiler: Compiler, *, force: bool = False) -> Path:

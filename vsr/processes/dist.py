@@ -32,6 +32,7 @@ log = logging.getLogger(__name__)
 
 _hosts: torch_dist.ProcessGroup | None = None  # gloo besides NCCL, for data on the hosts; None: there is one group
 _waiting: torch_dist.ProcessGroup | None = None  # gloo, for long waits
+_store: torch_dist.Store | None = None
 _timeout = math.inf  # of the process group, in seconds
 
 sigterm_received = False  # SIGTERM was received and recorded, but not obeyed yet: torchrun stops processes this way
@@ -93,7 +94,8 @@ def init(timeout: float, device: str | torch.device | None = None) -> torch.devi
                 f"{error}. If no other process has failed, the machines are connected by another network interface "
                 f"than {used}: name it in {interfaces.VARIABLE}"
             ) from error
-        global _timeout
+        global _store, _timeout
+        _store = store
         _timeout = timeout
     return device
 
@@ -143,12 +145,17 @@ def report_to_launcher(text: str) -> None:
 
 def shutdown() -> None:
     """Leave the process group, if there is one."""
-    global _hosts, _waiting, _timeout
-    _hosts = _waiting = None
+    global _hosts, _waiting, _store, _timeout
+    _hosts = _waiting = _store = None
     _timeout = math.inf
     if torch_dist.is_initialized():
         torch_dist.destroy_process_group()
         gc.collect()  # DDP refers to the group in cycles; the group's threads only stop with its last reference
+
+
+def agree(key: str, proposal: str) -> str:
+    """Return what the first process proposed under ``key``. Nobody waits, and not all processes need to call it."""
+    return proposal if _store is None else _store.compare_set(key, "", proposal).decode()
 
 
 def rank() -> int:

@@ -1,0 +1,119 @@
+"""The choice of the deformable convolution for a GPU. The CPU stands in for it, and Python functions for the kernel."""
+
+import json
+import logging
+import sys
+
+import pytest
+import torch
+from torch.distributed import HashStore
+
+from vsr import doctor
+from vsr.ops import deform_choice, deform_trial, library
+from vsr.processes import dist
+from vsr.utils.precision import tf32
+
+CPU = torch.device("cpu")
+CHILD = """
+import os, sys, threading
+from vsr.ops import deform_trial as trial
+
+def forward(*arguments):
+    out = trial.definition(*arguments)
+    {fault}
+    return out
+
+trial.IMPLEMENTATIONS["kernel"] = trial.Implementation(forward, trial.definition_backward)
+trial.IMPLEMENTATIONS["compact kernel"] = trial.IMPLEMENTATIONS["definition"]
+trial.main(*sys.argv[1:])
+"""
+TIMES = {
+    "definition": dict.fromkeys(deform_trial.PRECISIONS, 9.0),
+    "kernel": {"float32": 3.0, "tf32": 1.0, "float16": "its results are wrong", "bfloat16": 12.0},
+    "compact kernel": {"float32": 2.0, "tf32": 1.5},
+}
+
+
+@pytest.fixture(autouse=True)
+def _a_gpu_with_kernels(tmp_path, monkeypatch):
+    monkeypatch.setenv("VSR_CACHE", str(tmp_path))
+    monkeypatch.delenv("VSR_OPS", raising=False)
+    monkeypatch.setattr(library, "find", lambda _: library.State())
+    monkeypatch.setattr(deform_choice, "_kernels", lambda _: ["kernel", "compact kernel"])
+    monkeypatch.setattr(deform_choice, "_torchvision_version", lambda: "")
+    yield
+    deform_choice.rankings.cache_clear()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("fault", "reason"),
+    [
+        ("out[0, 0, 0, 0] += 1", "its results in float32 are wrong by"),
+        ("os.abort()", "it crashed with status"),
+        pytest.param("raise RuntimeError('CUDA error: misaligned')", "CUDA error: misaligned", marks=pytest.mark.long),
+        pytest.param("threading.Event().wait()", "it did not finish in 30 s", marks=pytest.mark.long),
+    ],
+    ids=["wrong numbers", "crash", "error", "hang"],
+)
+def test_a_faulty_kernel_costs_a_warning_and_not_the_other_implementations(fault, reason, monkeypatch, caplog):
+    monkeypatch.setattr(deform_choice, "TRIAL", (sys.executable, "-c", CHILD.format(fault=fault)))
+    if "wait" in fault:
+        monkeypatch.setattr(deform_choice, "SECONDS", 30)
+    ranked = deform_choice.rankings(CPU)
+    assert set(ranked["float32"]) == {"definition", "compact kernel"}
+    (warning,) = [record.getMessage() for record in caplog.records if record.levelno == logging.WARNING]
+    assert "the trial of 'kernel' failed" in warning
+    assert reason in warning
+
+
+def test_the_fastest_right_one_is_chosen_for_each_precision_once(monkeypatch, caplog):
+    trials = []
+    monkeypatch.setattr(deform_choice, "_trial", lambda *_: trials.append(1) or TIMES)
+    with caplog.at_level(logging.INFO):
+        assert deform_choice.rankings(CPU)["float32"] == ["compact kernel", "kernel", "definition"]
+    assert "on cpu: compact kernel in float32; kernel in tf32; definition in float16, bfloat16" in caplog.text
+    assert deform_choice.verdict(CPU) == TIMES
+    assert len(trials) == 1
+    deform_choice.verdict(CPU, again=True)
+    assert len(trials) == 2
+
+
+def test_a_gpu_that_refuses_the_child_leaves_no_verdict(tmp_path, monkeypatch):
+    busy = "raise RuntimeError('CUDA-capable device(s) is/are busy or unavailable')"
+    monkeypatch.setattr(deform_choice, "TRIAL", (sys.executable, "-c", busy))
+    assert all(names == ["definition"] for names in deform_choice.rankings(CPU).values())
+    assert not list(tmp_path.rglob("*.json"))
+
+
+def test_ranks_follow_the_first_one_but_not_to_what_is_wrong_on_their_gpu(monkeypatch):
+    first = TIMES | {"kernel": dict.fromkeys(deform_trial.PRECISIONS, 0.5)}
+    monkeypatch.setattr(dist, "_store", HashStore())
+    dist.agree(f"deform/cpu/{list(TIMES)}", json.dumps(first))
+    monkeypatch.setattr(deform_choice, "_trial", lambda *_: TIMES)
+    best = [names[0] for names in deform_choice.rankings(CPU).values()]
+    assert best == ["kernel", "kernel", "definition", "kernel"]
+
+
+def test_a_layer_that_the_kernel_has_no_room_for_takes_the_next_implementation(monkeypatch):
+    def refuse(*_):
+        raise RuntimeError("vsr deformable convolution: expected 87040 bytes of shared memory per block")
+
+    monkeypatch.setitem(deform_trial.IMPLEMENTATIONS, "kernel", deform_trial.Implementation(refuse, refuse))
+    monkeypatch.setattr(deform_choice, "_trial", lambda *_: TIMES | {"compact kernel": {}})
+    sample = deform_trial.samples(CPU)[-1]
+    got = sample.through(deform_trial.Implementation(deform_choice.forward, deform_choice.backward))
+    torch.testing.assert_close(got, sample.through(deform_trial.IMPLEMENTATIONS["definition"]))
+
+
+def test_the_doctor_shows_times_and_choice():
+    lines = doctor.trial_table("cuda", TIMES)
+    assert lines[1].startswith("deformable convolution on cuda: compact kernel in float32; kernel in tf32")
+    assert lines[4].split() == ["kernel", "3.00", "1.00", "fails", "12.00"]
+
+
+@pytest.mark.parametrize("precision", deform_trial.PRECISIONS)
+def test_torchvision_gives_the_results_of_the_definition(precision):
+    pytest.importorskip("torchvision", exc_type=ImportError)
+    with tf32(False):  # the trial changes the setting
+        assert isinstance(deform_trial.examine("torchvision", precision, deform_trial.samples(CPU)), float)

@@ -1,0 +1,170 @@
+"""Choose the deformable convolution for a GPU: the fastest implementation that gives right results on it.
+
+At the first use on a kind of GPU a child process runs ``deform_trial``. Its verdict is cached in ``$VSR_CACHE/ops``.
+"""
+
+import contextlib
+import functools
+import hashlib
+import importlib.metadata
+import json
+import logging
+import os
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+import torch
+from torch import Tensor
+
+from vsr.ops import library
+from vsr.ops.deform_trial import IMPLEMENTATIONS, PRECISIONS, Gradients
+from vsr.processes import dist
+from vsr.utils.files import atomic_write, cache_root, sha256
+from vsr.utils.locks import lock_file
+from vsr.utils.precision import KERNELS
+
+log = logging.getLogger(__name__)
+
+Verdict = dict[str, dict[str, float | str]]  # {implementation: {precision: milliseconds, or what is wrong}}
+
+TRIAL = (sys.executable, "-c", "import sys; from vsr.ops.deform_trial import main; main(*sys.argv[1:])")
+SECONDS = 150.0  # after which a trial counts as hung; a driver may need a minute to translate the kernels
+
+
+def forward(x: Tensor, *arguments: Any) -> Tensor:
+    """Compute what ``definition`` computes, with the implementation for this GPU and precision."""
+    return _run("forward", x, *arguments)
+
+
+def backward(grad: Tensor, *arguments: Any) -> Gradients:
+    """Compute what ``definition_backward`` computes, with the implementation for this GPU and precision."""
+    return _run("backward", grad, *arguments)
+
+
+def _run(direction: str, x: Tensor, *arguments: Any) -> Any:
+    precision = str(x.dtype).removeprefix("torch.")
+    if precision == "float32" and os.environ.get(KERNELS) in ("1", "on"):
+        precision = "tf32"
+    names = rankings(x.device)[precision] if precision in PRECISIONS and library.mode() != "off" else ["definition"]
+    for name in names:
+        try:
+            return IMPLEMENTATIONS[name]._asdict()[direction](x, *arguments)
+        except RuntimeError as error:  # some layers with one or two channels in an offset group, on capability 7.5
+            if "bytes of shared memory per block" not in str(error):
+                raise
+    raise AssertionError("the definition takes every shape")
+
+
+@functools.cache
+def rankings(device: torch.device) -> dict[str, list[str]]:
+    """Return for each precision the right implementations on a device, the fastest first, and log the choice.
+
+    Raises:
+        LibraryError: VSR_OPS=require, and the compiled kernel is missing or wrong on an NVIDIA GPU.
+    """
+    found, required = verdict(device), library.mode() == "require" and device.type == "cuda"
+    # Machines with their own caches may time differently: all follow the first process, but only to what is right here.
+    first = json.loads(dist.agree(f"deform/{_name(device)}/{list(found)}", json.dumps(found)))
+    ranked = {p: [name for name in ranking(first, p) if name in ranking(found, p)] for p in PRECISIONS}
+    if required:
+        library.load("cuda", "modulated_deform_conv2d")
+        ranked = {p: sorted(names, key=lambda name: "kernel" not in name) for p, names in ranked.items()}
+        if any("kernel" not in names[0] for names in ranked.values()):
+            raise library.LibraryError(f"VSR_OPS=require: {'; '.join(faults(found))}.")
+    if dist.is_main():
+        for fault in faults(found):
+            log.warning("deformable convolution: %s. It is not used; `vsr doctor` tries it again", fault)
+        log.info("deformable convolution on %s: %s", _name(device), describe(ranked))
+    return ranked
+
+
+def ranking(found: Verdict, precision: str) -> list[str]:
+    """Return the implementations that are right in a precision, the fastest first; the definition always is."""
+    times = {name: time for name, results in found.items() if isinstance(time := results.get(precision), float)}
+    return list(dict.fromkeys([*sorted(times, key=times.__getitem__), "definition"]))
+
+
+def describe(ranked: dict[str, list[str]]) -> str:
+    """Return 'compact kernel in float32, tf32; kernel in float16, bfloat16'."""
+    best = {precision: names[0] for precision, names in ranked.items()}
+    return "; ".join(
+        f"{name} in {', '.join(p for p in best if best[p] == name)}" for name in dict.fromkeys(best.values())
+    )
+
+
+def faults(found: Verdict) -> list[str]:
+    """Return a sentence for each implementation that failed."""
+    wrong = {name: [r for r in results.values() if isinstance(r, str)] for name, results in found.items()}
+    return [f"the trial of '{name}' failed: {reasons[0]}" for name, reasons in wrong.items() if reasons]
+
+
+def verdict(device: torch.device, *, again: bool = False) -> Verdict:
+    """Return the verdict for a kind of GPU, from the cache or, if it is missing or with ``again``, from a new trial."""
+    names = ["definition", *(["torchvision"] if _torchvision_version() else []), *_kernels(device)]
+    if names == ["definition"]:
+        return {"definition": {}}
+    with contextlib.ExitStack() as stack:
+        file = None
+        with contextlib.suppress(OSError, RuntimeError, ValueError):  # no cache, or no locks
+            file = cache_root() / "ops" / f"deform-{_key(device, names)}.json"
+            file.parent.mkdir(parents=True, exist_ok=True)
+            stack.enter_context(lock_file(file.with_suffix(".lock"), wait=True))
+        with contextlib.suppress(OSError, ValueError):
+            if file and not again:
+                return json.loads(file.read_text(encoding="utf-8"))
+        found = _trial(device, names)
+        # If even the definition fails, the GPU is full or admits one process only; that says nothing about the others.
+        if file and not faults({"definition": found["definition"]}):
+            with contextlib.suppress(OSError), atomic_write(file, "w") as out:
+                json.dump(found, out, indent=1)
+        return found
+
+
+def _trial(device: torch.device, names: list[str]) -> Verdict:
+    """Try implementations in a child process; after one has ended it, a new child tries the rest."""
+    if not names:
+        return {}
+    path = library.find(device.type).library if "kernel" in names[-1] else None
+    environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path), KERNELS: "off"}
+    command = [*TRIAL, str(device), str(path or ""), *names]
+    try:
+        run = subprocess.run(command, env=environment, capture_output=True, timeout=SECONDS, check=False)
+        output, last = run.stdout, run.stderr.decode(errors="replace").strip().splitlines()
+        errors = [line for line in last if "Error" in line]
+        reason = errors[-1] if errors else f"it crashed with status {run.returncode}"
+    except subprocess.TimeoutExpired as error:
+        output, reason = error.stdout or b"", f"it did not finish in {SECONDS:.0f} s"
+    results = [json.loads(line) for line in output.splitlines() if line.startswith(b'{"float32"')]
+    found: Verdict = dict(zip(names, results, strict=False))
+    if rest := names[len(found) :]:
+        failed = rest if rest[0] == "definition" else rest[:1]
+        found |= {name: dict.fromkeys(PRECISIONS, reason) for name in failed} | _trial(device, rest[len(failed) :])
+    return found
+
+
+def _kernels(device: torch.device) -> list[str]:
+    """Return the names of the compiled implementations, if there are any for this GPU."""
+    if device.type != "cuda" or not library.find("cuda").library:
+        return []
+    return ["kernel", "compact kernel"]
+
+
+def _torchvision_version() -> str:
+    try:
+        return importlib.metadata.version("torchvision")
+    except importlib.metadata.PackageNotFoundError:
+        return ""
+
+
+def _name(device: torch.device) -> str:
+    return torch.cuda.get_device_name(device) if device.type == "cuda" else device.type
+
+
+def _key(device: torch.device, names: list[str]) -> str:
+    """Return a hash of all that a verdict depends on."""
+    path = library.find(device.type).library if "kernel" in names else None
+    code = [sha256(Path(file)) for file in (path, Path(__file__).with_name("deform_trial.py")) if file]
+    parts = [_name(device), torch.__version__, _torchvision_version(), names, code]
+    return hashlib.sha256(json.dumps(parts).encode()).hexdigest()[:16]
