@@ -149,7 +149,7 @@ class RGBShuffle(BatchAugment):
 
     def apply(self, lq: Tensor, gt: Tensor, rng: Rng) -> tuple[Tensor, Tensor]:
         check_colours(gt, "RGBShuffle")
-        order = torch.from_numpy(rng.permutation(3)).to(lq.device)
+        order = torch.from_numpy(rng.permutation(3)).to(lq.device, non_blocking=True)
         return _reordered(lq, order), _reordered(gt, order)
 
 

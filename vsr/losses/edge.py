@@ -9,6 +9,7 @@ from torch import Tensor
 from vsr.interfaces import Loss
 from vsr.losses.base import checked_pair, checked_weight, no_autocast
 from vsr.registry import LOSSES
+from vsr.utils.devices import uploaded
 
 _BINOMIAL = (0.05, 0.25, 0.4, 0.25, 0.05)  # Burt and Adelson, 1983, with a = 0.4
 
@@ -53,7 +54,7 @@ def _finest_level(planes: Tensor) -> Tensor:
 
 
 def _blurred(planes: Tensor) -> Tensor:
-    count, kernel = planes.shape[1], planes.new_tensor(_BINOMIAL)
+    count, kernel = planes.shape[1], uploaded(_BINOMIAL, planes)
     with no_autocast(planes):
         padded = F.pad(planes, (2, 2, 2, 2), mode="replicate")
         return F.conv2d(padded, (kernel[:, None] * kernel).expand(count, 1, 5, 5), groups=count)

@@ -7,6 +7,7 @@ from torch import Tensor
 from vsr.interfaces import Loss
 from vsr.losses.base import checked_pair, checked_weight, no_autocast
 from vsr.registry import LOSSES
+from vsr.utils.devices import uploaded
 
 _SIDE, _SIGMA = 11, 1.5  # of the Gaussian window
 _C1, _C2 = 0.01**2, 0.03**2  # of images in [0, 1]
@@ -111,7 +112,7 @@ def _window_means(planes: Tensor) -> Tensor:
     """Return the weighted means of all windows inside the image, (n, 1, h - 10, w - 10)."""
     positions = torch.arange(_SIDE, dtype=torch.float64) - _SIDE // 2
     window = (-positions.square() / (2 * _SIGMA**2)).exp()
-    count, window = len(planes), (window / window.sum()).to(planes)
+    count, window = len(planes), uploaded(window / window.sum(), planes)
     across, along = window.expand(count, 1, 1, _SIDE), window.view(-1, 1).expand(count, 1, _SIDE, 1)
     planes = planes.transpose(0, 1)  # many channels of one image: several times faster on CPUs
     return F.conv2d(F.conv2d(planes, across, groups=count), along, groups=count).transpose(0, 1)

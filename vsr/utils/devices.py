@@ -1,6 +1,7 @@
 """Choose the device to compute on."""
 
 import os
+from typing import Any
 
 import torch
 
@@ -35,6 +36,11 @@ def choose_device(asked: str | torch.device | None = None) -> torch.device:
             "Choose one of these, or install the driver and the torch for it."
         )
     return device
+
+
+def uploaded(values: Any, like: torch.Tensor) -> torch.Tensor:
+    """Return numbers of the host as a tensor with the type and device of ``like``, without waiting for the device."""
+    return torch.as_tensor(values, dtype=like.dtype).to(like.device, non_blocking=True)
 
 
 def available_kinds() -> list[str]:

@@ -19,6 +19,7 @@ from vsr.data.degradations.blur import USM, BlurDown, GaussianBlur, RandomBlur, 
 from vsr.data.degradations.kernels import BlockBlur, Shape, kernel_of, padded
 from vsr.data.degradations.stages import JPEG, Noise, RandomResize, Resize, Shuffle
 from vsr.registry import BATCH_AUGMENTS, DEGRADATIONS
+from vsr.utils.devices import uploaded
 from vsr.utils.resize import taps
 
 _SUPPORTED = (USM, BlurDown, GaussianBlur, RandomBlur, SincFilter, JPEG, Noise, RandomResize, Resize, Shuffle)
@@ -112,7 +113,7 @@ def _changed(stage: Stage, x: Tensor, drawn: Sequence[Any], generator: torch.Gen
     if isinstance(stage, GaussianBlur):
         drawn = [Shape("iso", 2 * stage.reach(1) + 1, sigma=(sigma, sigma)) for sigma in drawn]
     side = max(shape.size for shape in drawn)
-    return filtered(x, torch.from_numpy(np.stack([padded(kernel_of(shape), side) for shape in drawn])).to(x))
+    return filtered(x, uploaded(np.stack([padded(kernel_of(shape), side) for shape in drawn]), x))
 
 
 # --- image operations ------------------------------------------------------------------------------
@@ -130,7 +131,7 @@ def filtered(x: Tensor, kernels: Tensor) -> Tensor:
 def gaussian_blur(x: Tensor, sigma: float, size: int) -> Tensor:
     """Return images convolved with a sampled Gaussian of ``size`` taps along each axis, borders mirrored."""
     line = torch.exp(-0.5 * ((torch.arange(size) - size // 2) / sigma) ** 2)
-    line = (line / line.sum()).to(x).expand(x.shape[1], 1, size)
+    line = uploaded(line / line.sum(), x).expand(x.shape[1], 1, size)
     x = F.conv2d(_mirrored(x, size // 2, 0), line[..., None], groups=x.shape[1])
     return F.conv2d(_mirrored(x, 0, size // 2), line[..., None, :], groups=x.shape[1])
 
@@ -141,7 +142,7 @@ def reduced_blocks(x: Tensor, scale: int, blur: BlockBlur) -> Tensor:
     fits = max(before, after) < min(x.shape[-2:])
     x = F.pad(x, (before, after) * 2, "reflect" if blur.mirrored and fits else "replicate")
     skipped = blur.first + before
-    line = torch.from_numpy(blur.taps).to(x).expand(x.shape[1], 1, -1)
+    line = uploaded(blur.taps, x).expand(x.shape[1], 1, -1)
     x = F.conv2d(x[..., skipped:, skipped:], line[..., None], stride=(scale, 1), groups=x.shape[1])
     return F.conv2d(x, line[..., None, :], stride=(1, scale), groups=x.shape[1])
 
@@ -163,7 +164,7 @@ def resized(x: Tensor, size: Size, mode: str) -> Tensor:
     if x.shape[-2:] == size:
         return x
     if mode == "antialiased":
-        rows, columns = (_matrix(old, new).to(x) for old, new in zip(x.shape[-2:], size, strict=True))
+        rows, columns = (uploaded(_matrix(old, new), x) for old, new in zip(x.shape[-2:], size, strict=True))
         return rows @ x @ columns.T
     return F.interpolate(x, size=size, mode=mode, **({} if mode == "area" else {"align_corners": False}))
 
@@ -181,7 +182,7 @@ def noisy(x: Tensor, drawn: Sequence[tuple[bool, float, bool]], generator: torch
     """Return images with the types and strengths of noise that ``Noise`` drew for each."""
     gaussian, strength, gray = (_column(values, x) for values in zip(*drawn, strict=True))
     normal = torch.randn(x.shape, generator=generator, device=x.device, dtype=x.dtype)
-    luminance = (x * x.new_tensor([0.299, 0.587, 0.114])[:, None, None]).sum(1, keepdim=True)
+    luminance = (x * uploaded([0.299, 0.587, 0.114], x)[:, None, None]).sum(1, keepdim=True)
     levels = torch.where(gray > 0, luminance, x).clamp(0, 255).round()
     flat = levels.flatten(1)
     present = torch.zeros(len(x), 256, device=x.device, dtype=x.dtype).scatter_(1, flat.long(), 1.0)
@@ -193,7 +194,7 @@ def noisy(x: Tensor, drawn: Sequence[tuple[bool, float, bool]], generator: torch
 
 
 def _column(values: Sequence[float], x: Tensor) -> Tensor:
-    return torch.tensor([float(value) for value in values], dtype=x.dtype).to(x.device)[:, None, None, None]
+    return uploaded([float(value) for value in values], x)[:, None, None, None]
 
 
 # --- JPEG ------------------------------------------------------------------------------------------
@@ -236,7 +237,7 @@ def _table(base: tuple[tuple[int, ...], ...], qualities: Sequence[int], x: Tenso
     """Return the quantisation steps (n, 1, 1, 1, 8, 8) from a table, scaled as in libjpeg."""
     factors = [5000 // quality if quality < 50 else 200 - 2 * quality for quality in qualities]
     tables = (np.asarray(base) * np.asarray(factors)[:, None, None] + 50) // 100
-    return torch.from_numpy(tables.clip(1, 255)).to(x)[:, None, None, None]
+    return uploaded(tables.clip(1, 255), x)[:, None, None, None]
 
 
 def _coded(planes: Tensor, table: Tensor) -> Tensor:
@@ -244,7 +245,7 @@ def _coded(planes: Tensor, table: Tensor) -> Tensor:
     k = torch.arange(8, dtype=torch.float64)
     cosine = torch.cos(torch.pi / 8 * (k + 0.5) * k[:, None]) / 2
     cosine[0] /= 2**0.5
-    cosine = cosine.to(planes)
+    cosine = uploaded(cosine, planes)
     blocks = planes.unflatten(-2, (-1, 8)).unflatten(-1, (-1, 8)).transpose(-3, -2)  # (n, c, h/8, w/8, 8, 8)
     coefficients = ((cosine @ blocks @ cosine.T) / table).round() * table
     return (cosine.T @ coefficients @ cosine).transpose(-3, -2).flatten(-2).flatten(-3, -2)
