@@ -92,8 +92,7 @@ def test_another_batch_and_accumulation_repeat_and_lose_no_sample(
     train(load_options(tiny, ["val.val_freq=null", "datasets.train.batch_size_per_gpu=1", "train.accumulate=3"]))
     assert draws == [0, *range(8, 20)]
     assert "a step takes 3 samples now, and took 2 before" in caplog.text
-    assert "- batch_size_per_gpu: 2" in caplog.text
-    assert "+ batch_size_per_gpu: 1" in caplog.text
+    assert "datasets.train.batch_size_per_gpu was 2 and is 1 now" in caplog.text
 
 
 def test_scaled_numbers_of_steps_do_not_change_unnoticed(tiny: Path) -> None:

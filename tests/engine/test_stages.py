@@ -6,6 +6,7 @@ import pytest
 import torch
 
 from vsr.config import load_options
+from vsr.engine.run_folder import write_options
 from vsr.engine.stages import starting_weights, trained_weights
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
@@ -54,11 +55,15 @@ def test_testing_the_second_stage_uses_its_own_weights(tiny: Path, tmp_path: Pat
 
 
 def test_a_stage_that_has_not_run_or_not_ended_is_named_with_what_to_do(
-    tiny: Path, caplog: pytest.LogCaptureFixture
+    tiny: Path, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     with pytest.raises(FileNotFoundError, match=r"found none\. Run that stage first: train\.py -opt"):
         starting_weights(load_options(tiny, second(tiny)))
     train(load_options(tiny, ["train.total_iter=4"]))
+    assert "net_g_4.pth" in str(starting_weights(load_options(tiny, second(tiny))))
+    assert "has train.total_iter: 8, but its run was shortened to 4 steps" in caplog.text
+    assert "this stage starts from the moving average (EMA) of step 4, which is still 66%" in caplog.text
+    write_options(tmp_path / "experiments/tiny", load_options(tiny))  # as a run does that is stopped after step 4
     with pytest.raises(ValueError, match=r"step 8, found step 4"):
         starting_weights(load_options(tiny, second(tiny)))
     best = load_options(tiny, ["name=second", f"path.pretrain_network_g={{stage: {tiny}, weights: best}}"])

@@ -14,11 +14,11 @@ from test_end_to_end import interrupted, options_of
 
 from vsr.config import OptionError
 from vsr.engine import evaluate
+from vsr.engine.best import beats
 from vsr.engine.evaluate import EvaluationSet
 from vsr.engine.reports.results import Best, format_bests
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
-from vsr.engine.validation import _beats
 from vsr.media.images import read_image
 from vsr.models.restoration import RestorationModel
 from vsr.models.video import VideoModel
@@ -78,10 +78,10 @@ def test_a_named_metric_on_a_named_set_picks_the_best_and_lower_may_be_better(
 
 
 @pytest.mark.slow
-def test_what_was_best_survives_a_resume_and_another_choice_starts_again(
+def test_what_was_best_survives_a_resume_and_is_measured_again_for_another_choice(
     tiny: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    scripted(monkeypatch, {"psnr": [31.0, 30.0, 29.0], "ssim": [0.5, 0.6, 0.4]})
+    scripted(monkeypatch, {"psnr": [31.0, 30.0, 31.0, 29.0], "ssim": [0.5, 0.6, 0.5, 0.4]})  # steps 2, 4, 2, 6
     options = [*SHORT, "train.total_iter=6", "logger.save_checkpoint_freq=1"]
     interrupted(monkeypatch, options_of(tiny, *options), before=4)
     assert remembered(tmp_path)["best"] == {"step": 2, "set": "val", "metric": "psnr", "value": 31.0}
@@ -129,7 +129,7 @@ def test_a_set_without_ground_truth_picks_nothing_and_logs_it(
     train(options_of(tiny, *SHORT, "datasets.val=", lq_only))
     assert "psnr has no value on val" in caplog.text
     assert not (tmp_path / "experiments" / "tiny" / "models" / "net_g_best.pth").exists()
-    assert remembered(tmp_path) == {"step": 4, "bests": {}}
+    assert (remembered(tmp_path)["step"], remembered(tmp_path)["bests"]) == (4, {})
 
 
 @pytest.mark.parametrize(
@@ -252,11 +252,11 @@ def test_the_table_lists_infinite_and_missing_values() -> None:
     ]
 
 
-def test_nan_is_never_better() -> None:
-    assert not _beats(float("nan"), None, higher=True)
-    assert _beats(float("inf"), {"value": 50.0}, higher=True)
-    assert not _beats(50.0, {"value": 50.0}, higher=True)  # the earlier one stays
-    assert _beats(49.0, {"value": 50.0}, higher=False)
+def test_a_value_that_is_not_finite_is_never_better() -> None:
+    assert not beats(float("nan"), None, higher=True)
+    assert not beats(float("inf"), {"value": 50.0}, higher=True)  # nothing could beat it later
+    assert not beats(50.0, {"value": 50.0}, higher=True)  # the earlier one stays
+    assert beats(49.0, {"value": 50.0}, higher=False)
 
 
 @pytest.mark.parametrize("kind", ["VideoTestDataset", "FMANetTestDataset"])

@@ -1,6 +1,8 @@
 """Arguments shared by several subcommands. No slow imports here."""
 
 import argparse
+import re
+from pathlib import Path
 
 
 def add_option_file(
@@ -12,6 +14,12 @@ def add_option_file(
         "--set", "--force_yml", nargs="+", action="extend", default=[], metavar="KEY=VALUE", dest="overrides",
         help="change options: train.total_iter=100 network_g.num_feat=32 (also a:b=v)",
     )  # fmt: skip
+
+
+def names_weights(given: argparse.Namespace) -> bool:
+    """Return whether the command line names weights: by ``--set``, or by the saved options of an earlier test."""
+    repeats = (Path(given.opt).parent / "measured.json").is_file()
+    return repeats or any(re.search(r"pretrain_(network|model)_g\s*[=:]", text, re.I) for text in given.overrides)
 
 
 def add_launch(parser: argparse.ArgumentParser) -> None:

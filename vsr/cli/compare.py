@@ -10,6 +10,7 @@ examples:
 """
 
 import argparse
+import logging
 from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -17,12 +18,12 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:  # imports PyTorch
     from vsr.engine.experiments.runs import Run
 
-PICTURES = 8
+PAGE, PICTURES = "comparison.html", 8
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("runs", nargs="+", metavar="RUN", help="folders of runs or tests")
-    parser.add_argument("-o", "--output", metavar="FILE", default="comparison.html", help="default: %(default)s")
+    parser.add_argument("-o", "--output", metavar="FILE", default=PAGE, help="default: %(default)s")
     parser.add_argument("--text", action="store_true", help="print values and options instead of writing a page")
     parser.add_argument(
         "--pictures", type=int, default=PICTURES, metavar="N",
@@ -37,18 +38,21 @@ def run(given: argparse.Namespace) -> int:
     logs.setup()
     if given.pictures < 0:
         raise argparse.ArgumentError(None, f"--pictures: expected 0 or more, got {given.pictures}.")
+    if given.text and given.output != PAGE:
+        logging.getLogger(__name__).warning("ignored: --output, as --text writes no page")
     show(read_runs(given.runs), None if given.text else Path(given.output), pictures=given.pictures)
     return 0
 
 
 def show(runs: "Sequence[Run]", page: Path | None, *, pictures: int = PICTURES) -> None:
     """Print the comparison of runs; write it to ``page`` as well, with up to ``pictures`` frames of each set."""
-    from vsr.engine.experiments.page import write_page
+    from vsr.engine.experiments.page import make_room, write_page
     from vsr.engine.experiments.pictures import collect
     from vsr.engine.experiments.text import compare_text
 
     print(compare_text(runs))
     if page is not None:
         page.parent.mkdir(parents=True, exist_ok=True)
+        make_room(page, runs)
         write_page(page, runs, collect(runs, page, pictures) if pictures else [])
         print(f"\n{page}")

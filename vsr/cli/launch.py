@@ -127,6 +127,7 @@ def _report(error: BaseException) -> int:
 def debugging(options: Options) -> Options:
     """Return the options for BasicSR's ``--debug``, under another name to leave the real run untouched."""
     name = options.name if options.name.startswith("debug") else f"debug_{options.name}"
+    log.info("--debug: run %s logs every step, and validates and saves every %d steps", name, DEBUG_EVERY)
     return replace(
         options,
         name=name,

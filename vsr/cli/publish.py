@@ -1,10 +1,11 @@
 """Write a folder for sharing a trained network: weights (safetensors), options, results, model card, an example.
 
-`vsr restore in.mp4 out.mp4 --weights FOLDER` uses it. Nothing is uploaded.
+`vsr restore in.mp4 out.mp4 --weights FOLDER` uses it. It is only uploaded with --push.
 
 examples:
   vsr publish experiments/edvr_l1 --licence cc-by-4.0
   vsr publish experiments/edvr_l1 shared/edvr --licence mit --weights experiments/edvr_l1/models/net_g_300000.pth
+  vsr publish experiments/edvr_l1 --licence mit --push my_lab/edvr
 """
 
 import argparse
@@ -15,6 +16,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("folder", nargs="?", help="output folder; default: published/NAME")
     parser.add_argument("--licence", "--license", required=True, help="of the weights: cc-by-4.0, apache-2.0, mit ...")
     parser.add_argument("-w", "--weights", metavar="FILE", help="default: the run's best weights, else the newest")
+    parser.add_argument("--push", metavar="OWNER/REPO", help="upload the folder to the Hugging Face Hub")
+    parser.add_argument("--private", action="store_true", help="with --push: to a private repository")
 
 
 def run(given: argparse.Namespace) -> int:
@@ -22,11 +25,18 @@ def run(given: argparse.Namespace) -> int:
 
     from vsr.engine.experiments.publish import publish
     from vsr.engine.experiments.runs import read_runs
+    from vsr.models.weights.hub import check_push, push
     from vsr.processes import logs
 
     logs.setup()
+    if given.push is not None:
+        check_push(given.push)
+    elif given.private:
+        raise argparse.ArgumentError(None, "--private: expected --push, too")
     (source,) = read_runs([given.run])
     folder = Path(given.folder or Path("published", source.name))
     publish(source, folder, licence=given.licence, weights=Path(given.weights) if given.weights else None)
     print(folder)
+    if given.push:
+        print(push(folder, given.push, private=given.private))
     return 0

@@ -25,6 +25,7 @@ STOPPED = "stopped: the same command continues the sweep"
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("file", metavar="FILE", help="the sweep file (YAML)")
     parser.add_argument("-o", "--output", metavar="PAGE", help="comparison page; default: FILE with .html")
+    parser.add_argument("--fresh", action="store_true", help="archive and repeat runs whose options have changed")
     how = parser.add_mutually_exclusive_group()
     how.add_argument("--list", action="store_true", help="list the runs without training")
     how.add_argument("--only", type=int, metavar="N", help="train only run N, counted from 1")
@@ -36,10 +37,12 @@ def run(given: argparse.Namespace) -> int:
 
     from vsr.cli.compare import show
     from vsr.cli.main import run_command
+    from vsr.engine.experiments.page import earlier_page
     from vsr.engine.experiments.runs import read_runs
-    from vsr.engine.experiments.sweep import read_sweep, submit, train_all
+    from vsr.engine.experiments.sweep import check_runs, read_sweep, submit, train_all
     from vsr.processes import logs
 
+    logs.setup()
     file = Path(given.file)
     runs, page = read_sweep(file), Path(given.output or file.with_suffix(".html"))
     if given.list:
@@ -48,13 +51,15 @@ def run(given: argparse.Namespace) -> int:
     if given.only is not None:
         if not 1 <= given.only <= len(runs):
             raise argparse.ArgumentError(None, f"--only: expected 1 to {len(runs)}, got {given.only}.")
+        check_runs([runs[given.only - 1]], fresh=given.fresh)
         return run_command("train", runs[given.only - 1].arguments)
+    earlier_page(page)  # refuse another file now, not after the training
+    check_runs(runs, fresh=given.fresh)
     if given.slurm is not None:
         print("submitted: jobs", *submit(file, runs, page, shlex.split(given.slurm)))
         return 0
-    logs.setup()
     failed = train_all(runs)
-    found = read_runs([run.root for run in runs if run.root.is_dir()])
+    found = read_runs([run.root for run in runs if (run.root / "options.yml").is_file()])
     if found:
         show(found, page)
     return 1 if failed else 0

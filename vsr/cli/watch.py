@@ -32,6 +32,8 @@ def run(given: argparse.Namespace) -> int:
     logs.setup()
     if given.every < 1:
         raise argparse.ArgumentError(None, f"--every: expected 1 or more, got {given.every}.")
+    if given.pictures < 0:
+        raise argparse.ArgumentError(None, f"--pictures: expected 0 or more, got {given.pictures}.")
     with tempfile.TemporaryDirectory() as folder:
         page = WatchedPage(given.runs, Path(folder), every=given.every, pictures=given.pictures)
         with make_server(page, given.port) as server, contextlib.suppress(KeyboardInterrupt):

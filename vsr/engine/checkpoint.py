@@ -50,7 +50,8 @@ def save(folder: RunFolder, model: RestorationModel, options: Options, *, step: 
         save_weights(folder, model, f"net_g_{step}.pth")
         if model.adversary is not None:
             _write(folder.models / f"net_d_{step}.pth", {"params": model.adversary.weights()})
-        _describe(path, {"step": step, "options": hash_options(options), "resumed_from": folder.resumed_from})
+        about = {"step": step, "total": model.options.train and model.options.train.total_iter}
+        _describe(path, {**about, "options": hash_options(options), "resumed_from": folder.resumed_from})
     except OSError:
         if not path.with_suffix(".json").exists():  # the partial files would only fill the disk further
             _remove(folder, step)

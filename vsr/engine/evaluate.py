@@ -5,6 +5,7 @@ import sys
 import time
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing
+from functools import cached_property
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -16,12 +17,15 @@ from tqdm import tqdm
 
 from vsr import interfaces
 from vsr.config import DatasetOptions, Options
+from vsr.config.dump import flatten, to_data
 from vsr.data.build import build_dataset
 from vsr.data.files.clips import ClipSet
+from vsr.data.fingerprint import fingerprint
 from vsr.data.loading.loader import build_val_loader, share_of
 from vsr.data.loading.workers import WatchedLoader
 from vsr.engine.guards.hangs import HangWatch
 from vsr.engine.guards.stopping import StopRequest
+from vsr.engine.reports.origin import Origin, digest_of
 from vsr.engine.reports.results import REFERENCES
 from vsr.engine.reports.summary import Results
 from vsr.inference import AHEAD, BEHIND
@@ -29,6 +33,7 @@ from vsr.interfaces import with_defaults
 from vsr.media.images import to_8_bits, to_uint8, write_image
 from vsr.models.restoration import Batch, OnFrame, RestorationModel
 from vsr.processes import dist
+from vsr.registry import METRICS
 from vsr.utils.records import Record
 from vsr.utils.resize import imresize
 
@@ -36,6 +41,8 @@ log = logging.getLogger(__name__)
 
 Item = TypeVar("Item")
 SECONDS_BETWEEN_LINES = 60
+METHOD = ("self_ensemble", "flip_seq", "center_frame_only", "tile", "chunk")  # options of val that change results
+PLACES = ("dataroot", "meta_info", "io_backend", "cache_")  # arguments of data sets that only locate their content
 
 
 class EvaluationSet:
@@ -56,6 +63,37 @@ class EvaluationSet:
         self.facts = with_defaults(self.dataset, interfaces.EvaluationSet)
         self.compare_bicubic = options.val.compare_bicubic
         self._measured: dict[str, list[Record]] = {}  # records of baselines, which never change
+
+    @cached_property
+    def fingerprint(self) -> str | None:
+        """The fingerprint of the set's files, which takes minutes for large sets."""
+        return fingerprint(self.dataset)
+
+    def origin(self, model: RestorationModel, weights: str, revision: int = 0) -> Origin:
+        """Return the origin of results on this set.
+
+        Args:
+            model: Which measures.
+            weights: Digest of the measured weights.
+            revision: Number of times that the set's files have changed during a run.
+        """
+        options, arguments = model.options, self.section.dataset.args
+        val = to_data(options.val)
+        method = {key: val[key] for name in METHOD if val[name] for key in (name, f"{name}_overlap") if key in val}
+        made = {"scale": self.scale, "gt_downscale": arguments.get("gt_downscale"), "color": options.color}
+        made |= {f"degradation {i}": stage for i, stage in enumerate(to_data(self.section.degradations), start=1)}
+        content = {key: value for key, value in arguments.items() if not key.startswith(PLACES)}
+        seed = options.manual_seed if self.section.degradations else None
+        averaged = model.inference_network is model.network_ema
+        return Origin(
+            weights=weights,
+            definitions={name: text + _arguments(options, name) for name, text in definitions(model, [self]).items()},
+            totals=options.val.totals,
+            data=self.fingerprint or "",
+            lq=_listed(made),
+            method=_listed(method),
+            section=digest_of([self.section.dataset.type, content, len(self.dataset), seed, averaged, revision]),
+        )
 
     def reference(self, model: RestorationModel) -> str | None:
         """Return the reference of disparity metrics, a key of ``results.REFERENCES``; None without such metrics."""
@@ -322,6 +360,17 @@ def definitions(model: RestorationModel, sets: Sequence[EvaluationSet]) -> Mappi
         name: f"{metric.definition}; {by}" if metric.of_pairs and by else metric.definition
         for name, metric in model.metrics.items()
     }
+
+
+def _arguments(options: Options, name: str) -> str:
+    """Return the arguments of a user's own metric, whose definition may not mention them."""
+    option = options.val.metrics[name].metric if name in options.val.metrics else None
+    listed = _listed(option.args) if option and option.type not in METRICS.table else ""
+    return f" ({listed})" if listed else ""
+
+
+def _listed(options: Mapping[str, Any]) -> str:
+    return ", ".join(f"{key}: {value}" for key, value in flatten(options)) if options else ""
 
 
 def higher_is_better(options: Options, model: RestorationModel, name: str) -> bool:

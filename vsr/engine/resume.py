@@ -1,13 +1,14 @@
 """Resume a run: choose and load its state, and report what has changed since it was written."""
 
-import difflib
 import logging
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from vsr.config import Options, dump_options
-from vsr.config.dump import to_data
+import yaml
+
+from vsr.config import Options
+from vsr.config.dump import flatten, to_data
 from vsr.data.degradations.blur import note_on_earlier_bd
 from vsr.data.inventory import compare_inventories
 from vsr.engine import checkpoint
@@ -19,6 +20,8 @@ from vsr.optim import build_schedule
 from vsr.processes import dist
 
 log = logging.getLogger(__name__)
+
+NAMED = ("datasets", "train.losses", "train.lr_mul", "val.metrics", "extra")  # mappings whose keys the user chooses
 
 
 def resume(model: RestorationModel, options: Options, folder: RunFolder, *, force: bool = False) -> tuple[int, int]:
@@ -56,16 +59,44 @@ def resume(model: RestorationModel, options: Options, folder: RunFolder, *, forc
     if "course" in state:  # missing in states of earlier versions
         _compare(state["course"], checkpoint.course(model.options), step, model.options, path, force=force)
     _load(model, state["model"], path, folder.models / f"net_g_{step}.pth")
-    before, now = str(state.get("options", "")).splitlines(), dump_options(options).splitlines()
-    for line in difflib.unified_diff(before, now, n=0, lineterm=""):
-        if not line.startswith(("---", "+++", "@@")):
-            log.warning("the options differ from the state's: %s %s", line[0], line[1:].strip())
+    for key, (before, now) in changed_options(state, options).items():
+        log.warning("the options differ from the state's: %s was %s and is %s now", key, before, now)
+    if options.path.pretrain_network_g:
+        log.info("ignored: path.pretrain_network_g, as the run continues from a state")
     if "data" not in state and (note := note_on_earlier_bd(to_data(options))):
         log.warning("%s", note)
     if dist.is_main():
         _compare_data(state.get("data", {}), folder.data, int(state["draw"]))
     log.info("continuing after step %d: %s", step, path)
     return step, int(state["draw"])
+
+
+def changed_options(state: Mapping[str, Any], options: Options) -> dict[str, tuple[str, str]]:
+    """Return the value in a state and the current one of each option that has changed, as text by key path.
+
+    A state has all options of the version that wrote it. Those that it lacks are new, and count as unchanged.
+    """
+    try:
+        stored = yaml.safe_load(str(state.get("options", ""))) or {}
+    except yaml.YAMLError:
+        stored = {}
+    return dict(_changes(stored, to_data(options), ""))
+
+
+def _changes(before: Any, now: Any, path: str) -> Iterator[tuple[str, tuple[str, str]]]:
+    if isinstance(before, dict) and isinstance(now, dict):
+        for key in {**before, **now}:
+            if key in before or path in NAMED:
+                yield from _changes(before.get(key), now.get(key), f"{path}.{key}".lstrip("."))
+    elif isinstance(before, list) and isinstance(now, list) and len(before) == len(now) and dict in map(type, now):
+        for number, pair in enumerate(zip(before, now, strict=True)):
+            yield from _changes(*pair, f"{path}.{number}")
+    elif before != now:
+        yield path, (_text(before), _text(now))
+
+
+def _text(value: Any) -> str:
+    return ", ".join(f"{key}: {text}" if key else text for key, text in flatten(value)) or "null"
 
 
 def _load(model: RestorationModel, state: Mapping[str, Any], path: str, weights: Path) -> None:

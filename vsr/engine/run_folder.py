@@ -2,7 +2,10 @@
 
 import contextlib
 import datetime
+import itertools
 import logging
+import os
+import re
 import sys
 import tempfile
 from collections.abc import Iterator
@@ -10,6 +13,8 @@ from pathlib import Path
 from typing import Any
 
 from vsr.config import Options, dump_options
+from vsr.config.dump import flatten, to_data
+from vsr.config.rules import MAX_NAME
 from vsr.processes import dist, logs
 from vsr.utils.files import atomic_write
 from vsr.utils.locks import LockedError, NoLocksError, lock_file
@@ -41,7 +46,7 @@ class RunFolder:
         self._lock: contextlib.ExitStack | None = None
         if dist.is_main():
             if fresh:
-                _check_outside(self.root, options)
+                _check_outside(self.root, options, "--fresh")
             try:
                 with _place("path.experiments_root", "the run's folder", self.root):
                     self._open(fresh=fresh)
@@ -95,6 +100,7 @@ class ResultsFolder:
                 f"path.results_root: expected another folder than experiments_root, which has the weights of the run "
                 f"'{options.name}', got the same. Choose another one."
             )
+        _check_outside(self.root, options, "a new test")
         if dist.is_main():
             with _place("path.results_root", "the results", self.root):
                 if self.root.is_dir():
@@ -173,21 +179,27 @@ def run_root(options: Options) -> Path:
     return Path(options.path.experiments_root) / options.name
 
 
-def _check_outside(root: Path, options: Options) -> None:
-    """Raise ValueError if a run starts from a file in its own folder, which --fresh would move away."""
-    path = options.path
-    starts = {"resume_state": path.resume_state, "pretrain_network_g": path.pretrain_network_g}
-    for name, file in {**starts, "pretrain_network_d": path.pretrain_network_d}.items():
-        if isinstance(file, str) and Path(file).exists() and root.resolve() in Path(file).resolve().parents:
+def _check_outside(root: Path, options: Options, who: str) -> None:
+    """Raise ValueError if weights or data are in the folder ``root``, which ``who`` would move away."""
+    data = to_data(options)
+    for key, file in flatten({"path": data["path"], "datasets": data["datasets"]}):
+        read = key.rpartition(".")[2].startswith(("resume_state", "pretrain_network", "dataroot", "meta_info_file"))
+        if read and os.path.exists(file) and Path(file).resolve().is_relative_to(root.resolve()):
             raise ValueError(
-                f"path.{name}: expected a file outside {root}, whose content --fresh archives, got {file}. Copy it "
-                "elsewhere first (a state with its .json), or give the new run another name."
+                f"{key}: expected a file outside {root}, whose content {who} archives, got {file}. Copy it "
+                f"elsewhere first{' (with its .json)' if key == 'path.resume_state' else ''}, or choose another name."
             )
 
 
 def write_options(folder: Path, options: Options) -> None:
     """Write the complete options, which reproduce the run or test; call on rank 0 alone."""
-    with atomic_write(folder / "options.yml", "w") as file:
+    path = folder / "options.yml"
+    earlier = path.read_text(encoding="utf-8", errors="replace") if path.is_file() else None
+    if earlier is not None and (
+        "\ndist:\n" not in earlier or re.search(r"(^|\s)#\s", earlier)
+    ):  # not from this function
+        log.warning("%s: was written by hand, and is kept as %s", path, path.rename(archived_name(path, suffix=".yml")))
+    with atomic_write(path, "w") as file:
         file.write(dump_options(options))
 
 
@@ -205,11 +217,13 @@ def archive(folder: Path) -> None:
     """Rename an existing folder to ``<name>_archived_<time>``."""
     if not folder.exists():
         return
-    stamp = datetime.datetime.now().strftime("%Y%m%d_%H%M%S")
-    target = folder.with_name(f"{folder.name}_archived_{stamp}")
-    count = 1
-    while target.exists():  # archived twice within one second
-        count += 1
-        target = folder.with_name(f"{folder.name}_archived_{stamp}_{count}")
-    folder.rename(target)
+    target = folder.rename(archived_name(folder))
     log.info("archived the folder of an earlier run: %s", target)
+
+
+def archived_name(path: Path, *, suffix: str = "") -> Path:
+    """Return an unused path ``<name>_archived_<time>``, which ends in ``suffix`` as ``path`` does."""
+    stem = os.fsencode(path.name.removesuffix(suffix))[:MAX_NAME].decode(errors="ignore")
+    stem += f"_archived_{datetime.datetime.now():%Y%m%d_%H%M%S}"
+    names = (f"{stem}{f'_{count}' if count > 1 else ''}{suffix}" for count in itertools.count(1))
+    return next(path.with_name(name) for name in names if not path.with_name(name).exists())

@@ -1,10 +1,16 @@
 """Find the weights that a run starts from or a test uses, by the stages of a recipe."""
 
 import logging
+from dataclasses import replace
 from pathlib import Path
 
-from vsr.config import Options, StageOptions, load_options
+from vsr.config import OptionError, Options, StageOptions, load_options
+from vsr.config.dump import flatten
+from vsr.config.reader import plain, read_file
+from vsr.engine.best import step_of
+from vsr.engine.guards.futile import warn_of_lagging_average
 from vsr.engine.run_folder import run_root
+from vsr.engine.states import has_description, read_about
 from vsr.models.weights.find import best_weights, newest_weights, numbered_weights
 
 log = logging.getLogger(__name__)
@@ -32,19 +38,81 @@ def starting_weights(options: Options) -> str | None:
             f"path.pretrain_network_g.stage: expected {named.weights} weights of {named.stage} in {_models(before)}, "
             f"found none. Run that stage first: train.py -opt {named.stage}"
         )
-    steps = numbered_weights(_models(before))
-    if steps and before.train and not before.train.scale_iterations:
-        done, total = max(steps), before.train.total_iter
-        text = f"expected {named.stage} to be finished at step {total}, found step {done}"
-        if done < total and named.weights == "best":
-            log.warning("path.pretrain_network_g.stage: %s. Using its best weights so far", text)
-        elif done < total:
-            raise ValueError(
-                f"path.pretrain_network_g.stage: {text}. Continue that run, or name a checkpoint: "
-                f"path.pretrain_network_g={weights}"
-            )
+    _check_finished(named, before, weights)
+    if options.path.param_key_g != "params":
+        decay = float(run_options(run_root(before)).get("train.ema_decay", 0))
+        warn_of_lagging_average(decay, step_of(weights) or 0, "this stage starts from")
     log.info("path.pretrain_network_g: using %s of the stage %s", weights, named.stage)
     return str(weights)
+
+
+def _check_finished(named: StageOptions, before: Options, weights: Path) -> None:
+    """Raise ValueError if a stage has not reached the last step that it was started with; warn for best weights."""
+    root, done = run_root(before), max(numbered_weights(_models(before)), default=None)
+    if done is None or before.train is None:
+        return
+    started, state = run_options(root), root / "training_states" / f"{done}.state"
+    stated = total = int(started.get("train.total_iter", before.train.total_iter))
+    if started.get("train.scale_iterations", str(before.train.scale_iterations).lower()) == "true":
+        total = read_about(state).get("total", done) if has_description(state) else done
+    text = f"expected {named.stage} to be finished at step {total}, found step {done}"
+    if done < total and named.weights == "best":
+        log.warning("path.pretrain_network_g.stage: %s. Using its best weights so far", text)
+    elif done < total:
+        raise ValueError(
+            f"path.pretrain_network_g.stage: {text}. Continue that run, or name a checkpoint: "
+            f"path.pretrain_network_g={weights}"
+        )
+    elif stated < before.train.total_iter:
+        log.warning(
+            "path.pretrain_network_g.stage: %s has train.total_iter: %d, but its run was shortened to %d steps",
+            named.stage, before.train.total_iter, done,
+        )  # fmt: skip
+
+
+def for_test(options: Options, *, named: bool | None = None) -> Options:
+    """Return the options with the checkpoint to test or export in path.pretrain_network_g.
+
+    In a file with a section ``train`` that option names the start of the run, so the run's own weights replace it.
+
+    Args:
+        options: A checked option file.
+        named: Whether to keep path.pretrain_network_g even if there is a run; None: unless the run started from it.
+
+    Raises:
+        FileNotFoundError: No checkpoint is named, and the run has no weights.
+    """
+    path, models, started = options.path, _models(options), run_options(run_root(options))
+    start = path.pretrain_network_g
+    if isinstance(start, str):
+        if options.train is None:
+            return options
+        if not (best_weights(models) or newest_weights(models)):
+            log.info("%s has no weights: using path.pretrain_network_g, %s", models, start)
+            return options
+        other = Path(started.get("path.pretrain_network_g", "")).resolve() != Path(start).resolve()
+        if named or (other and (named is None or models.resolve() == Path(start).resolve().parent)):
+            return options
+    path = replace(path, pretrain_network_g=trained_weights(options))
+    if start is not None:  # param_key_g and strict_load_g describe the start weights, too
+        key = None if path.param_key_g == started.get("path.param_key_g") else path.param_key_g
+        path = replace(path, param_key_g=key, strict_load_g=True)
+    if isinstance(start, str):
+        log.info(
+            "using the run's weights; for the ones that it starts from add --set path.pretrain_network_g=%s", start
+        )
+    return replace(options, path=path)
+
+
+def run_options(root: Path) -> dict[str, str]:
+    """Return the options with which a run was last started, as text by key path; empty if they cannot be read.
+
+    They are not checked: the run may be from another version.
+    """
+    try:
+        return dict(flatten(plain(read_file(root / "options.yml"))))
+    except (OptionError, OSError):
+        return {}
 
 
 def trained_weights(options: Options) -> str:

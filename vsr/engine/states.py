@@ -246,14 +246,20 @@ def set_aside(folder: RunFolder, step: int) -> None:
     later = [path for saved, path in by_step(states).items() if saved > step]
     if not later:
         return
-    target = states / f"abandoned_{datetime.datetime.now():%Y%m%d_%H%M%S}"
-    target.mkdir(exist_ok=True)
+    target = abandoned(folder)
     for path in later:
         weights = [folder.models / f"net_{network}_{path.stem}.pth" for network in "gd"]
         for file in (path.with_suffix(".json"), *weights, path):
             if file.exists():
                 file.rename(target / file.name)
     log.warning("%d states of later steps than %d were moved to %s", len(later), step, target)
+
+
+def abandoned(folder: RunFolder) -> Path:
+    """Create and return a folder for states and weights that no longer belong to the run's course."""
+    target = folder.states / f"abandoned_{datetime.datetime.now():%Y%m%d_%H%M%S}"
+    target.mkdir(exist_ok=True)
+    return target
 
 
 def note_roll_backs(path: Path, roll_backs: list[dict[str, Any]]) -> None:

@@ -10,19 +10,21 @@ from pathlib import Path
 import torch
 
 from vsr import __version__
-from vsr.config import OptionError, Options
-from vsr.config.reader import Node, read_file
-from vsr.data.fingerprint import fingerprint
+from vsr.config import Options
+from vsr.engine.best import step_of
 from vsr.engine.checkpoint import BEST_WEIGHTS
 from vsr.engine.evaluate import EvaluationSet, evaluate, frame_file, frame_writer
+from vsr.engine.guards.futile import warn_of_lagging_average
 from vsr.engine.reports.measured import write_about
+from vsr.engine.reports.origin import weights_digest
 from vsr.engine.reports.report import common_baseline, pick_examples, write_report
 from vsr.engine.reports.results import format_sets, write_csv, write_sets_csv
 from vsr.engine.reports.summary import Example, Results
 from vsr.engine.run_folder import ResultsFolder
-from vsr.engine.stages import trained_weights
+from vsr.engine.stages import for_test, run_options
 from vsr.media.images import read_image
 from vsr.models.restoration import OnFrame, RestorationModel
+from vsr.models.weights.find import local_path
 from vsr.models.weights.published import TABLE
 from vsr.processes import dist, logs
 from vsr.registry import MODELS
@@ -34,14 +36,15 @@ log = logging.getLogger(__name__)
 SETS = "report.csv"  # totals of all sets, if there are several
 
 
-def test(options: Options) -> dict[str, list[Record]]:
+def test(options: Options, *, named: bool | None = None) -> dict[str, list[Record]]:
     """Test on every section of ``datasets`` except ``train``; option files for training work as well.
 
-    The weights come from path.pretrain_network_g, or else from the training run of that name: the best, or else the
-    newest ones.
+    An option file with a section ``train`` tests its run, if that has weights: the best, or else the newest ones. Other
+    files test path.pretrain_network_g.
 
     Args:
         options: A checked option file.
+        named: Whether to test path.pretrain_network_g even if there is a run; None: unless the run started from it.
 
     Returns:
         The records of each set, by the key of its section.
@@ -50,9 +53,8 @@ def test(options: Options) -> dict[str, list[Record]]:
     if not keys:
         raise ValueError("datasets: expected a section to test on (test, test_2 or val ...), found none. Add one.")
     device = dist.init(options.dist.timeout)
-    named = options.path.pretrain_network_g  # an earlier stage is where training starts, not its result
-    weights = named if isinstance(named, str) else trained_weights(options)
-    options = with_weights(options, weights)
+    options = for_test(options, named=named)
+    weights = str(local_path(str(options.path.pretrain_network_g)))
     with contextlib.closing(ResultsFolder(options)) as folder:
         model: RestorationModel = MODELS.build(
             {"type": options.model_type}, options=options, device=device, train=False
@@ -78,18 +80,23 @@ def _test(
         return frame_writer(pictures_of(part, root), options.val.suffix) if saves(options) else None
 
     records, reports, data = {}, [], {}
+    digest, step = weights_digest(model.inference_network.state_dict()), step_of(Path(weights))
     for part, results in evaluate(model, test_sets, save):
         records[part.key] = list(results.records)
         log.info("\n%s", results.table())
         model.compare(results.name, results.totals, results.baselines)
         if dist.is_main():
-            data[results.name] = fingerprint(part.dataset)
-            log.info("data of %s: %s", results.name, data[results.name])
-            write_table(root / f"{results.name}.csv", results, data[results.name])
-            reports.append(replace(results, examples=examples_of(part, model, results, pictures_of(part, root))))
+            data[results.name] = part.fingerprint
+            log.info("data of %s: %s", results.name, part.fingerprint)
+            write_table(root / f"{results.name}.csv", results, part.fingerprint)
+            examples = examples_of(part, model, results, pictures_of(part, root))
+            reports.append(replace(results, examples=examples, origin=part.origin(model, digest)))
+            write_about(root, reports, device=device_name(model.device), step=step, checkpoint=Path(weights).name)
+    if step is not None and options.val.weights == "ema" and options.path.param_key_g != "params":
+        decay = run_options(Path(weights).absolute().parent.parent).get("train.ema_decay", 0)
+        warn_of_lagging_average(float(decay), step, "this test has measured")
     if dist.is_main():
         write_totals(root / SETS, reports)
-        write_about(root, reports, device=device_name(model.device))
         write_report(root / "report.html", title=options.name, facts=facts(model, weights, reports, data), sets=reports)
         write_more(model, test_sets, root)
         if saves(options):
@@ -131,12 +138,8 @@ def warn_of_other_pooling(network: str, weights: Path) -> None:
     The two have the same tensors, so nothing else shows the mistake. On GoPro, whose images are larger than the
     training crops, plain NAFNet is 0.6 dB worse.
     """
-    beside = weights.parent.parent / "options.yml"
     trained = next((entry.measured_as for entry in TABLE.values() if Path(entry.file).name == weights.name), "")
-    if beside.is_file():
-        with contextlib.suppress(OptionError, OSError):  # read without checks: it may be from another version
-            network_g = read_file(beside).get("network_g")
-            trained = network_g.get("type", trained) if isinstance(network_g, Node) else trained
+    trained = run_options(weights.parent.parent).get("network_g.type", trained)
     if trained == f"{network}Local":
         log.warning(
             "network_g.type: %s was trained or published as %s, but is tested as %s, which averages over whole images: "
@@ -148,11 +151,6 @@ def warn_of_other_pooling(network: str, weights: Path) -> None:
 def saves(options: Options) -> bool:
     """Return whether to save restored frames: yes, unless val.save_img is false."""
     return options.val.save_img is not False
-
-
-def with_weights(options: Options, weights: str) -> Options:
-    """Return the options with the tested checkpoint, so that the saved copy repeats the test."""
-    return replace(options, path=replace(options.path, pretrain_network_g=weights))
 
 
 def pictures_of(part: EvaluationSet, root: Path) -> Path:
@@ -182,10 +180,13 @@ def facts(
     """Return the facts at the top of the report."""
     device = device_name(model.device)
     seconds = [f"{results.name}: {results.seconds:.3f} s per frame (restored, measured, saved)" for results in sets]
+    origin = sets[0].origin
     return {
         "Network": model.options.network_g.type,
         "Parameters": f"{sum(p.numel() for p in model.network_g.parameters()):,}",
         "Checkpoint": weights + (", chosen by validation while training" if Path(weights).name == BEST_WEIGHTS else ""),
+        **({"Digest of the weights": origin.weights} if origin else {}),
+        **({"Inference": origin.method} if origin and origin.method else {}),
         "Scale": f"x{model.options.scale}",
         "Device": f"{device}, {dist.world_size()} process{'es' if dist.world_size() > 1 else ''}",
         "Time": ", ".join(seconds),

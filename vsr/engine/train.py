@@ -15,6 +15,7 @@ from vsr.data.overlap import shared_frames
 from vsr.engine import checkpoint
 from vsr.engine.evaluate import EvaluationSet
 from vsr.engine.guards.diverged import FaultWatch
+from vsr.engine.guards.futile import warn_of_idle_steps, warn_of_lagging_average, warn_of_random_frozen
 from vsr.engine.guards.hangs import HangWatch
 from vsr.engine.guards.memory import memory_advice
 from vsr.engine.guards.stopping import MARKER, StopRequest
@@ -98,6 +99,8 @@ def _train(given: Options, folder: RunFolder, device: torch.device, *, force: bo
                     rescue.save(step, data.draw_after(step), last=True)
                 stop.leave(folder.root, step)
                 return False
+    if not val_sets or options.val.weights == "raw":  # otherwise validation has warned
+        warn_of_lagging_average(options.train.ema_decay, total, "params_ema, which other commands load, is")
     log.info("finished: %d steps. Weights, logs and states: %s", total, folder.root)
     return False
 
@@ -160,11 +163,14 @@ def describe(model: RestorationModel, options: Options, samples: int, start: int
         samples, section.dataset_enlarge_ratio, dist.world_size(), section.batch_size_per_gpu, times, batch,
         options.train.total_iter * batch / (samples * section.dataset_enlarge_ratio), options.train.total_iter,
     )  # fmt: skip
-    periods = options.train.scheduler.args.get("periods") if options.train.scheduler else None
-    if periods and sum(periods) < options.train.total_iter:
-        log.warning(
-            "train.scheduler.periods end at step %d, before train.total_iter (%d); the rate then stays constant",
-            sum(periods), options.train.total_iter,
-        )  # fmt: skip
     if start >= options.train.total_iter:
-        log.info("this run is already finished: raise train.total_iter to continue it, or start over with --fresh")
+        more = " and the steps of train.scheduler (with --force)" if options.train.scheduler else ""
+        log.info(
+            "this run is already finished: raise train.total_iter%s to continue it, or start over with --fresh", more
+        )
+        return
+    if late := [step for step in options.val.val_at if step > options.train.total_iter]:
+        log.warning("val.val_at: ignored %s, after train.total_iter", ", ".join(map(str, late)))
+    warn_of_idle_steps(model, start)
+    if dist.is_main():
+        warn_of_random_frozen(model, start)

@@ -5,32 +5,43 @@ import json
 import logging
 import math
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
 import numpy as np
+from torch import Tensor
 
 from vsr.config import Options
-from vsr.engine import checkpoint
+from vsr.data.inventory import compare_inventories
+from vsr.engine import best, checkpoint
+from vsr.engine.best import Memory, beats
 from vsr.engine.evaluate import EvaluationSet, evaluate, frame_writer, higher_is_better
+from vsr.engine.guards.futile import warn_of_lagging_average
 from vsr.engine.guards.stopping import StopRequest
-from vsr.engine.reports.log import TrainLog, read_log
-from vsr.engine.reports.measured import write_newest
+from vsr.engine.reports.log import TrainLog
+from vsr.engine.reports.measured import finite, write_newest
+from vsr.engine.reports.origin import Origin, weights_digest
 from vsr.engine.reports.results import Best, format_bests
 from vsr.engine.reports.summary import Results
 from vsr.engine.run_folder import RunFolder
+from vsr.engine.states import abandoned
 from vsr.models.restoration import OnFrame, RestorationModel
 from vsr.processes import dist
 from vsr.utils.devices import device_name
 from vsr.utils.files import atomic_write
+from vsr.utils.text import and_more
 
 log = logging.getLogger(__name__)
 
 
 @dataclass
 class Validation:
-    """Validates at the configured steps, keeps the best weights, and remembers the best values across a resume."""
+    """Validates at the configured steps, keeps the best weights, and remembers the best values across a resume.
+
+    A best value is valid for one definition and one file of weights. If either has changed, the best weights are
+    measured again before they compete.
+    """
 
     options: Options
     model: RestorationModel
@@ -38,8 +49,9 @@ class Validation:
     folder: RunFolder
     progress: TrainLog
     stop: StopRequest
-    _unwritten: dict[str, Any] | None = None  # results that could not be stored
+    _unwritten: Memory | None = None  # results that could not be stored
     _known: Mapping[str, Any] = field(default_factory=dict)  # current value of ``_memory``
+    _checked: bool = False  # whether this process has compared the file of the best weights with its digest
 
     def due(self, step: int) -> bool:
         """Return whether the run validates after ``step``."""
@@ -50,37 +62,168 @@ class Validation:
         self.write_more("last", step)
 
     def catch_up(self, start: int) -> None:
-        """Validate now if the run was stopped between a state and its validation, or if val.val_at has step 0."""
+        """Validate now if the validation of ``start`` was interrupted, or a finished run is measured in another way."""
+        assert self.options.train is not None
         memory = self._memory()
-        last = memory.get("step", -1)
-        if last > start and dist.is_main():  # the run was rolled back to an earlier state
-            self._remember({**memory, "step": start})
-        if self.due(start) and last < start:
+        if start == 0 and not self.model.roll_backs:  # what is there comes from an attempt that saved no state
+            self._drop_best(memory)
+            memory = {}
+        elif not self.sets and self._best_file.exists() and start < self.options.train.total_iter:
+            log.warning(
+                "%s: is no longer updated, as no set is validated, but other commands prefer it", self._best_file
+            )
+        last, changed = memory.get("step", -1), False
+        if dist.is_main():
+            if last > start or memory != self._known:  # the run was rolled back, or starts again
+                self._remember({**memory, "step": start} if last > start else memory)
+            changed = start == self.options.train.total_iter and self._redefined(memory)
+        if start == self.options.train.total_iter:
+            dist.wait_for_all()
+        if self.due(start) and dist.any_process(last < start or changed):
             self.run(start)
 
     def run(self, step: int) -> None:
         """Validate on every set; log, show and save the results. If the run is asked to stop, discard them."""
-        found: list[Results] = []
-        shown: dict[str, dict[str, np.ndarray]] = {}  # the first frame of each set, for TensorBoard and trackers
-        on_frame = functools.partial(self._on_frame, step=step, shown=shown)
-        for part, results in evaluate(self.model, self.sets, on_frame, stop=self.stop):
-            found.append(results)
-            log.info("step %d\n%s", step, results.table())
-            values = {**results.totals, **self.model.compare(part.name, results.totals, results.baselines)}
-            self.progress.write({"step": step, "val": part.name, **values})
-            self.progress.scalars({f"val/{part.name}/{name}": value for name, value in values.items()}, step)
-            for key, restored in shown[part.name].items():
-                self._show(part, key, restored, step)
+        memory = self._memory()
+        self._note_files(memory)
+        found = self._measure(memory, step)
         if len(found) < len(self.sets):
             return
-        memory = self._memory()
+        valid = not dist.is_main() or self._best_is_valid(memory, found)
+        earlier = self._measure_best(memory) if dist.any_process(not valid) else None
+        for results in found:
+            values = {**results.totals, **self.model.compare(results.name, results.totals, results.baselines)}
+            self.progress.scalars({f"val/{results.name}/{name}": value for name, value in values.items()}, step)
+            again = {"best_again": _entry(*earlier)} if earlier and earlier[0].name == results.name else {}
+            self.progress.write({**_entry(results, step), **values, **again})
         if dist.is_main():
             self.progress.guarded("the values of each frame", self._write_newest, found, step, again=True)
-            self._keep_best(memory, {results.name: results.totals for results in found}, step)
+            self._keep_best(memory, found, step)
             self._remember({**memory, "step": step})
             if self._best_of_first().get("step") == step:
                 self.write_more(f"best_{self._first()}", step)
         dist.barrier()
+
+    def _measure(self, memory: Memory, step: int) -> list[Results]:
+        """Measure the current weights on each set, and log the tables and the first frames."""
+        assert self.options.train is not None
+        found: list[Results] = []
+        shown: dict[str, dict[str, np.ndarray]] = {}  # the first frame of each set, for TensorBoard and trackers
+        on_frame = functools.partial(self._on_frame, step=step, shown=shown)
+        for part, results in evaluate(self.model, self.sets, on_frame, stop=self.stop):
+            _note_infinite(memory, results)
+            found.append(self._counted(memory, part, results))
+            log.info("step %d\n%s", step, found[-1].table())
+            for key, restored in shown[part.name].items():
+                self._show(part, key, restored, step)
+            dist.wait_for_all()  # rank 0 needs minutes for the fingerprint of large sets
+        if self.model.inference_network is self.model.network_ema:
+            warn_of_lagging_average(self.options.train.ema_decay, step, "validation has measured")
+        return found
+
+    # ---------------------------------------------------------------- definitions
+
+    def _counted(self, memory: Memory, part: EvaluationSet, results: Results) -> Results:
+        """Return the results with their origin, and without the values of frames that were infinite before.
+
+        So all validations of a run are totals of the same frames: a black frame cannot select the best weights.
+        """
+        skipped = {name: set(keys) for name, keys in memory.get("uncounted", {}).get(part.name, {}).items()}
+        records = [
+            replace(r, metrics={n: v for n, v in r.metrics.items() if math.isinf(v) or r.key not in skipped.get(n, ())})
+            for r in results.records
+        ]
+        digest = weights_digest(self.model.inference_network.state_dict()) if dist.is_main() else None
+        return replace(results, records=records, origin=self._origin(memory, part, digest) if digest else None)
+
+    def _origin(self, memory: Memory, part: EvaluationSet, weights: str) -> Origin:
+        origin = part.origin(self.model, weights, memory.get("revisions", {}).get(part.name, 0))
+        return replace(origin, uncounted={n: len(k) for n, k in memory.get("uncounted", {}).get(part.name, {}).items()})
+
+    def _note_files(self, memory: Memory) -> None:
+        """Count a revision of each set whose files have changed; its fingerprint only covers some of them."""
+        files, revisions = memory.setdefault("files", {}), memory.setdefault("revisions", {})
+        for part in self.sets:
+            now = self.folder.data.get(part.key)
+            if now and compare_inventories(files.get(part.name) or now, now):
+                revisions[part.name] = revisions.get(part.name, 0) + 1
+                memory.get("uncounted", {}).pop(part.name, None)
+            files[part.name] = now
+
+    def _redefined(self, memory: Memory) -> bool:
+        """Return whether the last validation had other definitions, or the best weights another choice."""
+        if "definitions" not in memory or not self.sets:  # earlier versions stored none
+            return False
+        now = {part.name: best.definitions_in(self._origin(memory, part, ""), self._higher) for part in self.sets}
+        chosen = memory.get("best")
+        other = chosen and (chosen["set"], chosen["metric"]) != self._picks
+        return bool(other) or any(memory["definitions"].get(name) != known for name, known in now.items())
+
+    # ---------------------------------------------------------------- best weights
+
+    @property
+    def _higher(self) -> dict[str, bool]:
+        return {name: higher_is_better(self.options, self.model, name) for name in self.model.metrics}
+
+    @property
+    def _picks(self) -> tuple[str, str | None]:
+        """The names of the set and the metric that select the best weights."""
+        return self._best_set().name, self.options.val.best.metric or self._first()
+
+    @property
+    def _best_file(self) -> Path:
+        return self.folder.models / checkpoint.BEST_WEIGHTS
+
+    def _best_is_valid(self, memory: Memory, found: Sequence[Results]) -> bool:
+        """Drop outdated best values; return whether the stored one still describes the file of the best weights."""
+        (name, metric), chosen = self._picks, memory.get("best")
+        valid = chosen is not None and (chosen.get("set"), chosen["metric"]) == (name, metric)
+        for results in found:
+            assert results.origin is not None
+            known = results.name in memory.get("definitions", {})
+            if outdated := best.forget_outdated(memory, results.name, results.origin, self._higher):
+                why = "were measured in another way" if known else "were stored without their definition"
+                log.warning(
+                    "%s: the earlier values of %s %s, and no longer count", results.name, and_more(outdated), why
+                )
+            valid = valid and not (results.name == name and metric in outdated)
+        if valid and not self._checked:
+            valid = memory.get("weights") in best.checkpoint_digests(self._best_file)
+        self._checked = True
+        return valid or (chosen is None and not self._best_file.exists())
+
+    def _measure_best(self, memory: Memory) -> tuple[Results, int] | None:
+        """Measure the file of the best weights, and store its value in ``memory``; return the results and its step."""
+        part, network, metric = self._best_set(), self.model.inference_network, str(self._picks[1])
+        entries = best.checkpoint_entries(self._best_file)
+        weights = entries.get(
+            "params_ema" if network is self.model.network_ema else "params", entries.get("params", {})
+        )
+        step = dist.broadcast_json(best.step_of(self._best_file, memory) if dist.is_main() and entries else None)
+        results = None
+        if not dist.any_process(step is None or _shapes(weights) != _shapes(network.state_dict())):
+            with best.swapped(network, weights):
+                ((_, results),) = evaluate(self.model, [part], lambda _: None)
+                results = self._counted(memory, part, results)
+        known = memory.setdefault("bests", {}).setdefault(part.name, {})
+        known.pop(metric, None)
+        if results is None or not math.isfinite(value := results.totals.get(metric, math.nan)):
+            self._drop_best(memory)
+            return None
+        log.info(
+            "%s, of step %d, was measured again: %s is %.4f on %s", self._best_file, step, metric, value, part.name
+        )
+        known[metric] = {"step": step, "value": value}
+        memory["best"] = {**known[metric], "set": part.name, "metric": metric}
+        memory["weights"] = results.origin and results.origin.weights
+        return results, step
+
+    def _drop_best(self, memory: Memory) -> None:
+        """Forget the best weights, and move their file aside."""
+        memory.pop("best", None)
+        if dist.is_main() and self._best_file.exists():
+            moved = self._best_file.rename(abandoned(self.folder) / self._best_file.name)
+            log.warning("%s: has no valid result of this run, and was moved to %s", self._best_file, moved)
 
     def _write_newest(self, found: Sequence[Results], step: int) -> None:
         write_newest(self.folder.root / "validation", found, device=device_name(self.model.device), step=step)
@@ -91,9 +234,8 @@ class Validation:
             self.progress.guarded("Results", self._write_more, name, step, again=True)
 
     def _write_more(self, name: str, step: int) -> None:
-        dataset = next(part.dataset for part in self.sets if part.name == self._best_set())
-        best = self._best_of_first().get("value")
-        for tag, picture in self.model.write_results(self.folder.root, name, dataset, step=step, best=best).items():
+        dataset, value = self._best_set().dataset, self._best_of_first().get("value")
+        for tag, picture in self.model.write_results(self.folder.root, name, dataset, step=step, best=value).items():
             self.progress.image(tag, picture, step)
 
     def _first(self) -> str | None:
@@ -102,43 +244,45 @@ class Validation:
 
     def _best_of_first(self) -> Mapping[str, Any]:
         """Return {step, value} of the best value of the first metric, on the set that picks the best weights."""
-        best: Mapping[str, Any] = self._known.get("bests", {}).get(self._best_set(), {}).get(self._first(), {})
-        return best
+        found: Mapping[str, Any] = self._known.get("bests", {}).get(self._best_set().name, {}).get(self._first(), {})
+        return found
 
-    def _keep_best(self, memory: dict[str, Any], measured: Mapping[str, Mapping[str, float]], step: int) -> None:
+    def _keep_best(self, memory: Memory, found: Sequence[Results], step: int) -> None:
         """Record in ``memory`` what has improved, keep the best weights, and log a table of best values."""
-        picks = (self._best_set(), self.options.val.best.metric or self._first())
-        bests, table = memory.setdefault("bests", {}), []
-        for set_name, means in measured.items():
-            for metric, value in means.items():
-                known, better = bests.setdefault(set_name, {}), higher_is_better(self.options, self.model, metric)
-                if _beats(value, known.get(metric), higher=better):
-                    known[metric] = {"step": step, "value": value}
-                best = known.get(metric, {"value": None, "step": None})
-                table.append(
-                    Best(set_name, metric, value, best["value"], best["step"], picks=(set_name, metric) == picks)
-                )
-        chosen = measured.get(picks[0], {}).get(str(picks[1]))
-        if chosen is None:
-            if picks[1] is not None:
-                log.warning("no best checkpoint was saved: %s has no value on %s", *picks[::-1])
-        else:
-            before = memory.get("best")
-            if before and (before["metric"], before.get("set", picks[0])) != picks[::-1]:
-                before = None  # it belongs to another metric or set
-            if _beats(chosen, before, higher=higher_is_better(self.options, self.model, str(picks[1]))):
-                try:
-                    checkpoint.save_weights(self.folder, self.model, checkpoint.BEST_WEIGHTS)
-                    memory["best"] = {"step": step, "set": picks[0], "metric": picks[1], "value": chosen}
-                except OSError as error:  # not fatal here: logger.on_save_error applies to states
-                    log.warning("step %d: could not save the best weights; the earlier ones stay. %s", step, error)
+        picks, bests, table = self._picks, memory.setdefault("bests", {}), []
+        for results in found:
+            for metric, value in results.totals.items():
+                known, selects = bests.setdefault(results.name, {}), (results.name, metric) == picks
+                before = memory.get("best") if selects else known.get(metric)
+                if beats(value, before, higher=self._higher[metric]):
+                    if not selects:
+                        before = {"step": step, "value": value}
+                    elif self._save_best(step):
+                        before = memory["best"] = {"step": step, "set": results.name, "metric": metric, "value": value}
+                        memory["weights"] = results.origin and results.origin.weights
+                if before:
+                    known[metric] = {"step": before["step"], "value": before["value"]}
+                shown = before or {"value": None, "step": None}
+                table.append(Best(results.name, metric, value, shown["value"], shown["step"], picks=selects))
+        chosen = next((entry.now for entry in table if entry.picks), None)
+        if picks[1] is not None and (chosen is None or not math.isfinite(chosen)):
+            what = "has no value" if chosen is None else f"is {chosen}"
+            log.warning("no best checkpoint was saved: %s %s on %s", picks[1], what, picks[0])
         if table:
             log.info("step %d\n%s", step, format_bests(table))
 
-    def _best_set(self) -> str:
-        """Return the name of the set that selects the best weights."""
+    def _save_best(self, step: int) -> bool:
+        try:
+            checkpoint.save_weights(self.folder, self.model, checkpoint.BEST_WEIGHTS)
+        except OSError as error:  # not fatal here: logger.on_save_error applies to states
+            log.warning("step %d: could not save the best weights; the earlier ones stay. %s", step, error)
+            return False
+        return True
+
+    def _best_set(self) -> EvaluationSet:
+        """Return the set that selects the best weights."""
         key = self.options.val.best.set
-        return next(val_set.name for val_set in self.sets if key in (None, val_set.key))
+        return next(val_set for val_set in self.sets if key in (None, val_set.key))
 
     def _on_frame(self, part: EvaluationSet, *, step: int, shown: dict[str, dict[str, np.ndarray]]) -> OnFrame:
         """Return the function to call with each restored frame: it keeps rank 0's first one, and saves all if asked."""
@@ -161,50 +305,27 @@ class Validation:
         strip = np.concatenate([image for image in images if image is not None], axis=1)
         self.progress.image(f"val/{val_set.name}/{key} (input, restored, ground truth)", strip, step)
 
-    def _memory_file(self) -> Path:
-        return self.folder.root / "validation.json"
-
-    def _remember(self, memory: dict[str, Any]) -> None:
+    def _remember(self, memory: Memory) -> None:
         self._unwritten, self._known = None, memory
         try:
-            with atomic_write(self._memory_file(), "w") as file:
+            with atomic_write(self.folder.root / best.MEMORY, "w") as file:
                 json.dump(memory, file)
         except OSError as error:
             self._unwritten = memory
             log.warning("could not store the validation results; validation will rerun after a restart: %s", error)
 
-    def _logged(self) -> dict[str, Any]:
-        """Return the memory from log.jsonl. Without any memory, worse weights would replace the best ones."""
-        bests: dict[str, Any] = {}
-        last = -1
-        for entry in read_log(self.folder.root / "log.jsonl"):
-            if not isinstance(entry.get("val"), str):
-                continue
-            last, known = entry["step"], bests.setdefault(entry["val"], {})
-            for name in self.model.metrics:
-                value = entry.get(name)
-                higher = higher_is_better(self.options, self.model, name)
-                if isinstance(value, float) and _beats(value, known.get(name), higher=higher):
-                    known[name] = {"step": last, "value": value}
-        if not bests:
-            return {}
-        picks = (self._best_set(), self.options.val.best.metric or self._first())
-        best = bests.get(picks[0], {}).get(picks[1])
-        chosen = {"best": {**best, "set": picks[0], "metric": picks[1]}} if best else {}
-        return {"step": last, "bests": bests, **chosen}
-
-    def _memory(self) -> dict[str, Any]:
+    def _memory(self) -> Memory:
         """Results of earlier validations of this run: the last step, and the best one; rank 0's on every process."""
-        memory: dict[str, Any] = {}
+        memory: Memory = {}
         if self._unwritten is not None:
             memory = self._unwritten
-        elif dist.is_main() and self._memory_file().is_file():
+        elif dist.is_main() and self.sets:
             try:
-                memory = _checked(json.loads(self._memory_file().read_text(encoding="utf-8")))
+                memory = best.read_memory(self.folder.root)
             except (ValueError, OSError) as error:
-                memory = self._logged()
+                memory = best.logged_memory(self.folder.root, self._higher, self._picks)
                 known = "the best values are taken from log.jsonl" if memory else "starting without a best checkpoint"
-                log.warning("%s: could not be read, %s: %s", self._memory_file(), known, error)
+                log.warning("%s: could not be read, %s: %s", self.folder.root / best.MEMORY, known, error)
         self._known = memory = dict(dist.broadcast_json(memory))
         return memory
 
@@ -218,25 +339,25 @@ def should_validate(options: Options, step: int) -> bool:
     return measured and (regular or step in val.val_at or step == options.train.total_iter)
 
 
-def _checked(memory: Any) -> dict[str, Any]:
-    """Return the stored results of earlier validations; raise ValueError if the content is anything else."""
-    try:
-        entries = [entry for metrics in memory.get("bests", {}).values() for entry in metrics.values()]
-        if best := memory.get("best"):
-            entries.append(best)
-            str.lower(best["metric"])
-        fits = all(type(entry["step"]) is int and type(entry["value"]) in (int, float) for entry in entries)
-        fits = fits and type(memory.get("step", 0)) is int and isinstance(memory.get("best", {}), dict)
-    except (AttributeError, KeyError, TypeError):
-        fits = False
-    if not fits:
-        raise ValueError("expected stored validation results, got something else")
-    found: dict[str, Any] = memory
-    return found
+def _note_infinite(memory: Memory, results: Results) -> None:
+    """Record the frames with an infinite value, unless no frame would be left to count."""
+    for metric in results.totals:
+        known = set(memory.get("uncounted", {}).get(results.name, {}).get(metric, ()))
+        values = {r.key: r.metrics[metric] for r in results.records if metric in r.metrics and r.key not in known}
+        new = [key for key, value in values.items() if math.isinf(value)]
+        if 0 < len(new) < len(values):
+            memory.setdefault("uncounted", {}).setdefault(results.name, {})[metric] = sorted([*known, *new])
+            log.warning(
+                "%s: %s is not finite in %s: this run no longer counts that in its totals",
+                results.name, metric, and_more(new, 3),
+            )  # fmt: skip
 
 
-def _beats(value: float, best: Mapping[str, Any] | None, *, higher: bool) -> bool:
-    """Return whether ``value`` is better than the best one so far; NaN never is."""
-    if math.isnan(value):
-        return False
-    return best is None or (value > best["value"] if higher else value < best["value"])
+def _entry(results: Results, step: int) -> dict[str, Any]:
+    """Return the line of log.jsonl for the results of a set."""
+    totals = {name: finite(value) for name, value in results.totals.items()}
+    return {"step": step, "val": results.name, **totals, "origin": results.origin and results.origin.as_json()}
+
+
+def _shapes(weights: Mapping[str, Tensor]) -> dict[str, tuple[int, ...]]:
+    return {name: tuple(value.shape) for name, value in weights.items()}

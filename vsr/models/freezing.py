@@ -1,7 +1,7 @@
 """Freeze parameters depending on the step."""
 
 import logging
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 
 from torch import nn
 
@@ -53,6 +53,10 @@ class Freezing:
     def frozen(self, step: int) -> bool:
         """Return whether the selected parameters are frozen in step ``step``, from 1."""
         return bool(self._parameters) and (self.until is None or step < self.until)
+
+    def names(self, step: int) -> Collection[str]:
+        """Return the names of the parameters that are frozen in step ``step``."""
+        return self._parameters.keys() if self.frozen(step) else ()
 
     def check_loaded(self, names: Iterable[str], source: str) -> None:
         """If ``pretrained`` is set, raise ValueError unless the checkpoint ``source`` had all frozen parameters."""

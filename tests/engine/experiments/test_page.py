@@ -99,6 +99,21 @@ def test_runs_with_other_sets_and_an_unfinished_validation_are_compared(runs: li
     assert [len(source["pictures"]["clip/0"]) for source in shown["sources"]] == [1, 1, 0]
 
 
+def test_a_comparison_replaces_only_an_unchanged_page_of_its_runs(runs: list[str], tmp_path: Path) -> None:
+    page = tmp_path / "pages" / "page.html"
+
+    def kept(*folders: str) -> int:
+        assert main(["compare", *folders, "-o", str(page), "--pictures", "0"]) == 0
+        return len(list(page.parent.glob("page_archived_*.html")))
+
+    assert [kept(runs[0]), kept(*runs), kept(*runs), kept(runs[0])] == [0, 0, 0, 1]
+    page.write_text(page.read_text(encoding="utf-8").replace("Best values", "My notes"), encoding="utf-8")
+    assert kept(runs[0]) == 2
+    page.write_text("mine", encoding="utf-8")
+    assert main(["compare", *runs, "-o", str(page)]) == 1
+    assert page.read_text(encoding="utf-8") == "mine"
+
+
 def test_long_curves_are_thinned_to_means() -> None:
     xs, ys = page.thinned(range(1, 2001), [1.0, 3.0, None, None] * 500)
     assert (xs[:2], xs[-1], ys[:2]) == ([2, 4], 2000, [2.0, None])

@@ -43,6 +43,7 @@ def test_shared_options_name_no_folder_account_or_server() -> None:
         "name": "run",
         "datasets": {"train": {"dataroot_gt": "/home/me/REDS/train_sharp", "mix": [{"dataroot_gt": r"D:\me\Vid4"}]}},
         "network_g": {"type": "BasicVSR", "spynet_path": "~/weights/spynet.pth", "scale": 4},
+        "extra": {"a": "../../home/me/a/", "b": "https://me:secret@server/b.pth?token=a/b", "c": "hf://lab/net"},
         "path": {"experiments_root": "/home/me/runs"},
         "logger": {"wandb": {"entity": "me"}, "mlflow": {"tracking_uri": "https://me:secret@server"}},
     }
@@ -50,6 +51,7 @@ def test_shared_options_name_no_folder_account_or_server() -> None:
         "name": "run",
         "datasets": {"train": {"dataroot_gt": "datasets/train_sharp", "mix": [{"dataroot_gt": "datasets/Vid4"}]}},
         "network_g": {"type": "BasicVSR", "spynet_path": "spynet.pth", "scale": 4},
+        "extra": {"a": "a/", "b": "b.pth", "c": "hf://lab/net"},
     }
 
 

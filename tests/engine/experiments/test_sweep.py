@@ -2,15 +2,14 @@
 
 import os
 import shlex
-import sys
 from pathlib import Path
 
 import pytest
-from run_folders import write_run
 
 from vsr.cli.main import main
 from vsr.config import load_options
 from vsr.engine.experiments import sweep
+from vsr.engine.train import train
 
 
 @pytest.fixture
@@ -33,24 +32,44 @@ def test_a_grid_and_a_list_combine(file: Path, tiny: Path, capsys: pytest.Captur
     assert [line.rpartition("/")[2] for line in capsys.readouterr().out.splitlines()] == names
 
 
-@pytest.mark.skipif(os.name != "posix", reason="a shell script replaces Python")
-def test_finished_runs_are_skipped_and_a_failed_one_does_not_stop_the_sweep(
-    file: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+@pytest.mark.slow
+def test_a_run_is_finished_when_its_state_and_validation_say_so(
+    file: Path, tiny: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    runs = sweep.read_sweep(file)
-    write_run(runs[0].root, [20.0])  # 10 steps of 8
-    python = tmp_path / "python"
-    script = f'#!/bin/sh\necho "$@" >> {tmp_path}/seen\ntest $(wc -l < {tmp_path}/seen) -gt 1\n'  # the first one fails
-    python.write_text(script, encoding="utf-8")
-    python.chmod(0o755)
-    monkeypatch.setattr(sys, "executable", str(python))
-    assert main(["sweep", str(file)]) == 1
-    started = (tmp_path / "seen").read_text(encoding="utf-8").splitlines()
-    assert [line.split()[-1] for line in started] == [f"name={run.options.name}" for run in runs[1:]]
+    text = f"opt: {tiny}\ngrid: {{train.optim_g.lr: [1e-3, 2e-3], train.total_iter: [1], network_g.width: [8]}}\n"
+    file.write_text(text, encoding="utf-8")
+    first, second = sweep.read_sweep(file)
+    started: list[Path] = []
+
+    def train_here(run: sweep.SweepRun) -> int:
+        started.append(run.root)
+        if len(started) > 1:  # the first one exits with status 0, as after SIGTERM
+            train(run.options)
+        return 0
+
+    monkeypatch.setattr(sweep, "_train", train_here)
+    assert [main(["sweep", str(file)]) for _ in range(2)] == [1, 0]
+    assert started == [first.root, second.root, first.root]
     assert file.with_suffix(".html").is_file()
-    assert "tiny_lr=0.001" in capsys.readouterr().out
-    assert main(["sweep", str(file), "-o", str(tmp_path / "new" / "page.html")]) == 0
-    assert (tmp_path / "new" / "page.html").is_file()
+    for lost in ("validation.json", "training_states/1.json"):  # killed while validating, or while saving
+        (second.root / lost).rename(second.root / "aside")
+        assert not second.finished()
+        (second.root / "aside").rename(second.root / lost)
+    file.write_text(text.replace("[8]", "[4]"), encoding="utf-8")
+    capsys.readouterr()
+    assert main(["sweep", str(file)]) == main(["sweep", str(file), "--only", "1"]) == 1
+    assert "network_g.width was 8 and is 4 now" in capsys.readouterr().err
+    sweep.check_runs(sweep.read_sweep(file), fresh=True)
+    assert len(list(first.root.parent.glob("*_archived_*/models/net_g_1.pth"))) == 2
+    assert not first.finished()
+
+
+def test_long_values_give_distinct_names(file: Path, tiny: Path) -> None:
+    steps = [1] * 60
+    file.write_text(f"opt: {tiny}\ngrid: {{val.val_at: {[[*steps, 2], [*steps, 3]]}}}\n", encoding="utf-8")
+    names = {run.options.name for run in sweep.read_sweep(file)}
+    assert len(names) == 2
+    assert all(len(name.encode()) <= 200 for name in names)
 
 
 @pytest.mark.skipif(os.name != "posix", reason="SLURM runs on Linux")

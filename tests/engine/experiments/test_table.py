@@ -3,6 +3,7 @@
 import csv
 import io
 import logging
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -34,6 +35,24 @@ def test_each_format_has_the_totals_of_the_tests(tests: list[Path], capsys: pyte
     latex = capsys.readouterr().out
     assert r"A \& B & \underline{24.00} \\" in latex
     assert r"C & \textbf{25.00} \\" in latex
+
+
+def test_names_stay_text(tests: list[Path]) -> None:
+    names = ["[12] a<b --c", "*x* _y_ z_1 <i> `|\n$"]
+    table = make_table([replace(run, name=name) for run, name in zip(read_runs(tests), names, strict=True)])
+    assert r"{[}12{]} a\textless{}b -{}-c & " in table.text("latex")
+    assert r"{*}x{*} \_y\_ z\_1 \textless{}i\textgreater{} \textasciigrave{}\textbar{} \$ & " in table.text("latex")
+    assert r"| \*x\* \_y\_ z_1 \<i\> \`\| \$ |" in table.text("markdown")
+
+
+def test_values_of_other_definitions_are_not_ranked(tests: list[Path]) -> None:
+    about = tests[1] / "measured.json"
+    about.write_text(about.read_text(encoding="utf-8").replace("RGB", "Y"), encoding="utf-8")
+    text = make_table(read_runs(tests)).text("markdown")
+    assert "**" not in text
+    assert "| bicubic | - |" in text
+    assert "psnr on Set: not comparable, the runs differ in definition (a_1: PSNR, RGB, crop 2; " in text
+    assert "a_1: unchecked" in text
 
 
 def test_costs_are_those_of_the_network(tmp_path: Path, tiny: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -66,11 +66,11 @@ def test_the_order_of_clips_does_not_matter_but_is_kept() -> None:
     assert [row.label for row in rows(mixed, ["psnr"])] == ["b", "a", "total"]
 
 
-def test_an_identical_frame_makes_the_total_infinite_and_is_counted() -> None:
+def test_an_identical_frame_is_named_and_does_not_make_the_total_infinite() -> None:
     records = [*CLIPS, Record("b/1", {"psnr": math.inf, "ssim": 1.0})]
-    assert totals(records, ["psnr", "ssim"]) == {"psnr": math.inf, "ssim": pytest.approx((0.85 + 0.75) / 2)}
-    assert how(records, ["psnr", "ssim"]).endswith("; psnr is infinite in 1 of 4")
-    assert "inf" in format_table("val", records, DEFINITIONS)
+    assert totals(records, ["psnr", "ssim"]) == {"psnr": 25.5, "ssim": pytest.approx((0.85 + 0.75) / 2)}
+    assert how(records, ["psnr", "ssim"]).endswith("; psnr is infinite in 1 of 4, which the totals do not count")
+    assert totals(records[-1:], ["psnr"]) == {"psnr": math.inf}
 
 
 def test_nan_makes_the_total_nan() -> None:

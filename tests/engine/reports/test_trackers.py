@@ -102,6 +102,26 @@ def test_a_basicsr_option_file_trains_with_wandb(tiny: Path, monkeypatch: pytest
     assert [start["id"] for name, start in module.calls if name == "init"] == 2 * [start["id"]]
 
 
+def test_wandb_without_finish_timeout_gets_the_values(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    class Older(FakeWandb):
+        def Settings(self, **given: Any) -> dict[str, Any]:
+            if "finish_timeout" in given:
+                raise ValueError("finish_timeout: Extra inputs are not permitted")
+            return given
+
+    monkeypatch.setitem(sys.modules, "wandb", module := Older())
+    log_two_parts(LoggerOptions(wandb=WandbOptions(project="mine")), folder)
+    assert "log" in dict(module.calls)
+
+
+def test_a_tracker_that_lacks_a_name_advises_an_upgrade(
+    folder: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    monkeypatch.setitem(sys.modules, "wandb", types.ModuleType("wandb"))
+    log_two_parts(LoggerOptions(wandb=WandbOptions(project="mine")), folder)
+    assert "may be too old: pip install -U wandb" in warnings_of(caplog)[0]
+
+
 def test_without_a_project_wandb_is_not_used(folder: Path) -> None:
     assert start_trackers(LoggerOptions(wandb=WandbOptions()), folder, resumed=False) == []
 

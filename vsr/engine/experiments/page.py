@@ -1,17 +1,18 @@
 """The page of ``vsr compare``: curves, options, best values and pictures of several runs in one HTML file."""
 
 import json
+import logging
 import math
 from collections.abc import Iterable, Mapping, Sequence
 from html import escape
 from pathlib import Path
 from typing import Any
 
+from vsr.engine.experiments.checks import caveats, ranked
 from vsr.engine.experiments.pictures import SetOfPictures
 from vsr.engine.experiments.runs import (
     Curve,
     Run,
-    bests_of,
     definitions_of,
     different_options,
     frames_of,
@@ -19,10 +20,15 @@ from vsr.engine.experiments.runs import (
     worst_frames,
 )
 from vsr.engine.reports.measured import finite
+from vsr.engine.reports.origin import digest_of
 from vsr.engine.reports.report_page import END_OF_PAGE, start_page
 from vsr.engine.reports.results import decimals_of
+from vsr.engine.run_folder import archived_name
 from vsr.utils.files import atomic_write
 
+log = logging.getLogger(__name__)
+
+DATA = '<script type="application/json" id="data">'
 MOST_POINTS = 1000  # per line; neighbours are averaged above that
 NONE = "\N{EN DASH}"
 MOST_WORST = 12  # rows in the table of the worst frames
@@ -53,26 +59,56 @@ def write_page(path: Path, runs: Sequence[Run], pictures: Sequence[SetOfPictures
         "pictures": [{"number": number, **part.data()} for number, part in enumerate(pictures)],
     }
     title = " and ".join(run.name for run in runs) if len(runs) < 3 else f"{len(runs)} runs"
+    embedded = json.dumps(data, separators=(",", ":")).replace("<", "\\u003c")
+    text = "".join([
+        start_page(title, script=SCRIPT, style=STYLE, images="data: file: 'self'", refresh=refresh),
+        _choice_of_runs(runs),
+        best_table(runs),
+        _curves(curves) if curves else "",
+        *(_pictures(number, part, len(runs)) for number, part in enumerate(pictures)),
+        *(_frames(chart, runs) for chart in frames),
+        _options(runs),
+        f"{DATA}{embedded}</script>\n{END_OF_PAGE}",
+    ])  # fmt: skip
     with atomic_write(path, "w") as file:
-        file.write(start_page(title, script=SCRIPT, style=STYLE, images="data: file: 'self'", refresh=refresh))
-        file.write(_choice_of_runs(runs))
-        file.write(best_table(runs))
-        if curves:
-            file.write(_curves(curves))
-        for number, part in enumerate(pictures):
-            file.write(_pictures(number, part, len(runs)))
-        for chart in frames:
-            file.write(_frames(chart, runs))
-        file.write(_options(runs))
-        text = json.dumps(data, separators=(",", ":")).replace("<", "\\u003c")
-        file.write(f'<script type="application/json" id="data">{text}</script>\n{END_OF_PAGE}')
+        file.write(text + _seal(text))
+
+
+def earlier_page(path: Path) -> tuple[list[str], bool] | None:
+    """Return the runs on the page at ``path``, and whether it was edited; None if there is no file.
+
+    Raises:
+        ValueError: Something else is there.
+    """
+    if not path.exists():
+        return None
+    whole = path.read_text(encoding="utf-8", errors="replace") if path.is_file() else ""
+    text, end, seal = whole.rpartition(END_OF_PAGE)
+    try:
+        runs = [run["name"] for run in json.loads(whole.rpartition(DATA)[2].partition("</script>")[0])["runs"]]
+    except (ValueError, KeyError, TypeError):
+        runs = []
+    if DATA not in whole or not runs:
+        raise ValueError(f"{path}: expected a new file or an earlier comparison, got something else. Name another: -o.")
+    return runs, seal not in ("", _seal(text + end))  # pages of earlier versions have none
+
+
+def make_room(path: Path, runs: Sequence[Run]) -> None:
+    """Rename the page at ``path`` if it was edited or shows other runs; see ``earlier_page``."""
+    if (found := earlier_page(path)) and (found[1] or set(found[0]) - {run.name for run in runs}):
+        kept = path.rename(archived_name(path, suffix=path.suffix))
+        log.warning("%s: %s, and was kept as %s", path, "was edited" if found[1] else "compared other runs", kept)
+
+
+def _seal(text: str) -> str:
+    return f"<!-- {digest_of(text)} -->\n"
 
 
 def best_table(runs: Sequence[Run]) -> str:
     """Return a table of the best value of each metric, the best run in bold, and the metrics' definitions."""
     metrics = metrics_of(runs)
     head = "<tr><th>run</th><th>step</th>" + "".join(f"<th>{escape(m)}<br>{escape(name)}</th>" for name, m in metrics)
-    columns = [bests_of(runs, *pair) for pair in metrics]
+    columns = [ranked(runs, *pair) for pair in metrics]
     lines = []
     for number, run in enumerate(runs):
         step = NONE if run.step is None else f"{run.step}" + (f" of {run.total}" if run.total else "")
@@ -87,7 +123,8 @@ def best_table(runs: Sequence[Run]) -> str:
             cells.append(f"<td{mark}>{own[0]:.{places}f}{at}</td>")
         lines.append(f"<tr>{''.join(cells)}</tr>")
     text = "<br>".join(map(escape, definitions_of(runs, (metric for _, metric in metrics))))
-    return f'<h2>Best values</h2>\n{_table(head, lines)}<p class="faint">{text}</p>\n'
+    doubts = "".join(f'<p class="bad">{escape(line)}</p>\n' for line in caveats(runs, metrics))
+    return f'<h2>Best values</h2>\n{_table(head, lines)}{doubts}<p class="faint">{text}</p>\n'
 
 
 def thinned(xs: Sequence[float], ys: Sequence[float | None]) -> list[list[Any]]:

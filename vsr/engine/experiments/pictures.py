@@ -3,6 +3,7 @@
 import base64
 import hashlib
 import logging
+import os
 import re
 import shutil
 import tempfile
@@ -10,6 +11,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
+from urllib.parse import quote
 
 from vsr.engine.evaluate import frame_file
 from vsr.engine.experiments.originals import PictureSeries, originals
@@ -78,7 +80,7 @@ def _bring(sets: Sequence[SetOfPictures], page: Path) -> None:
     for part in sets:
         for path in part.files():
             part.urls[path] = _copied(path, folder) if total > LARGEST_PAGE else _embedded(path)
-    _remove_others(folder, {url.rpartition("/")[2] for part in sets for url in part.urls.values()})
+    _remove_others(folder, page, {url.rpartition("/")[2] for part in sets for url in part.urls.values()})
 
 
 def _of_set(runs: Sequence[Run], name: str, most: int, made: Path) -> SetOfPictures | None:
@@ -126,15 +128,16 @@ def _embedded(path: Path) -> str:
 def _copied(path: Path, folder: Path) -> str:
     """Copy a picture under a name that is unique to this file and its content; return the path relative to the page."""
     stamp = path.stat()
-    name = hashlib.sha256(f"{path.resolve()} {stamp.st_mtime_ns} {stamp.st_size}".encode()).hexdigest()[:24]
+    name = hashlib.sha256(os.fsencode(f"{path.resolve()} {stamp.st_mtime_ns} {stamp.st_size}")).hexdigest()[:24]
     copy = folder / f"{name}.png"
     if not copy.exists():
         shutil.copyfile(path, copy)
-    return f"{folder.name}/{copy.name}"
+    return f"{quote(folder.name)}/{copy.name}"
 
 
-def _remove_others(folder: Path, used: set[str]) -> None:
-    """Remove pictures that an earlier comparison copied; other files stay."""
-    for path in folder.glob("*.png"):
-        if re.fullmatch(r"[0-9a-f]{24}\.png", path.name) and path.name not in used:
-            path.unlink()
+def _remove_others(folder: Path, page: Path, used: set[str]) -> None:
+    """Remove the pictures that only the page that is about to be replaced has used; other files stay."""
+    if folder.is_dir() and page.is_file():
+        earlier = set(re.findall(r'/([0-9a-f]{24}\.png)"', page.read_text(encoding="utf-8", errors="replace")))
+        for name in earlier - used:
+            (folder / name).unlink(missing_ok=True)

@@ -1,5 +1,7 @@
 """``read_run``: read a run folder or a test folder, wherever it was copied to."""
 
+import logging
+import math
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -11,11 +13,14 @@ from vsr.config.dump import flatten
 from vsr.config.reader import plain, read_file
 from vsr.engine.reports.log import read_log
 from vsr.engine.reports.measured import Measured, finite, read_about, read_measured
+from vsr.engine.reports.origin import read_origin
 from vsr.engine.reports.results import decimals_of
 from vsr.media.images import natural_key
 
+log = logging.getLogger(__name__)
+
 OWN = ("name", "path.experiments_root", "path.results_root", "path.resume_state")  # options that always differ
-NOT_CURVES = ("step", "val", "keys", "samples")
+NOT_CURVES = ("step", "val", "keys", "samples", "origin", "best_again")
 LOWER = ("lpips", "dists", "niqe", "fid", "tof", "loss", "l1", "mae", "epe")  # lower is better, if a run does not say
 
 
@@ -50,6 +55,8 @@ class Run:
         described: Description of each metric from the options, by name.
         higher: Whether a higher value is better, by metric, as far as the run states it.
         samples: Per step; None: unknown.
+        validations: Set and totals of every logged validation.
+        course: Those by set, without the ones that a return to an earlier step has replaced.
     """
 
     name: str
@@ -62,6 +69,12 @@ class Run:
     described: Mapping[str, str]
     higher: Mapping[str, bool]
     samples: int | None
+    validations: Sequence[tuple[str, Measured]] = ()
+    course: Mapping[str, Sequence[Measured]] = field(default_factory=dict)
+
+    def option(self, key: str) -> str | None:
+        """Return the option with this key path as text; None if it is not set."""
+        return dict(flatten(self.options)).get(key)
 
     @property
     def step(self) -> int | None:
@@ -89,18 +102,35 @@ class Run:
         """Return whether a higher value of a metric is better."""
         return self.higher.get(metric, not any(word in metric.lower() for word in LOWER))
 
+    def latest(self, set_name: str, metric: str) -> Measured | None:
+        """Return the newest results of a set that have this metric, from validation or else from the test."""
+        parts = self.course.get(set_name) or ([self.measured[set_name]] if set_name in self.measured else [])
+        return next((part for part in reversed(parts) if metric in part.totals), None)
+
+    def definition(self, set_name: str, metric: str) -> str | None:
+        """Return the exact definition of the newest value of a metric on a set, if it was stored."""
+        part = self.latest(set_name, metric)
+        return (part.origin.definitions if part and part.origin else self.definitions).get(metric) if part else None
+
     def best(self, set_name: str, metric: str) -> tuple[float, int | None] | None:
-        """Return the best value of a metric on a set and its step; for a test its total. None: not measured."""
-        curve = self.validation.get((set_name, metric))
-        if curve is None:
-            part = self.measured.get(set_name)
-            value = part.totals.get(metric) if part else None
-            return None if part is None or value is None else (value, part.step)
-        known = [(value, -step) for step, value in zip(curve.steps, curve.values, strict=True) if value is not None]
-        if not known:
+        """Return the best value of a metric on a set and its step; for a test its total. None: not measured.
+
+        Only values with the definition of the newest one count.
+        """
+        last = self.latest(set_name, metric)
+        if last is None:
             return None
-        value, step = max(known) if self.higher_is_better(metric) else min(known, key=lambda p: (p[0], -p[1]))
-        return value, -step
+        parts = [part for part in self.course.get(set_name, [last]) if _alike(part, last, metric)]
+        known = [(part.totals[metric], part.step) for part in parts if metric in part.totals]
+        sign = -1 if self.higher_is_better(metric) else 1
+        return min(known, key=lambda pair: (sign * pair[0], pair[1] or 0))
+
+    def redefined_at(self, set_name: str, metric: str) -> int | None:
+        """Return the step from which the curve of a metric has its newest definition; None: it has no other one."""
+        last, curve = self.latest(set_name, metric), self.validation.get((set_name, metric), Curve())
+        parts = [part for part in self.course.get(set_name, ()) if metric in part.totals]
+        other = max((part.step or 0 for part in parts if last and not _alike(part, last, metric)), default=None)
+        return None if other is None else next((step for step in curve.steps if step > other), None)
 
     def pictures(self, set_name: str) -> dict[int | None, Path]:
         """Return the folders of a set's restored frames by step, in order; the step of a test is None.
@@ -136,10 +166,19 @@ def read_run(root: Path, name: str | None = None) -> Run:
         raise FileNotFoundError(f"{root}: expected the folder of a run (experiments/NAME) or of a test, found none.")
     training: dict[str, Curve] = {}
     validation: dict[tuple[str, str], Curve] = {}
+    validations: list[tuple[str, Measured]] = []
+    course: dict[str, list[Measured]] = {}
     samples = None
     for entry in read_log(root / "log.jsonl"):
         step, val = entry["step"], entry.get("val")
         samples = entry.get("samples", samples)
+        if val is not None:
+            parts = [_logged(each) for each in (entry.get("best_again"), entry) if isinstance(each, dict)]
+            validations += [(str(val), part) for part in parts]
+            earlier = course.setdefault(str(val), [])
+            while earlier and (earlier[-1].step or 0) >= step:
+                earlier.pop()
+            earlier += parts
         for key, value in entry.items():
             if key in NOT_CURVES or not (value is None or type(value) in (int, float)):
                 continue
@@ -168,15 +207,31 @@ def read_run(root: Path, name: str | None = None) -> Run:
         described={key: _described(option) for key, option in metrics.items()},
         higher={**_stated(metrics), **about.get("higher_is_better", {})},
         samples=samples if type(samples) is int else _samples(options),
+        validations=validations,
+        course=course,
     )
+
+
+def _logged(entry: Mapping[str, Any]) -> Measured:
+    """Return the totals in a validation's line of log.jsonl."""
+    values = {key: value for key, value in entry.items() if key not in NOT_CURVES and type(value) in (int, float)}
+    origin = read_origin(entry.get("origin"))
+    return Measured(
+        records=[], logged=values, step=entry.get("step"), origin=origin, data=origin.data if origin else ""
+    )
+
+
+def _alike(one: Measured, other: Measured, metric: str) -> bool:
+    """Return whether two results of a run define a metric alike; all those without an origin do."""
+    return (one.origin and one.origin.definition(metric)) == (other.origin and other.origin.definition(metric))
 
 
 def test_folder(run: Run) -> Path | None:
     """Return the test folder of a training run, or None."""
     root = run.root.resolve()
     stated = Path((run.options.get("path") or {}).get("results_root") or "results")
-    places = (stated / root.name, root.parents[1] / "results" / root.name)  # the second: both folders were copied
-    return next((folder for folder in places if folder.is_dir()), None)
+    places = (stated / root.name, root.parent.parent / "results" / root.name)  # the second: both folders were copied
+    return next((folder for folder in places if (folder / "options.yml").is_file() or any(folder.glob("*.csv"))), None)
 
 
 def distinct_names(roots: Sequence[Path]) -> list[str]:
@@ -206,6 +261,7 @@ def metrics_of(runs: Sequence[Run]) -> list[tuple[str, str]]:
     for run in runs:
         found |= dict.fromkeys((name, metric) for name, part in run.measured.items() for metric in part.totals)
     known = {metric for run in runs for metric in (*run.definitions, *run.described)}
+    known |= {name for run in runs for _, part in run.validations if part.origin for name in part.origin.definitions}
     return [pair for pair in found if pair[1] in known or not known]
 
 
@@ -213,8 +269,13 @@ def bests_of(runs: Sequence[Run], set_name: str, metric: str) -> tuple[list[tupl
     """Return each run's best value and step (see ``Run.best``), the best of all runs, and the decimals to print."""
     found = [run.best(set_name, metric) for run in runs]
     known = [value for value, _ in filter(None, found)]
-    best = (max if runs[0].higher_is_better(metric) else min)(known, default=None)
+    best = (max if higher_is_better(runs, metric) else min)(filter(math.isfinite, known), default=None)
     return found, best, decimals_of(known)
+
+
+def higher_is_better(runs: Sequence[Run], metric: str) -> bool:
+    """Return whether a higher value of a metric is better, by the first run that states it."""
+    return next((run for run in runs if metric in run.higher), runs[0]).higher_is_better(metric)
 
 
 def worst_frames(runs: Sequence[Run], set_name: str, metric: str) -> list[str]:
@@ -224,7 +285,7 @@ def worst_frames(runs: Sequence[Run], set_name: str, metric: str) -> list[str]:
         for record in part.records:
             if (value := finite(record.metrics.get(metric))) is not None:
                 values.setdefault(record.key, []).append(value)
-    higher = runs[0].higher_is_better(metric)
+    higher = higher_is_better(runs, metric)
     return sorted(sorted(values, key=natural_key), key=lambda key: min(values[key]) if higher else -max(values[key]))
 
 
@@ -232,7 +293,8 @@ def definitions_of(runs: Sequence[Run], metrics: Iterable[str]) -> list[str]:
     """Return the definition of each metric, or all if runs differ; without any, the description from the options."""
     lines = []
     for metric in dict.fromkeys(metrics):
-        exact = dict.fromkeys(run.definitions[metric] for run in runs if metric in run.definitions)
+        found = (run.definition(name, metric) for run in runs for name in (*run.course, *run.measured))
+        exact = dict.fromkeys(filter(None, found))
         definitions = exact or dict.fromkeys(run.described[metric] for run in runs if metric in run.described)
         lines += [f"{metric}: {text}" for text in definitions]
     return lines
@@ -254,7 +316,8 @@ def _options(path: Path) -> dict[str, Any]:
         return {}
     try:
         options: dict[str, Any] = plain(read_file(path))
-    except OptionError:
+    except OptionError as error:
+        log.warning("%s: ignored, as it cannot be read: %s", path, error)
         return {}
     return options
 

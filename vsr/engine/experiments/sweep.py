@@ -8,6 +8,7 @@ import subprocess
 import sys
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from pathlib import Path
 from typing import Any
 
@@ -16,13 +17,26 @@ import yaml
 from vsr.config import OptionError, Options, load_options
 from vsr.config.dump import TextDumper
 from vsr.config.reader import plain, read_file
-from vsr.engine.experiments.runs import read_run
-from vsr.engine.run_folder import run_root
+from vsr.config.rules import MAX_NAME
+from vsr.engine import states
+from vsr.engine.best import read_memory
+from vsr.engine.reports.origin import digest_of
+from vsr.engine.resume import changed_options
+from vsr.engine.run_folder import RunFolder, run_root
+from vsr.engine.scaling import samples_a_step, scale_iterations
+from vsr.engine.validation import should_validate
+from vsr.utils.text import and_more
 
 log = logging.getLogger(__name__)
 
 KEYS = ("opt", "grid", "runs")
 LONGEST = 100  # characters of a run's name
+# Options that a run may change without becoming another one: it continues, or validates again.
+MEASURING = re.compile(r"val\.|datasets\.(val|test)")
+RUNNING = re.compile(
+    r"logger\.|dist\.|path\.\w+_root|train\.(total_iter|compile|cudnn_benchmark|channels_last|checkpoint_activations)$"
+    r"|datasets\.\w+\.(num_worker_per_gpu|num_prefetch_queue|worker_start_method|timeout|cache_data)$"
+)
 
 
 @dataclass(frozen=True)
@@ -38,10 +52,38 @@ class SweepRun:
         return run_root(self.options)
 
     def finished(self) -> bool:
-        """Whether the run has reached its last step."""
-        if not (self.root / "log.jsonl").is_file() or self.options.train is None:
+        """Whether the run has saved and validated its last step."""
+        if self._saved()[0] < self._total():
             return False
-        return (read_run(self.root).step or 0) >= self.options.train.total_iter
+        try:
+            return not should_validate(self._scaled, self._total()) or read_memory(self.root)["step"] >= self._total()
+        except (ValueError, OSError, KeyError):
+            return False
+
+    def conflicts(self) -> list[str]:
+        """Describe the options with which the run in the folder was trained differently; empty if there is none."""
+        step, changes = self._saved()
+        found = [f"train.total_iter is {self._total()}, below its {step} steps"] if step > self._total() else []
+        changes = {key: pair for key, pair in changes.items() if not RUNNING.match(key) and not MEASURING.match(key)}
+        return found + [f"{key} was {before} and is {now} now" for key, (before, now) in changes.items()]
+
+    def measured_otherwise(self) -> bool:
+        """Whether options of validation have changed since the run's newest state."""
+        return any(MEASURING.match(key) for key in self._saved()[1])
+
+    def _saved(self) -> tuple[int, dict[str, tuple[str, str]]]:
+        """Return the step of the newest valid state, or 0, and the options that have changed since."""
+        path = states.newest_valid(self.root / "training_states")
+        state = states.load(path) if path else {}
+        return int(state.get("step", 0)), changed_options(state, self.options)
+
+    @cached_property
+    def _scaled(self) -> Options:
+        return scale_iterations(self.options, samples_a_step(self.options))
+
+    def _total(self) -> int:
+        assert self._scaled.train is not None
+        return self._scaled.train.total_iter
 
 
 def read_sweep(path: Path) -> list[SweepRun]:
@@ -68,25 +110,47 @@ def read_sweep(path: Path) -> list[SweepRun]:
         raise OptionError([f"{path}: expected opt (the option file) and grid or runs, got only one. Add the other."])
     combinations = [dict(zip(grid, values, strict=True)) for values in itertools.product(*grid.values())]
     base = load_options(given["opt"]).name
+    if overruled := [key for key in grid if any(key in entry for entry in listed)]:
+        log.warning("%s: the values of %s in runs replace those in grid", path, and_more(overruled))
     runs = list(_runs(given["opt"], base, [{**each, **entry} for each in combinations for entry in listed]))
     if len({run.root for run in runs}) < len(runs):
         raise OptionError([f"{path}: expected distinct names of runs, got one twice. Remove one, or add name."])
+    if any(run.options.train is None for run in runs):
+        raise OptionError([f"{path}: expected opt to have a section train, got none. Name a file for training."])
     return runs
 
 
+def check_runs(runs: Sequence[SweepRun], *, fresh: bool) -> None:
+    """Check that the existing run folders were trained with the sweep's options; ``fresh`` archives the others.
+
+    Raises:
+        ValueError: Some were not, and ``fresh`` is not set.
+    """
+    found = [(run, conflicts) for run in runs if (conflicts := run.conflicts())]
+    if found and not fresh:
+        lines = "".join(f"\n  {run.root}: {and_more(conflicts, 3)}" for run, conflicts in found)
+        raise ValueError(
+            f"expected runs that were trained with the options of this sweep, got others:{lines}\nUndo the change, "
+            "or add --fresh, which archives these runs and trains them again."
+        )
+    for run, _ in found:
+        RunFolder(run.options, fresh=True).close()
+
+
 def train_all(runs: Sequence[SweepRun]) -> list[SweepRun]:
-    """Train the runs one after another, each in a separate process; return those that failed.
+    """Train the runs one after another, each in a separate process; return those that did not finish.
 
     Finished runs are skipped, and an interrupted run continues: the same command resumes the sweep.
     """
     failed = []
     for number, run in enumerate(runs, start=1):
-        if run.finished():
+        if run.finished() and not run.measured_otherwise():
             log.info("run %d of %d: %s is finished", number, len(runs), run.root)
             continue
         log.info("run %d of %d: %s", number, len(runs), run.root)
-        if _train(run):
-            log.warning("%s failed; the sweep continues. See %s", run.root, run.root / "train.log")
+        if (status := _train(run)) or not run.finished():
+            what = "failed" if status else "stopped before its end"
+            log.warning("%s %s; the sweep continues. See %s", run.root, what, run.root / "train.log")
             failed.append(run)
     return failed
 
@@ -142,17 +206,20 @@ def _runs(option_file: str, base: str, overrides: Sequence[Mapping[str, Any]]) -
     texts = [{key: _text(value) for key, value in changes.items()} for changes in overrides]
     keys = dict.fromkeys(key for changes in texts for key in changes)
     differ = [key for key in keys if len({changes.get(key) for changes in texts}) > 1] or list(keys)
-    for changes in texts:
+    parts = [[f"{key.rpartition('.')[2]}={changes[key]}" for key in differ if key in changes] for changes in texts]
+    names = [_name(base, each) for each in parts]
+    for changes, name in zip(texts, names, strict=True):
         given = [f"{key}={text}" for key, text in changes.items()]
-        if "name" not in changes:
-            parts = [f"{key.rpartition('.')[2]}={changes[key]}" for key in differ if key in changes]
-            given.append(f"name={_name(base, parts)}")
+        if "name" not in changes:  # long values, or ones that differ in signs alone, may give the same name
+            unique = name if names.count(name) == 1 else f"{name}_{digest_of(changes)[:8]}"
+            given.append(f"name={_text(unique)}")
         yield SweepRun(load_options(option_file, given), ["-opt", option_file, "--set", *given])
 
 
 def _name(base: str, parts: Sequence[str]) -> str:
     """Return a folder name that states the differences: edvr_lr=0.0002."""
-    return re.sub(r"[^\w.=+-]+", "-", "_".join([base, *parts]))[:LONGEST].rstrip("-.")
+    name = re.sub(r"[^\w.=+-]+", "-", "_".join([base, *parts]))[:LONGEST]
+    return name.encode()[: MAX_NAME - 9].decode(errors="ignore").strip("-.")
 
 
 def _text(value: Any) -> str:

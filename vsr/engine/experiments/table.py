@@ -3,8 +3,8 @@
 import csv
 import io
 import logging
-import re
-from collections.abc import Mapping, Sequence
+import math
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Literal
 
@@ -12,7 +12,9 @@ import torch
 from torch.utils.benchmark import Timer
 
 from vsr.config import load_options
-from vsr.engine.experiments.runs import Run, definitions_of, metrics_of, read_run, test_folder
+from vsr.engine.experiments.checks import caveats, differences, own_test, sources
+from vsr.engine.experiments.runs import Run, definitions_of, higher_is_better, metrics_of
+from vsr.engine.reports.markup import latex, markdown
 from vsr.engine.reports.results import BESIDE, decimals_of
 from vsr.inference.complexity import complexity, usual_size
 from vsr.models.weights.load import for_inference
@@ -25,7 +27,6 @@ log = logging.getLogger(__name__)
 Format = Literal["latex", "markdown", "csv"]
 PARAMETERS, MACS, SPEED = "Params (M)", "MACs (G)", "Time (ms)"
 SECONDS = 1.0  # for timing a network
-_LATEX = {"\\": r"\textbackslash{}", "~": r"\textasciitilde{}", "^": r"\textasciicircum{}"}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -39,13 +40,14 @@ class Row:
 
 @dataclass(frozen=True, kw_only=True)
 class Table:
-    """Rows, the columns in use, and a caption that explains the numbers."""
+    """Rows, the columns in use, a caption that explains the numbers, and the columns that do not compare."""
 
     rows: Sequence[Row]
     costs: Sequence[str]
     metrics: Sequence[tuple[str, str]]
     higher: Mapping[str, bool]
     caption: Sequence[str]
+    unranked: Collection[tuple[str, str]] = ()
 
     def text(self, kind: Format) -> str:
         """Return the table in one of three formats."""
@@ -56,18 +58,21 @@ def make_table(runs: Sequence[Run], *, size: Sequence[int] | None = None, device
     """Make the table of several runs, with the unprocessed input if it was measured.
 
     Args:
-        runs: Tests or training runs. For a training run its test is used, or else the newest validation.
+        runs: Tests or training runs. For a training run the test of its weights is used, or else the newest validation.
         size: Height and width of the input for multiply-adds and time; None: the default of ``vsr info``.
         device: For measuring the time per frame; None: do not measure it.
 
     Raises:
         ValueError: No run has results.
     """
-    tests = [tested(run) for run in runs]
-    metrics = metrics_of([replace(run, validation={}) for run in tests])
+    tests = [replace(tested(run), validation={}, course={}) for run in runs]
+    metrics = metrics_of(tests)
     if not metrics:
         raise ValueError(f"{runs[0].root}: expected measured sets (SET.csv), found none. Run `vsr test` first.")
-    _check_data(tests)
+    unranked, doubts = [pair for pair in metrics if differences(tests, *pair)], caveats(tests, metrics)
+    doubts += [f"{run.name}: no results" for run in tests if not run.measured]
+    for line in doubts:  # CSV has no caption
+        log.warning("%s", line)
     rows, inputs, beside = [], "", ""
     for run in tests:
         costs, inputs, size = _costs(run, size, device, inputs)
@@ -79,7 +84,7 @@ def make_table(runs: Sequence[Run], *, size: Sequence[int] | None = None, device
         baseline = {
             (name, metric): value
             for run in reversed(tests) for name, part in run.measured.items() if part.beside == beside
-            for metric, value in part.baseline.items()
+            for metric, value in part.baseline.items() if (name, metric) not in unranked
         }  # fmt: skip
         rows.insert(0, Row(name=beside, values=baseline))
     columns = [column for column in (PARAMETERS, MACS, SPEED) if any(column in row.costs for row in rows)]
@@ -88,16 +93,16 @@ def make_table(runs: Sequence[Run], *, size: Sequence[int] | None = None, device
     caption += [f"MACs{' and time' if SPEED in columns else ''}: per frame, input {inputs}"] if inputs else []
     if SPEED in columns and device is not None:
         caption.append(f"Time: median, batch 1, float32, {device_name(device)}, PyTorch {torch.__version__}")
-    higher = {metric: tests[0].higher_is_better(metric) for _, metric in metrics}
-    return Table(rows=rows, costs=columns, metrics=metrics, higher=higher, caption=caption)
+    caption += [*sources(tests), *doubts]
+    higher = {metric: higher_is_better(tests, metric) for _, metric in metrics}
+    return Table(rows=rows, costs=columns, metrics=metrics, higher=higher, caption=caption, unranked=unranked)
 
 
 def tested(run: Run) -> Run:
     """Return the test of a training run if there is one, else the run itself."""
     if not run.training:
         return run
-    folder = test_folder(run)
-    if folder and (test := read_run(folder, run.name)).measured:
+    if test := own_test(run):
         return test
     step = next((part.step for part in run.measured.values()), None)
     if step is not None:
@@ -133,15 +138,6 @@ def _seconds(option: Mapping[str, Any], shapes: Sequence[Sequence[int]], device:
         return float(timer.blocked_autorange(min_run_time=SECONDS).median)
 
 
-def _check_data(runs: Sequence[Run]) -> None:
-    """Warn about sets whose files differ between the tests."""
-    for name in dict.fromkeys(name for run in runs for name in run.measured):
-        known = {part.data for run in runs if (part := run.measured.get(name)) and part.data}
-        counts = {len(part.records) for run in runs if (part := run.measured.get(name))}
-        if len(known) > 1 or len(counts) > 1:
-            log.warning("%s: the runs were measured on different files; their values are not comparable", name)
-
-
 def _cells(table: Table, best: str, second: str) -> list[list[str]]:
     """Return the values of each row as text; ``best`` and ``second`` format the two best of a column."""
     columns = []
@@ -152,8 +148,9 @@ def _cells(table: Table, best: str, second: str) -> list[list[str]]:
         known = [row.values[pair] for row in table.rows if pair in row.values]
         places = 4 if decimals_of(known) == 4 else 2
         texts = [f"{row.values[pair]:.{places}f}" if pair in row.values else "-" for row in table.rows]
-        order = sorted({float(text) for text in texts if text != "-"}, reverse=table.higher[pair[1]])
-        marks = dict(zip(order, (best, second), strict=False)) if len(order) > 1 else {}
+        shown = {float(text) for text in texts if text != "-"}
+        order = sorted(filter(math.isfinite, shown), reverse=table.higher[pair[1]])
+        marks = dict(zip(order, (best, second), strict=False)) if len(order) > 1 and pair not in table.unranked else {}
         columns.append([marks.get(float(t), "{}").format(t) if t != "-" else t for t in texts])
     return [list(line) for line in zip(*columns, strict=True)]
 
@@ -163,29 +160,30 @@ def _latex(table: Table) -> str:
     spans, rules, column = [], [], 2 + len(table.costs)
     for name in sets:
         width = sum(other == name for other, _ in table.metrics)
-        spans.append(rf"\multicolumn{{{width}}}{{c}}{{{_tex(name)}}}")
+        spans.append(rf"\multicolumn{{{width}}}{{c}}{{{latex(name)}}}")
         rules.append(rf"\cmidrule(lr){{{column}-{column + width - 1}}}")
         column += width
     blank = " & " * (1 + len(table.costs))
-    names = ["Method", *map(_tex, table.costs), *(_tex(_title(metric)) for _, metric in table.metrics)]
+    names = ["Method", *map(latex, table.costs), *(latex(_title(metric)) for _, metric in table.metrics)]
     lines = [
         r"% \usepackage{booktabs}", r"\begin{table}", r"  \centering",
-        rf"  \caption{{{_tex('. '.join(table.caption))}.}}",
+        rf"  \caption{{{latex('. '.join(table.caption))}.}}",
         rf"  \begin{{tabular}}{{l{'r' * (len(table.costs) + len(table.metrics))}}}", r"    \toprule",
         rf"    {blank}{' & '.join(spans)} \\", f"    {' '.join(rules)}",
         rf"    {' & '.join(names)} \\", r"    \midrule",
     ]  # fmt: skip
     for row, cells in zip(table.rows, _cells(table, r"\textbf{{{}}}", r"\underline{{{}}}"), strict=True):
-        lines.append(rf"    {' & '.join([_tex(row.name), *cells])} \\")
+        lines.append(rf"    {' & '.join([latex(row.name), *cells])} \\")
     return "\n".join([*lines, r"    \bottomrule", r"  \end{tabular}", r"\end{table}"])
 
 
 def _markdown(table: Table) -> str:
     head = ["method", *table.costs, *(f"{name} {_title(metric)}" for name, metric in table.metrics)]
-    lines = [[cell.replace("|", r"\|") for cell in head], ["---", *["---:"] * (len(head) - 1)]]
+    lines = [[markdown(cell) for cell in head], ["---", *["---:"] * (len(head) - 1)]]
     for row, cells in zip(table.rows, _cells(table, "**{}**", "{}"), strict=True):
-        lines.append([row.name.replace("|", r"\|"), *cells])
-    return "\n".join([*(f"| {' | '.join(line)} |" for line in lines), "", *(f"{text}.  " for text in table.caption)])
+        lines.append([markdown(row.name), *cells])
+    caption = [f"{markdown(text)}.  " for text in table.caption]
+    return "\n".join([*(f"| {' | '.join(line)} |" for line in lines), "", *caption])
 
 
 def _csv(table: Table) -> str:
@@ -202,7 +200,3 @@ def _csv(table: Table) -> str:
 def _title(metric: str) -> str:
     """Return a metric's name in the spelling of papers."""
     return metric.upper() if metric.lower() in ("psnr", "ssim", "lpips", "dists", "niqe", "fid") else metric
-
-
-def _tex(text: str) -> str:
-    return re.sub(r"[\\~^&%$#_{}]", lambda found: _LATEX.get(found[0], f"\\{found[0]}"), text)

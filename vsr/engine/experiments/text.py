@@ -2,7 +2,8 @@
 
 from collections.abc import Sequence
 
-from vsr.engine.experiments.runs import Run, bests_of, definitions_of, different_options, metrics_of
+from vsr.engine.experiments.checks import caveats, ranked
+from vsr.engine.experiments.runs import Run, definitions_of, different_options, metrics_of
 from vsr.engine.reports.results import lay_out
 
 NONE = "-"
@@ -13,12 +14,13 @@ def compare_text(runs: Sequence[Run]) -> str:
     metrics = metrics_of(runs)
     columns = [["run", *(run.name for run in runs)], ["step", *(_progress(run) for run in runs)]]
     for name, metric in metrics:
-        found, best, places = bests_of(runs, name, metric)
+        found, best, places = ranked(runs, name, metric)
         values = [f"{own[0]:.{places}f}{'*' if own[0] == best else ' '}" if own else f"{NONE} " for own in found]
         columns.append([f"{metric} ", *values])
         columns.append([name, *("" if own is None or own[1] is None else f"at {own[1]}" for own in found)])
     lines = [*lay_out(columns), *(["*: the best"] if metrics and len(runs) > 1 else [])]
     lines += definitions_of(runs, (metric for _, metric in metrics))
+    lines += caveats(runs, metrics)
     if len(runs) > 1:
         lines += ["", *_options(runs)]
     return "\n".join(lines)

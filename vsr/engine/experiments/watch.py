@@ -36,12 +36,13 @@ class WatchedPage:
     def update(self) -> None:
         """Rewrite the page if a run has changed."""
         with self._lock:
-            logs = [root / "log.jsonl" for root in self._roots]
+            logs = [root / name for root in self._roots for name in ("log.jsonl", "validation/measured.json")]
             logged = [path.stat().st_mtime if path.exists() else 0.0 for path in logs]
             if self._logged and logged == self._logged:
                 return
             runs, page = read_runs(self._roots), self.folder / PAGE
-            validated: list[object] = [curve.steps[-1] for run in runs for curve in run.validation.values()]
+            validated: list[object] = [(part.step, part.origin) for run in runs for part in run.measured.values()]
+            validated += [curve.steps[-1] for run in runs for curve in run.validation.values()]
             if self._most and (not self._logged or validated != self._validated):
                 self._pictures, self._validated = collect(runs, page, self._most), validated
             write_page(page, runs, self._pictures, refresh=self._every)

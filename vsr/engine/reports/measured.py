@@ -5,13 +5,15 @@ import json
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import cached_property
 from pathlib import Path
 from typing import Any
 
+from vsr.engine.reports.origin import Origin, read_origin
 from vsr.engine.reports.results import BESIDE, Record, totals, write_csv
 from vsr.engine.reports.summary import Results
 from vsr.utils.csv_names import from_cell
-from vsr.utils.files import atomic_write
+from vsr.utils.files import atomic_write, sha256
 
 ABOUT = "measured.json"
 
@@ -28,6 +30,9 @@ class Measured:
         device: On which this was measured.
         step: Of the weights; None: unknown.
         data: Fingerprint of the set's files; '': unknown.
+        origin: None: unchecked, because an earlier version stored the values, or their file has changed since.
+        checkpoint: File name of the weights of a test.
+        logged: The totals of a validation in log.jsonl, which has no records.
     """
 
     records: Sequence[Record]
@@ -37,15 +42,21 @@ class Measured:
     device: str = ""
     step: int | None = None
     data: str = ""
+    origin: Origin | None = None
+    checkpoint: str = ""
+    logged: Mapping[str, float] = field(default_factory=dict)
 
-    @property
+    @cached_property
     def totals(self) -> dict[str, float]:
         """The network's total of each metric."""
-        return totals(self.records, dict.fromkeys(name for record in self.records for name in record.metrics))
+        names = dict.fromkeys(name for record in self.records for name in record.metrics)
+        return {**self.logged, **totals(self.records, names)}
 
 
-def write_about(folder: Path, sets: Sequence[Results], *, device: str, step: int | None = None) -> None:
-    """Write what the csv files of a folder lack: definitions, directions, seconds per frame."""
+def write_about(
+    folder: Path, sets: Sequence[Results], *, device: str, step: int | None = None, checkpoint: str = ""
+) -> None:
+    """Write what the csv files of a folder lack: definitions, directions, seconds per frame, origins."""
     about = {
         "step": step,
         "device": device,
@@ -53,6 +64,12 @@ def write_about(folder: Path, sets: Sequence[Results], *, device: str, step: int
         "higher_is_better": dict(sets[0].higher_is_better),
         "totals": "frames" if any(record.pooled for part in sets for record in part.records) else "clips",
         "seconds": {part.name: part.seconds for part in sets},
+        "checkpoint": checkpoint,
+        "origins": {
+            part.name: {**part.origin.as_json(), "csv": sha256(folder / f"{part.name}.csv")}
+            for part in sets
+            if part.origin
+        },
     }
     with atomic_write(folder / ABOUT, "w") as file:
         json.dump(about, file, indent=1)
@@ -76,7 +93,7 @@ def read_about(folder: Path) -> dict[str, Any]:
 
 
 def read_measured(folder: Path, *, pooled: bool = False) -> dict[str, Measured]:
-    """Read the csv file of each set in a folder; skip other csv files.
+    """Read the csv file of each set in a folder; skip other csv files, and those of sets that a run has dropped.
 
     Args:
         folder: Of a test, or ``validation`` in a run folder.
@@ -85,7 +102,11 @@ def read_measured(folder: Path, *, pooled: bool = False) -> dict[str, Measured]:
     about, found = read_about(folder), {}
     pooled = about.get("totals", "frames" if pooled else "clips") == "frames"
     seconds, step = about.get("seconds"), about.get("step")
+    origins = about["origins"] if isinstance(about.get("origins"), dict) else {}
     for path in sorted(folder.glob("*.csv")):
+        if isinstance(seconds, dict) and path.stem not in seconds:
+            continue
+        origin = read_origin(origins.get(path.stem))
         with path.open(encoding="utf-8", errors="replace", newline="") as file:
             lines = csv.DictReader(file)
             if (lines.fieldnames or [])[:3] != ["key", "clip", "frame"]:
@@ -98,7 +119,9 @@ def read_measured(folder: Path, *, pooled: bool = False) -> dict[str, Measured]:
             seconds=seconds.get(path.stem) if isinstance(seconds, dict) else None,
             device=str(about.get("device", "")),
             step=step if type(step) is int else None,
-            data=data,
+            data=data or (origin.data if origin else ""),
+            origin=origin if origin and origins[path.stem].get("csv") == sha256(path) else None,
+            checkpoint=str(about.get("checkpoint", "")),
         )
     return found
 

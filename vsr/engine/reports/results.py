@@ -29,7 +29,7 @@ class Row:
     """The means of one clip, one image or the whole set, by metric; metrics without values are missing.
 
     For a whole set ``reference`` is the reference of disparity metrics, a key of REFERENCES; None without such metrics.
-    For the metrics in ``unlike`` the two means cover different frames, because one of the two lacks values in some.
+    For the metrics in ``unlike`` the two means cover different frames, because only one has a finite value in some.
     """
 
     label: str
@@ -69,14 +69,15 @@ def totals(records: Sequence[Record], names: Iterable[str]) -> dict[str, float]:
     """Return each metric's total: the mean over the frames of each clip, then over the clips; or over all frames.
 
     Images are one group: their total is the mean over images. ``how`` describes the rule in words. A metric
-    without any value is missing. Frames identical to their ground truth have an infinite PSNR, and then
-    the total is infinite as well; ``how`` counts them.
+    without any value is missing. Frames identical to their ground truth have an infinite PSNR: infinite
+    values are not counted unless there are no others, and ``how`` gives their number.
     """
     result = {}
     for name in names:
         groups = [records] if records and records[0].pooled else by_clip(records).values()
         clips = [[r.metrics[name] for r in clip if name in r.metrics] for clip in groups]
-        means = [_mean(values) for values in clips if values]
+        counted = [[value for value in values if not math.isinf(value)] for values in clips]
+        means = [_mean(values) for values in (counted if any(counted) else clips) if values]
         if means:
             result[name] = _mean(means)
     return result
@@ -101,6 +102,7 @@ def how(records: Sequence[Record], names: Iterable[str]) -> str:
         lacking = _lacking(records, name)
         text += f"; {name} has no value in {_named(lacking)}, which is not counted" if lacking else ""
         text += f"; {name} is infinite in {infinite} of {len(values)}" if infinite else ""
+        text += ", which the totals do not count" if 0 < infinite < len(values) else ""
         text += f"; {name} is NaN in {undefined} of {len(values)}" if undefined else ""
     return text
 
@@ -120,8 +122,11 @@ def rows(records: Sequence[Record], names: Sequence[str], baseline: Sequence[Rec
     beside = {record.key: record for record in baseline or ()}
 
     def row(label: str, part: Sequence[Record]) -> Row:
+        def counts(record: Record, name: str) -> bool:
+            return name in record.metrics and (len(part) == 1 or not math.isinf(record.metrics[name]))
+
         pairs = [(record, beside[record.key]) for record in part if record.key in beside]
-        unlike = {name for name in names for one, other in pairs if (name in one.metrics) != (name in other.metrics)}
+        unlike = {name for name in names for one, other in pairs if counts(one, name) != counts(other, name)}
         others = [other for _, other in pairs]
         return Row(label, totals(part, names), totals(others, names), unlike=frozenset(unlike))
 

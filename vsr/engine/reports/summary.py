@@ -6,6 +6,7 @@ from functools import cached_property
 
 import numpy as np
 
+from vsr.engine.reports.origin import Origin
 from vsr.engine.reports.results import Row, format_table, set_row, totals
 from vsr.utils.records import Record
 
@@ -56,6 +57,7 @@ class Results:
         higher_is_better: By metric; missing: True.
         seconds: Per frame, to restore, measure and save it.
         examples: Pictures for the report.
+        origin: The weights and the conditions of these values; only rank 0 knows it.
     """
 
     name: str
@@ -68,6 +70,7 @@ class Results:
     higher_is_better: Mapping[str, bool] = field(default_factory=dict)
     seconds: float = 0.0
     examples: Sequence[Example] = ()
+    origin: Origin | None = None
 
     @cached_property
     def totals(self) -> dict[str, float]:

@@ -1,0 +1,139 @@
+"""The best values of a run, stored in ``validation.json``, and the checkpoints that its results belong to."""
+
+import contextlib
+import json
+import logging
+import math
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any
+
+import torch
+from torch import Tensor, nn
+
+from vsr.engine.reports.log import read_log
+from vsr.engine.reports.origin import Origin, read_origin, weights_digest
+from vsr.models.weights.find import BEST_WEIGHTS, numbered_weights
+
+log = logging.getLogger(__name__)
+
+MEMORY = "validation.json"
+
+# step: of the last validation; bests: {set: {metric: {step, value}}}; definitions: {set: {metric: definition}} of
+# these; best: {step, set, metric, value} of net_g_best.pth; weights: its digest; uncounted: {set: {metric: [key]}};
+# files: {set: inventory}; revisions: {set: how often its files have changed}
+Memory = dict[str, Any]
+
+
+def read_memory(root: Path) -> Memory:
+    """Return the stored results of a run's validations; empty if it has none.
+
+    Raises:
+        ValueError, OSError: The file is damaged, or cannot be read.
+    """
+    if not (root / MEMORY).is_file():
+        return {}
+    memory: Memory = json.loads((root / MEMORY).read_text(encoding="utf-8"))
+    try:
+        entries = [entry for metrics in memory.get("bests", {}).values() for entry in metrics.values()]
+        if best := memory.get("best"):
+            entries.append(best)
+            str.lower(best["metric"])
+        tables = [table for name in ("definitions", "uncounted") for table in memory.get(name, {}).values()]
+        tables += [memory.get(name, {}) for name in ("best", "files", "revisions")]
+        fits = all(type(entry["step"]) is int and type(entry["value"]) in (int, float) for entry in entries)
+        fits = fits and type(memory.get("step", 0)) is int and all(isinstance(table, dict) for table in tables)
+    except (AttributeError, KeyError, TypeError):
+        fits = False
+    if not fits:
+        raise ValueError("expected stored validation results, got something else")
+    return memory
+
+
+def logged_memory(root: Path, higher: Mapping[str, bool], picks: tuple[str, str | None]) -> Memory:
+    """Return the memory from log.jsonl, for a run whose own is damaged.
+
+    Args:
+        root: The run folder.
+        higher: Whether a higher value is better, by metric.
+        picks: The set and the metric that select the best weights.
+    """
+    memory: Memory = {}
+    for entry in read_log(root / "log.jsonl"):
+        name, origin = entry.get("val"), read_origin(entry.get("origin"))
+        if not isinstance(name, str):
+            continue
+        memory["step"] = entry["step"]
+        if origin:
+            forget_outdated(memory, name, origin, higher)
+        known = memory.setdefault("bests", {}).setdefault(name, {})
+        for metric, better in higher.items():
+            value = entry.get(metric)
+            if isinstance(value, float) and beats(value, known.get(metric), higher=better):
+                known[metric] = {"step": entry["step"], "value": value}
+                if (name, metric) == picks:
+                    memory["best"] = {**known[metric], "set": name, "metric": metric}
+                    memory["weights"] = origin and origin.weights
+    return memory
+
+
+def definitions_in(origin: Origin, higher: Mapping[str, bool]) -> dict[str, str]:
+    """Return, by metric, what must stay the same for a best value to remain valid."""
+    return {name: f"{origin.definition(name)} {'higher' if better else 'lower'}" for name, better in higher.items()}
+
+
+def forget_outdated(memory: Memory, name: str, origin: Origin, higher: Mapping[str, bool]) -> list[str]:
+    """Drop the best values on the set ``name`` that have another definition than ``origin``; return their metrics."""
+    now, before = definitions_in(origin, higher), memory.setdefault("definitions", {}).get(name, {})
+    memory["definitions"][name] = now
+    known = memory.get("bests", {}).get(name, {})
+    outdated = [metric for metric in known if metric not in before or before[metric] != now.get(metric)]
+    for metric in outdated:
+        del known[metric]
+    return outdated
+
+
+def beats(value: float, best: Mapping[str, Any] | None, *, higher: bool) -> bool:
+    """Return whether ``value`` is better than the best one so far; a value that is not finite never is."""
+    if not math.isfinite(value):
+        return False
+    return best is None or (value > best["value"] if higher else value < best["value"])
+
+
+def checkpoint_entries(path: Path) -> dict[str, dict[str, Tensor]]:
+    """Return ``params`` and ``params_ema`` of a run's checkpoint; empty if it is missing or has another form."""
+    try:
+        content = torch.load(path, map_location="cpu", weights_only=True)
+        return {name: dict(content[name]) for name in ("params", "params_ema") if name in content}
+    except Exception as error:  # torch.load raises many kinds
+        log.debug("%s: is no checkpoint of a run: %s", path, error)
+        return {}
+
+
+def checkpoint_digests(path: Path) -> set[str]:
+    """Return the digests of the trained and the averaged weights in a run's checkpoint."""
+    return {weights_digest(weights) for weights in checkpoint_entries(path).values()}
+
+
+def step_of(path: Path, memory: Memory | None = None) -> int | None:
+    """Return the step of a checkpoint in a run folder; None if it is unknown. ``memory``: instead of the stored one."""
+    if path.name != BEST_WEIGHTS:
+        return next((step for step, file in numbered_weights(path.parent).items() if file.name == path.name), None)
+    root, digests = path.absolute().parent.parent, checkpoint_digests(path)
+    with contextlib.suppress(ValueError, OSError):
+        memory = memory or read_memory(root)
+    if memory and memory.get("best") and memory.get("weights") in (None, *digests):  # earlier versions stored no digest
+        return int(memory["best"]["step"])
+    origins = ((entry["step"], read_origin(entry.get("origin"))) for entry in read_log(root / "log.jsonl"))
+    return next((int(step) for step, origin in origins if origin and origin.weights in digests), None)
+
+
+@contextlib.contextmanager
+def swapped(network: nn.Module, weights: Mapping[str, Tensor]) -> Iterator[None]:
+    """Give a network other weights within this block."""
+    kept = {name: value.to("cpu", copy=True) for name, value in network.state_dict().items()}
+    try:
+        network.load_state_dict(weights)
+        yield
+    finally:
+        network.load_state_dict(kept)

@@ -1,0 +1,32 @@
+"""Escape names, so that they stay text in LaTeX and Markdown."""
+
+import re
+
+_LATEX = {
+    "\\": r"\textbackslash{}", "~": r"\textasciitilde{}", "^": r"\textasciicircum{}", "<": r"\textless{}",
+    ">": r"\textgreater{}", "|": r"\textbar{}", '"': r"\texttt{\char34}", "`": r"\textasciigrave{}",
+    "[": "{[}", "]": "{]}", "*": "{*}",  # after the end of a row they would be its arguments
+    "-": "-{}",  # two would become a dash
+}  # fmt: skip
+# An underscore between letters or digits means nothing in Markdown.
+_MARKDOWN = re.compile(r"[\\`*\[\]<>|~$&#]|(?<![^\W_])_|_(?![^\W_])|^[-+=]")
+
+
+def latex(text: str) -> str:
+    """Return text for LaTeX, on one line."""
+    return re.sub(r"[\\~^<>|\"`\[\]*&%$#_{}]|-(?=-)", lambda found: _LATEX.get(found[0], f"\\{found[0]}"), _line(text))
+
+
+def markdown(text: str) -> str:
+    """Return text for Markdown, on one line."""
+    return re.sub(r"^(\d+)([.)](?: |$))", r"\1\\\2", _MARKDOWN.sub(r"\\\g<0>", _line(text)))
+
+
+def markdown_code(text: str) -> str:
+    """Return text as a code span of Markdown."""
+    fence = "`" * (1 + max(map(len, re.findall("`+", text)), default=0))
+    return f"{fence} {_line(text)} {fence}" if "`" in text else f"`{_line(text)}`"
+
+
+def _line(text: str) -> str:
+    return " ".join(text.split())
