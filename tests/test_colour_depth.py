@@ -172,6 +172,6 @@ def test_opaque_alpha_is_dropped_with_one_line_and_real_alpha_refused(
     opaque[0, 0, 3] = 65534
     cv2.imwrite(str(tmp_path / "a.png"), opaque)
     with pytest.raises(
-        ValueError, match=r"got an alpha channel. `vsr restore` keeps transparency. To train .* mogrify"
+        ValueError, match=r"got an alpha channel. `vsr restore` keeps transparency. To train .* magick FILE"
     ):
         read_image(tmp_path / "a.png", most_bits=16)

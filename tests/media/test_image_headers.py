@@ -92,7 +92,7 @@ def test_every_orientation_is_applied_whatever_the_version_of_opencv(
     np.testing.assert_allclose(found.astype(int), upright, atol=0 if kind in EXACT else 4)
 
 
-def test_an_orientation_behind_the_pixels_of_a_png_is_left_alone_by_all(tmp_path: Path, picture: Any) -> None:
+def test_an_orientation_behind_the_pixels_of_a_png_is_applied(tmp_path: Path, picture: Any) -> None:
     exif = Image.Exif()
     exif[274] = 6
     path = written(tmp_path, "PNG", picture, exif=exif)
@@ -102,14 +102,14 @@ def test_an_orientation_behind_the_pixels_of_a_png_is_left_alone_by_all(tmp_path
     rest = data.replace(chunk, b"")
     end = rest.index(b"IEND") - 4
     path.write_bytes(rest[:end] + chunk + rest[end:])
-    np.testing.assert_array_equal(read_image(path), picture)
-    assert image_size(path) == (21, 34)
+    np.testing.assert_array_equal(read_image(path), np.rot90(picture, -1))
+    assert image_size(path) == (34, 21)
 
 
 @pytest.mark.parametrize(
     ("kind", "mode", "trouble"),
     [
-        ("JPEG", "CMYK", "CMYK colours"), ("TIFF", "CMYK", "CMYK colours"), ("TIFF", "LAB", "colours of kind 8"),
+        ("JPEG", "CMYK", "CMYK colours"), ("TIFF", "CMYK", "CMYK colours"), ("TIFF", "LAB", "Lab colours"),
         ("PNG", "RGBA", "an alpha channel"), ("PNG", "LA", "an alpha channel"), ("TIFF", "RGBA", "an alpha channel"),
         ("TIFF", "LA", "an alpha channel"), ("WEBP", "RGBA", "an alpha channel"), ("PNG", "I;16", "16 bits"),
         ("TIFF", "I;16", "16 bits"), ("TIFF", "F", "32 bits"), ("PPM", "I;16", "16 bits"),

@@ -9,7 +9,11 @@ WebP container (Google); Netpbm; BITMAPINFOHEADER (Microsoft); ITU-T T.800 (JPEG
 import os
 import re
 import struct
+import zlib
+from collections.abc import Iterator
 from typing import NamedTuple
+
+from vsr.media.image_tags import Directory, directories, exif_orientation
 
 KINDS = "PNG, JPEG, JPEG 2000, BMP, TIFF, WebP or PPM"
 CMYK = "CMYK colours"  # a value of Header.trouble
@@ -20,8 +24,12 @@ PNG = b"\x89PNG\r\n\x1a\n"
 _JPEG = b"\xff\xd8"
 _JP2 = b"\0\0\0\x0cjP  \r\n\x87\n"
 _JPEG_2000 = b"\xff\x4f\xff\x51"  # start of a codestream: alone in a file, or in a box of a JP2
-_SIZES_OF_TIFF_TYPES = {1: "B", 3: "H", 4: "I", 16: "Q"}
-_MOST_ENTRIES = 4096  # limit for the entries of a TIFF directory, and for the directories of a file
+_RAW_EXIF = b"Raw profile type exif\0"  # the keyword under which ImageMagick 6 stores Exif as a text of a PNG
+_TIFF_NUMBERS = {2: "signed values", 3: "floating-point values", **dict.fromkeys((5, 6), "complex values")}
+_TIFF_COLOURS = {  # '': read
+    **dict.fromkeys((0, 1, 2, 3, 6), ""), 5: CMYK, **dict.fromkeys((8, 9, 10), "Lab colours"),
+    **dict.fromkeys((32803, 34892), "the raw data of a sensor"),
+}  # fmt: skip
 _CONVERT = ". Convert it to PNG"
 _OTHER_KINDS = {  # by their first bytes: files of other formats that often have a picture's suffix
     rb"GIF8": "GIF" + _CONVERT,
@@ -31,6 +39,11 @@ _OTHER_KINDS = {  # by their first bytes: files of other formats that often have
     rb"....ftyp|\x1aE\xdf\xa3|RIFF....AVI ": "a video. Put it where videos are expected",
     rb"\xff\x0a|....JXL ": "JPEG XL" + _CONVERT,
     rb"v/1\x01|#\?RADIANCE|P[Ff]\s": "floating-point colours (EXR, HDR or PFM)" + _CONVERT,
+    rb"P7\s": "PAM" + _CONVERT,
+    rb"\x93NUMPY|\x89HDF|MATLAB 5": "an array (NumPy, HDF5 or MATLAB). Save it as PNG or TIFF, with 8 or 16 bits",
+    rb".{128}DICM|SIMPLE  =": "DICOM or FITS" + _CONVERT,
+    rb"%PDF|%!PS|<svg": "a PDF or a vector drawing" + _CONVERT,
+    rb"PK\x03\x04|\x1f\x8b": "an archive. Unpack it",
     rb"8BPS": "a document of Photoshop" + _CONVERT,
     rb"\0\0\x01\0": "an icon" + _CONVERT,
     rb"version https://git-lfs": "a pointer of Git LFS. Run `git lfs pull` in its folder",
@@ -46,9 +59,15 @@ class Header(NamedTuple):
         trouble: Description of what vsr would lose by reading the file, except for alpha and bit depth; '': nothing.
         orientation: Exif orientation, 1 to 8: how to rotate or flip the stored pixels.
         needed: Minimum size of the complete file in bytes.
-        turned: OpenCV always returns the upright picture, whatever its flags and version.
+        turned: The decoder always returns the upright picture, whatever its flags and version.
         alpha: Whether it has an alpha channel, which may be opaque everywhere.
-        bits: Per channel, at least 8.
+        bits: Per channel; 8 for fewer that can be decoded.
+        grey: Whether it is stored as grey; OpenCV returns grey with alpha as colours.
+        decoder: The library that reads this form correctly: opencv, pillow or tifffile.
+        white: The decoder's value for white, if it is not the largest of its type; 0: that one is black.
+        transparent: The grey value that stands for transparent pixels, which the decoder ignores.
+        extra: 'premultiplied': the decoder's colours are multiplied by alpha. 'band': the last channel has no stated
+            meaning, and is only accepted as padding.
     """
 
     height: int
@@ -59,6 +78,11 @@ class Header(NamedTuple):
     turned: bool = False
     alpha: bool = False
     bits: int = 8
+    grey: bool = False
+    decoder: str = "opencv"
+    white: int | None = None
+    transparent: int | None = None
+    extra: str = ""
 
     @property
     def size(self) -> tuple[int, int]:
@@ -84,7 +108,7 @@ def read_header(data: bytes, *, whole: bool) -> Header | None:
     """Read the header of an image file.
 
     Args:
-        data: The beginning of the file, or all of it.
+        data: The beginning of the file, or all of it. See ``has_late_exif`` for what the beginning may lack.
         whole: Whether ``data`` is the whole file.
 
     Returns:
@@ -94,18 +118,18 @@ def read_header(data: bytes, *, whole: bool) -> Header | None:
         if data.startswith(PNG):
             return _png(data, whole)
         if data.startswith(_JPEG):
-            return _jpeg(data)
+            return _jpeg(data, whole)
         if data.startswith(b"BM"):
             return _bmp(data)
         if data[:4] in (b"II*\0", b"MM\0*", b"II+\0", b"MM\0+"):
-            return _tiff(data)
+            return _tiff(data, whole)
         if data[:4] == b"RIFF" and data[8:12] == b"WEBP":
             return _webp(data, whole)
         if re.match(rb"P[1-6][\s#]", data):
             return _pnm(data)
         if data.startswith((_JP2, _JPEG_2000)):
             return _jpeg_2000(data)
-    except struct.error:  # read beyond the end of data
+    except (struct.error, IndexError, OverflowError):  # read beyond the end of data
         pass
     return None
 
@@ -117,14 +141,6 @@ def other_kind(data: bytes) -> str:
 
 def is_truncated(data: bytes, header: Header) -> bool:
     """Return whether a complete file ends too early: decoders fill the missing part with grey."""
-    if data.startswith(PNG):
-        at = 8
-        while at + 12 <= len(data):
-            length, kind = struct.unpack_from(">I4s", data, at)
-            if kind == b"IEND":
-                return False
-            at += length + 12
-        return True
     if data.startswith(_JPEG):
         segments = _jpeg_segments(data)
         # the embedded preview before the scan may contain an end mark, too
@@ -132,6 +148,16 @@ def is_truncated(data: bytes, header: Header) -> bool:
     if data.startswith((_JP2, _JPEG_2000)):
         return data.find(b"\xff\xd9", data.find(_JPEG_2000)) < 0  # the end mark never occurs within packets
     return len(data) < header.needed
+
+
+def has_late_exif(end: bytes) -> bool:
+    """Return whether the last bytes of a PNG may contain Exif, which ImageMagick writes behind the pixels."""
+    return b"eXIf" in end or _RAW_EXIF in end
+
+
+def png_exif(data: bytes) -> bytes:
+    """Return the Exif block of a PNG, wherever it is; empty: none."""
+    return next(filter(None, (_exif_in(kind, data[at:end]) for kind, at, end in _png_chunks(data))), b"")
 
 
 def _trouble(*, colours: str = "", frames: int = 1, what: str = "pages") -> str:
@@ -143,26 +169,49 @@ def _trouble(*, colours: str = "", frames: int = 1, what: str = "pages") -> str:
 # --- one function per format; they raise struct.error if data ends too early ----------------------
 
 
+def _png_chunks(data: bytes) -> Iterator[tuple[bytes, int, int]]:
+    """Yield the type, and the start and end of the content, of all chunks but the pixels, up to IEND."""
+    at, kind = 8, b""
+    while at + 8 <= len(data) and kind != b"IEND":
+        length, kind = struct.unpack_from(">I4s", data, at)
+        if kind != b"IDAT":
+            yield kind, at + 8, at + 8 + length
+        at += length + 12
+
+
+def _exif_in(kind: bytes, content: bytes) -> bytes:
+    """Return the Exif block in a chunk of a PNG; empty: none."""
+    if kind not in (b"tEXt", b"zTXt") or not content.startswith(_RAW_EXIF):
+        return content if kind == b"eXIf" else b""
+    text = content.removeprefix(_RAW_EXIF)
+    try:
+        text = zlib.decompressobj().decompress(text[1:], 1 << 20) if kind == b"zTXt" else text
+        return bytes.fromhex(b"".join(text.split()[2:]).decode())  # after its name and length
+    except (zlib.error, ValueError):
+        return b""
+
+
 def _png(data: bytes, whole: bool) -> Header | None:
     """Read chunks of length, type, content and checksum; IHDR is the first."""
     if data[12:16] != b"IHDR":
         return None
     width, height, depth, colour = struct.unpack_from(">IIBB", data, 16)
-    alpha, orientation, frames, at = colour in (4, 6), 1, 1, 8
-    while at + 8 <= len(data):
-        length, kind = struct.unpack_from(">I4s", data, at)
-        if kind in (b"IDAT", b"IEND"):
-            whole = True
-            break
+    alpha, exif, frames, transparent, needed = colour in (4, 6), b"", 1, None, len(data) + 1
+    for kind, at, end in _png_chunks(data):
+        if end + 12 > len(data) and not whole:
+            return None
         alpha |= kind == b"tRNS"
-        if kind == b"eXIf":
-            orientation = _exif_orientation(data[at + 8 : at + 8 + length])
+        exif = exif or _exif_in(kind, data[at:end])
+        if kind == b"tRNS" and colour == 0 and depth:  # fewer than 8 bits are decoded as 8
+            transparent = struct.unpack_from(">H", data, at)[0] * max(1, 255 // (2**depth - 1))
         if kind == b"acTL":
-            frames = struct.unpack_from(">I", data, at + 8)[0]
-        at += length + 12
-    if not whole:
-        return None
-    return Header(height, width, _trouble(frames=frames, what="frames"), orientation, alpha=alpha, bits=max(8, depth))
+            frames = struct.unpack_from(">I", data, at)[0]
+        if kind == b"IEND":
+            needed = end + 4
+    return Header(
+        height, width, _trouble(frames=frames, what="frames"), exif_orientation(exif), needed,
+        alpha=alpha, bits=max(8, depth), grey=colour in (0, 4), transparent=transparent,
+    )  # fmt: skip
 
 
 def _jpeg_segments(data: bytes) -> list[tuple[int, int]]:
@@ -180,18 +229,17 @@ def _jpeg_segments(data: bytes) -> list[tuple[int, int]]:
     return found
 
 
-def _jpeg(data: bytes) -> Header | None:
-    orientation = None
+def _jpeg(data: bytes, whole: bool) -> Header | None:
+    orientation, header, marker = None, None, 0
     for marker, at in _jpeg_segments(data):
         if marker == 0xE1 and orientation is None and data[at : at + 6] == b"Exif\0\0":
-            length = struct.unpack_from(">H", data, at - 2)[0]
-            orientation = _exif_orientation(data[at + 6 : at - 2 + length])
+            orientation = exif_orientation(data[at : at - 2 + struct.unpack_from(">H", data, at - 2)[0]])
         # SOF0 ... SOF15 contain the size, except for C4, C8 and CC, which are tables
         if 0xC0 <= marker <= 0xCF and marker not in (0xC4, 0xC8, 0xCC):
             bits, height, width, channels = struct.unpack_from(">BHHB", data, at)
             colours = "" if channels in (1, 3) else CMYK if channels == 4 else f"{channels} channels"
-            return Header(height, width, _trouble(colours=colours), orientation or 1, bits=max(8, bits))
-    return None
+            header = Header(height, width, colours, bits=max(8, bits), decoder="pillow" if colours else "opencv")
+    return header._replace(orientation=orientation or 1) if header and (whole or marker == 0xDA) else None
 
 
 def _bmp(data: bytes) -> Header:
@@ -202,9 +250,13 @@ def _bmp(data: bytes) -> Header:
     else:
         width, height, _, depth, compression = struct.unpack_from("<iiHHI", data, 18)
     width, height = abs(width), abs(height)  # a negative height means rows from top to bottom
-    alpha = depth == 32 and compression == 3 and head >= 56 and struct.unpack_from("<I", data, 66)[0] != 0
-    rows = (width * depth + 31) // 32 * 4 * height
-    return Header(height, width, needed=first + rows if compression in (0, 3) else 0, alpha=alpha)
+    alpha = depth > 8 and compression == 3 and head >= 56 and struct.unpack_from("<I", data, 66)[0] != 0
+    needed = first + (width * depth + 31) // 32 * 4 * height if compression in (0, 3) else 0
+    trouble = "a JPEG or PNG inside a BMP" if compression in (4, 5) else f"{depth} bits per pixel" * (depth > 32)
+    trouble = trouble or "16 bits per pixel with alpha" * (alpha and depth == 16)
+    # OpenCV shifts the rows of RLE, does not scale 5 bits to 8, and returns the colours of OS/2's form as grey
+    decoder = "opencv" if compression == 0 and depth != 16 and head != 12 else "pillow"
+    return Header(height, width, trouble, needed=needed, alpha=alpha, decoder=decoder)
 
 
 def _webp(data: bytes, whole: bool) -> Header | None:
@@ -223,8 +275,7 @@ def _webp(data: bytes, whole: bool) -> Header | None:
     while at + 8 <= len(data):
         name, length = struct.unpack_from("<4sI", data, at)
         if name == b"EXIF" and at + 8 + length <= len(data):
-            block = data[at + 8 : at + 8 + length]
-            orientation, has_exif = _exif_orientation(block.removeprefix(b"Exif\0\0")), False
+            orientation, has_exif = exif_orientation(data[at + 8 : at + 8 + length]), False
         frames += name == b"ANMF"
         at += 8 + length + length % 2
     if has_exif and not whole:  # Exif data come after the pixels
@@ -251,8 +302,11 @@ def _pnm(data: bytes) -> Header | None:
     row = {4: (width + 7) // 8, 5: width, 6: 3 * width}.get(kind, 0)
     deep = len(numbers) == 3 and numbers[2] > 255
     row *= 1 + deep
-    trouble = f"values up to {numbers[2]}" if deep and numbers[2] != 65535 else ""  # OpenCV would not rescale them
-    return Header(height, width, trouble, needed=first + row * height if row else 0, bits=16 if deep else 8)
+    most = numbers[2] if len(numbers) == 3 else 255
+    if most > 65535:
+        return Header(height, width, bits=32)
+    white = None if most in (0, 255, 65535) or (kind < 4 and not deep) else most  # OpenCV only scales text of 8 bits
+    return Header(height, width, needed=first + row * height if row else 0, bits=16 if deep else 8, white=white)
 
 
 def _jpeg_2000(data: bytes) -> Header | None:
@@ -272,95 +326,60 @@ def _jpeg_2000(data: bytes) -> Header | None:
         colours = f"colours of kind {number}"
     if b"pclr" in boxes:
         colours = "a palette"
+    if any(sample[0] & 128 for sample in samples):
+        colours = "signed values"
     alpha = channels in (2, 4) and b"cdef" in boxes
     trouble = _trouble(colours="" if alpha and channels == 4 else colours)
-    bits = max(8, max((sample[0] & 127) + 1 for sample in samples))
+    bits = max((sample[0] & 127) + 1 for sample in samples)
     return Header(bottom - top, right - left, trouble, alpha=alpha, bits=bits)
 
 
-# --- TIFF, and Exif, which has the same structure -------------------------------------------------
-
-
-class _Directory:
-    """A directory of a TIFF: numbers by tag."""
-
-    def __init__(self, data: bytes, order: str, big: bool, at: int) -> None:
-        self._data, self._order, self._entries = data, order, dict[int, tuple[str, int, int]]()
-        count = struct.unpack_from(order + ("Q" if big else "H"), data, at)[0]
-        at, step, inline = at + (8 if big else 2), 20 if big else 12, 8 if big else 4
-        for entry in range(at, at + step * min(count, _MOST_ENTRIES), step):
-            tag, kind, number = struct.unpack_from(order + ("HHQ" if big else "HHI"), data, entry)
-            code, value = _SIZES_OF_TIFF_TYPES.get(kind), entry + step - inline
-            if code is None:
-                continue
-            if number * struct.calcsize(code) > inline:
-                value = struct.unpack_from(order + ("Q" if big else "I"), data, value)[0]
-            self._entries[tag] = code, number, value
-        self.next = struct.unpack_from(order + ("Q" if big else "I"), data, at + step * count)[0]
-
-    def numbers(self, tag: int) -> tuple[int, ...]:
-        if tag not in self._entries:
-            return ()
-        code, number, at = self._entries[tag]
-        if number > len(self._data):
-            raise struct.error("more numbers than bytes")
-        return struct.unpack_from(f"{self._order}{number}{code}", self._data, at)
-
-    def number(self, tag: int, default: int) -> int:
-        return (*self.numbers(tag)[:1], default)[0]
-
-
-def _directories(data: bytes) -> list[_Directory]:
-    """Return the directories of a TIFF, one per page; if the chain is damaged, those before the damage."""
-    order = "<" if data[:2] == b"II" else ">"
-    big = struct.unpack_from(order + "H", data, 2)[0] == 43
-    at = struct.unpack_from(order + ("Q" if big else "I"), data, 8 if big else 4)[0]
-    found: list[_Directory] = []
-    seen: set[int] = set()
-    while at and at not in seen and len(seen) < _MOST_ENTRIES:
-        seen.add(at)
-        try:
-            found.append(_Directory(data, order, big, at))
-        except struct.error:
-            if found:
-                break
-            raise
-        at = found[-1].next
-    return found
-
-
-def _tiff(data: bytes) -> Header | None:
-    directories = _directories(data)
-    if not directories:
+def _tiff(data: bytes, whole: bool) -> Header | None:
+    pages = directories(data)
+    if not pages or (pages[-1].next >= len(data) and not whole):  # further pages may follow
         return None
-    page = directories[0]
-    kind = page.number(262, 1)  # PhotometricInterpretation
-    channels = {0: 1, 1: 1, 2: 3, 3: 1, 6: 3}.get(kind, 0)
-    colours = "" if channels else CMYK if kind == 5 else f"colours of kind {kind}"
-    trouble = _trouble(
-        colours=colours,
-        # bit 0 of NewSubfileType marks a smaller version of another page
-        frames=sum(not directory.number(254, 0) & 1 for directory in directories),
-    )
+    page = pages[0]
+    kind, samples, bits = page.number(262, 1), page.number(277, 1), max(page.numbers(258), default=1)
+    colours = {2: 3, 5: 4, 6: 3, 8: 3, 9: 3, 10: 3}.get(kind, 1)  # by PhotometricInterpretation
+    extra = {0: "band", 1: "premultiplied"}.get(page.number(338, 2), "alpha") if samples > colours else ""
+    if samples not in (colours, colours + 1) or (extra == "band" and kind != 2) or (extra and kind in (5, 6)):
+        fault = f"{samples} bands"
+    elif extra and (kind == 0 or bits < 8 or (kind == 3 and page.number(284, 1) == 2)):  # programs disagree on these
+        fault = f"alpha with {'white as 0' if kind == 0 else 'a palette' if kind == 3 else f'{bits} bits'}"
+    elif page.number(254, 0) & 1 and (len(pages) > 1 or page.numbers(330)):
+        fault = "a preview as its first page"
+    elif kind in (3, 6) and bits > 8:
+        fault = f"{'a palette' if kind == 3 else 'YCbCr'} of {bits} bits"
+    else:
+        fault = _TIFF_NUMBERS.get(page.number(339, 1)) or _TIFF_COLOURS.get(kind, f"colours of kind {kind}")
+    # bit 0 of NewSubfileType marks a smaller version of another page
+    frames = sum(not other.number(254, 0) & 1 for other in pages) * page.number(32997, 1)
     ends = [0]
     for offsets, counts in ((273, 279), (324, 325)):  # strips, then tiles
         ends += map(sum, zip(page.numbers(offsets), page.numbers(counts), strict=False))
     orientation = page.number(274, 1)
-    orientation = orientation if 1 <= orientation <= 8 else 1
-    alpha = bool(channels) and page.number(277, 1) > channels
+    decoder = _tiff_decoder(page, kind, samples, bits, extra)
+    if decoder == "pillow" and data.startswith(b"MM\0+") and bits == 8 and kind < 3:  # it lacks big-endian BigTIFF
+        decoder = "tifffile"
     return Header(
-        page.number(257, 0), page.number(256, 0), trouble, orientation, max(ends),
-        turned=True, alpha=alpha, bits=max((8, *page.numbers(258))),
+        page.number(257, 0), page.number(256, 0), _trouble(colours=fault, frames=frames),
+        orientation if 1 <= orientation <= 8 else 1, max(ends), turned=decoder != "tifffile", alpha=bool(extra),
+        bits=max(8, bits), grey=kind < 2, decoder=decoder, white=0 if kind == 0 and decoder != "pillow" else None,
+        extra=extra if decoder != "pillow" else "",
     )  # fmt: skip
 
 
-def _exif_orientation(block: bytes) -> int:
-    """Return the orientation from an Exif block, 1 to 8; 1 if it has none."""
-    try:
-        if block[:4] not in (b"II*\0", b"MM\0*"):
-            return 1
-        order = "<" if block[:2] == b"II" else ">"
-        orientation = _Directory(block, order, False, struct.unpack_from(order + "I", block, 4)[0]).number(274, 1)
-    except struct.error:
-        return 1
-    return orientation if 1 <= orientation <= 8 else 1
+def _tiff_decoder(page: Directory, kind: int, samples: int, bits: int, extra: str) -> str:
+    """Choose the library that reads a form of TIFF correctly.
+
+    OpenCV mixes up planes of 16 bits, flips tiles of 8 bits in place, multiplies colours of 8 bits by alpha, and drops
+    the alpha of grey. Pillow reduces 16 bits to 8, and drops bands. tifffile lacks LZW and JPEG.
+    """
+    planes = samples > 1 and page.number(284, 1) == 2
+    usual = page.number(259, 1) in (1, 5, 8, 32773, 32946)  # compression: none, LZW, Deflate, PackBits
+    if bits > 8:
+        return "opencv" if usual and not planes and samples != 2 else "tifffile"
+    if bits == 8 and usual and kind in (1, 2) and extra in ("", "band") and not page.numbers(324):
+        return "opencv"
+    in_pillow = {"": True, "alpha": kind == 2 or not planes, "premultiplied": kind == 2 and not planes, "band": False}
+    return "pillow" if in_pillow[extra] else "tifffile"

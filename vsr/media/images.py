@@ -1,7 +1,7 @@
 """Read, write and convert images.
 
-In memory an image is RGB (h, w, 3), uint8 or, if a caller asks for 16 bits, uint16. BGR only occurs inside this module,
-because OpenCV reads and writes it.
+In memory an image is RGB (h, w, 3), uint8 or, if a caller asks for 16 bits, uint16. BGR only occurs where OpenCV is
+called.
 """
 
 import logging
@@ -17,7 +17,19 @@ import numpy.typing as npt
 import torch
 from torch import Tensor
 
-from vsr.media.image_headers import HEADER_BYTES, KINDS, Header, is_truncated, most_pixels, other_kind, read_header
+from vsr.media.image_decoding import decode_pixels
+from vsr.media.image_decoding import upright as upright
+from vsr.media.image_headers import (
+    HEADER_BYTES,
+    KINDS,
+    PNG,
+    Header,
+    has_late_exif,
+    is_truncated,
+    most_pixels,
+    other_kind,
+    read_header,
+)
 from vsr.utils.files import atomic_write
 from vsr.utils.levels import to_levels
 
@@ -38,14 +50,17 @@ UNREAD_IMAGE_SUFFIXES: Mapping[str, str] = {  # advice for pictures in unsupport
     **dict.fromkeys((".heic", ".heif", ".hif"), _HEIC),
     **dict.fromkeys((".avif", ".jxl", ".jxr", ".gif", ".apng", ".mpo", ".jpx", ".jpf", ".qoi", ".pcx"), _CONVERT),
     **dict.fromkeys((".exr", ".hdr", ".dpx", ".cin", ".tga", ".dds", ".psd", ".psb", ".xcf", ".kra"), _CONVERT),
+    **dict.fromkeys((".pam", ".dcm", ".fits"), _CONVERT),
+    **dict.fromkeys((".npy", ".npz", ".mat", ".h5", ".hdf5", ".nii"), "Save these arrays as PNG or TIFF."),
     **dict.fromkeys(RAW_SUFFIXES, "Develop these raw photos into 8-bit PNG or TIFF."),
 }  # fmt: skip
 VIDEO_SUFFIXES = (".mp4", ".mkv", ".mov", ".avi", ".webm", ".m4v", ".mpg", ".mpeg", ".flv", ".wmv")
 DEEP_SUFFIXES = (".png", ".tif", ".tiff", ".ppm")  # formats with up to 16 bits per channel
+END_BYTES = HEADER_BYTES + (1 << 14)  # of a PNG, to find Exif behind the pixels: a block of a JPEG, and texts after it
 MOST_BYTES = 8  # limit for a file's bytes per pixel
 _NO_ALPHA = (
     "`vsr restore` keeps transparency. To train on the picture, put it on a background: "
-    "mogrify -background white -alpha remove -alpha off FILE"
+    "magick FILE -background white -alpha remove -alpha off NEW.png"
 )
 _opaque = set[str]()  # the first image whose opaque alpha channel was dropped, which is logged once
 
@@ -90,35 +105,13 @@ def decode_image(data: bytes, name: str | Path, *, most_bits: int = 8) -> Frame:
             transparent pixels or CMYK colours, which would be lost; or it has more pixels than ``most_pixels`` allows.
     """
     header = checked_header(data, name, most_bits=most_bits)
-    # OpenCV's versions differ in which formats they rotate upright; UNCHANGED rotates none
-    flags = cv2.IMREAD_UNCHANGED if header.alpha else cv2.IMREAD_COLOR | cv2.IMREAD_IGNORE_ORIENTATION
-    flags |= cv2.IMREAD_ANYDEPTH if header.bits == 16 and not header.alpha else 0
-    try:
-        image = cv2.imdecode(np.frombuffer(data, np.uint8), flags)
-    except cv2.error as error:  # exceeds OpenCV's own limits for sides and pixels
-        raise ValueError(f"{name}: expected an image, but OpenCV cannot decode it: {error.err}") from error
-    if image is None:
-        raise ValueError(
-            f"{name}: expected an image, but its {len(data)} bytes cannot be decoded. "
-            "The file is damaged; copy it again"
-        )
-    if image.dtype != f"uint{header.bits}":
-        raise ValueError(
-            f"{name}: expected {header.bits} bits per channel, but OpenCV finds {image.dtype}. Save it as PNG"
-        )
-    if header.alpha:
-        if image.ndim != 3 or image.shape[2] != 4 or image[..., 3].min() < 2**header.bits - 1:
+    image = decode_pixels(data, name, header)
+    if image.shape[2] % 2 == 0:
+        if image[..., -1].min() < 2**header.bits - 1:
             raise _would_be_lost(name, "an alpha channel", most_bits, _NO_ALPHA)
         _note_opaque(name)
-        image = cv2.cvtColor(image, cv2.COLOR_BGRA2BGR)
-    if not header.turned:
-        image = upright(image, header.orientation)
-    if image.shape[:2] != header.size:
-        raise ValueError(
-            f"{name}: expected {header.size} (height, width) as its header says, got {image.shape[:2]} when decoded. "
-            "The file is damaged; copy it again"
-        )
-    return cv2.cvtColor(image, cv2.COLOR_BGR2RGB, dst=image)  # type: ignore[return-value]
+        image = np.ascontiguousarray(image[..., :-1])
+    return cv2.cvtColor(image, cv2.COLOR_GRAY2RGB) if image.shape[2] == 1 else image  # type: ignore[return-value]
 
 
 def image_size(path: str | Path, *, most_bits: int = 8) -> tuple[int, int]:
@@ -127,24 +120,38 @@ def image_size(path: str | Path, *, most_bits: int = 8) -> tuple[int, int]:
     Raises:
         FileNotFoundError, ValueError: As in ``read_image``, as far as the header shows.
     """
-    start = read_bytes(path, HEADER_BYTES)
-    size = encoded_size(start, path, most_bits=most_bits) if len(start) == HEADER_BYTES else None
-    return size or whole_size(start if len(start) < HEADER_BYTES else read_bytes(path), path, most_bits=most_bits)
+    header = quick_header(path)
+    if header is None or header.alpha:
+        return whole_size(read_bytes(path), path, most_bits=most_bits)
+    check_header(path, header, most_bits)
+    return header.size
 
 
-def encoded_size(start: bytes, name: str | Path, *, most_bits: int = 8) -> tuple[int, int] | None:
+def quick_header(path: str | Path, *, any_size: bool = False) -> Header | None:
+    """Return the header from the beginning of a file; None if that needs the whole file. See ``read_bytes``."""
+    start = read_bytes(path, HEADER_BYTES, any_size=any_size)
+    if len(start) == HEADER_BYTES and start.startswith(PNG):
+        with Path(path).open("rb") as file:
+            file.seek(max(0, os.fstat(file.fileno()).st_size - END_BYTES))
+            if has_late_exif(file.read()):
+                return None
+    return read_header(start, whole=len(start) < HEADER_BYTES)
+
+
+def encoded_size(start: bytes, name: str | Path, *, most_bits: int = 8, end: bytes = b"") -> tuple[int, int] | None:
     """Return (height, width) from the first bytes of an image file; None if they are not sufficient.
 
     Args:
         start: The first HEADER_BYTES of the file.
         name: File name for error messages.
         most_bits: As in ``read_image``.
+        end: Its last END_BYTES, where a PNG may have its orientation.
 
     Raises:
         ValueError: As in ``decode_image``, as far as the header shows.
     """
     header = read_header(start, whole=False)
-    if header is None:
+    if header is None or has_late_exif(end):
         return None
     check_header(name, header, most_bits)
     return None if header.alpha else header.size
@@ -215,13 +222,14 @@ def to_8_bits(pixels: Array) -> npt.NDArray[np.uint8]:
 # --- reading and checking files ------------------------------------------------------------------
 
 
-def read_bytes(path: str | Path, limit: int = -1) -> bytes:
+def read_bytes(path: str | Path, limit: int = -1, *, any_size: bool = False) -> bytes:
+    """Return the first ``limit`` bytes of a file, or all; ``any_size``: do not refuse it for its size."""
     path = Path(path)
     if not path.is_file():
         raise FileNotFoundError(f"{path}: expected an image file, got {'a folder' if path.is_dir() else 'nothing'}")
     with path.open("rb") as file:
         size = os.fstat(file.fileno()).st_size
-        if size > MOST_BYTES * most_pixels():
+        if size > MOST_BYTES * most_pixels() and not any_size:
             raise ValueError(
                 f"{path}: expected at most {MOST_BYTES * most_pixels()} bytes, got {size}. It is not an image"
             )
@@ -231,35 +239,25 @@ def read_bytes(path: str | Path, limit: int = -1) -> bytes:
     return data
 
 
-def checked_header(data: bytes, name: str | Path, *, most_bits: int = 8) -> Header:
+def checked_header(data: bytes, name: str | Path, *, most_bits: int = 8, any_size: bool = False) -> Header:
     """Return the header of an image that is complete and can be read without loss.
 
     Args:
         data: The file's bytes.
         name: File name for error messages.
         most_bits: Maximum bits per channel.
+        any_size: Ignore ``most_pixels``.
 
     Raises:
         ValueError: As in ``decode_image``.
     """
-    header = _whole_header(data, name, most_bits)
+    header = _whole_header(data, name, most_bits, any_size)
     if is_truncated(data, header):
         raise ValueError(f"{name}: expected a complete image, but the file ends too early. Copy it again")
     return header
 
 
-def upright(image: Array, orientation: int) -> Array:
-    """Rotate and flip stored pixels according to their Exif orientation."""
-    if orientation >= 5:
-        image = image.transpose(1, 0, 2)
-    if orientation in (2, 3, 6, 7):
-        image = image[:, ::-1]
-    if orientation in (3, 4, 7, 8):
-        image = image[::-1]
-    return np.ascontiguousarray(image)
-
-
-def _whole_header(data: bytes, name: str | Path, most_bits: int = 8) -> Header:
+def _whole_header(data: bytes, name: str | Path, most_bits: int, any_size: bool = False) -> Header:
     header = read_header(data, whole=True)
     if header is None and (other := other_kind(data)):
         raise ValueError(f"{name}: expected an image ({KINDS}), got {other}")
@@ -268,13 +266,14 @@ def _whole_header(data: bytes, name: str | Path, most_bits: int = 8) -> Header:
             f"{name}: expected an image ({KINDS}), but its {len(data)} bytes are of another format or damaged. "
             "Copy it again"
         )
-    check_header(name, header, most_bits)
+    check_header(name, header, most_bits, any_size=any_size)
     return header
 
 
-def check_header(path: str | Path, header: Header, most_bits: int = 8) -> None:
+def check_header(path: str | Path, header: Header, most_bits: int = 8, *, any_size: bool = False) -> None:
     """Raise ValueError if an image is too large, or could not be read without loss."""
-    if not 0 < header.height * header.width <= most_pixels():
+    pixels = header.height * header.width
+    if pixels <= 0 or (pixels > most_pixels() and not any_size):
         raise ValueError(
             f"{path}: expected 1 to {most_pixels()} pixels, got {header.height} x {header.width}. The file is damaged, "
             "or must be cut into parts; the environment variable VSR_MAX_PIXELS=NUMBER raises the limit"
@@ -282,7 +281,7 @@ def check_header(path: str | Path, header: Header, most_bits: int = 8) -> None:
     troubles = [f"{header.bits} bits"] if header.bits > most_bits or header.bits not in (8, 16) else []
     troubles += [header.trouble] if header.trouble else []
     if troubles:
-        troubles += ["an alpha channel"] if header.alpha and most_bits == 8 else []
+        troubles += ["an alpha channel"] if header.alpha and most_bits == 8 and not header.trouble else []
         raise _would_be_lost(path, " and ".join(troubles), most_bits)
 
 

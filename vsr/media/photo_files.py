@@ -11,12 +11,13 @@ from typing import Any, NamedTuple, cast
 import cv2
 import numpy as np
 import numpy.typing as npt
-from PIL import ExifTags, Image, ImageOps, PngImagePlugin, TiffImagePlugin
+from PIL import ExifTags, Image, PngImagePlugin, TiffImagePlugin
 
-from vsr.media.image_headers import HEADER_BYTES, Header, is_truncated, read_header
-from vsr.media.images import RAW_SUFFIXES, check_header, checked_header, read_bytes, upright
+from vsr.media.image_decoding import decode_pixels
+from vsr.media.image_headers import PNG, Header, is_truncated, png_exif
+from vsr.media.images import RAW_SUFFIXES, check_header, checked_header, quick_header, read_bytes
 from vsr.media.images import to_8_bits as to_8_bits
-from vsr.media.pillow_formats import in_srgb, more_header, opened
+from vsr.media.pillow_formats import more_header, opened
 from vsr.utils.files import atomic_write
 
 log = logging.getLogger(__name__)
@@ -24,12 +25,11 @@ log = logging.getLogger(__name__)
 Pixels = npt.NDArray[Any]  # uint8 or uint16
 
 QUALITY = 95  # JPEG and WebP
-_GREY_MODES = ("1", "L", "LA", "I", "I;16", "I;16B")
 _TEXT_TAGS = (  # kept from the first EXIF directory; its other tags describe how the source's pixels were stored
     "ImageDescription", "Make", "Model", "Software", "DateTime", "Artist", "HostComputer", "Copyright", "Rating",
     "XPTitle", "XPComment", "XPAuthor", "XPKeywords", "XPSubject",
 )  # fmt: skip
-_DAMAGED = (OSError, SyntaxError, ValueError, cv2.error)  # raised for damaged files
+_DAMAGED = (OSError, SyntaxError, ValueError)  # raised for damaged files
 _UNREADABLE_EXIF = (ValueError, TypeError, KeyError, IndexError, SyntaxError, OSError, struct.error, OverflowError)
 
 
@@ -88,36 +88,38 @@ class Photo:
         return self.pixels.shape[2] % 2 == 0
 
 
-def read_photo(path: str | Path) -> Photo:
+def read_photo(path: str | Path, *, limit: bool = True) -> Photo:
     """Read a photo with its stored pixels: 8 or 16 bits per channel, grey or RGB, with alpha if present.
+
+    Args:
+        path: The file.
+        limit: Refuse more pixels than ``most_pixels``; False for results, which are larger than inputs may be.
 
     Raises:
         FileNotFoundError: The file does not exist.
         ValueError: The file is damaged, no image or several, or has other colours or more bits.
     """
     _refuse_raw(path)
-    data = read_bytes(path)
-    header = _header(data, path)
+    data = read_bytes(path, any_size=not limit)
+    header = _header(data, path, limit)
+    pixels = decode_pixels(data, path, header)
     try:
-        image = opened(data)
-        exif, dpi = _exif(image, path), image.info.get("dpi")
-        pixels = _deep(data, image, 1 if header.turned else header.orientation) if header.bits == 16 else _plain(image)
-    except _DAMAGED as error:
-        raise _damaged(path, error) from error
-    if dpi is not None:
-        dpi = (float(dpi[0]), float(dpi[1]))
-    profile = None if image.mode == "CMYK" else image.info.get("icc_profile")
-    return Photo(pixels, profile, exif, dpi if dpi and min(dpi) > 1 else None)
+        profile, exif, dpi = _metadata(data, path)
+    except _UNREADABLE_EXIF as error:
+        log.warning("%s: its metadata cannot be read (%s); the result has no colour profile and no EXIF", path, error)
+        return Photo(pixels)
+    if not min(dpi) > 1:
+        return Photo(pixels, profile, exif)
+    return Photo(pixels, profile, exif, dpi if header.orientation < 5 else (dpi[1], dpi[0]))
 
 
-def photo_header(path: str | Path) -> Header:
+def photo_header(path: str | Path, *, limit: bool = True) -> Header:
     """Return the header of a photo; raise the errors of ``read_photo`` that it reveals."""
     _refuse_raw(path)
-    start = read_bytes(path, HEADER_BYTES)
-    header = read_header(start, whole=len(start) < HEADER_BYTES)
+    header = quick_header(path, any_size=not limit)
     if header is None or header.trouble:
-        return _header(read_bytes(path), path)
-    check_header(path, header, most_bits=16)
+        return _header(read_bytes(path, any_size=not limit), path, limit)
+    check_header(path, header, most_bits=16, any_size=not limit)
     return header
 
 
@@ -205,49 +207,50 @@ def _refuse_raw(path: str | Path) -> None:
         raise ValueError(f"{path}: expected an image, got a raw photo. Develop it and save it as 16-bit TIFF")
 
 
-def _header(data: bytes, path: str | Path) -> Header:
+def _header(data: bytes, path: str | Path, limit: bool) -> Header:
     """Return the header of a photo; raise ValueError if it cannot be restored."""
     try:
         header = more_header(data)
     except _DAMAGED as error:
-        raise _damaged(path, error) from error
+        raise ValueError(
+            f"{path}: expected an image, but it cannot be decoded: {error}. The file is damaged; copy it again"
+        ) from error
     if header is None or is_truncated(data, header):
-        return checked_header(data, path, most_bits=16)
-    check_header(path, header)
+        return checked_header(data, path, most_bits=16, any_size=not limit)
+    check_header(path, header, any_size=not limit)
     return header
 
 
-def _damaged(path: str | Path, error: Exception) -> ValueError:
-    return ValueError(
-        f"{path}: expected an image, but it cannot be decoded: {error}. The file is damaged; copy it again"
-    )
+def _metadata(data: bytes, path: str | Path) -> tuple[bytes | None, bytes, tuple[float, float]]:
+    """Return the colour profile, the EXIF block and the resolution (0: unknown), without decoding the pixels."""
+    if data.startswith((b"II", b"MM")):  # TIFF
+        found, tag = _tags(data), ExifTags.Base
+        per_inch = {2: 1, 3: 2.54}.get(found.get(tag.ResolutionUnit, 2), 0)
+        profile = found.get(tag.InterColorProfile)
+        dpi = [per_inch * found.get(side, 0) for side in (tag.XResolution, tag.YResolution)]
+    else:
+        image = opened(data)
+        profile, dpi = image.info.get("icc_profile"), image.info.get("dpi", (0, 0))
+    if profile and profile[16:20] == b"CMYK":  # the pixels have been converted
+        profile = None
+    return profile, _exif(data, path), (float(dpi[0]), float(dpi[1]))
 
 
-def _plain(image: Image.Image) -> Pixels:
-    """Return the pixels of an image with up to 8 bits per channel, or with a palette."""
-    image = ImageOps.exif_transpose(image)
-    if image.mode == "CMYK":
-        image = in_srgb(image)
-    mode = ("L" if image.mode in _GREY_MODES else "RGB") + ("A" if image.has_transparency_data else "")
-    pixels = np.asarray(image if image.mode == mode else image.convert(mode))
-    return pixels if pixels.ndim == 3 else pixels[..., None]
+def _tags(data: bytes) -> Image.Exif:
+    tags = Image.Exif()
+    if data.startswith((b"II*", b"MM\0*")):  # Pillow does not open every form of TIFF
+        tags.load_from_fp(io.BytesIO(data))
+    elif data.startswith(PNG):  # Pillow would decode the pixels to look behind them
+        tags.load(png_exif(data))
+    else:
+        tags = opened(data).getexif()
+    return tags
 
 
-def _deep(data: bytes, image: Image.Image, orientation: int) -> Pixels:
-    """Return the pixels of an image with 16 bits per channel, which Pillow would reduce to 8."""
-    pixels = cv2.imdecode(np.frombuffer(data, np.uint8), cv2.IMREAD_UNCHANGED)
-    if pixels is None or pixels.dtype != np.uint16:
-        raise ValueError("OpenCV finds less than 16 bits per channel in it")
-    pixels = upright(pixels if pixels.ndim == 3 else pixels[..., None], orientation)
-    if image.mode in _GREY_MODES:
-        return pixels[..., [0, 3]] if pixels.shape[2] == 4 else pixels[..., :1]
-    return pixels[..., [2, 1, 0, 3][: pixels.shape[2]]]
-
-
-def _exif(image: Image.Image, path: str | Path) -> bytes:
+def _exif(data: bytes, path: str | Path) -> bytes:
     """Return the EXIF data about the photo, without those about the file: orientation, sizes, thumbnail."""
     try:
-        found, kept = image.getexif(), Image.Exif()
+        found, kept = _tags(data), Image.Exif()
         for tag in _TEXT_TAGS:
             if (number := ExifTags.Base[tag].value) in found:
                 kept[number] = found[number]
@@ -300,18 +303,18 @@ def _encode_deep(kind: Format, pixels: Pixels, photo: Photo, exif: Image.Exif) -
     OpenCV only writes the pixels, and grey with alpha as RGB with alpha.
     """
     channels = pixels.shape[2]
-    order = {1: [0], 2: [0, 0, 0, 1], 3: [2, 1, 0], 4: [2, 1, 0, 3]}[channels]
+    order = {1: [0], 2: [0, 0, 0, 1], 3: [2, 1, 0], 4: [2, 1, 0, 3]}[channels]  # take() makes one copy, an index two
     suffix = {"PNG": ".png", "TIFF": ".tif", "PPM": ".pgm" if channels == 1 else ".ppm"}[kind.name]
-    done, encoded = cv2.imencode(suffix, np.ascontiguousarray(pixels[..., order]))
+    done, encoded = cv2.imencode(suffix, pixels.take(order, axis=2))
     if not done:
         raise ValueError(f"OpenCV cannot encode {pixels.shape} as {kind.name}")
-    data = encoded.tobytes()
     if kind.name == "PNG":
-        return _with_chunks(data, photo, exif)
+        return _with_chunks(encoded.data, photo, exif)
+    data = encoded.tobytes()
     return _with_tags(data, photo, exif) if kind.name == "TIFF" else data
 
 
-def _with_chunks(png: bytes, photo: Photo, exif: Image.Exif) -> bytes:
+def _with_chunks(png: memoryview, photo: Photo, exif: Image.Exif) -> bytes:
     """Insert ICC profile, resolution and EXIF into a PNG after its first chunk."""
     first = 8 + 25  # signature, IHDR
     file = io.BytesIO()

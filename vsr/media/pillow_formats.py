@@ -1,4 +1,4 @@
-"""Read photos that vsr restores, but does not train on: AVIF, HEIC, and pictures in CMYK."""
+"""Read with Pillow: the forms that OpenCV gets wrong, and photos that vsr only restores (AVIF, HEIC, CMYK)."""
 
 import contextlib
 import functools
@@ -6,13 +6,17 @@ import importlib
 import io
 import re
 import threading
+from collections.abc import Iterator
+from typing import Any
 
-from PIL import ExifTags, Image, ImageCms, features
+import numpy as np
+import numpy.typing as npt
+from PIL import ExifTags, Image, ImageCms, UnidentifiedImageError, features
 
 from vsr.media.image_headers import CMYK, Header, read_header
 
 _AVIF, _HEIC = rb"....ftypavi[fs]", rb"....ftyp(hei|hev|mif1|msf1)"
-_opening = threading.Lock()
+_opening = threading.RLock()
 
 
 @functools.cache
@@ -37,17 +41,42 @@ def more_header(data: bytes) -> Header | None:
         orientation = image.getexif().get(ExifTags.Base.Orientation, 1)
         frames = getattr(image, "n_frames", 1) if image.format == "AVIF" else 1  # a HEIC's others are previews
         trouble = f"{frames} frames" if frames > 1 else ""
-        return Header(image.height, image.width, trouble, orientation, alpha=image.has_transparency_data)
+        return Header(
+            image.height, image.width, trouble, orientation, alpha=image.has_transparency_data, decoder="pillow"
+        )
     header = read_header(data, whole=True)
-    return header._replace(trouble="", alpha=False, bits=8) if header and header.trouble == CMYK else None
+    if header is None or header.trouble != CMYK:
+        return None
+    return header._replace(trouble="", bits=8, decoder="pillow", turned=not data.startswith(b"\xff"))
 
 
 def opened(data: bytes) -> Image.Image:
-    """Open an image without Pillow's limit for the number of pixels, which is too low for current phones."""
+    """Open an image of any size, without decoding it."""
+    with _without_limit():
+        try:
+            return Image.open(io.BytesIO(data))
+        except UnidentifiedImageError as error:  # whose message has a memory address
+            raise ValueError("Pillow does not know its form") from error
+
+
+def pillow_pixels(data: bytes) -> npt.NDArray[Any]:
+    """Return the pixels with 8 bits, (h, w) or (h, w, c): grey or RGB, and alpha. Only TIFFs are rotated upright."""
+    with _without_limit():  # a TIFF is checked again when it is decoded
+        image = opened(data)
+        image.load()
+    if image.mode == "CMYK":
+        image = in_srgb(image)
+    mode = ("L" if image.mode in ("1", "L", "LA") else "RGB") + ("A" if image.has_transparency_data else "")
+    return np.array(image if image.mode == mode else image.convert(mode))
+
+
+@contextlib.contextmanager
+def _without_limit() -> Iterator[None]:
+    """Lift Pillow's limit for the number of pixels, which is too low for current phones; vsr has its own."""
     with _opening:
         limit, Image.MAX_IMAGE_PIXELS = Image.MAX_IMAGE_PIXELS, None
         try:
-            return Image.open(io.BytesIO(data))
+            yield
         finally:
             Image.MAX_IMAGE_PIXELS = limit
 

@@ -1,0 +1,108 @@
+"""Decode the pixels of an image file: the one reader of training and restoring."""
+
+import io
+from pathlib import Path
+from typing import Any
+
+import cv2
+import numpy as np
+import numpy.typing as npt
+
+from vsr.media.image_headers import Header
+from vsr.media.pillow_formats import pillow_pixels
+
+Array = npt.NDArray[Any]
+
+
+def decode_pixels(data: bytes, name: str | Path, header: Header) -> Array:
+    """Return the upright picture (h, w, c), uint8 or uint16: grey, grey and alpha, RGB, or RGB and alpha.
+
+    Args:
+        data: The file's bytes.
+        name: File name for error messages.
+        header: Of ``data``, without trouble.
+
+    Raises:
+        ValueError: The file is damaged, or has a form that vsr does not read.
+    """
+    try:
+        pixels = _DECODERS[header.decoder](data)
+    except MemoryError:
+        raise
+    except Exception as error:  # damaged files cause many kinds
+        raise ValueError(
+            f"{name}: expected an image, but its {len(data)} bytes cannot be decoded ({str(error).strip()}). "
+            "The file is damaged, or has a rare form; copy it again, or convert it to PNG"
+        ) from error
+    pixels = pixels if pixels.ndim == 3 else pixels[..., None]
+    if pixels.dtype != f"uint{header.bits}":
+        raise ValueError(f"{name}: expected {header.bits} bits per channel, got {pixels.dtype}. Save it as PNG")
+    if not header.turned:
+        pixels = upright(pixels, header.orientation)
+    if pixels.shape[:2] != header.size:
+        raise ValueError(
+            f"{name}: expected {header.size} (height, width) as its header says, got {pixels.shape[:2]} when decoded. "
+            "The file is damaged; copy it again"
+        )
+    return _as_it_looks(pixels, name, header)
+
+
+def upright(image: Array, orientation: int) -> Array:
+    """Rotate and flip stored pixels according to their Exif orientation."""
+    if orientation >= 5:
+        image = image.transpose(1, 0, 2)
+    if orientation in (2, 3, 6, 7):
+        image = image[:, ::-1]
+    if orientation in (3, 4, 7, 8):
+        image = image[::-1]
+    return np.ascontiguousarray(image)
+
+
+def _as_it_looks(pixels: Array, name: str | Path, header: Header) -> Array:
+    """Apply what the header states about the values, and the decoder has ignored."""
+    most, channels = 2**header.bits - 1, pixels.shape[2]
+    if header.grey and channels > 2:
+        pixels = pixels[..., [0, 3] if channels == 4 else [0]]
+    if header.extra == "band" and pixels[..., -1].min() < most:
+        raise ValueError(f"{name}: expected grey or RGB, got {channels} bands. Save three of them as RGB")
+    if header.transparent is not None and channels == 1:
+        pixels = np.dstack([pixels, (pixels != header.transparent).astype(pixels.dtype) * most])
+    elif header.extra == "band" or (channels % 2 == 0 and not header.alpha):  # padding
+        pixels = np.ascontiguousarray(pixels[..., :-1])
+    elif header.extra == "premultiplied":
+        pixels[..., :-1] = _scaled(pixels[..., :-1], np.maximum(pixels[..., -1:], 1), most)
+    if header.white == 0:
+        pixels = most - pixels
+    elif header.white is not None:
+        pixels = _scaled(pixels, header.white, most)
+    return pixels
+
+
+def _scaled(values: Array, white: Array | int, most: int) -> Array:
+    """Return ``values`` from 0 to ``white`` as values from 0 to ``most``, rounded."""
+    return np.minimum((values.astype(np.uint32) * most + white // 2) // white, most).astype(values.dtype)
+
+
+def _opencv(data: bytes) -> Array:
+    # OpenCV's versions differ in which formats they rotate upright; UNCHANGED rotates none but TIFF
+    pixels = cv2.imdecode(np.frombuffer(data, np.uint8), cv2.IMREAD_UNCHANGED)
+    if pixels is None:
+        raise ValueError("OpenCV refuses it")
+    if pixels.ndim == 3 and pixels.shape[2] > 2:
+        cv2.cvtColor(pixels, cv2.COLOR_BGR2RGB if pixels.shape[2] == 3 else cv2.COLOR_BGRA2RGBA, dst=pixels)
+    return pixels
+
+
+def _tifffile(data: bytes) -> Array:
+    import tifffile  # takes 0.1 s, and few files need it
+
+    with tifffile.TiffFile(io.BytesIO(data)) as file:
+        page = file.pages.first
+        if page.compression not in tifffile.TIFF.DECOMPRESSORS:
+            form = "in planes" if page.axes == "SYX" else f"with {page.samplesperpixel} channels"
+            compression = tifffile.COMPRESSION(page.compression).name
+            raise ValueError(f"a TIFF of {page.bitspersample} bits {form}, compressed with {compression}")
+        return np.moveaxis(page.asarray(), 0, -1) if page.axes == "SYX" else page.asarray()
+
+
+_DECODERS = {"opencv": _opencv, "pillow": pillow_pixels, "tifffile": _tifffile}
