@@ -237,3 +237,11 @@ def test_pasted_characters_in_overrides_are_named(folder: Path, caplog: pytest.L
     caplog.clear()
     load(folder, f"{OWN}# a \u201ccomment\u201d\u00a0\n", overrides=("name=Anna\u2019s \u2013 run",))
     assert not caplog.text
+
+
+def test_an_experiment_cfg_finds_reds4_in_the_folder_that_vsr_prepares(tmp_path: Path) -> None:
+    (tmp_path / "a.cfg").write_text(CFG)
+    for split in ("train", "val"):
+        (tmp_path / f"{split}_sharp").mkdir()
+        val = load_options(tmp_path / "a.cfg", [f"training.dataset_path={tmp_path}"]).datasets["val"].dataset.args
+        assert (val["dataroot_gt"], val["val_partition"]) == (f"{tmp_path}/{split}_sharp", "REDS4")

@@ -14,6 +14,7 @@ from pathlib import Path, PurePosixPath
 
 from vsr.data.files.folders import SYSTEM_FOLDERS, walk
 from vsr.data.files.images import existing, stem
+from vsr.data.files.roots import absolute
 from vsr.data.files.video_cache import LOST_FRAMES, decode_video, open_video
 from vsr.data.sets.prediction_lists import (
     Naming,
@@ -110,7 +111,7 @@ def prepare_charades(
     The other arguments are as in ``prepare_humaneva``.
     """
     _check_quality(quality)
-    path, folder = existing(source, "source"), Path(os.path.abspath(os.path.expanduser(root)))
+    path, folder = existing(source, "source"), absolute(root)
     if path.suffix.lower() in (*VIDEO_SUFFIXES, *IMAGE_SUFFIXES):
         raise ValueError(f"source: expected a folder, or a zip or tar archive, got the file '{source}'.")
     packed = path.is_file()

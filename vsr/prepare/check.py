@@ -16,6 +16,7 @@ from vsr.data.build import build_dataset
 from vsr.data.files.folders import noted
 from vsr.data.files.images import holds_lmdb
 from vsr.data.fingerprint import Image, differs, fingerprint, images_of, spread
+from vsr.data.sets.video import TestClips, TrainClips
 from vsr.interfaces import DataSet, with_defaults
 from vsr.media.images import Array, Frame
 from vsr.prepare.check_names import roots_of, search, sections_of_parts
@@ -78,16 +79,20 @@ def check_data(options: Options, *, full: bool = False) -> list[SetCheck]:
         One result per set, in the order of the file. Errors in the data are not raised.
     """
     results, files, pixels = [], {}, {}
+    videos: dict[str, str] = {}  # by their folders in the cache
     for key, section in options.datasets.items():
         result, dataset, digests = _check_set(key, section, options, full=full)
         results.append(result)
         files[key], pixels[key] = set(with_defaults(dataset, DataSet).gt_files), digests
+        if isinstance(dataset, TrainClips | TestClips):
+            videos |= {os.path.realpath(folder): str(video) for folder, video in dataset.clips.videos.items()}
     for result in results:
         if result.key == "train" or "train" not in files:
             continue
         if shared := sorted(files["train"] & files[result.key]):
+            first = videos.get(os.path.dirname(shared[0]), shared[0])
             result.problem(
-                f"{len(shared)} files or clips are also in datasets.train, such as {shared[0]}. "
+                f"{len(shared)} files or clips are also in datasets.train, such as {first}. "
                 "Separate the sets by clips, exclude_clips or frames."
             )
         elif same := [digest for digest in pixels[result.key] if digest in pixels["train"]]:
@@ -202,7 +207,7 @@ def _check_sizes(
         except ValueError as error:
             result.problem(error)
         if crop and gt and min(gt) // image.reader.gt_downscale < crop:
-            small.append(f"{image.pair.gt} ({_by(gt)})")
+            small.append(f"{image.reader.shown(image.pair.gt)} ({_by(gt)})")
     if small:
         result.problem(f"{len(small)} images are smaller than gt_size {crop}: {some(small)}")
     result.gt, result.lq = map(_size_text, found[:2])

@@ -9,11 +9,12 @@ from dataclasses import replace
 from typing import Any
 
 from vsr.config.schema import Component, DatasetOptions
-from vsr.data.files.folders import kind_of
+from vsr.data.files.folders import kind_of, walk
 from vsr.data.files.images import RootStorage, existing, in_order, list_roots, open_storage, stem
 from vsr.data.files.name_lists import match_names, read_clip_list, read_image_list
 from vsr.data.files.names import gaps
 from vsr.data.files.pairs import Pair, PairReader
+from vsr.data.files.roots import absolute
 from vsr.data.files.short_clips import require_frames, require_used
 from vsr.data.files.spelling import keyed_as, spelled_as
 from vsr.data.fingerprint import Image
@@ -22,12 +23,12 @@ from vsr.data.sets.reds import partition
 from vsr.interfaces import DataSet, with_defaults
 from vsr.registry import DATASETS, parameters_of
 
-Report = Callable[[object], None]
+OnProblem = Callable[[object], None]
 _OF_PARTS = ("name", "weight", "degradations")  # keys of a part that are not arguments of its data set
 _NO_IMAGES = ("dataroot_flow", "dataroot_disparity")
 
 
-def search(section: DatasetOptions, scale: int, *, train: bool, tell: Report) -> list[Image]:
+def search(section: DatasetOptions, scale: int, *, train: bool, tell: OnProblem) -> list[Image]:
     """Find the images of a set from its root arguments, ``dataroot...``.
 
     Args:
@@ -51,6 +52,8 @@ def search(section: DatasetOptions, scale: int, *, train: bool, tell: Report) ->
         # as in REDS's data sets: by the last folder, whatever the nesting of the archives
         of_reds = "test_mode" in parameters_of(entry) or arguments.get("val_partition")
         own = _in_last_folder if of_reds else str
+        if in_clip and any(_has_videos(root) for roots in roots_of(arguments).values() for root in roots):
+            return []  # their frames have no names to compare
         there = {
             argument: [_names(root, argument, storage, own, tell) for root in roots if kind_of(root) != "video"]
             for argument, roots in roots_of(arguments).items()
@@ -110,12 +113,17 @@ def sections_of_parts(section: DatasetOptions) -> dict[str, DatasetOptions]:
     return found
 
 
+def _has_videos(root: str) -> bool:
+    path = absolute(root)
+    return kind_of(path) == "video" or (os.path.isdir(path) and any(videos for *_, videos in walk(path)))
+
+
 def _in_last_folder(name: str) -> str:
     return "/".join(name.split("/")[-2:])
 
 
 def _names(
-    root: str, argument: str, storage: RootStorage, own: Callable[[str], str], report: Report
+    root: str, argument: str, storage: RootStorage, own: Callable[[str], str], report: OnProblem
 ) -> list[tuple[str, str]]:
     """Return the images of a root: each with its name in the set, without suffix, and its path."""
     try:
@@ -129,7 +137,7 @@ def _names(
     return [(own(stem(name)), str(folder / name)) for name in found]
 
 
-def _files(names: Iterable[tuple[str, str]], chosen: Callable[[str], bool], report: Report) -> dict[str, str]:
+def _files(names: Iterable[tuple[str, str]], chosen: Callable[[str], bool], report: OnProblem) -> dict[str, str]:
     """Return the selected images by their names in the set."""
     files: dict[str, str] = {}
     for name, path in names:
@@ -139,7 +147,7 @@ def _files(names: Iterable[tuple[str, str]], chosen: Callable[[str], bool], repo
 
 
 def _paired(
-    gt: Mapping[str, str], lq: Mapping[str, str], template: str, report: Report, *, kind: str = "an LQ"
+    gt: Mapping[str, str], lq: Mapping[str, str], template: str, report: OnProblem, *, kind: str = "an LQ"
 ) -> list[tuple[str, tuple[str | None, str | None]]]:
     """Return the files for each name; those of LQ without a partner come last."""
     wanted = {
@@ -175,7 +183,7 @@ def _check_lengths(entry: Any, arguments: Mapping[str, Any], lengths: Mapping[st
         require_frames(lengths, *needed(defaults | dict(arguments)))
 
 
-def _report_gaps(clips: Mapping[str, Sequence[str]], report: Report) -> None:
+def _report_gaps(clips: Mapping[str, Sequence[str]], report: OnProblem) -> None:
     for paths in clips.values():
         for before, after, lost in gaps(in_order([os.path.basename(path) for path in paths])):
             folder = os.path.dirname(paths[0])

@@ -1,6 +1,8 @@
 """Draw a contact sheet that shows what degradations do to a clip."""
 
+import contextlib
 from collections.abc import Mapping, Sequence
+from pathlib import Path
 from typing import Any
 
 import cv2
@@ -9,8 +11,9 @@ import numpy as np
 from vsr.data.augment import Planes, Region
 from vsr.data.degradations.pipeline import Degradations
 from vsr.data.files.clips import ClipSet
+from vsr.data.files.roots import absolute
 from vsr.data.sets.train_clips import sources_of
-from vsr.media.images import Frame
+from vsr.media.images import Frame, read_image
 
 Stages = Sequence[Mapping[str, Any]]
 
@@ -89,6 +92,26 @@ def _row(label: str, frames: Sequence[Planes], detail: Region) -> Frame:
         parts.append(cv2.resize(part, (side, side), interpolation=cv2.INTER_NEAREST))
     gap = np.full((side, _GAP, 3), 32, np.uint8)
     strip = np.concatenate([piece for part in parts for piece in (part, gap)], 1)
-    title = np.full((_LABEL, strip.shape[1], 3), 32, np.uint8)
+    return np.concatenate((_title(label, strip.shape[1]), strip))
+
+
+def _title(label: str, width: int) -> Frame:
+    title = np.full((_LABEL, width, 3), 32, np.uint8)
     cv2.putText(title, label, (6, _LABEL - 7), cv2.FONT_HERSHEY_SIMPLEX, 0.5, (235,) * 3, 1, cv2.LINE_AA)
-    return np.concatenate((title, strip))
+    return title
+
+
+def check_sheet_file(file: Path, clip: str) -> None:
+    """Raise an error unless ``file`` is outside the clip, and is new or an earlier sheet."""
+    if absolute(clip).resolve() in (file.resolve(), *file.resolve().parents):
+        raise ValueError(f"{file}: expected a place outside the clip {clip}, got one in it. Choose another --output.")
+    if not file.exists():
+        return
+    title = _title("original", ZOOM * DETAIL)
+    with contextlib.suppress(ValueError):  # not an image
+        corner = read_image(file)[:_LABEL, : title.shape[1]]
+        if corner.shape == title.shape and cv2.absdiff(corner, title).max() < 64:  # JPEG changes it a little
+            return
+    raise FileExistsError(
+        f"{file}: expected no such file, or an earlier preview, got another. Choose another --output."
+    )

@@ -1,6 +1,7 @@
 """Download the archives of data sets from their official addresses; a failed one does not affect the others."""
 
 import logging
+import os
 import shutil
 import time
 import zipfile
@@ -67,6 +68,15 @@ def fetch_archives(archives: Sequence[Archive], folder: Path, *, server: str, pa
     return files
 
 
+def refuse_file_as_root(root: Path) -> None:
+    """Raise ValueError if an archive is named instead of the folder that holds the archives."""
+    if os.path.isfile(root):
+        raise ValueError(
+            f"root: expected a folder, got the file '{root}'. Name the folder with the archives, which are then "
+            f"unpacked: {root.parent}"
+        )
+
+
 def _fetch(archive: Archive, target: Path, server: str) -> None:
     if server not in archive.addresses:
         raise ValueError(
@@ -81,7 +91,7 @@ def _fetch(archive: Archive, target: Path, server: str) -> None:
             f"{target}: no space left: {size_text(archive.size - come)} are missing, {size_text(free)} are free. "
             "Free some space"
         )
-    report = _Report(archive.file)
+    report = _ProgressLog(archive.file)
     idle = 0
     while True:
         before = part.stat().st_size if part.is_file() else 0
@@ -105,7 +115,7 @@ def _fetch(archive: Archive, target: Path, server: str) -> None:
     log.info("%s: complete, %s", target, size_text(target.stat().st_size))
 
 
-class _Report:
+class _ProgressLog:
     """Logs the progress of a download every few seconds."""
 
     def __init__(self, name: str) -> None:

@@ -105,8 +105,11 @@ def generate_flow(
     else:
         network = _network(weights)
         recipe |= {"weights": sha256(Path(str(weights))), "iterations": iterations, "bgr": bgr}
-    with target_folder(goal, recipe, dry_run=dry_run) as target:
-        clips = storage.clips(root, "root")
+    clips = storage.clips(root, "root")
+    files = [clip.folder / file for clip in clips.values() for file in clip.files or [""]]  # "": the video itself
+    with target_folder(
+        goal, recipe, sources=[path / "data.mdb"] if holds_lmdb(path) else files, dry_run=dry_run
+    ) as target:
         windows = [window for clip in clips.values() for window in _windows(storage, clip, target, distance, ends)]
         if not windows:
             least = 2 if ends else 2 * distance + 1

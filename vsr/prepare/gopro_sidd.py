@@ -23,6 +23,7 @@ import numpy.typing as npt
 from vsr.data.augment import Region
 from vsr.data.files.folders import walk
 from vsr.data.files.images import existing, in_order, stem
+from vsr.data.files.roots import absolute
 from vsr.media.images import IMAGE_SUFFIXES, image_size, natural_key
 from vsr.prepare.jobs import RECIPE, run_jobs, safe_unpack, target_folder, write_once
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
@@ -210,7 +211,7 @@ def prepare_gopro(
     Raises:
         FileNotFoundError, FileExistsError, ValueError, OSError: As in ``opened``, ``find_gopro`` and ``write_cuts``.
     """
-    root = Path(os.path.abspath(os.path.expanduser(root)))
+    root = absolute(root)
     folders = opened(sources, root, dry_run=dry_run)
     if dry_run and not folders:
         return ["the archives are complete; their content is only listed after unpacking"]
@@ -326,7 +327,7 @@ def read_blocks(path: Path) -> npt.NDArray[np.uint8]:
             f"{type(error).__name__}: {error}. Download it again."
         ) from error
     if not isinstance(blocks, np.ndarray) or blocks.dtype != np.uint8 or blocks.ndim != 5 or blocks.shape[4] != 3:
-        got = "none" if blocks is None else f"{getattr(blocks, 'dtype', '?')} {getattr(blocks, 'shape', '?')}"
+        got = f"{blocks.dtype} {blocks.shape}" if isinstance(blocks, np.ndarray) else "none"
         raise ValueError(f"{path}: expected an array {path.stem}, uint8 (image, block, h, w, 3), got {got}.")
     return blocks
 
@@ -356,7 +357,7 @@ def prepare_sidd(
     The validation blocks are written if both .mat files are found. For arguments and errors see
     ``prepare_gopro``.
     """
-    root = Path(os.path.abspath(os.path.expanduser(root)))
+    root = absolute(root)
     folders = opened(sources, root, dry_run=dry_run)
     if dry_run and not folders:
         return ["the archives are complete; their content is only listed after unpacking"]

@@ -5,6 +5,7 @@ The same command continues a killed run, with the same result as an uninterrupte
 
 import contextlib
 import errno
+import functools
 import json
 import logging
 import multiprocessing
@@ -13,7 +14,7 @@ import os
 import signal
 import threading
 from collections import deque
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future, ProcessPoolExecutor
 from concurrent.futures.process import BrokenProcessPool
 from pathlib import Path
@@ -24,8 +25,10 @@ import torch
 from filelock import FileLock, Timeout
 
 from vsr.data.files.folders import is_litter
+from vsr.data.files.roots import absolute
+from vsr.prepare.content_marks import content_mark
 from vsr.utils.archives import safe_unpack as safe_unpack
-from vsr.utils.files import atomic_write
+from vsr.utils.files import atomic_write, way_to
 from vsr.utils.files import write_once as write_once
 from vsr.utils.progress import Progress
 from vsr.utils.signals import blocked
@@ -46,7 +49,9 @@ Result = TypeVar("Result")
 
 
 @contextlib.contextmanager
-def target_folder(folder: str | Path, recipe: Mapping[str, Any], *, dry_run: bool = False) -> Iterator[Path]:
+def target_folder(
+    folder: str | Path, recipe: Mapping[str, Any], *, sources: Iterable[Path] = (), dry_run: bool = False
+) -> Iterator[Path]:
     """Lock an output folder for the duration of the block, and yield its absolute path.
 
     The folder is created with its parents. Its ``vsr.json`` stores the recipe and, after the block has succeeded, that
@@ -55,15 +60,20 @@ def target_folder(folder: str | Path, recipe: Mapping[str, Any], *, dry_run: boo
     Args:
         folder: A new or empty folder, or that of an earlier run.
         recipe: Everything that affects the output, as JSON values.
+        sources: The files that it is made from. After a complete run more may be added, but none may change.
         dry_run: Make the same checks, write nothing.
 
     Raises:
-        ValueError: The folder has other content or another recipe, or another process writes into it.
+        ValueError: The folder has other content or another recipe, a source has changed, or another process writes
+            into it.
         OSError: It is not writable.
     """
-    path = Path(os.path.abspath(os.path.expanduser(folder)))
+    path = absolute(folder)
     wanted = json.loads(json.dumps(dict(recipe)))
-    _check_ours(path, wanted)
+    home = os.path.realpath(path)
+    real = functools.cache(lambda parent: way_to(parent, home))
+    marks = {f"{real(file.parent)}/{file.name}": content_mark(file) for file in sources}
+    _check_ours(path, wanted, marks)
     if dry_run:
         above = next(parent for parent in (path, *path.parents) if parent.exists())
         if not os.access(above, os.W_OK | os.X_OK):
@@ -81,17 +91,18 @@ def target_folder(folder: str | Path, recipe: Mapping[str, Any], *, dry_run: boo
     except OSError as error:
         raise _cannot_write(path, error) from error
     try:
-        found = _check_ours(path, wanted)  # after locking: another process may have been faster
-        if found is None:
-            _write_recipe(path, wanted, complete=False)
+        found = _check_ours(path, wanted, marks) or {}  # after locking: another process may have been faster
+        if not found:
+            _write_recipe(path, wanted, {}, complete=False)
         yield path
-        if found is None or not found.get("complete"):
-            _write_recipe(path, wanted, complete=True)
+        known = found.get("sources", {})  # stored after a success only: a damaged file may be replaced until then
+        if not found.get("complete") or marks.keys() - known.keys():
+            _write_recipe(path, wanted, known | marks, complete=True)
     finally:
         lock.release()
 
 
-def _check_ours(path: Path, recipe: Mapping[str, Any]) -> dict[str, Any] | None:
+def _check_ours(path: Path, recipe: Mapping[str, Any], marks: Mapping[str, str]) -> dict[str, Any] | None:
     """Return an earlier run's ``vsr.json``, None for a new folder; raise ValueError if the folder has other content."""
     if path.exists() and not path.is_dir():
         raise ValueError(f"{path}: expected a folder, got a file. Choose another name.")
@@ -113,6 +124,12 @@ def _check_ours(path: Path, recipe: Mapping[str, Any]) -> dict[str, Any] | None:
             f"{', '.join(f'{key}: {begun.get(key)} (now {recipe.get(key)})' for key in other)}. "
             "Use these, or choose another folder."
         )
+    if changed := [name for name, mark in marks.items() if found.get("sources", {}).get(name, mark) != mark]:
+        files = [os.path.normpath(path.resolve() / name) for name in changed]
+        raise ValueError(
+            f"{path}: expected the files that it was made from, but {len(changed)} have changed since: "
+            f"{some(files)}. Choose another folder, or remove this one."
+        )
     return found
 
 
@@ -124,12 +141,13 @@ def _read_recipe(file: Path) -> dict[str, Any] | None:
     return found if isinstance(found, dict) and isinstance(found.get("recipe"), dict) else None
 
 
-def _write_recipe(path: Path, recipe: Mapping[str, Any], *, complete: bool) -> None:
+def _write_recipe(path: Path, recipe: Mapping[str, Any], marks: Mapping[str, str], *, complete: bool) -> None:
     try:
         for leftover in path.glob(f".{RECIPE}.*.tmp"):  # left by a run that was killed here
             leftover.unlink()
         with atomic_write(path / RECIPE, "w") as file:
-            json.dump({"recipe": recipe, "complete": complete}, file, indent=1, ensure_ascii=False)
+            sources = {"sources": marks} if marks else {}
+            json.dump({"recipe": recipe, "complete": complete, **sources}, file, indent=1)
     except OSError as error:
         raise _cannot_write(path, error) from error
 

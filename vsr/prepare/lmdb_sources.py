@@ -12,7 +12,7 @@ import cv2
 import numpy as np
 
 from vsr.data.augment import Region
-from vsr.data.files.folders import Skipped, walk
+from vsr.data.files.folders import Skipped, unpack_hint, walk
 from vsr.data.files.images import existing, holds_lmdb, in_order, stem
 from vsr.data.files.lmdb_encodings import TILE, encode
 from vsr.data.files.name_lists import read_any_list
@@ -43,10 +43,10 @@ class Sources:
         """Return the number of images, using the headers of videos."""
         return self.still_count() + sum(self._promised(video) for video in self.videos)
 
-    def stills(self) -> "Iterator[Source]":
+    def stills(self) -> "Iterator[ImageToStore]":
         """Yield the images that are not frames of videos, in order, without reading them."""
         for name in self.images:
-            yield Source(stem(name), self.root / name)
+            yield ImageToStore(stem(name), self.root / name)
 
     def still_count(self) -> int:
         return len(self.images)
@@ -78,11 +78,11 @@ class CutSources(Sources):
 
     parts: tuple[Mapping[str, Region], ...] = ()
 
-    def stills(self) -> "Iterator[Source]":
+    def stills(self) -> "Iterator[ImageToStore]":
         for name, regions in zip(self.images, self.parts, strict=True):
             whole = Shared(functools.partial(read_image, self.root / name, most_bits=16))
             for key, region in regions.items():
-                yield Source(key, self.root / name, cut=(whole, region))
+                yield ImageToStore(key, self.root / name, cut=(whole, region))
 
     def still_count(self) -> int:
         return sum(map(len, self.parts))
@@ -105,7 +105,7 @@ class Shared:
             return self._image
 
 
-class Source(NamedTuple):
+class ImageToStore(NamedTuple):
     """An image to store.
 
     Args:
@@ -120,9 +120,9 @@ class Source(NamedTuple):
     frame: Frame | None = None
     cut: tuple[Shared, Region] | None = None
 
-    def unread(self) -> "Source":
+    def unread(self) -> "ImageToStore":
         """Return a copy without pixels."""
-        return Source(self.key, self.path)
+        return ImageToStore(self.key, self.path)
 
     def read(self) -> Frame:
         """Return the pixels, RGB (h, w, 3)."""
@@ -150,7 +150,7 @@ def find_sources(root: str, *, only: str | None = None) -> Sources:
     path = existing(root, "root")
     if path.is_file():
         if path.suffix.lower() not in VIDEO_SUFFIXES:
-            raise ValueError(f"root: expected a folder or a video file, got the file '{root}'.")
+            raise ValueError(f"root: expected a folder or a video file, got the file '{root}'.{unpack_hint(root)}")
         return Sources(path, (), (path.name,))
     if holds_lmdb(path):
         raise ValueError(f"root: expected a folder of images or videos, got the LMDB '{root}'.")
@@ -167,7 +167,7 @@ def find_sources(root: str, *, only: str | None = None) -> Sources:
     return found
 
 
-def read_sources(sources: Sources) -> Iterator[Source]:
+def read_sources(sources: Sources) -> Iterator[ImageToStore]:
     """Yield all images in order: image files without reading them, videos decoded frame by frame.
 
     Raises:
@@ -178,7 +178,7 @@ def read_sources(sources: Sources) -> Iterator[Source]:
         path, count = sources.video(name), 0
         with open_video(path, deep=True) as (frames, expected):
             for count, frame in enumerate(frames, start=1):
-                yield Source(f"{stem(name)}/{count - 1:08d}", path, frame)
+                yield ImageToStore(f"{stem(name)}/{count - 1:08d}", path, frame)
         check_count(path, count, expected)
 
 
@@ -230,12 +230,14 @@ def estimated_bytes(sources: Sources, encoding: str, *, tile: int = TILE, level:
     samples = [source.read() for source in sample_of(sources, 8)]
     for name in [sources.videos[at] for at in _spread(len(sources.videos), 4)]:
         with open_video(sources.video(name), deep=True) as (frames, _):
-            samples += [Source(name, sources.root, frame).read() for _, frame in zip(range(1), frames, strict=False)]
+            samples += [
+                ImageToStore(name, sources.root, frame).read() for _, frame in zip(range(1), frames, strict=False)
+            ]
     sizes = [-(-len(encode(image, encoding, tile=tile, level=level)) // page) * page for image in samples]
     return sum(sizes) * sources.count() // max(1, len(sizes))
 
 
-def sample_of(sources: Sources, count: int) -> Iterator[Source]:
+def sample_of(sources: Sources, count: int) -> Iterator[ImageToStore]:
     """Yield up to ``count`` images that are not frames of videos, evenly spaced."""
     chosen = set(_spread(sources.still_count(), count))
     return (source for at, source in enumerate(sources.stills()) if at in chosen)

@@ -2,7 +2,7 @@
 
     TARGET.lmdb.partial/   data.mdb       committed in batches
                            journal.jsonl  [key, size and date of its file, height, width] of each image
-                           vsr.json       the arguments of the build
+                           vsr.json       the arguments of the build, and at the end a digest of its sources
                            build.lock     locked by the process that builds it
 
 A killed build continues where it stopped: images that are in both the journal and data.mdb, and whose file has not
@@ -28,9 +28,11 @@ from filelock import FileLock, Timeout
 
 from vsr.data.files.lmdb_encodings import ENCODINGS, TILE, encode
 from vsr.data.files.lmdb_reader import LmdbStorage
+from vsr.data.files.roots import absolute
 from vsr.data.files.spelling import check_listable
+from vsr.prepare.content_marks import mark_of_all
 from vsr.prepare.lmdb_build import GrowingDatabase, Made, read_journal
-from vsr.prepare.lmdb_sources import Source, Sources, estimated_bytes, find_sources, read_sources, sample_of
+from vsr.prepare.lmdb_sources import ImageToStore, Sources, estimated_bytes, find_sources, read_sources, sample_of
 from vsr.registry import suggest
 from vsr.utils.files import atomic_write, take_place, way_to
 from vsr.utils.progress import Progress, size_text
@@ -83,7 +85,7 @@ class Recipe:
 
     @property
     def folder(self) -> Path:
-        return Path(os.path.abspath(os.path.expanduser(self.target)))
+        return absolute(self.target)
 
     def settings(self) -> dict[str, Any]:
         """Return the arguments that must be equal for continuing an unfinished build."""
@@ -163,6 +165,7 @@ def make_lmdb(
     if workers is not None and workers < 1:
         raise ValueError(f"workers: expected 1 or more, got {workers}.")
     if resume and _settings(recipe.folder) == recipe.settings():
+        _check_current(recipe, sources)
         log.info("%s: is complete", recipe.folder)
         return recipe.folder
     plan = plan_lmdb(recipe, sources)
@@ -177,6 +180,8 @@ def make_lmdb(
             )
         _build(partial, recipe, plan, workers or os.cpu_count() or 1)
         _verify(partial, plan.sources, verify)
+        with atomic_write(partial / "vsr.json", "w") as file:
+            json.dump(recipe.settings() | {"content": mark_of_all(plan.sources.files())}, file, indent=1)
         for name in ("journal.jsonl", "lock.mdb"):
             (partial / name).unlink(missing_ok=True)
         if recipe.folder.exists():  # it did not exist at the start
@@ -235,13 +240,31 @@ def _own(partial: Path, recipe: Recipe, *, resume: bool, fresh: bool) -> Iterato
         lock.release()
 
 
+def _check_current(recipe: Recipe, sources: Sources | None) -> None:
+    """Raise ValueError if the images have changed since an LMDB was built from them. They may have been removed."""
+    mark = _record(recipe.folder).get("content")
+    if mark is None or not absolute(recipe.root).exists():
+        return
+    sources = sources or find_sources(recipe.root, only=recipe.only)
+    if mark != mark_of_all(sources.files()):
+        count, held = sources.count(), (recipe.folder / "meta_info.txt").read_bytes().count(b"\n")
+        raise ValueError(
+            f"{recipe.folder}: expected the {count} images that are now in {recipe.root}, got "
+            f"{held if held != count else 'others'}. It is outdated: remove it and run the same command again."
+        )
+
+
 def _settings(folder: Path) -> dict[str, Any] | None:
     """Return the arguments with which a folder was built; None if they are missing or incomplete."""
+    return {key: value for key, value in _record(folder).items() if key != "content"} or None
+
+
+def _record(folder: Path) -> dict[str, Any]:
     try:
         found = json.loads((folder / "vsr.json").read_text(encoding="utf-8"))
     except (OSError, ValueError):
-        return None
-    return found if isinstance(found, dict) else None
+        return {}
+    return found if isinstance(found, dict) else {}
 
 
 # --- writing -------------------------------------------------------------------------------------
@@ -260,7 +283,7 @@ def _build(folder: Path, recipe: Recipe, plan: Plan, workers: int) -> None:
         progress = Progress(recipe.folder.name, plan.images, done=len(done))
         written: list[tuple[str, int, int]] = []
 
-        def finish(source: Source, future: "Future[Made] | None") -> None:
+        def finish(source: ImageToStore, future: "Future[Made] | None") -> None:
             if future is not None:
                 made = future.result()
                 database.put(made)
@@ -269,7 +292,7 @@ def _build(folder: Path, recipe: Recipe, plan: Plan, workers: int) -> None:
             written.append((source.key, line[3], line[4]))
 
         pool = ThreadPoolExecutor(workers)
-        flying: deque[tuple[Source, Future[Made] | None]] = deque()
+        flying: deque[tuple[ImageToStore, Future[Made] | None]] = deque()
         try:
             for source in read_sources(plan.sources):
                 future = None if source.key in done else pool.submit(_encoded, source, recipe)
@@ -291,7 +314,7 @@ def _build(folder: Path, recipe: Recipe, plan: Plan, workers: int) -> None:
         file.writelines(f"{key}.png ({height},{width},3) {level}\n" for key, height, width in written)
 
 
-def _encoded(source: Source, recipe: Recipe) -> Made:
+def _encoded(source: ImageToStore, recipe: Recipe) -> Made:
     state = source.path.stat()
     image = source.read()
     value = encode(image, recipe.encoding, tile=recipe.tile, level=recipe.level)

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from vsr.data.files.folders import noted
 from vsr.data.files.images import Clip, Storage, existing, open_storage
 from vsr.data.files.spelling import check_listable
 from vsr.data.files.video_cache import COUNTED, check_count, open_video
@@ -61,7 +62,8 @@ def _kind(storage: Storage, root: str, path: Path) -> str:
     if path.is_file():
         return "clips"
     try:
-        names = storage.images(root, "root")
+        with noted():  # the search for the list itself reports what it skips
+            names = storage.images(root, "root")
     except ValueError:  # no images, so there are videos or nothing, which clips() reports
         return "clips"
     return "clips" if all("/" in name for name in names) else "images"

@@ -4,13 +4,15 @@ Source: Scharstein et al., High-resolution stereo datasets with subpixel-accurat
 500 x 741 by scikit-image, which includes it.
 """
 
+import functools
 from pathlib import Path
 
 import numpy as np
 import numpy.typing as npt
 
-from vsr.media.images import Frame, write_image
-from vsr.utils.files import atomic_write
+from vsr.media.images import Frame, read_image
+from vsr.prepare.outputs import write_image_once
+from vsr.utils.files import write_once
 
 # Corresponding points are in the same row, so the picture is cut between rows: first row, and end (exclusive).
 # The 20 rows between training and validation are not used.
@@ -22,31 +24,42 @@ WIDTH = 740  # of 741 columns, a multiple of the scales
 def prepare_motorcycle(output: str | Path) -> list[str]:
     """Write OUTPUT/train/{top,bottom} and OUTPUT/val/middle, each with {hr0,hr1}.png, and OUTPUT/disparity/middle.npy.
 
-    Existing files are replaced by identical ones.
+    Existing files are kept if they have the same content.
 
     Returns:
         Lines that describe the result.
 
     Raises:
         ValueError: scikit-image or its picture is missing.
+        FileExistsError: The folder has other files with these names.
         OSError: The disk is full or not writable.
     """
     left, right, disparity = _picture()
-    folder, lines = Path(output), []
+    folder, lines = Path(output).expanduser(), []
     for part, bands in (("train", TRAIN), ("val", VAL)):
         for name, (first, last) in bands.items():
             pair = folder / part / name
             pair.mkdir(parents=True, exist_ok=True)
             for number, view in enumerate((left, right)):
-                write_image(pair / f"hr{number}.png", np.ascontiguousarray(view[first:last, :WIDTH]))
+                file, image = pair / f"hr{number}.png", np.ascontiguousarray(view[first:last, :WIDTH])
+                if not write_image_once(file, image):
+                    _require_same(file, read_image(file), image)
             lines.append(f"{pair}: rows {first} to {last - 1} of 500, {last - first}x{WIDTH}")
     (folder / "disparity").mkdir(exist_ok=True)
     for name, (first, last) in VAL.items():
         file = folder / "disparity" / f"{name}.npy"
-        with atomic_write(file) as out:
-            np.save(out, disparity[first:last, :WIDTH].astype(np.float32))
+        values = disparity[first:last, :WIDTH].astype(np.float32)
+        if not write_once(file, functools.partial(np.save, arr=values)):
+            _require_same(file, np.load(file, allow_pickle=False), values)
         lines.append(f"{file}: true disparity, x_left - x_right")
     return lines
+
+
+def _require_same(file: Path, found: npt.NDArray[np.generic], made: npt.NDArray[np.generic]) -> None:
+    if not np.array_equal(found, made, equal_nan=True):
+        raise FileExistsError(
+            f"{file}: expected no such file, or that of the demo, got another. Choose another folder."
+        )
 
 
 def _picture() -> tuple[Frame, Frame, npt.NDArray[np.floating]]:

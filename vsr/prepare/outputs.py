@@ -1,7 +1,9 @@
 """Write images, lists, LMDBs and option lines for prepared data sets."""
 
 import functools
+import hashlib
 import json
+import logging
 from collections.abc import Iterable
 from pathlib import Path
 
@@ -9,7 +11,9 @@ import cv2
 
 from vsr.media.images import Frame
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
-from vsr.utils.files import atomic_write, write_once
+from vsr.utils.files import atomic_write, sha256, write_once
+
+log = logging.getLogger(__name__)
 
 
 def write_image_once(path: Path, image: Frame) -> bool:
@@ -23,11 +27,20 @@ def _write_png(image: Frame, path: Path) -> None:
 
 
 def write_lines(file: Path, lines: Iterable[str]) -> None:
-    """Write a text file, unless it already has this content."""
-    text = "".join(f"{line}\n" for line in lines)
-    if not file.is_file() or file.read_bytes() != text.encode():
-        with atomic_write(file, "w") as out:
-            out.write(text)
+    """Write a text file, unless it already has this content, or has been edited since it was written."""
+    new = "".join(f"{line}\n" for line in lines).encode()
+    old = file.read_bytes() if file.is_file() else None
+    record = file.with_name(f".{file.name}.sha256")  # of all versions that were written; missing for older folders
+    known = record.read_text(encoding="ascii").split() if record.is_file() else []
+    if known and old not in (None, new) and sha256(file) not in known:
+        log.warning("%s: has been edited, and is kept. Remove it to get a new list", file)
+        return
+    if (digest := hashlib.sha256(new).hexdigest()) not in known:
+        with atomic_write(record, "w") as out:  # first, so that a killed run leaves no unknown version
+            out.write("\n".join([*(known or ([] if old in (None, new) else [sha256(file)])), digest]))
+    if old != new:
+        with atomic_write(file) as out:
+            out.write(new)
 
 
 def lmdb_of(recipe: Recipe, count: int, *, workers: int) -> Path:

@@ -18,8 +18,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from vsr.data.files.images import existing, in_order
+from vsr.data.files.roots import absolute
 from vsr.media.images import IMAGE_SUFFIXES, image_size
-from vsr.prepare.downloads import fetch_archives
+from vsr.prepare.downloads import fetch_archives, refuse_file_as_root
 from vsr.prepare.jobs import run_jobs, target_folder, write_once
 from vsr.prepare.lmdb_writer import Recipe
 from vsr.prepare.outputs import lmdb_of, write_lines
@@ -44,6 +45,7 @@ from vsr.prepare.reds_files import Reds as Reds
 from vsr.prepare.reds_options import option_lines as option_lines
 from vsr.registry import suggest
 from vsr.utils.files import way_to
+from vsr.utils.text import and_more
 
 log = logging.getLogger(__name__)
 
@@ -65,7 +67,7 @@ class RedsOptions:
         regroup: How to add the clips of val to train: links, copy; or none: keep them separate (as links).
         reds4: Also make the folder REDS4.
         lmdb: Encoding of an LMDB for each folder: png, tiles or raw; None: no LMDB.
-        allow_incomplete: If clips are missing, use the complete ones.
+        allow_incomplete: If clips or frames are missing, use the complete clips; if there are none, the short ones.
         needed: Subsets that must exist.
 
     Raises:
@@ -98,7 +100,7 @@ class RedsOptions:
     @property
     def folder(self) -> Path:
         """The output folder."""
-        return Path(os.path.abspath(os.path.expanduser(self.output or os.path.join(self.root, "prepared"))))
+        return absolute(self.output or os.path.join(self.root, "prepared"))
 
 
 def prepare_reds(options: RedsOptions, *, workers: int, dry_run: bool = False) -> Reds:
@@ -110,14 +112,14 @@ def prepare_reds(options: RedsOptions, *, workers: int, dry_run: bool = False) -
             output folder has other content.
         OSError: A download failed, or the disk is full or read-only.
     """
-    root = Path(os.path.abspath(os.path.expanduser(options.root)))
+    root = absolute(options.root)
+    refuse_file_as_root(root)
     asked = options.subsets or (SUPER_RESOLUTION if options.download else ())
     recipe = {"data": "REDS", "root": way_to(root, options.folder), "regroup": options.regroup}
     with target_folder(options.folder, recipe, dry_run=True) as folder:
         if options.download and not _download(root, asked, options.server, dry_run=dry_run):
             return Reds(folder, {}, {})
-        if not existing(str(root), "root").is_dir():
-            raise ValueError(f"root: expected a folder, got the file '{root}'.")
+        existing(str(root), "root")
         planned = _sets(root, options, asked, dry_run=True)  # everything must exist before anything is written
     with target_folder(options.folder, recipe, dry_run=dry_run) as folder:
         for name, found in planned.items():
@@ -181,7 +183,7 @@ def _gather(root: Path, folder: Path, asked: Sequence[str], *, dry_run: bool) ->
 
 
 def _verified(clips: Clips, wanted: Iterable[str], options: RedsOptions, *, verbose: bool) -> Clips:
-    """Return the complete clips; raise ValueError if others are missing, unless that is allowed."""
+    """Return the clips to use; raise ValueError if others are missing, unless that is allowed."""
     wrong = faults(clips, wanted)
     if wrong and not options.allow_incomplete:
         more = f"; and {len(wrong) - MAX_NAMED} more" if len(wrong) > MAX_NAMED else ""
@@ -192,19 +194,22 @@ def _verified(clips: Clips, wanted: Iterable[str], options: RedsOptions, *, verb
         )
     for line in wrong if verbose else ():
         log.warning("%s", line)
-    complete = {
-        subset: {name: clip for name, clip in found.items() if clip.complete} for subset, found in clips.items()
-    }
-    for split in COUNTS:  # all kinds of LQ must have the same clips
-        kinds = [found for subset, found in complete.items() if subset.startswith(f"{split}_")]
-        common = set.intersection(*(set(found) for found in kinds)) if kinds else set()
-        for subset in complete:
-            if subset.startswith(f"{split}_"):
-                complete[subset] = {name: clip for name, clip in complete[subset].items() if name in common}
-    complete = {subset: found for subset, found in complete.items() if found}
-    if not complete:
-        raise ValueError(f"root: expected complete clips of {FRAMES} frames in '{options.root}', got none. {wrong[0]}.")
-    return complete
+    usable: Clips = {}
+    for split in COUNTS:  # all kinds of LQ must have the same clips, with the same frames
+        kinds = {subset: found for subset, found in clips.items() if subset.startswith(f"{split}_")}
+        lengths = [{(name, clip.frames) for name, clip in found.items()} for found in kinds.values()]
+        common = dict(set.intersection(*lengths)) if kinds else {}
+        names = {name for name, frames in common.items() if frames == FRAMES} or set(common)
+        if verbose and (others := sorted({name for found in kinds.values() for name in found} - names)):
+            log.warning("%s: %d incomplete clips are left out: %s", split, len(others), and_more(others))
+        if names:
+            usable |= {subset: {name: found[name] for name in sorted(names)} for subset, found in kinds.items()}
+    if not usable:
+        raise ValueError(
+            f"root: expected clips with equally many frames in {', '.join(wanted)} of '{options.root}', got none. "
+            f"{wrong[0]}."
+        )
+    return usable
 
 
 def _arranged(clips: Clips, *, regroup: bool, verbose: bool) -> dict[str, dict[str, Found]]:
@@ -285,6 +290,8 @@ def _place_reds4(folder: Path, sets: Mapping[str, Mapping[str, Found]], *, copy:
         if split == "train" and all(clip in clips for clip in REDS4):
             target = folder / "REDS4" / ("GT" if kind == "sharp" else kind)
             _place(target, {clip: clips[clip] for clip in REDS4}, copy=copy, workers=workers)
+        elif split == "train":
+            log.warning("%s: not added to the folder REDS4, which needs the clips %s", name, ", ".join(REDS4))
 
 
 def _write_lists(folder: Path, sets: Mapping[str, Mapping[str, Found]]) -> None:
@@ -317,4 +324,4 @@ def _lmdb(folder: Path, name: str, sets: Mapping[str, Mapping[str, Found]], enco
     regrouped = any(int(clip) >= COUNTS["train"] for clip in sets[name])
     target = folder / f"{name.partition('/')[0]}{'_with_val' if regrouped else ''}.lmdb"
     recipe = Recipe(str(folder / name), str(target), encoding)
-    return lmdb_of(recipe, FRAMES * len(sets[name]), workers=workers)
+    return lmdb_of(recipe, sum(clip.frames for clip in sets[name].values()), workers=workers)

@@ -1,5 +1,6 @@
 """Find the pairs in downloaded stereo data sets."""
 
+import logging
 import os
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -8,6 +9,7 @@ from pathlib import Path
 
 from vsr.data.files.disparity import DISPARITY_SUFFIXES
 from vsr.data.files.disparity import MULTIPLE as MULTIPLE
+from vsr.data.files.folders import is_litter
 from vsr.data.files.images import existing, in_order, stem
 from vsr.data.files.name_lists import read_image_list
 from vsr.data.files.names import pick
@@ -15,6 +17,8 @@ from vsr.data.files.stereo_layouts import MARKS, in_two_folders
 from vsr.media.image_headers import PNG
 from vsr.media.images import IMAGE_SUFFIXES, image_size
 from vsr.utils.text import some
+
+log = logging.getLogger(__name__)
 
 KITTI = {"kitti2012": ("colored_0", "colored_1"), "kitti2015": ("image_2", "image_3")}
 # Disparity folders, by preference: of points visible in both views, then of all points in the left view.
@@ -63,7 +67,7 @@ def find_marked(root: str | Path, argument: str = "root") -> list[StereoFiles]:
         if not named:
             return _with_sizes(_neighbours(folder, flat))
         if len(named) < len(flat):
-            others = [name for name in flat if name not in set(named)]
+            others = list(in_order(list(set(flat) - set(named))))
             raise ValueError(
                 f"{folder}: expected names that end with one of {_marks_text()}, as {named[0]}, got {_some(others)}. "
                 "Move the files away, or rename them."
@@ -71,7 +75,7 @@ def find_marked(root: str | Path, argument: str = "root") -> list[StereoFiles]:
         return _with_sizes(_complete(folder, flat, strict=True))
     pairs: dict[str, tuple[Path, Path]] = {}
     truths: dict[str, list[Path]] = {}  # possible locations
-    scenes = in_order([entry.name for entry in folder.iterdir() if entry.is_dir() and not entry.name.startswith(".")])
+    scenes = subfolders(folder)
     images = {scene: inside for scene in scenes if (inside := _images(folder / scene))}
     if two := in_two_folders(images, str(folder)):
         return _with_sizes({name: (folder / two[name][0], folder / two[name][1]) for name in in_order(list(two))})
@@ -87,6 +91,9 @@ def find_marked(root: str | Path, argument: str = "root") -> list[StereoFiles]:
             f"{argument}: expected images of stereo pairs in '{root}' or in folders in it, named with one of "
             f"{_marks_text()}, got none. Check the path."
         )
+    used = {left.parent.name for left, _ in pairs.values()}
+    if others := [scene for scene in scenes if scene not in used]:
+        log.warning("%s: skipped %d folders without a pair: %s", folder, len(others), _some(others))
     return _with_sizes(pairs, truths)
 
 
@@ -130,6 +137,21 @@ def find_kitti(root: str | Path, which: str, names_file: str | None = None) -> l
     return _with_sizes({name: (found[name][views[0]], found[name][views[1]]) for name in wanted}, truths)
 
 
+def subfolders(folder: Path) -> tuple[str, ...]:
+    """Return the names of the folders in a folder, in order, without hidden ones and those of the system."""
+    names = [entry.name for entry in folder.iterdir() if entry.is_dir()]
+    return in_order([name for name in names if not name.startswith(".") and not is_litter(name)])
+
+
+def without_wrapping(folder: Path) -> Path:
+    """Return the folder with the data of an archive that holds it in one folder, such as Flickr1024/."""
+    while not _images(folder) and len(inside := subfolders(folder)) == 1 and not _images(folder / inside[0]):
+        if inside[0].lower() in ("testing", "training") or (folder / inside[0]).is_symlink():
+            break
+        folder /= inside[0]
+    return folder
+
+
 def _images(folder: Path) -> list[str]:
     names = [entry.name for entry in folder.iterdir() if entry.is_file() and not entry.name.startswith(".")]
     return list(in_order([name for name in names if os.path.splitext(name)[1].lower() in IMAGE_SUFFIXES]))
@@ -167,7 +189,8 @@ def _complete(folder: Path, names: Sequence[str], *, strict: bool) -> dict[str, 
                 alone.append(folder / (left or right)[0])
         if pairs and not strict:
             return pairs
-    _check_partners(folder, [path for path in alone if path not in {p for pair in pairs.values() for p in pair}])
+    paired = {path for pair in pairs.values() for path in pair}
+    _check_partners(folder, [path for path in alone if path not in paired])
     return {name: pairs[name] for name in in_order(list(pairs))}
 
 

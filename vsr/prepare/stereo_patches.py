@@ -6,6 +6,7 @@ patches are used for training NAFSSR; for the layout see ``vsr.data.sets.paired_
 
 import functools
 import itertools
+import logging
 import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -16,14 +17,18 @@ import numpy as np
 
 from vsr.data.augment import Region
 from vsr.data.files.disparity import Disparity, read_disparity
+from vsr.data.files.roots import absolute
 from vsr.media.images import Frame, read_image
 from vsr.prepare.jobs import run_jobs, target_folder, write_once
-from vsr.prepare.lmdb_sources import Shared, Source, Sources
+from vsr.prepare.lmdb_sources import ImageToStore, Shared, Sources
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.prepare.outputs import write_image_once
 from vsr.prepare.stereo_files import MULTIPLE, StereoFiles
 from vsr.utils.files import way_to
 from vsr.utils.resize import imresize
+from vsr.utils.text import some
+
+log = logging.getLogger(__name__)
 
 PATCH = (30, 90)  # height and width in LQ pixels
 STRIDE = 20  # distance between patches in LQ pixels
@@ -103,6 +108,10 @@ def plan_patches(sets: Sequence[PairSet], scale: int) -> list[_Patches]:
         raise ValueError(
             f"{sets[0].root}: expected images of {size} pixels or more at scale {scale}, got smaller ones."
         )
+    if small := [patches.files.name for patches in plan if not patches.windows]:
+        log.warning(
+            "%d pairs are too small for a patch at scale %d, and are left out: %s", len(small), scale, some(small)
+        )
     return plan
 
 
@@ -137,7 +146,7 @@ def make_patches(
         sources = _MadeSources(sets[0].root, (), (), images)
         target = _make_lmdb(sources, target, lmdb, recipe, workers=workers, dry_run=dry_run)
     else:
-        with target_folder(target, recipe, dry_run=dry_run) as folder:
+        with target_folder(target, recipe, sources=_views(sets), dry_run=dry_run) as folder:
             if not dry_run:
                 jobs = [patches._replace(folder=folder) for patches in plan]
                 run_jobs(write_patches, jobs, workers=workers, what=str(target), unit="pairs")
@@ -168,7 +177,7 @@ def _file(patches: _Patches, name: str) -> Path:
     return patches.folder / f"{name}.png"
 
 
-def _patch_images(patches: _Patches) -> Iterator[Source]:
+def _patch_images(patches: _Patches) -> Iterator[ImageToStore]:
     """Yield the patches of a pair for an LMDB."""
     paths = (patches.files.left, patches.files.right)
     made: dict[str, list[Shared]] = {"hr": [], "lr": []}
@@ -183,7 +192,7 @@ def _patch_images(patches: _Patches) -> Iterator[Source]:
     ]
     for four in zip(*named, strict=True):  # keep the four images of each patch together
         for name, path, image, part in four:
-            yield Source(name, path, cut=(image, part))
+            yield ImageToStore(name, path, cut=(image, part))
 
 
 def _low_image(high: Shared, scale: int) -> Frame:
@@ -218,7 +227,9 @@ def make_test_set(pairs: PairSet, target: str | Path, *, lmdb: str | None, worke
     recipe, known = _recipe([pairs], target), [files for files in pairs.pairs if files.disparity]
     for files in known:  # before locking the folder, because corrected data may have other file names
         _disparity(files)
-    with target_folder(target, recipe | {"lmdb": lmdb} | _maps(pairs), dry_run=dry_run) as folder:
+    with target_folder(
+        target, recipe | {"lmdb": lmdb} | _maps(pairs), sources=_views([pairs]), dry_run=dry_run
+    ) as folder:
         if lmdb is not None:
             for name, scale in _subsets():
                 images = tuple(functools.partial(_whole_images, files, scale) for files in pairs.pairs)
@@ -264,12 +275,12 @@ def _disparity(files: StereoFiles) -> Disparity:
     return read_disparity(files.disparity, files.size)[:height, :width]
 
 
-def _whole_images(files: StereoFiles, scale: int) -> Iterator[Source]:
+def _whole_images(files: StereoFiles, scale: int) -> Iterator[ImageToStore]:
     """Yield the two images of a pair for one LMDB of a test set."""
     part = Region(0, 0, *(side // MULTIPLE * MULTIPLE // scale for side in files.size))
     for view, path in enumerate((files.left, files.right)):
         made = Shared(functools.partial(_test_image, path, scale))
-        yield Source(f"{files.name}/{'lr' if scale > 1 else 'hr'}{view}", path, cut=(made, part))
+        yield ImageToStore(f"{files.name}/{'lr' if scale > 1 else 'hr'}{view}", path, cut=(made, part))
 
 
 def _subsets() -> list[tuple[str, int]]:
@@ -294,6 +305,10 @@ def _recipe(sets: Sequence[PairSet], target: Path) -> dict[str, Any]:
     }
 
 
+def _views(sets: Sequence[PairSet]) -> list[Path]:
+    return [absolute(view) for pairs in sets for files in pairs.pairs for view in (files.left, files.right)]
+
+
 def _maps(pairs: PairSet) -> dict[str, list[str]]:
     """Return the files with the disparities of a test set, relative to the root; empty if there are none."""
     root = os.path.expanduser(pairs.root)
@@ -309,9 +324,9 @@ class _MadeSources(Sources):
         made: Functions, one per pair, that yield the images without computing them.
     """
 
-    made: tuple[Callable[[], Iterator[Source]], ...] = ()
+    made: tuple[Callable[[], Iterator[ImageToStore]], ...] = ()
 
-    def stills(self) -> Iterator[Source]:
+    def stills(self) -> Iterator[ImageToStore]:
         for images in self.made:
             yield from images()
 

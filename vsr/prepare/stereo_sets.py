@@ -2,21 +2,25 @@
 
 import logging
 import os
+import re
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from vsr.data.files.images import existing
+from vsr.data.files.folders import is_litter
 from vsr.data.files.name_lists import read_image_list
 from vsr.data.files.names import pick
-from vsr.prepare.stereo_files import KITTI, find_kitti, find_marked
+from vsr.data.files.roots import absolute, existing
+from vsr.prepare.stereo_files import KITTI, find_kitti, find_marked, subfolders, without_wrapping
 from vsr.prepare.stereo_patches import PairSet, make_patches, make_test_set
+from vsr.utils.archives import safe_unpack
 
 log = logging.getLogger(__name__)
 
 FLICKR = {"train": ("Train", 800), "val": ("Validation", 112), "test": ("Test", 112)}  # folder, number of pairs
 TEST_NAMES = {"middlebury": "Middlebury", "kitti2012": "KITTI2012", "kitti2015": "KITTI2015"}
 PUBLISHED = {2: 298143, 4: 49020}  # number of patches from Middlebury's 60 and Flickr1024's 800 pairs, by scale
+_NOT_UNPACKED = "the archives are complete; their content is only listed after unpacking"
 
 
 def prepare_flickr1024(
@@ -35,7 +39,7 @@ def prepare_flickr1024(
     All images are checked before anything is written.
 
     Args:
-        root: The folder with Train, Validation and Test, which contain NNNN_L.png and NNNN_R.png.
+        root: The folder with Train, Validation and Test, which contain NNNN_L.png and NNNN_R.png; or its archive.
         output: Output folder.
         middlebury: Middlebury's training pairs, which are halved; their patches come first, as in iPASSR.
         scales: Scales of the patches.
@@ -50,8 +54,12 @@ def prepare_flickr1024(
             ``make_test_set``.
         OSError: The disk is full.
     """
-    top = existing(root, "root")
-    there = {entry.name.lower(): entry for entry in top.iterdir() if entry.is_dir()} if top.is_dir() else {}
+    output = os.path.expanduser(output)
+    top = _unpacked(root, output, "root", named="flickr1024", dry_run=dry_run)
+    scenes = _unpacked(middlebury, output, "middlebury", dry_run=dry_run) if middlebury is not None else None
+    if top is None or (middlebury is not None and scenes is None):
+        return [_NOT_UNPACKED]
+    there = {name.lower(): top / name for name in subfolders(top)}
     chosen = list(parts) or [part for part, (name, _) in FLICKR.items() if name.lower() in there]
     missing = [FLICKR[part][0] for part in chosen if FLICKR[part][0].lower() not in there]
     if missing or not chosen:
@@ -67,8 +75,8 @@ def prepare_flickr1024(
         if len(sets[part].pairs) != published:
             log.warning("%s: has %d pairs, but %d were published", folder, len(sets[part].pairs), published)
     train = [sets["train"]] if "train" in sets else []
-    if middlebury is not None:
-        train.insert(0, PairSet(Path(middlebury), find_marked(middlebury, "middlebury"), halved=True))
+    if scenes is not None:
+        train.insert(0, PairSet(scenes, find_marked(scenes, "middlebury"), halved=True))
     how: dict[str, Any] = {"lmdb": lmdb, "workers": workers, "dry_run": dry_run}
     lines = []
     for scale in scales if train else ():
@@ -97,7 +105,7 @@ def prepare_stereo(
 
     Args:
         kind: A key of TEST_NAMES, or 'pairs' for any other pairs that ``find_marked`` finds.
-        root: Folder of the data set.
+        root: Folder or archive of the data set.
         output: Output folder.
         names_file: A text file with the pairs to use, one per line; None: all.
         name: Name of the test set; None: that in TEST_NAMES, or the root's.
@@ -118,19 +126,51 @@ def prepare_stereo(
         raise ValueError("scale: expected none for a test set, which has lr_x2 and lr_x4. Remove it, or add train.")
     if name is not None and (not name.strip(".") or os.path.basename(name) != name):
         raise ValueError(f"name: expected the name of a folder, got '{name}'.")
+    output = os.path.expanduser(output)
+    folder = _unpacked(root, output, "root", dry_run=dry_run)
+    if folder is None:
+        return [_NOT_UNPACKED]
     if kind in KITTI:
-        found = find_kitti(root, kind, names_file)
+        found = find_kitti(folder, kind, names_file)
     else:
-        found = find_marked(root)
+        found = find_marked(folder)
         if names_file is not None:
             by_name = {files.name: files for files in found}
             listed = read_image_list(names_file, by_name, argument="list")
             found = [by_name[name] for name in pick(listed, by_name, f"list {names_file}")]
-    pairs = PairSet(Path(root), found, halved=train and kind == "middlebury")
+    pairs = PairSet(folder, found, halved=train and kind == "middlebury")
     how: dict[str, Any] = {"lmdb": lmdb, "workers": workers, "dry_run": dry_run}
     if train:
         return [
             make_patches([pairs], Path(output) / f"patches_x{scale}", scale=scale, **how) for scale in scales or (4,)
         ]
-    name = name or TEST_NAMES.get(kind) or Path(os.path.abspath(root)).name
+    name = name or TEST_NAMES.get(kind) or _without_suffix(absolute(root))
     return [make_test_set(pairs, Path(output) / "test" / name, **how)]
+
+
+def _unpacked(source: str, output: str, argument: str, *, named: str = "", dry_run: bool) -> Path | None:
+    """Return the folder of a data set; archives are unpacked into OUTPUT/unpacked. None: a dry run would unpack.
+
+    ``source`` is a folder with the data, an archive, a folder that holds only archives (Middlebury has one for each
+    scene), or a folder without Train, Validation or Test that has an archive whose name starts with ``named``.
+    """
+    path = existing(source, argument)
+    archives = [path]
+    if path.is_dir():
+        entries = sorted(entry for entry in path.iterdir() if entry.name[0] != "." and not is_litter(entry.name))
+        archives = [
+            entry for entry in entries if entry.suffix.lower() == ".zip" and entry.name.lower().startswith(named)
+        ]
+        has_parts = {name.lower() for name, _ in FLICKR.values()} & {entry.name.lower() for entry in entries}
+        if not archives or (has_parts if named else len(archives) < len(entries)):
+            return without_wrapping(path) if named else path
+    elif path.suffix.lower() in (".rar", ".7z"):
+        raise ValueError(f"{argument}: expected a folder, or a zip or tar archive, got '{source}'. Unpack it first.")
+    folder = absolute(output) / "unpacked" / _without_suffix(path)
+    for archive in archives:
+        safe_unpack(archive, folder, dry_run=dry_run)
+    return without_wrapping(folder) if folder.is_dir() else None
+
+
+def _without_suffix(path: Path) -> str:
+    return re.sub(r"(\.tar)?\.\w+$", "", path.name) if path.is_file() else path.name

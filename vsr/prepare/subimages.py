@@ -21,7 +21,7 @@ from vsr.data.augment import Region
 from vsr.data.files.images import DiskStorage, existing, stem
 from vsr.data.files.names import check_template, first_duplicate
 from vsr.media.images import image_size, read_image
-from vsr.prepare.jobs import run_jobs, target_folder, write_once
+from vsr.prepare.jobs import RECIPE, run_jobs, target_folder, write_once
 from vsr.prepare.lmdb_sources import CutSources
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.utils.files import way_to
@@ -48,9 +48,9 @@ class Grid:
     thresh_size: int = 0
 
     def __post_init__(self) -> None:
-        for name, least in (("crop_size", 1), ("step", 1), ("thresh_size", 0)):
-            if getattr(self, name) < least:
-                raise ValueError(f"{name}: expected {least} or more, got {getattr(self, name)}.")
+        for name, value in asdict(self).items():
+            if value < (least := 0 if name == "thresh_size" else 1):
+                raise ValueError(f"{name}: expected {least} or more, got {value}.")
         if self.step > self.crop_size:
             raise ValueError(
                 f"step: expected {self.crop_size} (crop_size) or less, got {self.step}. "
@@ -136,11 +136,11 @@ def plan_cuts(images: Mapping[str, Sequence[Path]], grid: Grid) -> list[list[Cut
 
 def _check_scales(grid: Grid, scales: Sequence[int]) -> None:
     for scale in scales:
-        for name in ("crop_size", "step"):
-            if getattr(grid, name) % scale:
+        for name, value in (("crop_size", grid.crop_size), ("step", grid.step)):
+            if value % scale:
                 raise ValueError(
-                    f"{name}: expected a multiple of the scale {scale}, got {getattr(grid, name)}. "
-                    f"Use {-(-getattr(grid, name) // math.lcm(*scales)) * math.lcm(*scales)}."
+                    f"{name}: expected a multiple of the scale {scale}, got {value}. "
+                    f"Use {-(-value // math.lcm(*scales)) * math.lcm(*scales)}."
                 )
 
 
@@ -193,7 +193,8 @@ def extract_subimages(
     if filename_tmpl is not None:
         check_template(filename_tmpl)
     folders = [existing(root, "root") for root in roots]
-    found = [_images(folder) for folder in folders]
+    places = [Path(os.path.expanduser(target)) for target in targets or [f"{folder}_sub" for folder in folders]]
+    found = [_images(folder, places) for folder in folders]
     ends = {name[-2:] for name in found[0]}
     mark = ends.pop() if len(roots) == 1 and len(ends) == 1 and ends <= {"x2", "x3", "x4", "x8"} else ""
     images = {name.removesuffix(mark): [path] for name, path in found[0].items()}  # as in BasicSR, 0001x4 becomes 0001
@@ -212,14 +213,14 @@ def extract_subimages(
             images[name].append(others[file])
     if len(set(folders)) < len(folders):
         raise ValueError(f"root: expected different folders, got {', '.join(map(str, folders))}.")
-    places = [Path(target) for target in targets or [f"{folder}_sub" for folder in folders]]
     outputs = [Output(*output) for output in zip(plan_cuts(images, grid), places, folders, strict=True)]
     return write_cuts(outputs, grid, lmdb=lmdb, workers=workers, dry_run=dry_run)
 
 
-def _images(root: Path) -> dict[str, Path]:
-    """Return the images in a folder, by their relative paths without suffix."""
-    names = DiskStorage().images(str(root), "root")
+def _images(root: Path, targets: Sequence[Path]) -> dict[str, Path]:
+    """Return the images in a folder, by their relative paths without suffix; not the parts in a target inside it."""
+    inside = tuple(f"{way_to(target, root)}/" for target in targets if (target / RECIPE).is_file())
+    names = [name for name in DiskStorage().images(str(root), "root") if not name.startswith(inside)]
     if twice := first_duplicate(names):
         raise ValueError(f"{root}: expected one image for each name, got {twice}. Remove one of them.")
     return {stem(name): root / name for name in names}
@@ -297,7 +298,8 @@ def write_cuts(
     with contextlib.ExitStack() as stack:  # lock all folders before writing to the first
         for output in outputs:
             recipe = {"made_of": way_to(output.source, output.target), **settings}
-            folder = stack.enter_context(target_folder(output.target, recipe, dry_run=dry_run))
+            files = [cut.path for cut in output.cuts]
+            folder = stack.enter_context(target_folder(output.target, recipe, sources=files, dry_run=dry_run))
             jobs += [(cut, folder) for cut in output.cuts]
         if not dry_run:
             run_jobs(write_parts, jobs, workers=workers, what="cutting")

@@ -17,11 +17,12 @@ from itertools import groupby
 from pathlib import Path
 
 from vsr.data.files.images import existing
+from vsr.data.files.roots import absolute
 from vsr.data.sets.vimeo90k import FRAMES
 from vsr.data.sets.vimeo90k_lr import LR, check_kind, lmdb_of_lr
 from vsr.data.sets.vimeo90k_lr import reduced as reduced
 from vsr.media.images import image_size, read_image
-from vsr.prepare.downloads import Archive, fetch_archives
+from vsr.prepare.downloads import Archive, fetch_archives, refuse_file_as_root
 from vsr.prepare.jobs import run_jobs, safe_unpack, target_folder
 from vsr.prepare.lmdb_writer import Recipe
 from vsr.prepare.outputs import lmdb_of, quoted, write_image_once, write_lines
@@ -84,7 +85,7 @@ class VimeoOptions:
     @property
     def folder(self) -> Path:
         """The output folder."""
-        return Path(os.path.abspath(os.path.expanduser(self.output or os.path.join(self.root, "prepared"))))
+        return absolute(self.output or os.path.join(self.root, "prepared"))
 
 
 @dataclass(frozen=True)
@@ -116,7 +117,8 @@ def prepare_vimeo90k(options: VimeoOptions, *, workers: int, dry_run: bool = Fal
         ValueError: Frames are missing, the archive is damaged or unsafe, or the output folder has other content.
         OSError: The download failed, or the disk is full or read-only.
     """
-    root = Path(os.path.abspath(os.path.expanduser(options.root)))
+    root = absolute(options.root)
+    refuse_file_as_root(root)
     recipe = {"data": "Vimeo-90K", "root": way_to(root, options.folder), "scale": options.scale}
     with target_folder(options.folder, recipe, dry_run=True) as folder:
         if options.download and dry_run and not (root / ARCHIVE.file).is_file():
@@ -124,8 +126,7 @@ def prepare_vimeo90k(options: VimeoOptions, *, workers: int, dry_run: bool = Fal
             return Vimeo(folder, folder / "unpacked", {}, options.scale)
         if options.download:
             fetch_archives([ARCHIVE], root, server="csail", page=PAGE)
-        if not existing(str(root), "root").is_dir():
-            raise ValueError(f"root: expected a folder, got the file '{root}'.")
+        existing(str(root), "root")
         _sequences(root, folder, dry_run=True)  # the data must exist before anything is written
     with target_folder(options.folder, recipe, dry_run=dry_run) as folder:
         sequences = _sequences(root, folder, dry_run=dry_run)

@@ -59,12 +59,12 @@ def test_reds4_is_left_out_by_default(reds: Path) -> None:
 
 
 @pytest.mark.parametrize("digits", [2, 5])
-def test_clips_are_known_by_their_number_whatever_its_digits(write_clip: Any, digits: int) -> None:
+def test_clips_with_other_numbers_of_digits_are_not_those_of_reds(write_clip: Any, digits: int) -> None:
     for number in (0, 4, 11):
         root = write_clip("gt", f"{number:0{digits}d}", count=7, names=[f"frame{i}" for i in range(7)])
     dataset = build("REDSDataset", dataroot_gt=str(root))
-    assert dataset.clip_names == [f"{4:0{digits}d}"]
-    assert len(dataset) == 7
+    assert dataset.clip_names == [f"{number:0{digits}d}" for number in (0, 4, 11)]
+    assert len(dataset) == 21
 
 
 def test_flat_and_nested_folders_give_the_same_samples(reds: Path) -> None:

@@ -50,7 +50,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def beside(root: str) -> str:
     """Return the default name of a root's LMDB."""
-    root = root.rstrip("/")
+    root = root.rstrip("/" + os.sep)
+    if os.path.basename(root) in (os.curdir, os.pardir):
+        root = os.path.abspath(root)
     return (os.path.splitext(root)[0] if os.path.isfile(root) else root) + ".lmdb"
 
 

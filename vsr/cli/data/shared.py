@@ -24,7 +24,7 @@ def add_work(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--workers",
         type=_count,
-        default=len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1,
+        default=len(os.sched_getaffinity(0)) if sys.platform == "linux" else os.cpu_count() or 1,
         help="parallel processes; 0: work in this process (default: one per core, %(default)s)",
     )
     parser.add_argument("--dry_run", "--dry-run", action="store_true", help="print the plan, write nothing")

@@ -3,6 +3,7 @@
 import configparser
 import json
 import logging
+import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -160,8 +161,11 @@ class _Reader:
         train |= {"dataroot_lq": f"{root}/train_blur_bicubic", "dataroot_lq_sharp": f"{root}/train_sharp_bicubic"}
         if self.get("training", "flow_loss_weight", float) > 0:
             train["dataroot_flow"] = f"{root}/train_flow_bicubic"
-        val = {"type": "FMANetTestDataset", "dataroot_gt": f"{root}/val_sharp", "padding": "drop"}
-        val |= {"dataroot_lq": f"{root}/val_blur_bicubic", "gt_frames": "all" if stage == 1 else "centre"}
+        there = [os.path.isdir(os.path.expanduser(f"{root}/{split}_sharp")) for split in ("train", "val")]
+        split = "train" if there == [True, False] else "val"  # `vsr data prepare reds` leaves REDS4 in train
+        log.info("%s: the clips of REDS4 are read from %s/%s_sharp", mark, root, split)
+        val = {"type": "FMANetTestDataset", "dataroot_gt": f"{root}/{split}_sharp", "padding": "drop"}
+        val |= {"dataroot_lq": f"{root}/{split}_blur_bicubic", "gt_frames": "all" if stage == 1 else "centre"}
         loading = {
             "gt_size": self.get("training", "patch_size", int),
             "batch_size_per_gpu": self.get("training", "batch_size", int),

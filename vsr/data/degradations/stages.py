@@ -199,9 +199,8 @@ class Shuffle(Stage):
             raise ValueError(f"groups: expected two lists of stages or more, got {len(groups)}.")
         self.groups: list[list[Stage]] = [[DEGRADATIONS.build(stage) for stage in group] for group in groups]
         stages = [stage for group in self.groups for stage in group]
-        self.of_clip, self.of_lines = (
-            any(getattr(stage, name) for stage in stages) for name in ("of_clip", "of_lines")
-        )
+        self.of_clip = any(stage.of_clip for stage in stages)
+        self.of_lines = any(stage.of_lines for stage in stages)
         for stage in stages:
             if isinstance(stage, FrameAverage | USM | Shuffle) or (vary and stage.of_clip):
                 raise ValueError(f"groups: expected stages of single frames, got {type(stage).__name__}.")

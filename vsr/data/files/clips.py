@@ -1,19 +1,31 @@
 """Find the clips and frames selected by the options, and pair GT with LQ."""
 
+import logging
 import os
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
-from pathlib import Path
 from typing import Any
 
 import numpy as np
 
 from vsr.data.files.images import Clip, RootPair, Roots, existing, open_storage, pair_roots, stem
-from vsr.data.files.names import check_template, first_duplicate, gaps, pick, read_clip_list, same_names, template_hint
+from vsr.data.files.names import (
+    check_template,
+    first_duplicate,
+    gaps,
+    log_left_out,
+    pick,
+    read_clip_list,
+    same_names,
+    template_hint,
+)
 from vsr.data.files.pairs import Pair, PairReader
 from vsr.data.files.short_clips import require_frames, require_used
 from vsr.data.files.spelling import keyed_as, spelled_as
 from vsr.data.files.video_cache import frames_of_video, list_frames, reserve_videos
+from vsr.utils.text import and_more
+
+log = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True)
@@ -114,6 +126,7 @@ class ClipSet:
             folders = [roots.gt or roots.lq for roots in self.roots]
             counts = read_clip_list(meta_info_file, self._known(gt or lq), roots=folders)
         if partition is not None:
+            log_left_out("val_partition", gt or lq, list(filter(partition, gt or lq)), "clips")
             gt, lq, counts = ({n: names[n] for n in names if partition(n)} for names in (gt, lq, counts))  # type: ignore[assignment]
             if not gt and not lq:
                 raise ValueError(
@@ -125,10 +138,12 @@ class ClipSet:
         if gt and lq:
             chosen = set(names) if counts or clips or exclude_clips else set(lq)  # only selected clips must match
             same_names(names, chosen & set(lq), "clips")
-        self.videos: dict[Path, Path] = {}
+        self.videos = self.reader.videos
         self._look_ahead(names, gt, lq, counts, frames)
         self.clips = [self._paired(name, gt.get(name), lq.get(name), counts.get(name), frames) for name in names]
         self._count()
+        if cut := [name for name in names if 0 < (counts.get(name) or 0) < len((lq.get(name) or gt[name]).files)]:
+            log.info("meta_info_file %s: lists only the first frames of the clips %s", meta_info_file, and_more(cut))
 
     def _look_ahead(
         self,
@@ -201,7 +216,8 @@ class ClipSet:
         found = set()
         for clip in self.clips:
             files = (clip.lq or clip.main).files
-            found |= {clip.key(files.index(after)) for _, after, _ in gaps(files)}
+            resumed = {after for _, after, _ in gaps(files)}
+            found |= {clip.key(position) for position, file in enumerate(files) if file in resumed}
         return found
 
     def preload(self, *, with_gt: bool) -> None:
@@ -281,7 +297,8 @@ class ClipSet:
         own = stem(lq.files[min(self._single_gt, len(lq.files) - 1)])
         if own != self._tmpl.format(stem(gt.files[0])):
             raise ValueError(
-                f"clip '{name}': expected all frames of GT or the one of {own}, got {gt.files[0]} in {gt.folder}. "
+                f"clip '{name}': expected all frames of GT or the one of {own}, got {gt.files[0]} in "
+                f"{self.reader.shown(gt.folder)}. "
                 "Complete the folder."
             )
         return replace(gt, files=gt.files * len(lq.files))
@@ -291,8 +308,9 @@ class ClipSet:
         if gt.numbered or lq.numbered:  # frames of a video have no names
             if len(gt.files) != len(lq.files):
                 raise ValueError(
-                    f"clip '{name}': expected as many frames in LQ as in GT, got {len(lq.files)} in {lq.folder} "
-                    f"and {len(gt.files)} in {gt.folder}. Complete the shorter one."
+                    f"clip '{name}': expected as many frames in LQ as in GT, got {len(lq.files)} in "
+                    f"{self.reader.shown(lq.folder)} and {len(gt.files)} in {self.reader.shown(gt.folder)}. "
+                    "Complete the shorter one, or cut both to the same frames."
                 )
             return lq
         if gt.files == lq.files and self._tmpl == "{}":
@@ -340,8 +358,12 @@ def _selected(
     chosen, names = set(known), dict.fromkeys(known)  # the dict keeps the order for messages
     if listed:
         chosen &= set(pick(list(listed), names, f"meta_info_file {meta_info_file}"))
+        log_left_out(f"meta_info_file {meta_info_file}", known, chosen, "clips")
     if clips is not None:
-        chosen &= set(pick(clips, names, "clips"))
+        asked = pick(clips, names, "clips")
+        if unlisted := [name for name in asked if name not in chosen]:
+            log.warning("clips: %s are left out, as they are not in %s", and_more(unlisted), meta_info_file)
+        chosen &= set(asked)
     if exclude is not None:
         chosen -= set(pick(exclude, names, "exclude_clips"))
     if not chosen:

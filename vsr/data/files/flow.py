@@ -5,7 +5,6 @@ pixels. In memory it is (2, h, w). It always points from the centre to the neigh
 centre(p) = neighbour(p + flow(p)), as in ``vsr.ops.warp.flow_warp``.
 """
 
-import os
 import re
 import zipfile
 from collections.abc import Sequence
@@ -15,6 +14,7 @@ from pathlib import Path
 import numpy as np
 
 from vsr.data.augment import Flow
+from vsr.data.files.roots import absolute
 from vsr.media.optical_flow import MIN_SIDE as MIN_SIDE
 from vsr.media.optical_flow import PRESETS as PRESETS
 from vsr.media.optical_flow import check_frames as check_frames
@@ -57,7 +57,7 @@ def default_flow_root(root: str | Path) -> Path:
     For REDS's folders it is where FMA-Net expects them: .../train_sharp_bicubic/X4 -> .../train_flow_bicubic/X4, also
     in nested folders (.../train_sharp_bicubic/train/train_sharp_bicubic/X4). For any other root it is ROOT_flow.
     """
-    path = Path(os.path.abspath(os.path.expanduser(root)))
+    path = absolute(root)
     named = [part for part in path.parts if _REDS.fullmatch(part)]
     if not named:
         return path.with_name(f"{path.name.removesuffix('.lmdb')}_flow")

@@ -12,6 +12,7 @@ from pathlib import Path
 
 from vsr.media.images import IMAGE_SUFFIXES, MORE_IMAGE_SUFFIXES, UNREAD_IMAGE_SUFFIXES, VIDEO_SUFFIXES
 from vsr.utils.drives import missing_part, read_again
+from vsr.utils.text import some
 
 log = logging.getLogger(__name__)
 
@@ -50,15 +51,19 @@ class Skipped:
         folders: Unreadable folders and links, with the reason.
         system: Names of skipped ``SYSTEM_FOLDERS``.
         kinds: Number of unused pictures and videos by suffix.
+        below: Subfolders of clips, which are not searched.
+        videos: Videos among images, for a data set of images.
     """
 
     root: Path
     folders: dict[str, str] = field(default_factory=dict)
     system: Counter[str] = field(default_factory=Counter)
     kinds: Counter[str] = field(default_factory=Counter)
+    below: list[Path] = field(default_factory=list)
+    videos: list[str] = field(default_factory=list)
 
     def clear(self) -> None:
-        for found in (self.folders, self.system, self.kinds):
+        for found in (self.folders, self.system, self.kinds, self.below, self.videos):
             found.clear()
 
     def lines(self) -> list[str]:
@@ -76,6 +81,13 @@ class Skipped:
                 f"skipped {_of_kinds(others)}, because there are files with the usual suffixes. To use them, too, give "
                 "them the suffix of the others: vsr detects the format from the content"
             )
+        if self.below:
+            lines.append(
+                f"skipped {_count(len(self.below), 'folder')} inside clips: {some(self.below, _NAMED)}. To use them as "
+                "clips, move away the images beside them"
+            )
+        if self.videos:
+            lines.append(f"skipped {_count(len(self.videos), 'video')}, as images are expected: {some(self.videos)}")
         return lines
 
     def reasons(self) -> str:
@@ -112,6 +124,12 @@ def is_litter(name: str) -> bool:
     """Return whether a file or folder was created by the system, as happens even in new folders."""
     lower = name.lower()
     return lower in SYSTEM_FOLDERS or lower in (".ds_store", "thumbs.db", "desktop.ini") or name.startswith("._")
+
+
+def unpack_hint(path: str | Path) -> str:
+    """Return the end of an error about a file where a folder is expected, if it is an archive; else ''."""
+    archive = _suffix(str(path)) in (".zip", ".tar", ".gz", ".tgz", ".bz2", ".xz", ".rar", ".7z")
+    return " Unpack the archive, and name its folder." if archive else ""
 
 
 def kind_of(path: str | Path) -> str:
@@ -189,6 +207,8 @@ def _walk(
         if not listing.images or not above or descend_below_images:
             below = (*above, listing.identity)
             pending += [(folder / name, below) for name in reversed(listing.folders)]
+        else:
+            skipped.below += [folder / name for name in listing.folders]
 
 
 class _Listing:
@@ -233,9 +253,9 @@ class _Listing:
     def _drop_twins(self) -> None:
         """Drop images with a rarer suffix if one with a usual suffix has the same name, such as masks."""
         usual = {os.path.splitext(name)[0] for name in self.images if _suffix(name) in _USUAL}
-        twins = [n for n in self.images if _suffix(n) not in _USUAL and os.path.splitext(n)[0] in usual]
+        twins = {n for n in self.images if _suffix(n) not in _USUAL and os.path.splitext(n)[0] in usual}
         self.others.update(map(_suffix, twins))
-        self.images = [name for name in self.images if name not in set(twins)]
+        self.images = [name for name in self.images if name not in twins]
 
 
 def _suffix(name: str) -> str:

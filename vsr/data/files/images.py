@@ -1,50 +1,31 @@
 """Find clips and images below a root, and read them, whole or in part."""
 
-import difflib
 import logging
 import os
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple, Protocol, TypeAlias
 
 from vsr.data.augment import Region
-from vsr.data.files.folders import Skipped, kind_of
+from vsr.data.files.folders import Skipped, kind_of, unpack_hint
 from vsr.data.files.folders import walk as walk
+from vsr.data.files.roots import Clip as Clip
+from vsr.data.files.roots import absolute
+from vsr.data.files.roots import existing as existing
+from vsr.data.files.roots import holds_lmdb as holds_lmdb
+from vsr.data.files.roots import in_order as in_order
+from vsr.data.files.roots import named_clips as named_clips
+from vsr.data.files.roots import stem as stem
 from vsr.data.files.video_cache import read_cached
 from vsr.data.worker_status import note_file
-from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES, Frame, image_size, natural_key, read_image
+from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES, Frame, image_size, read_image
 from vsr.registry import suggest
 from vsr.utils.drives import read_again
 
 log = logging.getLogger(__name__)
 
 Roots: TypeAlias = str | list[str]  # one or several folders or LMDBs of a data set
-
-
-@dataclass(frozen=True)
-class Clip:
-    """A named sequence of frames: a folder of images, or a video file that is not decoded yet.
-
-    Args:
-        name: Path of the folder relative to the root, or the video's without suffix.
-        folder: Folder of the images, or the video file itself.
-        files: Names of the images in natural order; empty for a video.
-        numbered: Whether vsr has numbered the frames of a decoded video; otherwise the names are the user's.
-    """
-
-    name: str
-    folder: Path
-    files: tuple[str, ...] = ()
-    numbered: bool = False
-
-    @property
-    def is_video(self) -> bool:
-        return not self.files
-
-    def path(self, index: int) -> str:
-        return os.path.join(self.folder, self.files[index])
 
 
 class Storage(Protocol):
@@ -98,7 +79,9 @@ class DiskStorage:
         path = _folder_or_file(root, argument)
         if path.is_file():
             if kind_of(path) != "video":
-                raise ValueError(f"{argument}: expected a folder or a video file, got the file '{root}'.")
+                raise ValueError(
+                    f"{argument}: expected a folder or a video file, got the file '{root}'.{unpack_hint(root)}"
+                )
             return {path.stem: Clip(path.stem, path)}
         found: dict[str, Clip] = {}
         skipped = Skipped(path)
@@ -124,11 +107,12 @@ class DiskStorage:
     def images(self, root: str, argument: str) -> list[str]:
         path = _folder_or_file(root, argument)
         if path.is_file():
-            raise ValueError(f"{argument}: expected a folder of images, got the file '{root}'.")
+            raise ValueError(f"{argument}: expected a folder of images, got the file '{root}'.{unpack_hint(root)}")
         skipped, found = Skipped(path), []
-        for folder, names, _ in walk(path, skipped=skipped):
+        for folder, names, videos in walk(path, skipped=skipped):
             below = "" if folder == path else f"{folder.relative_to(path).as_posix()}/"
             found += [below + name for name in names]
+            skipped.videos += [below + name for name in videos]
         if not found:
             raise ValueError(
                 f"{argument}: expected images ({' '.join(IMAGE_SUFFIXES)}) in '{root}', got none.{skipped.reasons()} "
@@ -168,7 +152,7 @@ class RootStorage:
 
     def is_lmdb(self, root: str) -> bool:
         """Return whether a root is an LMDB, or an incomplete one, judged by its name and the option."""
-        path = Path(os.path.abspath(os.path.expanduser(root)))
+        path = absolute(root)
         return holds_lmdb(path) or (self._expects_lmdb and path.suffix == ".lmdb")
 
     def clips(self, root: str, argument: str) -> dict[str, Clip]:
@@ -295,59 +279,6 @@ def list_roots(roots: Roots) -> Sequence[str]:
     return [roots] if isinstance(roots, str | os.PathLike) else roots
 
 
-def named_clips(found: Mapping[str, Clip], path: Path, argument: str) -> dict[str, Clip]:
-    """Return clips in natural order of their names; images directly in the root, '.', are one clip with its name.
-
-    Raises:
-        ValueError: There are images both in the root and in its subfolders.
-    """
-    itself = found.get(".")
-    if itself is None:
-        return {name: found[name] for name in sorted(found, key=natural_key)}
-    if len(found) > 1:
-        other = next(name for name in found if name != ".")
-        raise ValueError(
-            f"{argument}: expected either images or clips in '{path}', got both: {itself.files[0]} and {other}. "
-            "Move one of them to another folder."
-        )
-    name = path.resolve().name.removesuffix(".lmdb")
-    return {name: Clip(name, path, itself.files)}
-
-
-def existing(root: str, argument: str) -> Path:
-    """Return the absolute path of a root; raise FileNotFoundError with the option's name if it does not exist."""
-    path = Path(os.path.abspath(os.path.expanduser(root)))
-    try:
-        os.stat(path)
-        return path
-    except (FileNotFoundError, NotADirectoryError):
-        near = _names_in(path.parent)
-    except OSError as error:  # missing permission, unavailable drive, too long name
-        raise type(error)(
-            f"{argument}: expected a readable file or folder, got '{root}': {error.strerror}. "
-            "Check the permissions of its parent folders, and that its drive is mounted."
-        ) from error
-    close = difflib.get_close_matches(path.name, near or [], n=1)
-    hint = f" Did you mean '{Path(root).parent / close[0]}'?" if close else ""
-    raise FileNotFoundError(
-        f"{argument}: expected an existing file or folder, got '{root}' (looked in {path.parent}, "
-        f"which {'does not exist either' if near is None else 'exists'}).{hint}"
-    )
-
-
-def holds_lmdb(folder: str | Path) -> bool:
-    """Return whether a folder is an LMDB; False if it cannot be accessed."""
-    return os.path.isfile(os.path.join(folder, "data.mdb"))  # Path.is_file would raise a bare PermissionError
-
-
-def _names_in(folder: Path) -> list[str] | None:
-    """Return the names in a folder, empty if it cannot be listed; None if it does not exist."""
-    try:
-        return os.listdir(folder)
-    except OSError:
-        return [] if folder.is_dir() else None
-
-
 def _folder_or_file(root: str, argument: str) -> Path:
     """Return the path of a root with image files; raise ValueError if it is an LMDB."""
     path = existing(root, argument)
@@ -356,19 +287,3 @@ def _folder_or_file(root: str, argument: str) -> Path:
             f"{argument}: expected a folder of image files, got the LMDB '{root}'. Set io_backend: {{type: lmdb}}."
         )
     return path
-
-
-def stem(file: str) -> str:
-    """Return a path without its suffix."""
-    return os.path.splitext(file)[0]
-
-
-_DIGITS = bytes(48 if 48 <= byte < 58 else 97 for byte in range(256))  # maps digits to 0, all else to a
-
-
-def in_order(names: list[str]) -> tuple[str, ...]:
-    """Sort names in natural order: 2 before 10."""
-    # fast path for the common case: digits at the same places in all names, 00000000.png, 000001/hr0.png ...
-    if len({os.fsencode(name).translate(_DIGITS) for name in names}) == 1:
-        return tuple(sorted(names))
-    return tuple(sorted(names, key=natural_key))

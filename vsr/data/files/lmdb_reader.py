@@ -24,9 +24,9 @@ import lmdb
 import numpy as np
 
 from vsr.data.augment import Region
-from vsr.data.files.images import Clip, existing, holds_lmdb, in_order, named_clips, stem
 from vsr.data.files.lmdb_encodings import Picture
 from vsr.data.files.plain_pickle import read_plain_pickle
+from vsr.data.files.roots import Clip, existing, holds_lmdb, in_order, named_clips, stem
 from vsr.data.worker_status import note_file
 from vsr.media.images import Array, Frame
 from vsr.utils.drives import read_again

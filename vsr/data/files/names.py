@@ -1,6 +1,7 @@
 """Rules for names of clips and images: selecting by name, matching GT with LQ, finding gaps in numbered frames."""
 
 import difflib
+import logging
 import os
 import re
 from collections.abc import Collection, Sequence
@@ -11,7 +12,10 @@ from vsr.data.files.images import stem
 from vsr.data.files.name_lists import match_names
 from vsr.data.files.name_lists import read_clip_list as read_clip_list
 from vsr.data.files.name_lists import read_image_list as read_image_list
-from vsr.utils.text import some
+from vsr.utils.pasted import pasted_hint
+from vsr.utils.text import and_more, some
+
+log = logging.getLogger(__name__)
 
 _NUMBER = re.compile(r"(.*?)(\d+)(\D*)")  # the last number of a name, with or without leading zeros
 
@@ -31,8 +35,16 @@ def pick(names: Sequence[str], known: Collection[str], argument: str) -> list[st
             hint = f" Did you mean '{close[0]}'?" if close else ""
             raise ValueError(
                 f"{argument}: expected a name in the data set, got '{name}'.{hint} Known: {some(known, 10)}."
+                + pasted_hint(str(name))
             )
     return names
+
+
+def log_left_out(option: str, known: Collection[str], used: Collection[str], what: str) -> None:
+    """Log the clips or images that exist, but that an option leaves out."""
+    chosen = set(used)
+    if others := [name for name in known if name not in chosen]:
+        log.info("%s: leaves out %d of %d %s: %s", option, len(others), len(known), what, and_more(others))
 
 
 def same_names(wanted: Sequence[str], found: Collection[str], what: str, hint: str = "") -> None:

@@ -5,6 +5,7 @@ import os
 from collections import OrderedDict
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import NamedTuple
 
 import numpy as np
@@ -62,10 +63,18 @@ class PairReader:
                 raise ValueError(f"{name}: expected 1 or more, got {value}.")
         self.storage, self.scale, self.gt_downscale = storage, scale, gt_downscale
         self.exact = exact
+        self.videos: dict[Path, Path] = {}  # the video file of each folder with decoded frames
         self._cached: dict[tuple[str, str], Planes] = {}
         self._recent: dict[str, OrderedDict[str, Planes]] = {kind: OrderedDict() for kind in ("raw", "gt", "lq")}
         self._part: tuple[str, Region, Planes] | None = None  # of the last GT file
         self._keep = {"raw": 1, "gt": max(1, keep), "lq": max(1, keep)}
+
+    def shown(self, path: str | Path | None) -> str:
+        """Return a file or folder for messages: a video and its frame instead of their place in the cache."""
+        place = Path(path or "")
+        if place.parent in self.videos:
+            return f"{self.videos[place.parent]}, frame {place.stem.lstrip('0') or 0}"
+        return str(self.videos.get(place, path))
 
     def pair(self, gt: str | None, lq: str | None) -> Pair:
         """Read the files' headers and return the pair with its size.
@@ -88,8 +97,8 @@ class PairReader:
         size = (height // self.scale, width // self.scale) if lq_size is None else lq_size
         if min(size) < 1:
             raise ValueError(
-                f"{gt}: expected at least {self.scale} pixels a side at scale {self.scale}, got {height}x{width}. "
-                "Remove it, or lower gt_downscale."
+                f"{self.shown(gt)}: expected at least {self.scale} pixels a side at scale {self.scale}, got "
+                f"{height}x{width}. Remove it, or lower gt_downscale."
             )
         pair = Pair(gt, lq, size)
         self._check_gt(pair, (height, width))
@@ -251,7 +260,7 @@ class PairReader:
     def _check_lq(self, pair: Pair, size: tuple[int, ...]) -> None:
         if size != pair.size:
             raise ValueError(
-                f"{pair.lq}: expected {_by(pair.size)} like the first frame of its clip, got {_by(size)}. "
+                f"{self.shown(pair.lq)}: expected {_by(pair.size)} like the first frame of its clip, got {_by(size)}. "
                 "The frames of a clip must have one size."
             )
 
@@ -266,8 +275,8 @@ class PairReader:
         if pair.lq is None:  # the LQ size comes from another frame
             advice = "The frames of a clip must have one size."
         raise ValueError(
-            f"{pair.gt}: expected a GT of {self.scale} x {_by(pair.size)} (scale x LQ), got {_by(size)}{reduced}. "
-            f"{advice}"
+            f"{self.shown(pair.gt)}: expected a GT of {self.scale} x {_by(pair.size)} (scale x LQ), got "
+            f"{_by(size)}{reduced}. {advice}"
         )
 
 

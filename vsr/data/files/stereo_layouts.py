@@ -88,11 +88,13 @@ def find_views(names: Sequence[str], official: Files, argument: str, root: str) 
     """
     counts: dict[str, int] = {}
     suffixes: dict[str, str] = {}  # each with an example
+    folders: dict[str, None] = {}
     sides = {official[0]: 1, official[1]: 2}
     for name in names:  # there may be a million
         folder, _, file = name.rpartition("/")
         view, _, ending = file.rpartition(".")
         side = sides.get(view)
+        folders[folder] = None
         if side is not None:
             counts[folder] = counts.get(folder, 0) | side
             suffixes.setdefault(f".{ending}", name)
@@ -116,6 +118,8 @@ def find_views(names: Sequence[str], official: Files, argument: str, root: str) 
             f"{argument}: expected both views in each folder of '{root}', got one alone in {len(single)} of "
             f"{len(counts)}: {some(lacking, _NAMED)}. Complete or remove them."
         )
+    if others := [folder or "." for folder in folders if folder not in counts]:
+        log.info("%s: ignored %d folders without %s and %s: %s", argument, len(others), *official, some(others, _NAMED))
     suffix = next(iter(suffixes))
     return Views(list(counts), same=(official[0] + suffix, official[1] + suffix))
 

@@ -19,7 +19,7 @@ from vsr.utils.signals import blocked, unblock
 
 # Signals that schedulers send to all processes of a job: workers ignore them, because the main process still needs
 # them.
-_SIGNALS = [getattr(signal, name) for name in ("SIGTERM", "SIGUSR1", "SIGHUP") if hasattr(signal, name)]
+_SIGNALS = [number for number in signal.Signals if number.name in ("SIGTERM", "SIGUSR1", "SIGHUP")]
 
 
 def start_method(asked: str | None) -> str:

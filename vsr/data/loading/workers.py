@@ -210,9 +210,9 @@ def _prepare(notes: activity.Activity, worker: int, *, die_with_parent: bool) ->
     cv2.setNumThreads(0)
     torch.set_num_threads(1)
     # Ctrl-C reaches all processes of a terminal, but the main one still needs batches.
-    for name in ("SIGINT", "SIGUSR1", "SIGHUP", "SIGBREAK"):
-        if hasattr(signal, name):
-            signal.signal(getattr(signal, name), signal.SIG_IGN)
+    for number in signal.Signals:
+        if number.name in ("SIGINT", "SIGUSR1", "SIGHUP", "SIGBREAK"):
+            signal.signal(number, signal.SIG_IGN)
     # A scheduler may signal all processes of a job at once; the main one needs batches to complete its step.
     if sys.platform != "win32":  # Windows terminates processes without a signal
         signal.signal(signal.SIGTERM, lambda *_: signal.alarm(LAST_SECONDS))

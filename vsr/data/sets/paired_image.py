@@ -15,7 +15,7 @@ from vsr.data.degradations.pipeline import Degradations, build_degradations
 from vsr.data.files.clips import check_crop, check_roots, check_seed
 from vsr.data.files.images import RootPair, existing, open_storage, pair_roots, stem
 from vsr.data.files.name_lists import match_names, read_image_list, read_pair_list
-from vsr.data.files.names import check_template, first_duplicate, pick, same_names, template_hint
+from vsr.data.files.names import check_template, first_duplicate, log_left_out, pick, same_names, template_hint
 from vsr.data.files.pairs import Pair, PairReader
 from vsr.data.files.spelling import keyed_as
 from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked
@@ -201,6 +201,7 @@ class PairedImageDataset(Dataset[Sample]):
             name, count = Counter(gt for gt, _ in pairs).most_common(1)[0]
             if count > 1 and not self.is_train:  # their results would have the same name
                 raise ValueError(f"{meta_info_file}: expected each GT image once in a test set, got '{name}' again.")
+            log_left_out(f"meta_info_file {meta_info_file}", found[0][0], [gt for gt, _ in pairs], "images")
             return [(0, gt, lq) for gt, lq in pairs]
         else:
             chosen = self._listed(meta_info_file, [gt or lq for gt, lq in found])
@@ -222,6 +223,7 @@ class PairedImageDataset(Dataset[Sample]):
             there = set(names)
             below = match_names([roots.below(name) for name in listed], there)
             chosen.append([name for name in dict.fromkeys(below) if name in there])
+            log_left_out(f"meta_info_file {meta_info_file}", names, chosen[-1], "images")
         return chosen
 
     def _images(self, root: str | None, argument: str) -> list[str]:

@@ -14,7 +14,7 @@ from vsr.data.files.clips import check_roots, check_seed
 from vsr.data.files.disparity import find_disparities, read_disparity
 from vsr.data.files.images import existing, open_storage
 from vsr.data.files.name_lists import read_image_list
-from vsr.data.files.names import pick, same_names
+from vsr.data.files.names import log_left_out, pick, same_names
 from vsr.data.files.pairs import Pair, PairReader
 from vsr.data.files.stereo_layouts import Views, find_views
 from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked
@@ -229,6 +229,7 @@ class PairedStereoImageDataset(Dataset[Sample]):
         if meta_info_file is not None:
             known = dict.fromkeys(self.keys)
             self.keys = pick(read_image_list(meta_info_file, known), known, f"meta_info_file {meta_info_file}")
+            log_left_out(f"meta_info_file {meta_info_file}", known, self.keys, "pairs")
         if len(found) == 2:
             chosen = set(self.keys)
             lq = found[1] if meta_info_file is None else [key for key in found[1] if key in chosen]

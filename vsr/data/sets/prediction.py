@@ -17,7 +17,7 @@ from torch.utils.data import Dataset
 from vsr.data.files.clips import check_seed, used_range
 from vsr.data.files.flow import dis_flow
 from vsr.data.files.images import Clip, existing, open_storage, stem
-from vsr.data.files.names import first_duplicate, gaps
+from vsr.data.files.names import first_duplicate, gaps, log_left_out
 from vsr.data.files.pairs import Pair, PairReader, require_memory
 from vsr.data.files.short_clips import listed, require_used
 from vsr.data.files.video_cache import frames_of_video, list_frames, reserve_videos
@@ -205,6 +205,7 @@ class _NextFrames(Dataset[Sample]):
         home = root.parent if place is root and root.name.removesuffix(".lmdb") in self.folders else root
         names = set(self._names(list(by_name), home, meta_info_file, place))
         chosen = {name: found[other] for name, other in by_name.items() if name in names}
+        log_left_out(f"partition {self.partition}", by_name, chosen, "clips")
         if not chosen:
             raise ValueError(
                 f"partition: expected clips of '{self.partition}' in '{place}', got none of its {len(found)}. "

@@ -1,11 +1,15 @@
 """REDS: 240 clips for training and 30 for validation, which BasicSR numbers from 240 to 269."""
 
+import logging
 from collections.abc import Mapping, Sequence
 from typing import Any, Literal
 
 from vsr.data.files.clips import ClipSet
 from vsr.data.sets.train_clips import TrainClips
 from vsr.registry import DATASETS
+from vsr.utils.text import and_more
+
+log = logging.getLogger(__name__)
 
 PARTITIONS = {"REDS4": (0, 11, 15, 20), "official": tuple(range(240, 270))}  # numbers of the validation clips
 
@@ -21,9 +25,10 @@ def partition(name: str | None, *, take: bool) -> dict[str, Any]:
     if name not in PARTITIONS:
         raise ValueError(f"val_partition: expected {', '.join(PARTITIONS)} or none, got {name!r}.")
 
+    clips = {f"{number:03d}" for number in PARTITIONS[name]}  # 000011 is a clip of another data set
+
     def kept(clip: str) -> bool:
-        digits = clip.rpartition("/")[2]
-        return (digits.isdigit() and int(digits) in PARTITIONS[name]) == take
+        return (clip.rpartition("/")[2] in clips) == take
 
     return {"depth": 1, "partition": kept}
 
@@ -79,7 +84,11 @@ class _REDS(TrainClips):
 
     def _clip_set(self, **arguments: Any) -> ClipSet:
         kept = partition(self.val_partition, take=self.test_mode)
-        return ClipSet(**arguments, **{"depth": 1, **kept})
+        found = ClipSet(**arguments, **{"depth": 1, **kept})
+        numbers = PARTITIONS[self.val_partition] if self.val_partition and not self.test_mode else ()
+        if alike := [clip.name for clip in found.clips if clip.name.isdecimal() and int(clip.name) in numbers]:
+            log.info("val_partition: trains on %s: the clips of REDS have three digits", and_more(alike))
+        return found
 
 
 @DATASETS.register

@@ -9,7 +9,7 @@ from torch.utils.data import Dataset
 
 from vsr.data.files.folders import Skipped, kind_of, walk
 from vsr.data.files.images import existing, in_order, open_storage, stem
-from vsr.data.files.names import first_duplicate, pick, read_image_list
+from vsr.data.files.names import first_duplicate, log_left_out, pick, read_image_list
 from vsr.data.files.pairs import Pair, PairReader
 from vsr.data.files.video_cache import frames_of_video, reserve_videos
 from vsr.data.sample import Sample, naming, stacked
@@ -55,6 +55,7 @@ class SingleImageDataset(Dataset[Sample]):
         if meta_info_file is not None:
             listed = read_image_list(meta_info_file, self._files, roots=[dataroot_lq])
             self._names = pick(listed, self._files, f"meta_info_file {meta_info_file}")
+            log_left_out(f"meta_info_file {meta_info_file}", self._files, self._names, "images")
         sizes = [storage.size(self._files[name]) for name in self._names[:: -(-len(self) // CHECKED_AT_START)]]
         self.sample_bytes = 3 * max(height * width for height, width in sizes)
 

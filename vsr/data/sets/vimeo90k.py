@@ -218,8 +218,9 @@ def _septuplets(arguments: dict[str, Any], *, train: bool, single_gt: int | None
     other = [clip for clip in found.clips if len(clip) != FRAMES]
     if other:
         named = "; ".join(f"clip '{clip.name}' has {len(clip)}" for clip in other[:NAMED])
+        first = found.reader.shown(other[0].main.folder)
         raise ValueError(
-            f"{other[0].main.folder}: expected the {FRAMES} frames of a septuplet in each clip, got other numbers in "
+            f"{first}: expected the {FRAMES} frames of a septuplet in each clip, got other numbers in "
             f"{len(other)} of {len(found.clips)}: {named}{'; ...' if len(other) > NAMED else ''}. Complete them, "
             "or use VideoTrainDataset for clips of other lengths."
         )

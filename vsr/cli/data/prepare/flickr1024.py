@@ -1,6 +1,6 @@
 """Convert Flickr1024 into the layout that options/train/NAFSSR/*.yml expect.
 
-    vsr data prepare flickr1024 datasets/Flickr1024 --output datasets/StereoSR
+    vsr data prepare flickr1024 Flickr1024.zip --output datasets/StereoSR
     vsr data prepare flickr1024 datasets/Flickr1024 --middlebury datasets/Middlebury --scale 2 4 --lmdb tiles
 
 ROOT has the downloaded folders Train, Validation and Test with NNNN_L.png and NNNN_R.png. The output is
@@ -19,9 +19,9 @@ STOPPED = CONTINUES
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("root", metavar="ROOT", help="folder of Flickr1024")
+    parser.add_argument("root", metavar="ROOT", help="folder or zip archive of Flickr1024")
     parser.add_argument("--output", default="datasets/StereoSR", help="output folder (%(default)s)")
-    parser.add_argument("--middlebury", metavar="DIR", help="Middlebury's training pairs at full size")
+    parser.add_argument("--middlebury", metavar="DIR", help="Middlebury's full-size training pairs, or archives")
     parser.add_argument("--scale", type=int, nargs="+", choices=PATCH_SCALES, default=[4], help="patch scales (4)")
     parser.add_argument("--parts", nargs="+", choices=PARTS, default=[], help="default: all that exist")
     parser.add_argument("--lmdb", choices=ENCODINGS, help="write LMDBs in this encoding instead of files")

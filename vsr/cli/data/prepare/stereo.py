@@ -23,7 +23,7 @@ STOPPED = CONTINUES
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("kind", choices=KINDS, help="the data set; pairs: any other")
-    parser.add_argument("root", metavar="ROOT", help="its folder")
+    parser.add_argument("root", metavar="ROOT", help="its folder or archive, or a folder of archives")
     parser.add_argument("--output", default="datasets/StereoSR", help="output folder (%(default)s)")
     parser.add_argument("--list", metavar="FILE", help="text file with the names of the pairs to use, one per line")
     parser.add_argument("--name", help="name of the test set; default: that of the data set or folder")
