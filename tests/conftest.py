@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import second_device
 import torch
 from clip_fixtures import textured, write_clip  # noqa: F401  (fixtures)
 from hypothesis import settings
@@ -41,6 +42,17 @@ sys.addaudithook(_refuse_the_network)
 os.environ["PIP_NO_INDEX"] = "1"  # for the processes that tests start, which lack the hook
 settings.register_profile("seeded", derandomize=True, database=None, deadline=None, max_examples=30)
 settings.load_profile("seeded")
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--simulated-gpu", action="store_true", help="let support/second_device.py stand in for a GPU")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    if config.getoption("--simulated-gpu"):
+        if reason := second_device.misfit():
+            pytest.exit(reason, pytest.ExitCode.NO_TESTS_COLLECTED)
+        second_device.install()
 
 
 @pytest.hookimpl(tryfirst=True)

@@ -45,7 +45,7 @@ def run(capsys: pytest.CaptureFixture[str]) -> tuple[int, dict[str, Any], dict[s
 
 def test_every_op_with_a_compiled_kernel_has_a_case() -> None:
     compiled = re.findall(r'm\.impl\("(\w+)"', "".join(path.read_text() for path in (ROOT / "csrc").glob("*.c*")))
-    assert {case.op for case in doctor.cases(torch.device("cpu"))} == set(compiled)
+    assert {case.op for case in doctor.cases(torch.device("cpu"))} == {op.removesuffix("_cuda") for op in compiled}
 
 
 @pytest.mark.parametrize("number", range(len(doctor.cases(torch.device("cpu")))))

@@ -1,0 +1,129 @@
+"""Every network, loss, metric and degradation on the simulated GPU: the values of the CPU, and no waits."""
+
+import copy
+import json
+import os
+from pathlib import Path
+
+import numpy as np
+import pytest
+import torch
+from test_contracts import ADVERSARIAL, NAMES, OF_IMAGES, build, inputs, loss  # noqa: F401  (loss: a fixture)
+from test_interfaces import FRAMES, ON_HOST, OTHER, PAIR
+
+import vsr
+from vsr.data.degradations import on_device
+from vsr.registry import BATCH_AUGMENTS, LOSSES, METRICS
+
+pytestmark = pytest.mark.cuda
+# Launches of a training step of the small networks. VSR_RECORD=1 writes the file again.
+CEILINGS = Path(__file__).with_name("launches.json")
+
+
+def first(out):
+    return out if isinstance(out, torch.Tensor) else first(next(iter(out.values() if isinstance(out, dict) else out)))
+
+
+def test_a_forgotten_device_is_an_error_and_a_wait_is_counted(gpu):
+    x = torch.rand(4, device="cuda")
+    with pytest.raises(RuntimeError, match="same device"):
+        x + torch.arange(4)
+    with gpu.counting() as counts:
+        assert x.sum() > 0
+    assert counts.waits.total() == 1
+
+
+@pytest.mark.parametrize("name", NAMES)
+def test_a_network_gives_the_values_of_the_cpu_and_steps_in_few_launches_without_waiting(name, gpu):
+    network = build(name)
+    given = inputs(network, batch=1 + (network.kind == "discriminator"), multiples=(2, 2))
+    on_gpu, uploaded = copy.deepcopy(network).cuda(), [x.cuda() for x in given]
+    with torch.no_grad():
+        torch.testing.assert_close(first(on_gpu(*uploaded)).cpu(), first(network(*given)), rtol=1e-3, atol=1e-4)
+    with gpu.counting() as counts:
+        with torch.autocast("cuda", torch.bfloat16):
+            out = first(on_gpu.train()(*uploaded))
+        out.float().mean().backward()
+    assert not counts.waits
+    assert all(p.grad.isfinite().all() for p in on_gpu.parameters() if p.grad is not None)
+    ceilings = json.loads(CEILINGS.read_text())
+    if os.environ.get("VSR_RECORD"):
+        ceilings[name] = round(1.05 * counts.launches.total())
+        CEILINGS.write_text(json.dumps(ceilings, indent=1, sort_keys=True) + "\n")
+    assert counts.launches.total() <= ceilings[name]
+
+
+@pytest.mark.parametrize("name", ["BasicVSR", "BasicVSRPlusPlus", "EDVR", "FMANet", "IconVSR", "NAFNet", "SwinIR"])
+def test_restoring_waits_only_to_download_frames(name, gpu):
+    network, clip = build(name), torch.rand(6, 3, 16, 16)
+    expected = vsr.restore(network, clip, device="cpu")
+    network.cuda()
+    with gpu.counting() as counts:
+        restored = vsr.restore(network, clip, device="cuda", precision="float32")
+    torch.testing.assert_close(restored, expected, rtol=1e-3, atol=1e-4)
+    assert [place for place in counts.waits if not place.endswith(("download", "synchronize"))] == []
+    assert counts.waits.total() <= len(clip)
+
+
+@pytest.mark.parametrize("name", OF_IMAGES + ADVERSARIAL)
+def test_a_loss_has_the_value_of_the_cpu_without_waiting(name, loss, gpu):  # noqa: F811
+    restored, target = torch.rand(2, 2, 3, 24, 24)
+    others = {"target_is_real": True} if name in ADVERSARIAL else {}
+    given = [restored] if others else [restored, target]
+    expected = loss(*given, **others)
+    loss, given = loss.cuda(), [x.cuda().requires_grad_() for x in given]
+    with gpu.counting() as counts:
+        with torch.autocast("cuda", torch.float16):
+            value = loss(*given, **others)
+        value.backward()
+    assert not counts.waits
+    assert value.item() == pytest.approx(expected.item(), rel=1e-2 if name == "PerceptualLoss" else 1e-4)
+
+
+def test_the_temporal_loss_does_not_wait_with_the_flow_of_the_network(gpu):
+    network, (restored, gt) = build("BasicVSR").cuda(), torch.rand(2, 1, 2, 3, 32, 32, device="cuda")
+    with gpu.counting() as counts:
+        value = LOSSES.build({"type": "TemporalLoss", "flow": "network"}).of_step(
+            {"restored": restored}, {"gt": gt, "lq": gt}, network
+        )
+    assert not counts.waits
+    assert value.item() > 0
+
+
+def test_a_metric_on_the_gpu_has_the_value_of_the_cpu(gpu):
+    restored, target = np.random.default_rng(0).integers(0, 256, (2, 180, 180, 3), np.uint8)
+    here, there = (METRICS.build({"type": "calculate_ms_ssim", "device": device}) for device in ("cpu", "cuda"))
+    assert there.measure(restored, target) == pytest.approx(here.measure(restored, target), abs=1e-5)
+
+
+@pytest.mark.parametrize("name", ON_HOST)
+def test_a_metric_of_the_host_leaves_the_gpu_alone(name, gpu):
+    metric = METRICS.build({"type": name})
+    frames = [np.tile(frame, (1, 2, 1)) for frame in FRAMES]
+    restored, target = (PAIR, OTHER) if metric.of_pairs else frames[:2]
+    with gpu.counting() as counts:
+        metric.measure(restored, target, before=frames[2:], disparity=np.full(target.shape[:2], 3, np.float32))
+    assert not counts.launches
+
+
+ARGUMENTS = {"GaussianBlur": {"sigma": [1, 2]}}
+STAGES = [
+    {"type": stage.__name__, **ARGUMENTS.get(stage.__name__, {})}
+    for stage in on_device._SUPPORTED
+    if stage.__name__ != "Shuffle"
+]
+AUGMENTS = [{"type": name} for name in BATCH_AUGMENTS.names() if name != "Degrade"]
+
+
+@pytest.mark.parametrize(
+    "option",
+    AUGMENTS + [{"type": "Degrade", "stages": [stage]} for stage in STAGES],
+    ids=lambda o: o.get("stages", [o])[0]["type"],
+)
+def test_a_batch_is_degraded_and_mixed_as_on_the_cpu_without_waiting(option, gpu):
+    augment, given = BATCH_AUGMENTS.build(option), (torch.rand(2, 3, 16, 16), torch.rand(2, 3, 64, 64))
+    expected, uploaded = augment.apply(*given, np.random.default_rng(0)), [x.cuda() for x in given]
+    with gpu.counting() as counts:
+        changed = augment.apply(*uploaded, np.random.default_rng(0))
+    assert not counts.waits
+    torch.testing.assert_close([x.cpu() for x in changed], list(expected), rtol=0, atol=1.01 / 255)

@@ -1,0 +1,101 @@
+"""Whole runs on the simulated GPU: every model class trains, validates, resumes and tests; two ranks; vsr restore."""
+
+import functools
+import os
+import subprocess
+import sys
+from collections import Counter
+
+import pytest
+import tiny_networks
+import torch
+from kit import ROOT, history, validations
+from test_contracts import build
+from test_option_files import place, reduced, save_pretrained, tree  # noqa: F401  (fixtures)
+from videos import counting, write_video
+
+from vsr import load_options
+from vsr.cli.main import main
+from vsr.engine.test import test as run_test
+from vsr.engine.train import train
+from vsr.models.restoration import RestorationModel
+
+pytestmark = pytest.mark.cuda
+RECIPES = [  # one for each model class, and a GAN
+    ("EDVR/edvr_m_x4_reds", "bfloat16"),
+    ("BasicVSR/basicvsr_reds", "float32"),
+    ("NAFNet/nafnet_w64_gopro", "float16"),
+    ("NAFSSR/nafssr_t_x4", "float32"),
+    ("RRDBNet/esrgan_x4_div2k", "float16"),
+    ("FMANet/stage2_reds_x4", "float32"),
+    ("MemoryPrediction/unet_spatial_weight_pixsim_charades", "float32"),
+]
+
+
+@pytest.fixture
+def waits_in_steps(gpu, monkeypatch):
+    """The waits of all training steps but the first of each model, which uploads constants."""
+    waits, step = Counter(), RestorationModel.train_step
+    seen = set()
+
+    @functools.wraps(step)
+    def counted(model, *arguments):
+        with gpu.counting() as counts:
+            terms = step(model, *arguments)
+        assert counts.launches
+        waits.update(counts.waits if model in seen else {})
+        seen.add(model)
+        return terms
+
+    monkeypatch.setattr(RestorationModel, "train_step", counted)
+    return waits
+
+
+@pytest.mark.parametrize(("recipe", "precision"), RECIPES)
+def test_a_recipe_trains_without_waiting_and_validates_resumes_and_tests(recipe, precision, place, waits_in_steps):  # noqa: F811
+    file = f"options/train/{recipe}.yml"
+    overrides = [*reduced(load_options(file)), f"train.precision={precision}", "val.val_freq=3", "train.total_iter=3"]
+    options = load_options(file, overrides)
+    save_pretrained(options)
+    train(load_options(file, [*overrides, "train.total_iter=1"]))
+    train(options)
+    assert not waits_in_steps
+    assert sorted(history(place / "experiments" / options.name)) == [1, 2, 3]
+    assert all(records for records in run_test(options).values())
+
+
+def test_a_wait_in_a_step_is_noticed(tiny, waits_in_steps, monkeypatch):
+    forward = tiny_networks.WindowNet.forward
+    monkeypatch.setattr(tiny_networks.WindowNet, "forward", lambda self, x: forward(self, x / float(x.max())))
+    train(load_options(tiny, ["train.total_iter=3"]))
+    assert waits_in_steps.total() == 2
+
+
+@pytest.mark.usefixtures("gpu")
+def test_two_ranks_train_and_validate(tiny, tmp_path):
+    launcher = [sys.executable, "-m", "torch.distributed.run", "--standalone", "--nproc_per_node=2"]
+    command = [*launcher, ROOT / "tests/support/second_device.py", ROOT / "train.py", "-opt", tiny]
+    environment = {**os.environ, "PYTHONPATH": f"{ROOT}:{ROOT / 'tests/support'}", "VSR_DEVICE": "cuda:0"}
+    run = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+    assert run.returncode == 0, run.stderr[-3000:]
+    assert "cuda:0" in run.stderr
+    assert {step for step, _ in validations(tmp_path / "experiments" / "tiny")} == {4, 8}
+
+
+def test_vsr_restore_computes_a_video_on_the_gpu(gpu, tmp_path):
+    torch.save({"params": build("BasicVSR").state_dict()}, tmp_path / "weights.pth")
+    write_video(tmp_path / "in.mp4", counting(6))
+    with gpu.counting() as counts:
+        assert (
+            main(
+                [
+                    "restore",
+                    *(str(tmp_path / name) for name in ("in.mp4", "out.mp4")),
+                    "--weights",
+                    str(tmp_path / "weights.pth"),
+                ]
+            )
+            == 0
+        )
+    assert counts.launches["convolution"]
+    assert (tmp_path / "out.mp4").is_file()

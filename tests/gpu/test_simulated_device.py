@@ -1,0 +1,31 @@
+"""Runs the tests that are marked ``cuda`` on the simulated GPU, which needs a process of its own."""
+
+import re
+import subprocess
+import sys
+
+import pytest
+import second_device
+from kit import ROOT
+
+OWN = ("gpu/test_parts_on_gpu.py", "gpu/test_runs_on_gpu.py")
+OTHERS = [
+    file
+    for path in sorted((ROOT / "tests").rglob("test_*.py"))
+    if "pytest.mark." + "cuda" in path.read_text("utf-8")
+    and (file := path.relative_to(ROOT / "tests").as_posix()) not in OWN
+]
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(bool(second_device.misfit()), reason=second_device.misfit())
+@pytest.mark.parametrize(
+    ("files", "least"), [(OWN[:1], 80), (OWN[1:], 10), (OTHERS, 10)], ids=["parts", "runs", "others"]
+)
+def test_the_tests_for_gpus_pass_on_the_simulated_one(files, least):
+    command = [sys.executable, "-m", "pytest", "--simulated-gpu", "--tb=short", "-m", "cuda and not slow"]
+    run = subprocess.run(
+        [*command, *(f"tests/{file}" for file in files)], cwd=ROOT, capture_output=True, text=True, check=False
+    )
+    assert run.returncode == 0, run.stdout[-6000:] + run.stderr[-2000:]
+    assert int(re.search(r"(\d+) passed", run.stdout)[1]) >= least
