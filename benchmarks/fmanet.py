@@ -41,6 +41,7 @@ import naive_fmanet as plain  # noqa: E402
 
 from vsr.archs.blocks import checkpoint_activations  # noqa: E402
 from vsr.archs.fmanet import FMANet  # noqa: E402
+from vsr.ops import accelerate  # noqa: E402
 from vsr.ops.dynamic_filter import down_filter, up_filter  # noqa: E402
 
 Work = Callable[[], list[Tensor]]
@@ -72,7 +73,7 @@ def work_of(function: Callable[..., Tensor], backward: bool, *given: Tensor) -> 
 
 def network(*, ours: bool, recompute: bool = False) -> Any:
     """The published size, with small random weights; the plain one has the same."""
-    built = FMANet()
+    built = accelerate(FMANet())
     if recompute:
         checkpoint_activations(built)
     if ours:

@@ -38,7 +38,7 @@ sys.path.insert(0, str(ROOT))
 
 from vsr.archs.edvr import EDVR  # noqa: E402
 from vsr.archs.nafnet import NAFNet  # noqa: E402
-from vsr.ops import deform_conv, naf_block, winograd  # noqa: E402
+from vsr.ops import accelerate, deform_conv, naf_block, winograd  # noqa: E402
 
 GOPRO: dict[str, Any] = {"width": 32, "enc_blk_nums": [1, 1, 1, 28], "middle_blk_num": 1, "dec_blk_nums": [1, 1, 1, 1]}
 Work = Callable[[], Any]
@@ -101,7 +101,7 @@ def plain_nafnet(network: NAFNet, x: Tensor) -> Tensor:
 
 def nafnet() -> tuple[NAFNet, Tensor]:
     torch.manual_seed(0)
-    network = NAFNet(**GOPRO)
+    network = accelerate(NAFNet(**GOPRO))
     for name, parameter in network.named_parameters():
         if name.endswith(("beta", "gamma")):  # zeros when new: the blocks would be the identity
             nn.init.normal_(parameter, std=0.3)
@@ -254,7 +254,7 @@ def ablation_works(*, bf16: bool) -> dict[str, dict[str, Work]]:
     def by_layers(block: Any) -> Callable[[Tensor], Tensor]:
         return lambda y: plain_block(block, y)
 
-    mixed = NAFNet(**GOPRO)  # the deep level in plain layers: what the ops give at the other levels
+    mixed = accelerate(NAFNet(**GOPRO))  # the deep level in plain layers: what the ops give at the other levels
     mixed.load_state_dict(network.state_dict())
     for block in mixed.encoders[3]:
         block.forward = by_layers(block)
@@ -362,7 +362,7 @@ def main() -> None:
     if arguments.probe:
         probe(GROUPS[names[0]](bf16=True), *arguments.probe)
         return
-    kernels = "compiled" if naf_block.usable(torch.zeros(1)) else "none"
+    kernels = "compiled" if naf_block.usable(torch.zeros(1, 1, 1, 1)) else "none"
     print(f"{arguments.threads} thread(s); bfloat16 instructions: {found or 'none'}; kernels: {kernels}\n")
     for name in names:
         table(name, GROUPS[name](bf16=bool(found) or arguments.bf16), arguments)

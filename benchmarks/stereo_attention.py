@@ -36,6 +36,7 @@ ROOT = Path(__file__).parent.parent
 sys.path.insert(0, str(ROOT))
 
 from vsr.archs.nafssr import NAFSSR, SCAM  # noqa: E402
+from vsr.ops import accelerate  # noqa: E402
 
 CHANNELS = 48
 Exchange = Callable[[Tensor, Tensor], tuple[Tensor, Tensor]]
@@ -66,7 +67,7 @@ def scam(attention: Callable[[Tensor, Tensor, Tensor], Tensor], *, last: bool) -
 
 def module(rows: int | None) -> SCAM:
     torch.manual_seed(0)
-    layer = SCAM(CHANNELS, rows=rows)
+    layer = accelerate(SCAM(CHANNELS, rows=rows))
     nn.init.ones_(layer.beta)  # zeros when new: nothing would be added
     nn.init.ones_(layer.gamma)
     return layer.eval()
@@ -167,7 +168,7 @@ NETWORKS = ("NAFSSR-T x4, all weights", "NAFSSR-T x4")
 
 
 def network_work(name: str, height: int, width: int) -> Callable[[], Tensor]:
-    network = NAFSSR(width=CHANNELS, num_blks=16, up_scale=4, fusion_block={"type": "SCAM"}).eval()
+    network = accelerate(NAFSSR(width=CHANNELS, num_blks=16, up_scale=4, fusion_block={"type": "SCAM"})).eval()
     x = torch.rand(1, 6, height, width)
     if name == NETWORKS[1]:
         return lambda: network(x)

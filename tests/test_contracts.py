@@ -7,8 +7,9 @@ import pytest
 import torch
 from torch import Tensor, nn
 
-from vsr.archs.blocks import checkpoint_activations
 from vsr.inference.tiles import frames_first
+from vsr.ops import accelerate
+from vsr.ops.recompute import checkpoint_activations
 from vsr.registry import LOSSES, NETWORKS
 
 SMALL_EDVR = {"num_feat": 8, "num_frame": 3, "deformable_groups": 2, "num_extract_block": 1, "num_reconstruct_block": 1}
@@ -99,7 +100,7 @@ def quick_but(slow: set[str]) -> list[Any]:
 
 def build(name: str) -> Any:
     torch.manual_seed(0)
-    return frames_first(NETWORKS.build({"type": name, **SMALL[name]}).eval())
+    return frames_first(accelerate(NETWORKS.build({"type": name, **SMALL[name]})).eval())
 
 
 def sides(network: Any, *, multiples: tuple[int, int]) -> tuple[int, int]:

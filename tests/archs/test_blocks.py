@@ -7,7 +7,6 @@ import torch
 from torch import nn
 
 from vsr.archs.blocks import (
-    BatchNorm2d,
     ResidualBlockNoBN,
     Upsample,
     bilinear_base,
@@ -17,10 +16,10 @@ from vsr.archs.blocks import (
     check_positive,
     checkpoint_activations,
     pad_to_multiple,
-    recomputed,
     residual_blocks,
     scaled_kaiming_,
 )
+from vsr.ops import accelerate
 
 
 def test_scaled_kaiming_has_the_official_spread_and_no_bias() -> None:
@@ -129,15 +128,17 @@ def test_enabling_checkpointing_twice_recomputes_activations_once() -> None:
 
 
 def test_running_statistics_count_a_batch_once_where_activations_are_computed_twice() -> None:
-    norm = BatchNorm2d(2)
+    network = nn.Sequential(norm := nn.BatchNorm2d(2))
+    network.checkpointed = (nn.BatchNorm2d,)
+    checkpoint_activations(network)
     x = torch.randn(3, 2, 4, 4, requires_grad=True)
-    recomputed(norm, x).square().sum().backward()
+    network(x).square().sum().backward()
     torch.testing.assert_close(norm.running_mean, 0.1 * x.detach().mean((0, 2, 3)))
     assert norm.num_batches_tracked == 1
 
 
 @pytest.mark.parametrize("layout", [torch.contiguous_format, torch.channels_last])
 def test_blocks_keep_the_memory_format_of_their_input(layout) -> None:
-    x = torch.rand(2, 4, 20, 20).to(memory_format=layout)
-    for block in (ResidualBlockNoBN(4), ResidualBlockNoBN(4, res_scale=0.1), Upsample(4, 4)):
-        assert block(x).is_contiguous(memory_format=layout)
+    x = torch.rand(2, 48, 16, 16).to(memory_format=layout)
+    for block in (ResidualBlockNoBN(48), ResidualBlockNoBN(48, res_scale=0.1), Upsample(2, 48)):
+        assert accelerate(block)(x).is_contiguous(memory_format=layout)

@@ -11,9 +11,10 @@ from naive_fmanet import Naive
 from torch import Tensor, nn
 
 import vsr
-from vsr.archs import fmanet_blocks
 from vsr.archs.fmanet import FMANet, to_clip, to_frames
 from vsr.archs.fmanet_blocks import RRDB, FRMABlock, MultiAttentionBlock, Upsampler
+from vsr.ops import accelerate
+from vsr.ops.recompute import checkpoint_activations
 
 SMALL: dict[str, Any] = {
     "in_channels": 3,
@@ -203,7 +204,7 @@ def test_every_form_is_the_naive_one_in_value_and_gradient(changes: dict[str, An
         torch.testing.assert_close(found, wanted, rtol=1e-6, atol=1e-9, msg=lambda m, name=name: f"{name}: {m}")
 
 
-def test_attention_values_are_recomputed_instead_of_kept(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_recomputing_covers_the_attention() -> None:
     network = small(num_RDB=1, num_transformer_block=3)
     x, y = clips(network)
 
@@ -213,8 +214,9 @@ def test_attention_values_are_recomputed_instead_of_kept(monkeypatch: pytest.Mon
             outputs = network(x, y)
         return sum(t.nbytes for t in saved.values()), outputs
 
-    (less, again), _ = kept(), monkeypatch.setattr(fmanet_blocks, "recomputed", lambda block, *given: block(*given))
     all_of_it, once = kept()
+    checkpoint_activations(network)
+    less, again = kept()
     assert less < 0.6 * all_of_it
     own = list(network.parameters())
     totals = [sum(value.square().mean() for value in outputs.values()) for outputs in (again, once)]
@@ -232,12 +234,14 @@ def test_restoring_needs_no_sharp_frames() -> None:
 
 
 @pytest.mark.parametrize("scale", [2, 3, 4])
-@pytest.mark.parametrize("band", [1, 70])
-def test_bands_of_rows_restore_what_the_whole_frame_does(scale: int, band: int, monkeypatch: Any) -> None:
+@pytest.mark.parametrize("tile", [3, 8])
+def test_tiles_restore_what_the_whole_frame_does(scale: int, tile: int, monkeypatch: Any) -> None:
     network = small(scale=scale, ds_kernel_size=scale + 2).eval()
     x, _ = clips(network, 19, 7)
     expected = network(x)["output"]  # with gradients: whole
-    monkeypatch.setattr(fmanet_blocks, "BAND", band)
+    accelerate(network)
+    for module in ("fmanet", "fmanet_blocks"):
+        monkeypatch.setattr(f"vsr.archs.fast.{module}.TILE", tile)
     with torch.no_grad():
         torch.testing.assert_close(network(x)["output"], expected, rtol=1e-5, atol=1e-6)
 

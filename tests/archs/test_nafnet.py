@@ -8,7 +8,6 @@ import torch.nn.functional as F
 from golden.verify import build, check_outputs, manifest, model_ids, state_of
 from torch import Tensor, nn
 
-from vsr.archs import blocks
 from vsr.archs.blocks import checkpoint_activations
 from vsr.archs.nafnet import (
     DepthwiseOverConv2d,
@@ -20,7 +19,7 @@ from vsr.archs.nafnet import (
     fold,
     simple_gate,
 )
-from vsr.ops import naf_block
+from vsr.ops import accelerate, naf_block
 
 SMALL: dict[str, Any] = {"width": 8, "enc_blk_nums": [1, 1], "dec_blk_nums": [1, 1]}
 LARGE = ["nafnet_gopro_w32", "nafnet_sidd_w32", "nafnetlocal_gopro_w32"]
@@ -31,7 +30,7 @@ def randomised(network: nn.Module) -> nn.Module:
     torch.manual_seed(0)
     for parameter in network.parameters():
         nn.init.normal_(parameter, std=0.2)
-    return network.eval()
+    return accelerate(network).eval()
 
 
 @pytest.mark.parametrize("fused", [True, False], ids=["fused", "plain"])
@@ -166,7 +165,7 @@ def test_bfloat16_is_used_only_on_a_cpu_with_instructions_for_it(half: str, monk
     inside: list[torch.dtype] = []
     network.intro.register_forward_hook(lambda _, __, out: inside.append(out.dtype))
     for instructions, dtype, limit in ((True, torch.bfloat16, 0.1), (False, torch.float32, 0.02)):
-        monkeypatch.setattr(blocks, "multiplies_bfloat16", lambda known=instructions: known)
+        monkeypatch.setattr("vsr.archs.fast.nafnet.multiplies_bfloat16", lambda known=instructions: known)
         with torch.autocast("cpu", torch.bfloat16, enabled=half == "autocast"):
             out = network(x)
         gradient = torch.autograd.grad(out.float().square().sum(), network.intro.weight)[0]

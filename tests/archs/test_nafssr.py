@@ -9,9 +9,9 @@ import torch.nn.functional as F
 from golden.verify import build, check_outputs, manifest, model_ids, state_of
 from torch import nn
 
-import vsr.archs.stereo_fusion
 from vsr.archs.nafssr import NAFSSR, SCAM, DropPath, NAFNetSR
 from vsr.inference.complexity import peak_memory
+from vsr.ops import accelerate
 
 SMALL: dict[str, Any] = {"width": 8, "num_blks": 2, "up_scale": 2}
 LARGE = ["nafssr_S_x2", "nafssr_B_x2"]
@@ -89,9 +89,9 @@ def test_rows_are_taken_by_their_weights_where_no_gradient_is_wanted(monkeypatch
         return attend(query, key, value)
 
     monkeypatch.setattr(F, "scaled_dot_product_attention", attended)
-    monkeypatch.setattr(vsr.archs.stereo_fusion, "_WEIGHTS", 2 * 2 * 9 * 9)  # two rows of two pairs
+    monkeypatch.setattr("vsr.archs.fast.stereo_fusion.WEIGHTS", 2 * 2 * 9 * 9)  # two rows of two pairs
     views = torch.randn(2, 2, 4, 5, 9)
-    whole = scam(*views)
+    whole = accelerate(scam)(*views)
     assert sizes == [5, 5]
     sizes.clear()
     with torch.no_grad():
@@ -107,9 +107,9 @@ def test_memory_does_not_grow_with_all_the_weights(monkeypatch: pytest.MonkeyPat
     """Where PyTorch makes all weights, which it is forced to here, those of a few rows are all that there are."""
     views = [(1, 4, 48, 192)] * 2
     weights = 4 * 48 * 192 * 192  # bytes
-    monkeypatch.setattr(vsr.archs.stereo_fusion, "_WEIGHTS", 4 * 192 * 192)
+    monkeypatch.setattr("vsr.archs.fast.stereo_fusion.WEIGHTS", 4 * 192 * 192)
     with torch.nn.attention.sdpa_kernel(torch.nn.attention.SDPBackend.MATH):
-        whole, few = (peak_memory(SCAM(4, rows=rows), views) for rows in (48, None))
+        whole, few = (peak_memory(accelerate(SCAM(4, rows=rows)), views) for rows in (48, None))
     assert whole > weights
     assert few < weights / 3
     # in blocks none are kept, whatever the layout of the views

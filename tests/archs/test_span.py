@@ -7,6 +7,7 @@ import torch
 from golden.verify import build, check_outputs, manifest, model_ids, state_of
 
 from vsr.archs.span import SPAN, Conv3XC
+from vsr.ops import accelerate
 
 
 @pytest.mark.parametrize("model_id", model_ids("span"))
@@ -66,3 +67,35 @@ def test_without_norm_it_sees_pixels_as_they_are_and_its_file_has_the_mark() -> 
     same.load_state_dict(plain.state_dict(), strict=False)
     x = torch.rand(1, 3, 5, 6)
     assert torch.equal(plain(x), same(x))
+
+
+def test_evaluation_never_runs_stale_weights() -> None:
+    torch.manual_seed(0)
+    conv, x = accelerate(Conv3XC(3, 5)).eval(), torch.randn(1, 3, 16, 17)
+    with torch.no_grad():
+        conv(x)
+        conv.sk.weight.data.mul_(3)  # as BasicSR averages weights: no version counts it
+        torch.testing.assert_close(conv(x), unfused(conv, x), rtol=1e-5, atol=1e-5)
+    conv(x).sum().backward()
+    assert conv.sk.weight.grad.any()
+
+
+def test_an_activation_between_the_three_convolutions_runs() -> None:
+    conv, x = accelerate(Conv3XC(3, 5)).eval(), torch.randn(1, 3, 6, 7)
+    conv.conv.insert(1, torch.nn.ReLU())
+    torch.testing.assert_close(conv(x), unfused(conv, x))
+    assert "conv.2.weight" in conv.state_dict()
+
+
+def test_a_file_with_only_the_folded_convolutions_restores_and_fine_tunes() -> None:
+    torch.manual_seed(0)
+    full, slim = (SPAN(feature_channels=4, upscale=2, norm=False) for _ in range(2))
+    slim.load_state_dict({k: v for k, v in full.state_dict().items() if ".sk." not in k and ".conv." not in k})
+    x = torch.rand(1, 3, 5, 6)
+    expected = full.eval()(x)
+    torch.testing.assert_close(slim.eval()(x), expected)
+    torch.testing.assert_close(slim.train()(x), expected)
+    slim(x).square().mean().backward()
+    torch.optim.SGD(slim.parameters(), lr=0.1).step()
+    assert not torch.equal(slim.conv_1.fused()[0], full.conv_1.fused()[0])
+    assert slim.eval()(x).square().mean() < expected.square().mean()

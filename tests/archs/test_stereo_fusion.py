@@ -7,11 +7,11 @@ import pytest
 import torch
 from torch import Tensor, nn
 
-import vsr.archs.stereo_fusion
 from vsr.archs.nafssr import NAFSSR, SCAM
 from vsr.archs.stereo_fusion import BiPAM
 from vsr.config import OptionError, dump_options, load_options
 from vsr.models.weights.load import build_network
+from vsr.ops import accelerate
 from vsr.registry import FUSIONS
 
 SMALL: dict[str, Any] = {"width": 8, "num_blks": 2, "up_scale": 2}
@@ -63,13 +63,16 @@ def test_rows_are_taken_a_few_at_a_time_with_the_same_result(monkeypatch: pytest
     block = trained()
     views = torch.randn(2, 2, 4, 5, 7, dtype=torch.float64)
     whole = block(*views)
-    monkeypatch.setattr(vsr.archs.stereo_fusion, "_WEIGHTS", 6 * 2 * 2 * 7 * 7)  # two rows of two pairs, six times
+    monkeypatch.setattr("vsr.archs.fast.stereo_fusion.WEIGHTS", 6 * 2 * 2 * 7 * 7)  # two rows of two pairs, six times
     taken: list[int] = []
-    exchange = block._exchange
-    monkeypatch.setattr(block, "_exchange", lambda *parts: taken.append(parts[0].shape[2]) or exchange(*parts))
+    accelerate(block)
+    pool = torch.nn.functional.avg_pool2d
+    monkeypatch.setattr(
+        "torch.nn.functional.avg_pool2d", lambda x, *a, **k: taken.append(x.shape[1]) or pool(x, *a, **k)
+    )
     with torch.no_grad():
         torch.testing.assert_close(block(*views), tuple(whole), atol=1e-12, rtol=0)
-    assert taken == [2, 2, 1]
+    assert taken == [2, 2, 2, 2, 1, 1]  # for each of the views
 
 
 def test_a_new_exchange_changes_nothing_and_learns() -> None:

@@ -10,6 +10,7 @@ import torch.nn.functional as F
 from golden.verify import build, check_outputs, manifest, model_ids, state_of
 
 from vsr.archs.swinir import DropPath, Mlp, SwinIR, SwinTransformerBlock, shifted_window_mask, to_windows
+from vsr.ops import accelerate
 
 
 @pytest.mark.parametrize("model_id", model_ids("swinir"))
@@ -52,7 +53,7 @@ def test_attention_of_shifted_windows_is_that_of_the_whole_mask(size: tuple[int,
     bias = attention.relative_position_bias_table[attention.relative_position_index].permute(2, 0, 1)
     weights = (q @ k.transpose(2, 3) / 8**0.5 + bias + mask[:, None]).softmax(3)
     expected = attention.proj((weights @ v).transpose(1, 2).flatten(2))
-    got = to_windows(attention.in_image(block.norm1(x), 4, 2).roll((-2, -2), (1, 2)), 4)
+    got = to_windows(block.in_windows(block.norm1(x)).roll((-2, -2), (1, 2)), 4)
     torch.testing.assert_close(got, expected, rtol=1e-4, atol=1e-5)
     torch.testing.assert_close(attention(rolled[-1:], mask[-1]), expected[-1:], rtol=1e-4, atol=1e-5)
 
@@ -175,7 +176,7 @@ def test_invalid_arguments_are_reported_by_name(arguments: dict[str, Any], messa
 
 
 def test_the_mlp_gives_the_same_features_in_parts_and_hooks_see_all_pixels():
-    mlp, x = Mlp(6, 12, 0.0).eval(), torch.randn(2, 30, 40, 6)
+    mlp, x = accelerate(Mlp(6, 12, 0.0)).eval(), torch.randn(2, 30, 40, 6)
     whole, seen = mlp(x), []
     with torch.no_grad():
         torch.testing.assert_close(mlp(x), whole)

@@ -15,6 +15,7 @@ import torch
 from golden import recipe
 from torch import Tensor, nn
 
+from vsr.ops import accelerate
 from vsr.registry import NETWORKS
 
 HERE = Path(__file__).parent
@@ -36,7 +37,7 @@ def manifest(model_id: str) -> dict[str, Any]:
 def build(model_id: str) -> nn.Module:
     """Build the network of a manifest with the recipe's weights, by its arguments as option files spell them."""
     facts = manifest(model_id)
-    network = NETWORKS.build({"type": facts["arch"], **facts["kwargs"]})
+    network = accelerate(NETWORKS.build({"type": facts["arch"], **facts["kwargs"]}))
     recipe.load_into(network, strict=True)
     return network.train(facts["mode"] == "train")
 

@@ -54,12 +54,8 @@ DOWN += [(8, 4, 5, 1, 1, 2, 6, 2), (5, 3, 3, 3, 3, 1, 4, 4)]
 UP = [(5, 4, 3, 3, 1, 4, 5), (3, 2, 5, 3, 2, 5, 3), (7, 3, 3, 1, 1, 2, 9), (1, 4, 3, 3, 2, 3, 3), (3, 1, 3, 2, 1, 1, 1)]
 
 
-@pytest.mark.parametrize("tile", [600, 2**21])
 @pytest.mark.parametrize("case", DOWN, ids=str)
-def test_down_filter_is_the_naive_form_in_value_and_gradient(
-    case: tuple[int, ...], tile: int, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(dynamic_filter, "TILE", {"cpu": tile})
+def test_down_filter_is_the_naive_form_in_value_and_gradient(case: tuple[int, ...]) -> None:
     k, s, t, c, seen, b, h, w = case
     frames, occlusion = clip(b, c, t, s * h, s * w), clip(b, seen, t, s * h, s * w, seed=1, low=0.05)
     given = [x.requires_grad_() for x in (frames, clip(b, k * k, t, h, w, seed=2, low=-3, high=3), occlusion)]
@@ -75,12 +71,8 @@ def test_down_filter_is_the_naive_form_in_value_and_gradient(
         torch.testing.assert_close(found, wanted, rtol=1e-9, atol=1e-12)
 
 
-@pytest.mark.parametrize("tile", [600, 2**21])
 @pytest.mark.parametrize("case", UP, ids=str)
-def test_up_filter_is_the_naive_form_in_value_and_gradient(
-    case: tuple[int, ...], tile: int, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(dynamic_filter, "TILE", {"cpu": tile})
+def test_up_filter_is_the_naive_form_in_value_and_gradient(case: tuple[int, ...]) -> None:
     k, s, t, c, b, h, w = case
     given = [clip(b, c, t, h, w).requires_grad_(), clip(b, s * s * k * k, t, h, w, seed=1, low=-1).requires_grad_()]
     out, expected = up_filter(*given, kernel_size=k, scale=s), naive.up_filter(*given, k, s)
@@ -239,8 +231,7 @@ def test_a_clip_of_features_is_warped_like_its_frames() -> None:
 
 
 @pytest.mark.slow  # the profiler writes down each of some thousand steps
-def test_the_filters_allocate_far_less_than_an_unfolded_input(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(dynamic_filter, "TILE", {"cpu": 2**17})
+def test_the_filters_allocate_far_less_than_an_unfolded_input() -> None:
     large, small = clip(1, 3, 3, 64, 128).float().requires_grad_(), clip(1, 3, 3, 16, 32).float().requires_grad_()
     logits, kernels = (clip(1, 400, 3, 16, 32, seed=i).float().requires_grad_() for i in (1, 2))
     unfolded = 4 * 3 * 3 * 400 * 16 * 32  # bytes: all windows of all channels, and all products of the other filter

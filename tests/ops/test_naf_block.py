@@ -13,7 +13,7 @@ from torch import Tensor, nn
 from torch.library import opcheck
 
 from vsr.archs.nafnet import NAFBlock
-from vsr.ops import library, naf_block
+from vsr.ops import accelerate, library, naf_block
 
 # batch, channels, height, width: less than a vector, more than a tile, sides that no vector divides, single pixels
 SHAPES = [(2, 4, 3, 5), (1, 32, 17, 23), (2, 12, 1, 1), (1, 7, 40, 70), (3, 64, 9, 33), (1, 3, 1, 130), (1, 5, 90, 2)]
@@ -120,7 +120,7 @@ def test_a_block_and_its_gradients_are_those_of_its_layers(
     attention: str, depthwise: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     torch.manual_seed(0)
-    block = NAFBlock(8, attention=attention, depthwise=depthwise)
+    block = accelerate(NAFBlock(8, attention=attention, depthwise=depthwise))
     for parameter in block.parameters():
         nn.init.normal_(parameter, std=0.3)
     x = torch.randn(2, 8, 9, 21, requires_grad=True)

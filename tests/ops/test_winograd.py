@@ -97,6 +97,7 @@ def test_the_layer_is_a_plain_convolution_for_unsupported_inputs() -> None:
 def test_the_layer_shuffles_pixels_as_pytorch_does(factor: int, slope: float) -> None:
     torch.manual_seed(0)
     layer, x = winograd.Conv2d(4, 3 * factor**2, 3, padding=1), torch.randn(2, 4, 16, 19, requires_grad=True)
+    layer.channels_last = True
     out = layer(x, slope, shuffle=factor)
     expected = F.leaky_relu(F.pixel_shuffle(F.conv2d(x, layer.weight, layer.bias, padding=1), factor), slope)
     grad = torch.randn(out.shape)
@@ -110,3 +111,39 @@ def test_flop_counters_and_function_transforms_see_a_plain_convolution() -> None
         layer(x)
     assert counter.get_total_flops() == 2 * 20 * 20 * 4 * 5 * 9
     torch.testing.assert_close(torch.func.grad(lambda x: layer(x).sum())(x), torch.autograd.grad(layer(x).sum(), x)[0])
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [
+        {"padding": 2, "dilation": 2},
+        {"padding": 1, "padding_mode": "circular"},
+        {"padding": 1, "stride": 2},
+        {"padding": 1, "groups": 2},
+        {"padding": 0},
+        {"padding": (1, 2)},
+        {"padding": "same", "kernel_size": (3, 5)},
+        {"padding": 2, "kernel_size": 4},
+    ],
+    ids=str,
+)
+def test_the_layer_computes_what_its_settings_say(settings: dict[str, object]) -> None:
+    plain, x = nn.Conv2d(4, 4, **{"kernel_size": 3} | settings), torch.randn(1, 4, 20, 20)
+    layer = winograd.Conv2d(4, 4, 3, padding=1)
+    layer.channels_last = True
+    layer(x)
+    vars(layer).update(vars(plain))  # also after its first call
+    assert torch.equal(layer(x), plain(x))
+
+
+def test_the_layer_follows_a_parametrization_and_a_subclass() -> None:
+    class Doubled(winograd.Conv2d):
+        def _conv_forward(self, x, weight, bias):
+            return super()._conv_forward(x, 2 * weight, bias)
+
+    x = torch.randn(1, 4, 20, 20).to(memory_format=torch.channels_last)
+    layer = Doubled(4, 4, 3, padding=1)
+    assert torch.equal(layer(x), F.conv2d(x, 2 * layer.weight, layer.bias, padding=1))
+    layer = winograd.Conv2d(4, 4, 3, padding=1)
+    nn.utils.parametrize.register_parametrization(layer, "weight", nn.Tanh())
+    assert torch.equal(layer(x), F.conv2d(x, layer.weight, layer.bias, padding=1))

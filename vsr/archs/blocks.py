@@ -1,16 +1,13 @@
 """Parts that two or more networks share."""
 
-import copy
-import functools
-import platform
-from collections.abc import Callable, Iterable, Sequence
-from functools import partial
-from typing import Any
+from collections.abc import Iterable, Sequence
 
 import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
-from torch.utils.checkpoint import checkpoint
+
+from vsr.ops.recompute import checkpoint_activations as checkpoint_activations
+from vsr.ops.recompute import recomputed as recomputed
 
 
 @torch.no_grad()
@@ -108,49 +105,6 @@ def check_images(x: Tensor, channels: int) -> None:
         raise ValueError(f"x: expected (b, {channels}, h, w), got {tuple(x.shape)}.")
 
 
-def last_in_eval(x: Tensor, network: nn.Module) -> Tensor:
-    """Lay images (b, c, h, w) out as convolutions are fastest on a CPU without gradients: channels last.
-
-    In eval mode alone, and whatever the layout of the weights: so a network gives the same bits in either.
-    """
-    if network.training or x.device.type != "cpu":
-        return x
-    return x.clone(memory_format=torch.channels_last)  # contiguous() would leave one channel as it is
-
-
-def avoid_emulation(forward: Callable[[Any, Tensor], Tensor]) -> Callable[[Any, Tensor], Tensor]:
-    """Decorate a network's ``forward``: on a CPU without instructions for bfloat16, let it compute in float32.
-
-    There PyTorch's bfloat16 takes ten times as long as float32. The output keeps the input's type.
-    """
-
-    @functools.wraps(forward)
-    def wrapper(network: Any, x: Tensor) -> Tensor:
-        if torch.compiler.is_compiling() or x.device.type != "cpu":
-            return forward(network, x)
-        converted = x.dtype == torch.bfloat16
-        automatic = torch.is_autocast_enabled("cpu") and torch.get_autocast_dtype("cpu") == torch.bfloat16
-        if not (converted or automatic) or multiplies_bfloat16():
-            return forward(network, x)
-        with torch.autocast("cpu", enabled=False):
-            if not converted:
-                return forward(network, x)
-            weights = (*network.parameters(), *network.buffers())
-            # a copy of the modules, but not of their weights: other threads may use these at the same time
-            exact = copy.deepcopy(network, {id(weight): weight.float() for weight in weights})
-            return forward(exact, x.float()).to(x.dtype)
-
-    return wrapper
-
-
-@functools.cache
-def multiplies_bfloat16() -> bool:
-    """Whether this CPU has instructions for products of bfloat16 that PyTorch uses: AVX512-BF16, AMX, or Arm's."""
-    if platform.machine().lower() in ("x86_64", "amd64"):
-        return torch.cpu._is_avx512_bf16_supported() or torch.cpu._is_amx_tile_supported()
-    return torch.backends.mkldnn.is_available() and torch.ops.mkldnn._is_mkldnn_bf16_supported()
-
-
 def check_channels(num_in_ch: int, num_out_ch: int) -> None:
     """Raise ValueError where ``bilinear_base`` could not make ``num_out_ch`` of ``num_in_ch`` channels."""
     if num_in_ch < 1 or num_out_ch < 1 or 1 < num_in_ch < num_out_ch:
@@ -172,40 +126,3 @@ def check_counts(**numbers: int) -> None:
     for name, number in numbers.items():
         if number < 0:
             raise ValueError(f"{name}: expected a number from 0 up, got {number}.")
-
-
-def checkpoint_activations(network: nn.Module) -> None:
-    """Let ``network`` keep, while it trains, only the inputs of its ``checkpointed`` modules, not what is inside them.
-
-    The backward pass computes the rest again: about a third more time for a fraction of the memory.
-    """
-    kinds: tuple[type[nn.Module], ...] = network.checkpointed  # type: ignore[assignment]
-    for module in network.modules():
-        if isinstance(module, kinds) and not isinstance(module.forward, partial):
-            module.forward = partial(recomputed, module.forward)
-
-
-def recomputed(forward: Callable[..., Any], *args: Any) -> Any:
-    """Call ``forward`` and keep, for the backward pass, only its arguments: it is called again there."""
-    if not torch.is_grad_enabled() or torch.compiler.is_exporting():
-        return forward(*args)
-    return checkpoint(forward, *args, use_reentrant=False)
-
-
-class _Once:
-    """A batch norm whose running statistics count a batch once, where its activations are computed twice."""
-
-    def forward(self, x: Tensor) -> Tensor:
-        norm: Any = self
-        if norm.training and not torch.compiler.is_compiling() and torch._C._current_graph_task_id() >= 0:
-            mean, var = norm.running_mean, norm.running_var  # which stay with momentum 0
-            return F.batch_norm(x, mean, var, norm.weight, norm.bias, training=True, momentum=0.0, eps=norm.eps)
-        return super().forward(x)  # type: ignore[misc, no-any-return]
-
-
-class BatchNorm2d(_Once, nn.BatchNorm2d):
-    """``nn.BatchNorm2d`` for networks with ``checkpointed`` modules."""
-
-
-class BatchNorm3d(_Once, nn.BatchNorm3d):
-    """``nn.BatchNorm3d`` for networks with ``checkpointed`` modules."""

@@ -110,7 +110,6 @@ class UNetDiscriminatorSN(Network):
 
     kind = "discriminator"
     checkpointed = ()  # recomputing would run the power iteration twice
-    channels_last = True
     size_multiple = 1  # padded to a multiple of 8 internally
 
     def __init__(self, *, num_in_ch: int = 3, num_feat: int = 64, skip_connection: bool = True) -> None:

@@ -6,7 +6,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr.archs.blocks import BatchNorm3d, check_positive
+from vsr.archs.blocks import check_positive
 from vsr.interfaces import Network
 from vsr.registry import NETWORKS
 
@@ -22,10 +22,10 @@ class DenseLayer(nn.Sequential):
 
     def __init__(self, channels: int, growth: int, *, keeps_time: bool, norm: dict[str, Any]) -> None:
         super().__init__(
-            BatchNorm3d(channels, **norm),
+            nn.BatchNorm3d(channels, **norm),
             nn.ReLU(),
             nn.Conv3d(channels, channels, 1),
-            BatchNorm3d(channels, **norm),
+            nn.BatchNorm3d(channels, **norm),
             nn.ReLU(),
             nn.Conv3d(channels, growth, 3, padding=(int(keeps_time), 1, 1)),
         )
@@ -91,7 +91,7 @@ class DUF(Network):
         width = WIDTH + number * growth
         self.dense_block2 = DenseBlocksTemporalReduce(width, growth, norm)
         width += 3 * growth
-        self.bn3d2 = BatchNorm3d(width, **norm)
+        self.bn3d2 = nn.BatchNorm3d(width, **norm)
         self.conv3d2 = nn.Conv3d(width, 256, (1, 3, 3), padding=(0, 1, 1))
         self.conv3d_r1 = nn.Conv3d(256, 256, 1)
         self.conv3d_r2 = nn.Conv3d(256, 3 * scale**2, 1)
@@ -112,9 +112,5 @@ class DUF(Network):
 
 def filtered(image: Tensor, filters: Tensor) -> Tensor:
     """Filter (b, c, h, w) with a 5 x 5 kernel for each new pixel, (b, 25, n, h, w), to (b, c, n, h, w)."""
-    height, width = image.shape[2:]
-    padded = F.pad(image, [SIDE // 2] * 4)
-    windows = (
-        padded[:, :, None, top : top + height, left : left + width] for top in range(SIDE) for left in range(SIDE)
-    )
-    return torch.stack([window * taps[:, None] for window, taps in zip(windows, filters.unbind(1), strict=True)]).sum(0)
+    windows = F.unfold(image, SIDE, padding=SIDE // 2).view(*image.shape[:2], SIDE**2, 1, *image.shape[2:])
+    return (windows * filters[:, None]).sum(2)

@@ -1,6 +1,6 @@
 """ECBSR: edge-oriented convolutions for super-resolution on mobile devices (Zhang et al., ACM MM 2021)."""
 
-from typing import Literal
+from typing import Any, Literal
 
 import torch
 import torch.nn.functional as F
@@ -8,6 +8,8 @@ from torch import Tensor, nn
 
 from vsr.archs.blocks import check_counts, check_images, check_positive
 from vsr.interfaces import Network
+from vsr.ops.folding import Reparameterized
+from vsr.ops.fusion import is_conv
 from vsr.registry import NETWORKS
 
 Activation = Literal["prelu", "relu", "rrelu", "softplus", "linear"]
@@ -24,8 +26,8 @@ class Biased(nn.Conv2d):
     bias: nn.Parameter
 
 
-class Expanded(nn.Module):
-    """The weights of a 1x1 convolution to twice the channels, followed by a 3x3 one."""
+class Expanded(Reparameterized):
+    """A 1x1 convolution to twice the channels, followed by a 3x3 one."""
 
     def __init__(self, channels_in: int, channels_out: int) -> None:
         super().__init__()
@@ -33,12 +35,11 @@ class Expanded(nn.Module):
         self.k0, self.b0, self.k1, self.b1 = wide.weight, wide.bias, narrow.weight, narrow.bias
 
     def fused(self) -> tuple[Tensor, Tensor]:
-        """Return weight and bias of the equivalent 3x3 convolution."""
         return torch.einsum("omyx,mi->oiyx", self.k1, self.k0[:, :, 0, 0]), self.k1.sum((2, 3)) @ self.b0 + self.b1
 
 
-class Edge(nn.Module):
-    """The weights of a 1x1 convolution followed by a filter of ``EDGES``."""
+class Edge(Reparameterized):
+    """A 1x1 convolution followed by a filter of ``EDGES``."""
 
     def __init__(self, channels_in: int, channels_out: int, edge: str) -> None:
         super().__init__()
@@ -50,12 +51,11 @@ class Edge(nn.Module):
         self.mask = nn.Parameter(mask, requires_grad=False)
 
     def fused(self) -> tuple[Tensor, Tensor]:
-        """Return weight and bias of the equivalent 3x3 convolution."""
         filters = self.scale * self.mask
         return filters * self.k0, filters.sum((1, 2, 3)) * self.b0 + self.bias
 
 
-class ECB(nn.Module):
+class ECB(Reparameterized):
     """A 3x3 convolution whose weights are the sum of five parts, and an activation.
 
     All parts are linear, so their weights are added instead of their outputs: training costs a single convolution.
@@ -64,7 +64,7 @@ class ECB(nn.Module):
     def __init__(self, channels_in: int, channels_out: int, act_type: Activation, *, with_idt: bool) -> None:
         super().__init__()
         self.with_idt = with_idt and channels_in == channels_out
-        self.conv3x3 = Biased(channels_in, channels_out, 3, padding=1)
+        self.conv3x3 = nn.Conv2d(channels_in, channels_out, 3, padding=1)
         self.conv1x1_3x3 = Expanded(channels_in, channels_out)
         self.conv1x1_sbx = Edge(channels_in, channels_out, "sbx")
         self.conv1x1_sby = Edge(channels_in, channels_out, "sby")
@@ -79,14 +79,29 @@ class ECB(nn.Module):
         self.act = activations[act_type]
 
     def forward(self, x: Tensor) -> Tensor:
+        return self.act(super().forward(x))
+
+    def branches(self, x: Tensor) -> Tensor:
+        out: Tensor = self.conv3x3(x) + sum(part(x) for part in self._parts())
+        return out + x if self.with_idt else out
+
+    def can_fuse(self) -> bool:
+        plain = is_conv(self.conv3x3, 3) and self.conv3x3.bias is not None
+        return plain and all(isinstance(part, Reparameterized) and part.runs_as_one() for part in self._parts())
+
+    def fused(self) -> tuple[Tensor, Tensor]:
         weight: Tensor = self.conv3x3.weight
-        bias: Tensor = self.conv3x3.bias
-        for part in (self.conv1x1_3x3, self.conv1x1_sbx, self.conv1x1_sby, self.conv1x1_lpl):
+        bias: Any = self.conv3x3.bias
+        for part in self._parts():
             more, shift = part.fused()
             weight, bias = weight + more, bias + shift
         if self.with_idt:
-            weight = weight + F.pad(torch.eye(len(weight)).to(weight)[..., None, None], (1, 1, 1, 1))
-        return self.act(F.conv2d(x, weight, bias, padding=1))
+            identity = torch.eye(len(weight), dtype=weight.dtype, device=weight.device)
+            weight = weight + F.pad(identity[..., None, None], (1, 1, 1, 1))
+        return weight, bias
+
+    def _parts(self) -> tuple[Reparameterized, ...]:
+        return self.conv1x1_3x3, self.conv1x1_sbx, self.conv1x1_sby, self.conv1x1_lpl
 
 
 @NETWORKS.register
@@ -103,6 +118,7 @@ class ECBSR(Network):
     """
 
     checkpointed = (ECB,)
+    channels_last = True
 
     def __init__(
         self,

@@ -12,10 +12,8 @@ from vsr.archs.blocks import (
     check_counts,
     check_images,
     check_positive,
-    last_in_eval,
 )
 from vsr.interfaces import Network
-from vsr.ops.winograd import Conv2d, in_layout_of
 from vsr.registry import NETWORKS
 
 
@@ -57,19 +55,19 @@ class EDSR(Network):
         check_range(img_range)
         self.num_in_ch, self.num_out_ch, self.scale, self.img_range = num_in_ch, num_out_ch, upscale, img_range
         self.register_buffer("mean", channel_mean(rgb_mean, num_in_ch), persistent=False)
-        self.conv_first = Conv2d(num_in_ch, num_feat, 3, padding=1)
+        self.conv_first = nn.Conv2d(num_in_ch, num_feat, 3, padding=1)
         blocks = (ResidualBlockNoBN(num_feat, res_scale=res_scale, pytorch_init=True) for _ in range(num_block))
         self.body = nn.Sequential(*blocks)
-        self.conv_after_body = Conv2d(num_feat, num_feat, 3, padding=1)
+        self.conv_after_body = nn.Conv2d(num_feat, num_feat, 3, padding=1)
         self.upsample = Upsample(upscale, num_feat)
-        self.conv_last = Conv2d(num_feat, num_out_ch, 3, padding=1)
+        self.conv_last = nn.Conv2d(num_feat, num_out_ch, 3, padding=1)
 
     def forward(self, x: Tensor) -> Tensor:
         """Map images (b, num_in_ch, h, w), RGB in [0, 1], to (b, num_out_ch, s*h, s*w)."""
         check_images(x, self.num_in_ch)
-        features = self.conv_first(last_in_eval((x - self.mean) * self.img_range, self))
+        features = self.conv_first((x - self.mean) * self.img_range)
         features = features + self.conv_after_body(self.body(features))
-        out = in_layout_of(x, self.conv_last(self.upsample(features)))
+        out = self.conv_last(self.upsample(features))
         return out / self.img_range + self.mean[:, : self.num_out_ch]
 
 

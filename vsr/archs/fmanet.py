@@ -22,10 +22,8 @@ from vsr.archs.fmanet_blocks import (
     ClipConv,
     FrameConv,
     FRMABlock,
+    MultiAttentionBlock,
     Upsampler,
-    bands,
-    frame_by_frame,
-    joined,
     lrelu,
     two_convs,
 )
@@ -102,7 +100,7 @@ class _Net(nn.Module):
 
     def refine(self, frames: Tensor, flows: Tensor | None, kernels: Tensor | None) -> tuple[Tensor, Tensor, Tensor]:
         """Return the features (b*t, c, h, w), fused features (b, c, h, w) and f of frames (b*t, in_channels, h, w)."""
-        features = frame_by_frame(self.feature_extractor, frames)
+        features = self.feature_extractor(frames)
         center = features.unflatten(0, (-1, self.num_seq))[:, self.num_seq // 2]
         fused = None
         for block in self.FRMA_blocks:
@@ -142,8 +140,7 @@ class NetD(_Net):
             large frames (b, 3, t, h, w), f, and sharp small frames (b, in_channels, t, h, w).
         """
         features, fused, flows = self.refine(to_frames(x), None, None)
-        parts = bands(self.regrouped(fused), reach=2)
-        kernels = joined(self.d_conv(band)[..., counting, :] for band, counting, _ in parts)
+        kernels = self.d_conv(self.regrouped(fused))
         known = (features, kernels, self.f_conv(flows), flows, self.a_conv(features))
         features, kernels, image_flow, flows, sharp = (to_clip(frames, self.num_seq) for frames in known)
         return features, kernels, image_flow, flows, sharp
@@ -193,18 +190,11 @@ class NetR(_Net):
             The restored centre frame (b, in_channels, s*h, s*w); the frames warped to it and masked, and sharp small
             frames, both (b, in_channels, t, h, w).
         """
-        return self.restored(x, *self.taken(x, features, flows, kernels))
-
-    def taken(self, x: Tensor, features: Tensor, flows: Tensor, kernels: Tensor) -> tuple[Tensor, Tensor, Tensor]:
-        """Reduce Net^D's results, which take 5 KB per pixel, to the input of ``restored``."""
-        kernels = self.d_conv(kernels.transpose(1, 2)).flatten(0, 1)
-        return to_frames(torch.cat((x, features), 1)), self.f_conv1(to_frames(flows)), kernels
-
-    def restored(self, x: Tensor, frames: Tensor, flows: Tensor, kernels: Tensor) -> tuple[Tensor, Tensor, Tensor]:
-        """Run the second part of ``forward``, after ``taken``."""
-        features, fused, flows = self.refine(frames, flows, kernels)
+        frames = to_frames(torch.cat((x, features), 1))
+        degradation = self.d_conv(kernels.transpose(1, 2)).flatten(0, 1)
+        features, fused, flows = self.refine(frames, self.f_conv1(to_frames(flows)), degradation)
         warped = self._onto_center(x, flows)
-        restored = self._filtered(warped, fused) + self._detail(fused)
+        restored = self.filtered(warped, fused) + self.detail(lrelu(self.res_conv1(fused)))
         return restored, warped, to_clip(self.a_conv(features), self.num_seq)
 
     def _onto_center(self, x: Tensor, flows: Tensor) -> Tensor:
@@ -214,22 +204,14 @@ class NetR(_Net):
         center = to_frames(x[:, :, t // 2 : t // 2 + 1].expand_as(x))
         return image_warp(x, to_clip(self.f_conv3(torch.cat((flows, warped, center), 1)), t))[1]
 
-    def _filtered(self, warped: Tensor, fused: Tensor) -> Tensor:
-        """Upscale the warped frames by kernels predicted from the fused features, in bands to save memory."""
-        k = self.us_kernel_size
-        out = []
-        for band, counting, rows in bands(self.regrouped(fused), reach=2):
-            kernels = to_clip(self.r_conv(band)[..., counting, :], self.num_seq)
-            out.append(up_filter(warped, kernels, kernel_size=k, scale=self.scale, rows=rows))
-        return joined(out)
+    def filtered(self, warped: Tensor, fused: Tensor) -> Tensor:
+        """Upscale the warped frames by kernels that are predicted from the fused features."""
+        kernels = to_clip(self.r_conv(self.regrouped(fused)), self.num_seq)
+        return up_filter(warped, kernels, kernel_size=self.us_kernel_size, scale=self.scale)
 
-    def _detail(self, fused: Tensor) -> Tensor:
-        """Predict the high frequencies from the fused features, in bands to save memory."""
-        out = []
-        for band, counting, _ in bands(lrelu(self.res_conv1(fused)), reach=self.upsample.reach):
-            detail = self.res_conv2(self.upsample(band))
-            out.append(detail[:, :, self.scale * counting.start : self.scale * counting.stop])
-        return joined(out)
+    def detail(self, features: Tensor) -> Tensor:
+        """Predict the high frequencies of the large frame."""
+        return self.res_conv2(self.upsample(features))
 
 
 @NETWORKS.register
@@ -258,7 +240,7 @@ class FMANet(Network):
 
     model_type = "FMANetModel"
     temporal = "window"
-    checkpointed = (RDB,)  # in addition to the attention, which is cheap and always recomputed
+    checkpointed = (RDB, MultiAttentionBlock)
 
     def __init__(
         self,
@@ -340,9 +322,7 @@ class FMANet(Network):
             recon = down_filter(warped, kernels, seen, kernel_size=self.ds_kernel_size, stride=self.scale)
             outputs |= {"recon": recon, "hr_warp": warped, "image_flow": image_flow[:, :2], "F_sharp_D": sharp}
         if self.stage == 2:
-            taken = self.restoration_network.taken(x, features, flows, kernels)
-            del features, flows, kernels  # for a large frame the kernels alone take a third of the other memory
-            restored, warped, sharp = self.restoration_network.restored(x, *taken)
+            restored, warped, sharp = self.restoration_network(x, features, flows, kernels)
             outputs |= {"output": restored, "lr_warp": warped, "F_sharp_R": sharp}
         return outputs
 

@@ -75,7 +75,7 @@ def library() -> Any:
         index = "" if torch.version.cuda else " --index-url https://download.pytorch.org/whl/cpu"
         raise ValueError(
             f"spandrel: expected the package and the torchvision for torch {torch.__version__}, got: {error}. "
-            f"pip install 'vsr[spandrel]', and pip install 'torchvision==0.{minor}.*'{index}"
+            f"pip install 'spandrel>=0.4.2', and pip install 'torchvision==0.{minor}.*'{index}"
         ) from error
 
 

@@ -15,15 +15,14 @@ from vsr.archs.blocks import (
     channel_mean,
     check_images,
     check_positive,
-    checkpoint_activations,
     pad_to_multiple,
 )
 from vsr.archs.edsr import check_range
 from vsr.archs.rcan import ChannelAttention
 from vsr.archs.swinir import RGB_MEAN, DropPath, Mlp, check_groups, check_shares
 from vsr.interfaces import Network
+from vsr.ops.recompute import checkpoint_activations
 from vsr.ops.window_attention import position_bias, projection, window_attention
-from vsr.ops.winograd import Conv2d, in_layout_of
 from vsr.registry import NETWORKS
 
 
@@ -67,6 +66,9 @@ class WindowAttention(nn.Module):
         )
         return self.proj_drop(self.proj(out))
 
+    def forward(self, x: Tensor, index: Tensor, size: int, shift: int) -> Tensor:
+        return self.attend(x, index, size, shift=shift)
+
 
 class CAB(nn.Module):
     """Two convolutions with few channels in between, and channel attention; keeps the shape (b, c, h, w)."""
@@ -74,9 +76,9 @@ class CAB(nn.Module):
     def __init__(self, dim: int, compress_ratio: int, squeeze_factor: int) -> None:
         super().__init__()
         self.cab = nn.Sequential(
-            Conv2d(dim, dim // compress_ratio, 3, padding=1),
+            nn.Conv2d(dim, dim // compress_ratio, 3, padding=1),
             nn.GELU(),
-            Conv2d(dim // compress_ratio, dim, 3, padding=1),
+            nn.Conv2d(dim // compress_ratio, dim, 3, padding=1),
             ChannelAttention(dim, squeeze_factor),
         )
 
@@ -119,7 +121,7 @@ class HAB(nn.Module):
         """Map (b, h, w, c) to (b, h, w, c); ``index``: relative positions."""
         normed = self.norm1(x)
         convolved = self.conv_block(normed.permute(0, 3, 1, 2)).permute(0, 2, 3, 1)
-        attended = self.attn.attend(normed, index, self.window_size, shift=self.shift)
+        attended = self.attn(normed, index, self.window_size, self.shift)
         x = torch.add(x + self.drop_path(attended), convolved, alpha=self.conv_scale)
         return x + self.drop_path(self.mlp(self.norm2(x)))
 
@@ -149,7 +151,7 @@ class OCAB(WindowAttention):
         self.norm2 = nn.LayerNorm(dim)
         self.mlp = mlp
 
-    def forward(self, x: Tensor, index: Tensor) -> Tensor:
+    def forward(self, x: Tensor, index: Tensor) -> Tensor:  # type: ignore[override]
         """Map (b, h, w, c) to (b, h, w, c); ``index``: relative positions."""
         x = x + self.attend(self.norm1(x), index, self.window_size, margin=(self.overlapping - self.window_size) // 2)
         return x + self.mlp(self.norm2(x))
@@ -276,9 +278,9 @@ class HAT(Network):
         self.register_buffer("relative_position_index_OCA", (dy + first) * (window_size + overlapping - 1) + dx + first)
 
         def connection() -> nn.Module:
-            return Conv2d(embed_dim, embed_dim, 3, padding=1) if resi_connection == "1conv" else nn.Identity()
+            return nn.Conv2d(embed_dim, embed_dim, 3, padding=1) if resi_connection == "1conv" else nn.Identity()
 
-        self.conv_first = Conv2d(in_chans, embed_dim, 3, padding=1)
+        self.conv_first = nn.Conv2d(in_chans, embed_dim, 3, padding=1)
         self.patch_embed = nn.Sequential()
         if patch_norm:
             self.patch_embed.add_module("norm", nn.LayerNorm(embed_dim))
@@ -319,9 +321,9 @@ class HAT(Network):
             self.layers.append(RHAG(AttentionBlocks(blocks, overlap), connection()))
         self.norm = nn.LayerNorm(embed_dim)
         self.conv_after_body = connection()
-        self.conv_before_upsample = nn.Sequential(Conv2d(embed_dim, 64, 3, padding=1), nn.LeakyReLU(0.01))
+        self.conv_before_upsample = nn.Sequential(nn.Conv2d(embed_dim, 64, 3, padding=1), nn.LeakyReLU(0.01))
         self.upsample = Upsample(upscale, 64)
-        self.conv_last = Conv2d(64, in_chans, 3, padding=1)
+        self.conv_last = nn.Conv2d(64, in_chans, 3, padding=1)
         for module in self.modules():
             if isinstance(module, nn.Linear):
                 nn.init.trunc_normal_(module.weight, std=0.02)
@@ -340,7 +342,7 @@ class HAT(Network):
             features = layer(features, self.relative_position_index_SA, self.relative_position_index_OCA)
         features = shallow + self.conv_after_body(self.norm(features).permute(0, 3, 1, 2))
         out = self.conv_last(self.upsample(self.conv_before_upsample(features)))
-        out = in_layout_of(x, out) / self.img_range + self.mean
+        out = out / self.img_range + self.mean
         return out[..., : self.scale * height, : self.scale * width]
 
 

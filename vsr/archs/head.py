@@ -17,17 +17,17 @@ def last_step(scale: int) -> int:
 class OutputLayers(nn.Module):
     """A base class, because official checkpoints have these convolutions at the top level of the network."""
 
-    def add_output_layers(self, num_feat: int, enlarges_by: int = 4) -> None:
+    def add_output_layers(self, num_feat: int, enlarges_by: int = 4, num_out_ch: int = 3) -> None:
         """Create the layers, for a factor of 2, 3 or 4."""
         self.enlarges_by = enlarges_by
         if enlarges_by == 4:
             self.upconv1 = nn.Conv2d(num_feat, num_feat * 4, 3, padding=1)
         self.upconv2 = nn.Conv2d(num_feat, 64 * last_step(enlarges_by) ** 2, 3, padding=1)
         self.conv_hr = nn.Conv2d(64, 64, 3, padding=1)
-        self.conv_last = nn.Conv2d(64, 3, 3, padding=1)
+        self.conv_last = nn.Conv2d(64, num_out_ch, 3, padding=1)
 
     def upsample(self, x: Tensor) -> Tensor:
-        """Map features (b, num_feat, h, w) to detail (b, 3, s*h, s*w), where s is ``enlarges_by``."""
+        """Map features (b, num_feat, h, w) to detail (b, num_out_ch, s*h, s*w), where s is ``enlarges_by``."""
         if self.enlarges_by == 4:
             x = F.leaky_relu(F.pixel_shuffle(self.upconv1(x), 2), 0.1)
         x = F.leaky_relu(F.pixel_shuffle(self.upconv2(x), last_step(self.enlarges_by)), 0.1)

@@ -9,12 +9,10 @@ from vsr.archs.blocks import (
     check_counts,
     check_images,
     check_positive,
-    last_in_eval,
     residual_blocks,
     scaled_kaiming_,
 )
 from vsr.interfaces import Network
-from vsr.ops.winograd import Conv2d, in_layout_of
 from vsr.registry import NETWORKS
 
 
@@ -42,24 +40,24 @@ class MSRResNet(Network):
         check_positive(num_feat=num_feat)
         check_counts(num_block=num_block)
         self.num_in_ch, self.num_out_ch, self.scale = num_in_ch, num_out_ch, upscale
-        self.conv_first = Conv2d(num_in_ch, num_feat, 3, padding=1)
+        self.conv_first = nn.Conv2d(num_in_ch, num_feat, 3, padding=1)
         self.body = residual_blocks(num_block, num_feat)
         factor = 3 if upscale == 3 else 2  # for 4, two steps of 2
-        self.upconv1 = Conv2d(num_feat, num_feat * factor**2, 3, padding=1)
+        self.upconv1 = nn.Conv2d(num_feat, num_feat * factor**2, 3, padding=1)
         if upscale == 4:
-            self.upconv2 = Conv2d(num_feat, num_feat * factor**2, 3, padding=1)
+            self.upconv2 = nn.Conv2d(num_feat, num_feat * factor**2, 3, padding=1)
         self.pixel_shuffle = nn.PixelShuffle(factor)
-        self.conv_hr = Conv2d(num_feat, num_feat, 3, padding=1)
-        self.conv_last = Conv2d(num_feat, num_out_ch, 3, padding=1)
+        self.conv_hr = nn.Conv2d(num_feat, num_feat, 3, padding=1)
+        self.conv_last = nn.Conv2d(num_feat, num_out_ch, 3, padding=1)
         self.lrelu = nn.LeakyReLU(0.1)
         scaled_kaiming_(self.children(), 0.1)
 
     def forward(self, x: Tensor) -> Tensor:
         """Map images (b, num_in_ch, h, w), RGB in [0, 1], to (b, num_out_ch, s*h, s*w)."""
         check_images(x, self.num_in_ch)
-        out = self.body(self.lrelu(self.conv_first(last_in_eval(x, self))))
+        out = self.body(self.lrelu(self.conv_first(x)))
         out = self.lrelu(self.pixel_shuffle(self.upconv1(out)))
         if self.scale == 4:
             out = self.lrelu(self.pixel_shuffle(self.upconv2(out)))
-        detail = in_layout_of(x, self.conv_last(self.lrelu(self.conv_hr(out))))
+        detail = self.conv_last(self.lrelu(self.conv_hr(out)))
         return detail + bilinear_base(x, self.num_out_ch, self.scale)

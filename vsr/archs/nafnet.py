@@ -11,10 +11,11 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr.archs.blocks import avoid_emulation, check_positive
+from vsr.archs.blocks import check_images, check_positive
 from vsr.archs.local import localized
 from vsr.interfaces import Network
-from vsr.ops import naf_block as fused
+from vsr.ops.folding import Reparameterized
+from vsr.ops.folding import fold as fold
 from vsr.registry import BLOCKS, NETWORKS
 
 
@@ -34,16 +35,6 @@ class LayerNorm2d(nn.Module):
         # Half precision would lose small deviations in the sums: torch's own kernel sums in float32.
         out = F.layer_norm(x.permute(0, 2, 3, 1), self.weight.shape, self.weight, self.bias, self.eps)
         return out.permute(0, 3, 1, 2)
-
-    def settings(self) -> tuple[Tensor, Tensor, float]:
-        return self.weight, self.bias, self.eps
-
-
-def laid_out(x: Tensor) -> Tensor:
-    """Convert images (b, c, h, w) to the blocks' fastest memory format on a CPU: channels last for plain layers."""
-    if x.device.type != "cpu" or fused.usable(x):
-        return x
-    return x.contiguous(memory_format=torch.channels_last)
 
 
 def simple_gate(x: Tensor) -> Tensor:
@@ -72,15 +63,14 @@ class EfficientChannelAttention(nn.Module):
         return self.conv(pooled.reshape(-1, 1, pooled.shape[3])).view(pooled.shape).permute(0, 3, 1, 2)
 
 
-class DepthwiseOverConv2d(nn.Module):
+class DepthwiseOverConv2d(Reparameterized):
     """3x3 depthwise convolution, over-parameterised for training (DO-Conv: Cao et al., TIP 2022, arXiv:2006.12030).
 
     Its kernel is the product of a 9 x 9 matrix D for each channel, initially the identity, and a kernel W.
-    ``folded`` returns an ordinary convolution with that kernel.
     """
 
     def __init__(self, channels: int) -> None:
-        super().__init__()
+        super().__init__(groups=channels)
         self.W = nn.Parameter(torch.empty(channels, 1, 9))
         self.D = nn.Parameter(torch.zeros(channels, 9, 9))  # the difference from the identity
         self.bias = nn.Parameter(torch.empty(channels))
@@ -92,32 +82,12 @@ class DepthwiseOverConv2d(nn.Module):
         mixed = self.W + torch.einsum("cms,cos->com", self.D, self.W)
         return mixed.view(-1, 1, 3, 3)
 
-    def forward(self, x: Tensor) -> Tensor:
-        return F.conv2d(x, self.kernel(), self.bias, padding=1, groups=len(self.bias))
-
-    def folded(self) -> nn.Conv2d:
-        """Return an equivalent nn.Conv2d."""
-        channels = len(self.bias)
-        conv = nn.Conv2d(channels, channels, 3, padding=1, groups=channels, device=self.bias.device)
-        conv.to(self.bias.dtype).load_state_dict({"weight": self.kernel(), "bias": self.bias})
-        return conv.train(self.training).requires_grad_(self.bias.requires_grad)
-
-
-def fold(network: nn.Module) -> nn.Module:
-    """Replace, in place, every over-parameterised convolution by an ordinary one; return the network.
-
-    The result has the keys and, within rounding, the outputs of a network with ``depthwise: conv``.
-    """
-    for module in list(network.modules()):
-        for name, child in module.named_children():
-            if isinstance(child, DepthwiseOverConv2d):
-                setattr(module, name, child.folded())
-    return network
+    def fused(self) -> tuple[Tensor, Tensor]:
+        return self.kernel(), self.bias
 
 
 class FFTBlock(nn.Module):
-    """Process the spectrum of an image by two 1x1 convolutions, with a residual connection; keeps the shape (b, c, h,
-    w).
+    """Process the spectrum of an image (b, c, h, w) by two 1x1 convolutions, with a residual connection.
 
     Idea: DeepRFT (Mao et al., arXiv:2111.11745). Spectra are computed at least in float32.
     """
@@ -131,7 +101,7 @@ class FFTBlock(nn.Module):
         exact = torch.promote_types(x.dtype, torch.float32)
         spectrum = torch.fft.rfft2(x.to(exact), norm="backward")
         parts = torch.cat((spectrum.real, spectrum.imag), 1)  # (b, 2c, h, w // 2 + 1)
-        parts = self.conv2(F.relu(self.conv1(parts.to(self.conv1.weight.dtype))))
+        parts = self.conv2(F.relu(self.conv1(parts.to(x.dtype))))
         real, imaginary = parts.to(exact).chunk(2, 1)
         added = torch.fft.irfft2(torch.complex(real.contiguous(), imaginary.contiguous()), s=x.shape[-2:])
         return x + added.to(x.dtype)
@@ -174,51 +144,12 @@ class NAFBlock(nn.Module):
 
     def forward(self, x: Tensor) -> Tensor:
         """Map (b, c, h, w) to the same shape."""
-        if fused.usable(x) and not (self.training and isinstance(self.dropout, nn.Dropout)):
-            return self._fused(x)
         branch = simple_gate(self.conv2(self.conv1(self.norm1(x))))
         if self.sca is not None:
             branch = branch * self.sca(branch)
         x = x + self.dropout(self.conv3(branch)) * self.beta
         branch = self.conv5(simple_gate(self.conv4(self.norm2(x))))
         return x + self.dropout(branch) * self.gamma
-
-    def _fused(self, x: Tensor) -> Tensor:
-        """Compute the block by two fused ops, which keep pixels in the cache from their first to their last layer."""
-        conv2 = self.conv2
-        depthwise = (conv2.kernel(), conv2.bias) if isinstance(conv2, DepthwiseOverConv2d) else pair(conv2)
-        mixed, means = fused.mix(x, self.norm1.settings(), pair(self.conv1), depthwise)
-        if isinstance(self.sca, nn.Sequential) and isinstance(self.sca[0], nn.AdaptiveAvgPool2d):
-            scale = self.sca[1](means)
-        else:
-            scale = None if self.sca is None else self.sca(mixed)
-        if scale is not None and scale.shape[-2:] != (1, 1):  # with local pooling
-            mixed, scale = mixed * scale, None
-        return fused.feed(
-            x,
-            mixed,
-            scale,
-            narrow=pair(self.conv3),
-            beta=self.beta,
-            norm=self.norm2.settings(),
-            wide=pair(self.conv4),
-            last=pair(self.conv5),
-            gamma=self.gamma,
-        )
-
-
-def enlarged(up: Any, x: Tensor, skip: Tensor) -> Tensor:
-    """Upsample x (b, 2c, h, w) by a 1x1 convolution and a pixel shuffle, and add the skip (b, c, 2h, 2w)."""
-    if fused.usable(x) and skip.dtype == torch.float32:
-        return fused.up(x, up[0].weight, skip)
-    return up(x).add_(skip)
-
-
-def pair(conv: nn.Module) -> tuple[Tensor, Tensor]:
-    """Return weight and bias of a convolution that has both."""
-    assert isinstance(conv, nn.Conv2d)
-    assert conv.bias is not None
-    return conv.weight, conv.bias
 
 
 class UNet(Network):
@@ -268,18 +199,20 @@ class UNet(Network):
         """Return the skip connection's output for the features of an encoder level."""
         return features
 
-    @avoid_emulation
+    def enlarge(self, up: nn.Module, features: Tensor, skipped: Tensor) -> Tensor:
+        """Go up a level: upsample features (b, 2c, h, w) and add those of the skip connection, (b, c, 2h, 2w)."""
+        return up(features) + skipped
+
     def forward(self, x: Tensor) -> Tensor:
         """Map images (b, img_channel, h, w) of any size, RGB in [0, 1], to the same shape.
 
         Raises:
             ValueError: The shape is wrong.
         """
-        if x.dim() != 4 or x.shape[1] != self.img_channel:
-            raise ValueError(f"x: expected (b, {self.img_channel}, h, w), got {tuple(x.shape)}.")
+        check_images(x, self.img_channel)
         height, width = x.shape[-2:]
         multiple = 2 ** len(self.downs)
-        image = laid_out(F.pad(x, (0, -width % multiple, 0, -height % multiple)))
+        image = F.pad(x, (0, -width % multiple, 0, -height % multiple))
         features = self.intro(image)
         skips = []
         for encoder, down in zip(self.encoders, self.downs, strict=True):
@@ -288,7 +221,7 @@ class UNet(Network):
             features = down(features)
         features = self.middle_blks(features)
         for decoder, up in zip(self.decoders, self.ups, strict=True):
-            features = decoder(enlarged(up, features, self.skip(len(skips) - 1, skips.pop())))
+            features = decoder(self.enlarge(up, features, self.skip(len(skips) - 1, skips.pop())))
         return (self.ending(features) + image)[..., :height, :width]
 
 
@@ -306,14 +239,13 @@ class NAFNet(UNet):
         attention: sca: channel weights from all channels' means; eca: from the neighbouring channels'
             (``EfficientChannelAttention``); none.
         skip: Skip connections from encoder to decoder: identity, or an ``FFTBlock``.
-        depthwise: Type of the 3x3 convolutions: conv, or doconv (``DepthwiseOverConv2d``), which ``fold`` merges into
-            ordinary ones.
+        depthwise: Type of the 3x3 convolutions: conv, or doconv (``DepthwiseOverConv2d``), which inference and
+            export fold into ordinary ones.
         local: Local pooling at test time (TLC): {train_size: [h, w] of the training crops, ratio: 1.5, fast_imp:
             false}, see ``vsr.archs.local``.
     """
 
     checkpointed = (NAFBlock,)
-    channels_last = False  # see laid_out
 
     def __init__(
         self,

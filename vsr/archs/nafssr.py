@@ -11,10 +11,10 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr.archs.blocks import avoid_emulation, check_counts, check_positive
+from vsr.archs.blocks import check_counts, check_images, check_positive
 from vsr.archs.local import localized
-from vsr.archs.nafnet import LayerNorm2d, laid_out
-from vsr.archs.stereo_fusion import rows_at_once
+from vsr.archs.nafnet import LayerNorm2d
+from vsr.archs.stereo_fusion import in_rows
 from vsr.interfaces import Network
 from vsr.registry import BLOCKS, FUSIONS, NETWORKS
 
@@ -27,8 +27,8 @@ class SCAM(nn.Module):
 
     Args:
         channels: c.
-        rows: Rows to process at a time, whose attention weights (b, rows, w, w) are in memory; None: all in training,
-            and in inference as many as fit into 64 MiB, at least one.
+        rows: Rows to process at a time, whose attention weights (b, rows, w, w) are in memory; None: all, or in
+            inference on a CPU as many as fit into 64 MiB.
     """
 
     def __init__(self, channels: int, *, rows: int | None = None) -> None:
@@ -47,14 +47,10 @@ class SCAM(nn.Module):
 
     def forward(self, left: Tensor, right: Tensor) -> tuple[Tensor, Tensor]:
         """Map the views (b, c, h, w) to the same shapes."""
-        rows = self.rows or rows_at_once(left)
-        if rows >= left.shape[2]:
-            return self._exchange(left, right)
-        parts = [self._exchange(*part) for part in zip(left.split(rows, 2), right.split(rows, 2), strict=True)]
-        return torch.cat([part[0] for part in parts], 2), torch.cat([part[1] for part in parts], 2)
+        return self.exchange(left, right) if self.rows is None else in_rows(self.exchange, left, right, self.rows)
 
-    def _exchange(self, left: Tensor, right: Tensor) -> tuple[Tensor, Tensor]:
-        """Compute ``forward`` for some of the rows."""
+    def exchange(self, left: Tensor, right: Tensor) -> tuple[Tensor, Tensor]:
+        """Compute ``forward`` for all or some of the rows."""
         # Rows replace attention heads: (b, h, w, c). In channels-last format, attention is computed in blocks without
         # storing its weights; in other formats PyTorch would store all (b, h, w, w) of them.
         query_left, query_right, value_left, value_right = (
@@ -140,7 +136,6 @@ class NAFNetSR(Network):
     """
 
     checkpointed = (NAFBlockSR,)
-    channels_last = False  # see laid_out
 
     def __init__(
         self,
@@ -192,17 +187,14 @@ class NAFNetSR(Network):
         if any(isinstance(module, nn.AdaptiveAvgPool2d) for module in self.modules()):
             localized(self, local, self.views * img_channel)
 
-    @avoid_emulation
     def forward(self, x: Tensor) -> Tensor:
         """Map images (b, n * img_channel, h, w) in [0, 1], left view first, to (b, n * img_channel, s*h, s*w).
 
         Raises:
             ValueError: The shape is wrong.
         """
-        channels = self.views * self.img_channel
-        if x.dim() != 4 or x.shape[1] != channels:
-            raise ValueError(f"x: expected (b, {channels}, h, w), got {tuple(x.shape)}.")
-        views = laid_out(torch.cat(x.chunk(self.views, 1)) if self.views > 1 else x)
+        check_images(x, self.views * self.img_channel)
+        views = torch.cat(x.chunk(self.views, 1))
         detail = self.up(self.body(self.intro(views)))
         base = F.interpolate(x, scale_factor=self.scale, mode="bilinear", align_corners=False)
         return torch.cat(detail.chunk(self.views), 1) + base

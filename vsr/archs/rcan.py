@@ -13,12 +13,10 @@ from vsr.archs.blocks import (
     check_counts,
     check_images,
     check_positive,
-    last_in_eval,
 )
 from vsr.archs.edsr import check_range
 from vsr.archs.local import localized
 from vsr.interfaces import Network
-from vsr.ops.winograd import Conv2d, in_layout_of
 from vsr.registry import NETWORKS
 
 
@@ -52,9 +50,9 @@ class RCAB(nn.Module):
         super().__init__()
         self.res_scale = res_scale
         self.rcab = nn.Sequential(
-            Conv2d(num_feat, num_feat, 3, padding=1),
+            nn.Conv2d(num_feat, num_feat, 3, padding=1),
             nn.ReLU(),
-            Conv2d(num_feat, num_feat, 3, padding=1),
+            nn.Conv2d(num_feat, num_feat, 3, padding=1),
             ChannelAttention(num_feat, squeeze_factor),
         )
 
@@ -68,7 +66,7 @@ class ResidualGroup(nn.Module):
     def __init__(self, num_feat: int, num_block: int, squeeze_factor: int, res_scale: float) -> None:
         super().__init__()
         self.residual_group = nn.Sequential(*(RCAB(num_feat, squeeze_factor, res_scale) for _ in range(num_block)))
-        self.conv = Conv2d(num_feat, num_feat, 3, padding=1)
+        self.conv = nn.Conv2d(num_feat, num_feat, 3, padding=1)
 
     def forward(self, x: Tensor) -> Tensor:
         return x + self.conv(self.residual_group(x))
@@ -124,18 +122,18 @@ class RCAN(Network):
             raise ValueError(f"squeeze_factor: expected 1 to num_feat ({num_feat}), got {squeeze_factor}.")
         self.num_in_ch, self.num_out_ch, self.scale, self.img_range = num_in_ch, num_out_ch, upscale, img_range
         self.register_buffer("mean", channel_mean(rgb_mean, num_in_ch), persistent=False)
-        self.conv_first = Conv2d(num_in_ch, num_feat, 3, padding=1)
+        self.conv_first = nn.Conv2d(num_in_ch, num_feat, 3, padding=1)
         groups = (ResidualGroup(num_feat, num_block, squeeze_factor, res_scale) for _ in range(num_group))
         self.body = nn.Sequential(*groups)
-        self.conv_after_body = Conv2d(num_feat, num_feat, 3, padding=1)
+        self.conv_after_body = nn.Conv2d(num_feat, num_feat, 3, padding=1)
         self.upsample = Upsample(upscale, num_feat)
-        self.conv_last = Conv2d(num_feat, num_out_ch, 3, padding=1)
+        self.conv_last = nn.Conv2d(num_feat, num_out_ch, 3, padding=1)
         localized(self, local, num_in_ch)
 
     def forward(self, x: Tensor) -> Tensor:
         """Map images (b, num_in_ch, h, w), RGB in [0, 1], to (b, num_out_ch, s*h, s*w)."""
         check_images(x, self.num_in_ch)
-        features = self.conv_first(last_in_eval((x - self.mean) * self.img_range, self))
+        features = self.conv_first((x - self.mean) * self.img_range)
         features = features + self.conv_after_body(self.body(features))
-        out = in_layout_of(x, self.conv_last(self.upsample(features)))
+        out = self.conv_last(self.upsample(features))
         return out / self.img_range + self.mean[:, : self.num_out_ch]

@@ -6,7 +6,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr.archs.blocks import ResidualBlockNoBN, check_images, check_positive, last_in_eval
+from vsr.archs.blocks import ResidualBlockNoBN, check_images, check_positive
 from vsr.archs.edsr import check_range
 from vsr.archs.rcan import ChannelAttention
 from vsr.interfaces import Network
@@ -105,7 +105,7 @@ class RIDNet(Network):
         """Map images (b, 3, h, w), RGB in [0, 1], to the same shape."""
         check_images(x, 3)
         x = x * self.img_range
-        features = F.relu(self.head(self.sub_mean(last_in_eval(x, self))))
+        features = F.relu(self.head(self.sub_mean(x)))
         return (x + self.add_mean(self.tail(self.body(features)))) / self.img_range
 
 

@@ -4,15 +4,14 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr.archs.blocks import check_counts, check_images, check_positive, last_in_eval, scaled_kaiming_
+from vsr.archs.blocks import check_counts, check_images, check_positive, scaled_kaiming_
 from vsr.interfaces import Network
-from vsr.ops.winograd import Conv2d, convolve, in_layout_of
 from vsr.registry import NETWORKS
 
 SLOPE = 0.2  # of the leaky ReLUs
 
 
-def lrelu(x: Tensor) -> Tensor:  # for code that imports it: convolutions apply it themselves
+def lrelu(x: Tensor) -> Tensor:
     return F.leaky_relu(x, SLOPE)
 
 
@@ -30,17 +29,17 @@ class ResidualDenseBlock(nn.Module):
 
     def __init__(self, num_feat: int, num_grow_ch: int) -> None:
         super().__init__()
-        self.conv1 = Conv2d(num_feat, num_grow_ch, 3, padding=1)
-        self.conv2 = Conv2d(num_feat + num_grow_ch, num_grow_ch, 3, padding=1)
-        self.conv3 = Conv2d(num_feat + 2 * num_grow_ch, num_grow_ch, 3, padding=1)
-        self.conv4 = Conv2d(num_feat + 3 * num_grow_ch, num_grow_ch, 3, padding=1)
-        self.conv5 = Conv2d(num_feat + 4 * num_grow_ch, num_feat, 3, padding=1)
+        self.conv1 = nn.Conv2d(num_feat, num_grow_ch, 3, padding=1)
+        self.conv2 = nn.Conv2d(num_feat + num_grow_ch, num_grow_ch, 3, padding=1)
+        self.conv3 = nn.Conv2d(num_feat + 2 * num_grow_ch, num_grow_ch, 3, padding=1)
+        self.conv4 = nn.Conv2d(num_feat + 3 * num_grow_ch, num_grow_ch, 3, padding=1)
+        self.conv5 = nn.Conv2d(num_feat + 4 * num_grow_ch, num_feat, 3, padding=1)
         scaled_kaiming_(self.children(), 0.1)
 
     def forward(self, x: Tensor) -> Tensor:
         dense = x
         for conv in (self.conv1, self.conv2, self.conv3, self.conv4):
-            dense = torch.cat((dense, convolve(conv, dense, SLOPE)), 1)
+            dense = torch.cat((dense, lrelu(conv(dense))), 1)
         return torch.add(x, self.conv5(dense), alpha=0.2)
 
 
@@ -54,11 +53,11 @@ class PlusDenseBlock(ResidualDenseBlock):
         scaled_kaiming_([self.conv1x1], 0.1)
 
     def forward(self, x: Tensor) -> Tensor:
-        dense = torch.cat((x, convolve(self.conv1, x, SLOPE)), 1)
-        second = convolve(self.conv2, dense, SLOPE) + self.conv1x1(x)
+        dense = torch.cat((x, lrelu(self.conv1(x))), 1)
+        second = lrelu(self.conv2(dense)) + self.conv1x1(x)
         dense = torch.cat((dense, second), 1)
-        dense = torch.cat((dense, convolve(self.conv3, dense, SLOPE)), 1)
-        dense = torch.cat((dense, convolve(self.conv4, dense, SLOPE) + second), 1)
+        dense = torch.cat((dense, lrelu(self.conv3(dense))), 1)
+        dense = torch.cat((dense, lrelu(self.conv4(dense)) + second), 1)
         return torch.add(x, self.conv5(dense), alpha=0.2)
 
 
@@ -117,14 +116,14 @@ class RRDBNet(Network):
         check_counts(num_block=num_block)
         self.num_in_ch, self.scale = num_in_ch, scale
         self.size_multiple = self.min_size = 4 // scale if unshuffle and scale < 3 else 1
-        self.conv_first = Conv2d(num_in_ch * self.size_multiple**2, num_feat, 3, padding=1)
+        self.conv_first = nn.Conv2d(num_in_ch * self.size_multiple**2, num_feat, 3, padding=1)
         self.body = nn.Sequential(*(RRDB(num_feat, num_grow_ch, plus) for _ in range(num_block)))
-        self.conv_body = Conv2d(num_feat, num_feat, 3, padding=1)
+        self.conv_body = nn.Conv2d(num_feat, num_feat, 3, padding=1)
         self.steps = [3] if scale == 3 else [2] * ((scale * self.size_multiple).bit_length() - 1)
         for i in range(1, len(self.steps) + 1):
-            self.add_module(f"conv_up{i}", Conv2d(num_feat, num_feat, 3, padding=1))
-        self.conv_hr = Conv2d(num_feat, num_feat, 3, padding=1)
-        self.conv_last = Conv2d(num_feat, num_out_ch, 3, padding=1)
+            self.add_module(f"conv_up{i}", nn.Conv2d(num_feat, num_feat, 3, padding=1))
+        self.conv_hr = nn.Conv2d(num_feat, num_feat, 3, padding=1)
+        self.conv_last = nn.Conv2d(num_feat, num_out_ch, 3, padding=1)
 
     def forward(self, x: Tensor) -> Tensor:
         """Map images (b, num_in_ch, h, w), RGB in [0, 1], to (b, num_out_ch, s*h, s*w)."""
@@ -134,8 +133,8 @@ class RRDBNet(Network):
             raise ValueError(
                 f"x: expected sides that are multiples of {multiple}, got {tuple(x.shape[2:])}. Pad the images."
             )
-        features = self.conv_first(last_in_eval(F.pixel_unshuffle(x, multiple) if multiple > 1 else x, self))
+        features = self.conv_first(F.pixel_unshuffle(x, multiple) if multiple > 1 else x)
         features = features + self.conv_body(self.body(features))
         for i, step in enumerate(self.steps, 1):
-            features = convolve(self.get_submodule(f"conv_up{i}"), enlarge(features, step), SLOPE)
-        return in_layout_of(x, self.conv_last(convolve(self.conv_hr, features, SLOPE)))
+            features = lrelu(self.get_submodule(f"conv_up{i}")(enlarge(features, step)))
+        return self.conv_last(lrelu(self.conv_hr(features)))

@@ -1,22 +1,18 @@
 """SPAN: the swift parameter-free attention network for super-resolution (Wan et al., CVPRW 2024, arXiv:2311.12770)."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr.archs.blocks import channel_mean, check_images, check_positive, last_in_eval
+from vsr.archs.blocks import channel_mean, check_images, check_positive
 from vsr.archs.edsr import check_range
 from vsr.interfaces import Network
-from vsr.ops.winograd import Conv2d, conv2d, in_layout_of, usable
+from vsr.ops.folding import Reparameterized
+from vsr.ops.fusion import is_conv, is_plain
 from vsr.registry import NETWORKS
-
-
-def convolve(x: Tensor, weight: Tensor, bias: Tensor) -> Tensor:
-    """Apply a 3x3 convolution that keeps the size."""
-    return conv2d(x, weight, bias) if usable(x, weight) else F.conv2d(x, weight, bias, padding=1)
 
 
 class FusedConv(nn.Module):
@@ -31,15 +27,15 @@ class FusedConv(nn.Module):
         self.register_buffer("bias", torch.zeros(channels_out))
 
     def forward(self, x: Tensor) -> Tensor:
-        return convolve(x, self.weight, self.bias)
+        return F.conv2d(x, self.weight, self.bias, padding=1)
 
 
-class Conv3XC(nn.Module):
+class Conv3XC(Reparameterized):
     """A 3x3 convolution that is trained as three consecutive convolutions in parallel with a fourth, and runs as one.
 
     The three (1x1 to twice the channels, 3x3, 1x1) have no activation in between, so they are equivalent to a single
-    convolution. Training computes its weights in each step, and the four get their gradients through these. Inference
-    uses ``eval_conv``, which is recomputed by ``eval()``, and when a state_dict is loaded or saved.
+    convolution, through whose weights the four get their gradients. ``eval_conv`` holds these weights for checkpoints:
+    ``eval()`` updates it, and so does loading or saving a state_dict.
 
     Args:
         channels_in, channels_out: Channels of the input and of the output.
@@ -55,11 +51,18 @@ class Conv3XC(nn.Module):
         )
         self.eval_conv = FusedConv(channels_in, channels_out)
         self.register_state_dict_pre_hook(_fuse)
+        self.register_load_state_dict_pre_hook(_add_branches)
         self.register_load_state_dict_post_hook(_fuse)
 
-    def forward(self, x: Tensor) -> Tensor:
+    def branches(self, x: Tensor) -> Tensor:
         """Map (b, channels_in, h, w) to (b, channels_out, h, w)."""
-        return convolve(x, *self.fused()) if self.training else self.eval_conv(x)
+        return self.conv(F.pad(x, (1, 1, 1, 1))) + self.sk(x)
+
+    def can_fuse(self) -> bool:
+        if not is_plain(self.conv, nn.Sequential) or len(self.conv) != 3:
+            return False
+        layers = zip((*self.conv, self.sk), (1, 3, 1, 1), strict=True)
+        return all(is_conv(layer, side, padded=False) and layer.bias is not None for layer, side in layers)
 
     def fused(self, least: torch.dtype = torch.float32) -> tuple[Tensor, Tensor]:
         """Return the weight and the bias of the equivalent convolution, computed in ``least`` or more bits."""
@@ -82,12 +85,40 @@ class Conv3XC(nn.Module):
 @torch.no_grad()
 def _fuse(conv: Any, *_: Any) -> None:
     """Compute ``eval_conv`` of a Conv3XC."""
-    if torch.compiler.is_compiling():  # a traced program keeps the earlier values
+    if torch.compiler.is_compiling() or not conv.can_fuse():  # a traced program keeps the earlier values
         return
-    # Products in float64 are never rounded to TF32. Other devices, such as Apple's, may not have it.
-    weight, bias = conv.fused(torch.float64 if conv.sk.weight.device.type in ("cpu", "cuda") else torch.float32)
+    weight, bias = conv.fused()
     conv.eval_conv.weight.copy_(weight)
     conv.eval_conv.bias.copy_(bias)
+
+
+def with_branches(weights: Mapping[str, Tensor]) -> dict[str, Tensor]:
+    """Complete a checkpoint that has only ``eval_conv``, as those of the NTIRE challenges, by equivalent branches.
+
+    Its kernel becomes a part of the 3x3 convolution, between two that pass channels on. So it can also be fine-tuned.
+    """
+    complete = dict(weights)
+    for name, weight in weights.items():
+        prefix = name.removesuffix("eval_conv.weight")
+        bias = weights.get(f"{prefix}eval_conv.bias")
+        if prefix == name or bias is None or weight.dim() != 4:
+            continue
+        if any(key.startswith((f"{prefix}conv.", f"{prefix}sk.")) for key in weights):
+            continue
+        outputs, inputs = weight.shape[:2]
+        branches = {
+            "sk": (weight.new_zeros(outputs, inputs, 1, 1), bias.new_zeros(outputs)),
+            "conv.0": (torch.eye(2 * inputs, inputs).to(weight)[..., None, None], bias.new_zeros(2 * inputs)),
+            "conv.1": (F.pad(weight, (0, 0, 0, 0, 0, inputs, 0, outputs)), bias.new_zeros(2 * outputs)),
+            "conv.2": (torch.eye(outputs, 2 * outputs).to(weight)[..., None, None], bias.clone()),
+        }
+        for layer, pair in branches.items():
+            complete[f"{prefix}{layer}.weight"], complete[f"{prefix}{layer}.bias"] = pair
+    return complete
+
+
+def _add_branches(_: nn.Module, weights: dict[str, Tensor], prefix: str, *__: Any) -> None:
+    weights.update(with_branches({name: value for name, value in weights.items() if name.startswith(prefix)}))
 
 
 class SPAB(nn.Module):
@@ -155,17 +186,17 @@ class SPAN(Network):
         self.conv_cat = nn.Conv2d(4 * feature_channels, feature_channels, 1)
         self.conv_2 = Conv3XC(feature_channels, feature_channels)
         self.upsampler = nn.Sequential(
-            Conv2d(feature_channels, upscale**2 * num_out_ch, 3, padding=1), nn.PixelShuffle(upscale)
+            nn.Conv2d(feature_channels, upscale**2 * num_out_ch, 3, padding=1), nn.PixelShuffle(upscale)
         )
 
     def forward(self, x: Tensor) -> Tensor:
         """Map images (b, num_in_ch, h, w), RGB in [0, 1], to (b, num_out_ch, upscale*h, upscale*w)."""
         check_images(x, self.num_in_ch)
-        shallow = self.conv_1(last_in_eval((x - self.mean) * self.img_range if self.norm else x, self))
+        shallow = self.conv_1((x - self.mean) * self.img_range if self.norm else x)
         first, _ = self.block_1(shallow)
         features = first
         for block in (self.block_2, self.block_3, self.block_4, self.block_5):
             features, _ = block(features)
         features, inner = self.block_6(features)
         features = self.conv_cat(torch.cat((shallow, self.conv_2(features), first, inner), 1))
-        return in_layout_of(x, self.upsampler(features))
+        return self.upsampler(features)

@@ -5,9 +5,8 @@ from typing import Literal
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr.archs.blocks import check_channels, check_counts, check_images, check_positive, last_in_eval
+from vsr.archs.blocks import check_channels, check_counts, check_images, check_positive
 from vsr.interfaces import Network
-from vsr.ops.winograd import Conv2d, in_layout_of
 from vsr.registry import NETWORKS
 
 
@@ -52,10 +51,10 @@ class SRVGGNetCompact(Network):
                 return nn.PReLU(num_feat)
             return nn.ReLU() if act_type == "relu" else nn.LeakyReLU(0.1)
 
-        layers: list[nn.Module] = [Conv2d(num_in_ch, num_feat, 3, padding=1), activation()]
+        layers: list[nn.Module] = [nn.Conv2d(num_in_ch, num_feat, 3, padding=1), activation()]
         for _ in range(num_conv):
-            layers += [Conv2d(num_feat, num_feat, 3, padding=1), activation()]
-        self.body = nn.Sequential(*layers, Conv2d(num_feat, num_out_ch * upscale**2, 3, padding=1))
+            layers += [nn.Conv2d(num_feat, num_feat, 3, padding=1), activation()]
+        self.body = nn.Sequential(*layers, nn.Conv2d(num_feat, num_out_ch * upscale**2, 3, padding=1))
 
     def forward(self, x: Tensor) -> Tensor:
         """Map images (b, num_in_ch, h, w), RGB in [0, 1], to (b, num_out_ch, s*h, s*w)."""
@@ -63,4 +62,4 @@ class SRVGGNetCompact(Network):
         picture = x[:, : self.num_out_ch]
         if self.scale > 1:
             picture = F.interpolate(picture, scale_factor=self.scale, mode="nearest")
-        return F.pixel_shuffle(in_layout_of(x, self.body(last_in_eval(x, self))), self.scale) + picture
+        return F.pixel_shuffle(self.body(x), self.scale) + picture

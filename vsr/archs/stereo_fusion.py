@@ -5,6 +5,8 @@ of the same shape. It is registered in ``vsr.registry.FUSIONS``, in the table th
 and ``imports: [my_lab.fusion]`` in the option file.
 """
 
+from collections.abc import Callable
+
 import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
@@ -13,23 +15,15 @@ from vsr.archs.blocks import check_counts
 from vsr.archs.nafnet import LayerNorm2d
 from vsr.registry import FUSIONS
 
-_WEIGHTS = 2**24  # maximum number of attention weights in memory during inference: 64 MiB
+Views = tuple[Tensor, Tensor]
 
 
-def rows_at_once(view: Tensor, *, copies: int = 1) -> int:
-    """Return how many rows of a view (b, c, h, w) to process at a time; rows are independent of each other.
-
-    Each has b x w x w weights. All rows, if gradients are needed, which keep all weights in memory anyway, or if the
-    code is traced for other sizes.
-
-    Args:
-        view: One of the views.
-        copies: Number of simultaneous tensors with the weights' size (b, rows, w, w).
-    """
-    b, _, h, w = view.shape
-    if torch.is_grad_enabled() or torch.compiler.is_compiling():
-        return h
-    return min(h, max(1, _WEIGHTS // max(1, copies * b * w * w)))
+def in_rows(exchange: Callable[[Tensor, Tensor], Views], left: Tensor, right: Tensor, rows: int) -> Views:
+    """Apply a function that treats each row of the views (b, c, h, w) separately, to some rows at a time."""
+    if rows >= left.shape[2]:
+        return exchange(left, right)
+    parts = [exchange(*part) for part in zip(left.split(rows, 2), right.split(rows, 2), strict=True)]
+    return torch.cat([part[0] for part in parts], 2), torch.cat([part[1] for part in parts], 2)
 
 
 @FUSIONS.register
@@ -58,12 +52,6 @@ class BiPAM(nn.Module):
 
     def forward(self, left: Tensor, right: Tensor) -> tuple[Tensor, Tensor]:
         """Map the views (b, c, h, w) to the same shapes."""
-        rows = rows_at_once(left, copies=6)  # measured at the memory peak: scores, weights both ways, derived tensors
-        parts = [self._exchange(*part) for part in zip(left.split(rows, 2), right.split(rows, 2), strict=True)]
-        return torch.cat([part[0] for part in parts], 2), torch.cat([part[1] for part in parts], 2)
-
-    def _exchange(self, left: Tensor, right: Tensor) -> tuple[Tensor, Tensor]:
-        """Compute ``forward`` for some of the rows."""
         marks_left, marks_right = (self.match(self.norm(view)) for view in (left, right))
         marks_left, marks_right = (marks - marks.mean(3, keepdim=True) for marks in (marks_left, marks_right))
         scores = torch.einsum("bchi,bchj->bhij", marks_left, marks_right) * left.shape[1] ** -0.5

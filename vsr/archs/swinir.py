@@ -16,21 +16,18 @@ from vsr.archs.blocks import (
     channel_mean,
     check_images,
     check_positive,
-    checkpoint_activations,
     pad_to_multiple,
 )
 from vsr.archs.edsr import check_range
 from vsr.interfaces import Network
-from vsr.ops import library
-from vsr.ops.window_attention import attend, position_bias, projection, window_attention
+from vsr.ops.recompute import checkpoint_activations
+from vsr.ops.window_attention import attend, position_bias
 from vsr.ops.window_attention import from_windows as from_windows
 from vsr.ops.window_attention import shifted_window_mask as shifted_window_mask
 from vsr.ops.window_attention import to_windows as to_windows
-from vsr.ops.winograd import Conv2d, in_layout_of
 from vsr.registry import NETWORKS
 
 RGB_MEAN = (0.4488, 0.4371, 0.4040)
-MLP_PIXELS = 1024  # at a time in CPU inference: their hidden features stay in the cache
 
 
 class DropPath(nn.Module):
@@ -89,22 +86,13 @@ class WindowAttention(nn.Module):
         nn.init.trunc_normal_(self.relative_position_bias_table, std=0.02)
 
     def forward(self, windows: Tensor, mask: Tensor | None) -> Tensor:
-        """Map windows (m, n, c) to (m, n, c); ``mask`` (n, n) is added to the products of queries and keys."""
+        """Map windows (b * m, n, c) to the same shape; ``mask``, (m, n, n) or (n, n), is added to the products."""
         q, k, v = self.qkv(windows).chunk(3, 2)
-        bias = self._bias() if mask is None else self._bias() + mask
-        return self.proj_drop(self.proj(attend(q, k, v, bias, self.qk_scale, self._dropout())))
-
-    def in_image(self, x: Tensor, size: int, shift: int) -> Tensor:
-        """Attend within all windows of an image (b, h, w, c), which are shifted by ``shift`` pixels."""
-        project, bias = projection(self.qkv), self._bias()
-        out = window_attention(x, project, bias, size, shift=shift, scale=self.qk_scale, dropout=self._dropout())
+        bias = position_bias(self.relative_position_bias_table, self.relative_position_index)  # (heads, n, n)
+        if mask is not None:
+            bias = bias + mask.unsqueeze(-3)
+        out = attend(q, k, v, bias, self.qk_scale, self.attn_drop if self.training else 0.0)
         return self.proj_drop(self.proj(out))
-
-    def _bias(self) -> Tensor:
-        return position_bias(self.relative_position_bias_table, self.relative_position_index)
-
-    def _dropout(self) -> float:
-        return self.attn_drop if self.training else 0.0
 
 
 class Mlp(nn.Module):
@@ -117,17 +105,6 @@ class Mlp(nn.Module):
         self.drop = nn.Dropout(drop)
 
     def forward(self, x: Tensor) -> Tensor:
-        in_parts = (
-            library.runs_eagerly_on_cpu(x)
-            and not (torch.is_grad_enabled() or self.training)
-            and x.shape[:-1].numel() > MLP_PIXELS
-            and all(library.is_plain(layer, nn.Linear) for layer in (self.fc1, self.fc2))
-        )
-        if not in_parts:
-            return self._layers(x)
-        return torch.cat([self._layers(part) for part in x.flatten(0, -2).split(MLP_PIXELS)]).unflatten(0, x.shape[:-1])
-
-    def _layers(self, x: Tensor) -> Tensor:
         return self.drop(self.fc2(self.drop(F.gelu(self.fc1(x)))))
 
 
@@ -171,8 +148,17 @@ class SwinTransformerBlock(nn.Module):
 
     def forward(self, x: Tensor) -> Tensor:
         """Map (b, h, w, c) to (b, h, w, c); h and w must be multiples of the window."""
-        x = x + self.drop_path(self.attn.in_image(self.norm1(x), self.window_size, self.shift))
+        x = x + self.drop_path(self.in_windows(self.norm1(x)))
         return x + self.drop_path(self.mlp(self.norm2(x)))
+
+    def in_windows(self, x: Tensor) -> Tensor:
+        """Apply the attention to all windows of (b, h, w, c)."""
+        size, shift, mask = self.window_size, self.shift, None
+        if shift:
+            mask = shifted_window_mask(x.shape[1] // size, x.shape[2] // size, size, shift, x.device)
+            x = x.roll((-shift, -shift), (1, 2))
+        x = from_windows(self.attn(to_windows(x, size), mask), size, x.shape)
+        return x.roll((shift, shift), (1, 2)) if shift else x
 
 
 class RSTB(nn.Module):
@@ -189,16 +175,15 @@ class RSTB(nn.Module):
 
 
 def connection(dim: int, kind: str) -> nn.Module:
-    """Return the convolution after transformer blocks: a 3x3 one, or three with a quarter of the channels in
-    between."""
+    """Return the convolution after transformer blocks: a 3x3 one, or three around a quarter of the channels."""
     if kind == "1conv":
-        return Conv2d(dim, dim, 3, padding=1)
+        return nn.Conv2d(dim, dim, 3, padding=1)
     return nn.Sequential(
-        Conv2d(dim, dim // 4, 3, padding=1),
+        nn.Conv2d(dim, dim // 4, 3, padding=1),
         nn.LeakyReLU(0.2),
         nn.Conv2d(dim // 4, dim // 4, 1),
         nn.LeakyReLU(0.2),
-        Conv2d(dim // 4, dim, 3, padding=1),
+        nn.Conv2d(dim // 4, dim, 3, padding=1),
     )
 
 
@@ -234,7 +219,7 @@ class SwinIR(Network):
     """
 
     checkpointed = (SwinTransformerBlock,)
-    size_multiple = 1  # padded to a multiple of the window internally
+    channels_last = True
     mean: Tensor
 
     def __init__(
@@ -280,7 +265,7 @@ class SwinIR(Network):
         mean = RGB_MEAN if in_chans == 3 else (0.0,)
         self.register_buffer("mean", channel_mean(mean, in_chans), persistent=False)
 
-        self.conv_first = Conv2d(in_chans, embed_dim, 3, padding=1)
+        self.conv_first = nn.Conv2d(in_chans, embed_dim, 3, padding=1)
         if ape:
             self.absolute_pos_embed = nn.Parameter(torch.zeros(1, sides[0] * sides[1], embed_dim))
             nn.init.trunc_normal_(self.absolute_pos_embed, std=0.02)
@@ -328,21 +313,21 @@ class SwinIR(Network):
 
     def _make_upsampler(self, embed_dim: int, *, num_feat: int) -> None:
         if self.upsampler == "pixelshuffledirect":
-            conv = Conv2d(embed_dim, self.scale**2 * self.in_chans, 3, padding=1)
+            conv = nn.Conv2d(embed_dim, self.scale**2 * self.in_chans, 3, padding=1)
             self.upsample = nn.Sequential(conv, nn.PixelShuffle(self.scale))
             return
         if not self.upsampler:
-            self.conv_last = Conv2d(embed_dim, self.in_chans, 3, padding=1)
+            self.conv_last = nn.Conv2d(embed_dim, self.in_chans, 3, padding=1)
             return
-        self.conv_before_upsample = nn.Sequential(Conv2d(embed_dim, num_feat, 3, padding=1), nn.LeakyReLU(0.01))
+        self.conv_before_upsample = nn.Sequential(nn.Conv2d(embed_dim, num_feat, 3, padding=1), nn.LeakyReLU(0.01))
         if self.upsampler == "pixelshuffle":
             self.upsample = Upsample(self.scale, num_feat)
         else:
-            self.conv_up1 = Conv2d(num_feat, num_feat, 3, padding=1)
+            self.conv_up1 = nn.Conv2d(num_feat, num_feat, 3, padding=1)
             if self.scale == 4:
-                self.conv_up2 = Conv2d(num_feat, num_feat, 3, padding=1)
-            self.conv_hr = Conv2d(num_feat, num_feat, 3, padding=1)
-        self.conv_last = Conv2d(num_feat, self.in_chans, 3, padding=1)
+                self.conv_up2 = nn.Conv2d(num_feat, num_feat, 3, padding=1)
+            self.conv_hr = nn.Conv2d(num_feat, num_feat, 3, padding=1)
+        self.conv_last = nn.Conv2d(num_feat, self.in_chans, 3, padding=1)
 
     def forward(self, x: Tensor) -> Tensor:
         """Map images (b, in_chans, h, w), RGB in [0, 1], to (b, in_chans, upscale*h, upscale*w)."""
@@ -352,7 +337,7 @@ class SwinIR(Network):
         features = self.conv_first(x)
         features = features + self.conv_after_body(self._transform(features))
         out = self._enlarge(features) if self.upsampler else x + self.conv_last(features)
-        out = in_layout_of(x, out) / self.img_range + self.mean
+        out = out / self.img_range + self.mean
         return out[..., : self.scale * height, : self.scale * width]
 
     def _transform(self, features: Tensor) -> Tensor:

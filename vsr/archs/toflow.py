@@ -4,7 +4,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr.archs.blocks import BatchNorm2d, pad_to_multiple
+from vsr.archs.blocks import pad_to_multiple
 from vsr.interfaces import Network
 from vsr.ops.warp import flow_warp
 from vsr.registry import NETWORKS
@@ -20,7 +20,7 @@ class BasicModule(nn.Module):
         super().__init__()
         layers: list[nn.Module] = []
         for inputs, outputs in ((8, 32), (32, 64), (64, 32), (32, 16)):
-            layers += [nn.Conv2d(inputs, outputs, 7, padding=3, bias=False), BatchNorm2d(outputs), nn.ReLU()]
+            layers += [nn.Conv2d(inputs, outputs, 7, padding=3, bias=False), nn.BatchNorm2d(outputs), nn.ReLU()]
         self.basic_module = nn.Sequential(*layers, nn.Conv2d(16, 2, 7, padding=3))
 
     def forward(self, x: Tensor) -> Tensor:

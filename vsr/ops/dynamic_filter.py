@@ -4,11 +4,9 @@ Shapes: b batch, c channels, t frames, h w size of the small image, k side of a 
 (b, c, t, h, w).
 
 Written with ``unfold``, a filter holds k * k / (s * s) copies of its clip, and several times that in the backward pass.
-The operators here hold none: they loop over the kernels' taps and add up the results, for tiles of rows that fit into
-a cache.
+The operators here take one channel, or one pixel of each enlarged cell, at a time, and keep only their inputs.
 """
 
-from collections.abc import Iterator
 from typing import Any
 
 import torch
@@ -16,11 +14,6 @@ import torch.nn.functional as F
 from torch import Tensor
 
 from vsr.ops.warp import flow_warp
-
-# Kernel values processed at a time. On a CPU they should fit into the cache; on a GPU every tile costs kernel
-# launches.
-TILE = {"cpu": 2**21, "cuda": 2**24}
-Index = tuple[slice | int, ...]
 
 
 def down_filter(frames: Tensor, logits: Tensor, occlusion: Tensor, *, kernel_size: int, stride: int) -> Tensor:
@@ -168,15 +161,6 @@ def _padded(clip: Tensor, pad: int) -> Tensor:
     return F.pad(clip, (pad, pad, pad, pad, 0, 0), mode="replicate") if pad else clip
 
 
-def _tiles(kernels: Tensor) -> Iterator[slice]:
-    """Yield ranges of rows of kernels (b, ..., h, w), each with about TILE values."""
-    h = kernels.shape[-2]
-    size = TILE["cpu" if kernels.device.type == "cpu" else "cuda"]
-    rows = max(1, size * h // max(kernels.numel(), 1))
-    for first in range(0, h, rows):
-        yield slice(first, min(first + rows, h))
-
-
 def _precise(*tensors: Tensor) -> torch.dtype:
     dtype = torch.float32
     for tensor in tensors:
@@ -184,31 +168,19 @@ def _precise(*tensors: Tensor) -> torch.dtype:
     return dtype
 
 
-class _Phases:
-    """The pixels of a padded clip sorted by row and column modulo s, so that each tap reads contiguous memory.
+def _windows(clip: Tensor, kernel_size: int, stride: int) -> Tensor:
+    """Return a view (b, c, t, k, k, h, w) of the windows of a padded clip."""
+    return clip.unfold(3, kernel_size, stride).unfold(4, kernel_size, stride).permute(0, 1, 2, 5, 6, 3, 4)
 
-    Args:
-        clip: (b, c, t, height, width), exactly the pixels covered by the windows.
-        stride: s.
-        size: h, w: number of windows.
-    """
 
-    def __init__(self, clip: Tensor, stride: int, size: tuple[int, int], dtype: torch.dtype) -> None:
-        self.stride, self.size, self.sides = stride, size, clip.shape[3:]
-        clip = F.pad(clip.to(dtype), (0, -clip.shape[4] % stride, 0, -clip.shape[3] % stride))
-        clip = clip.unflatten(4, (-1, stride)).unflatten(3, (-1, stride))
-        self.values = clip.permute(0, 1, 2, 4, 6, 3, 5).contiguous()  # (b, c, t, s, s, height / s, width / s)
+def _overlaid(windows: Tensor, clip: Tensor, kernel_size: int, stride: int) -> Tensor:
+    """Add up windows (b, n, k, k, h, w) to images with the size of a padded clip: the gradient of ``_windows``."""
+    return F.fold(windows.flatten(1, 3).flatten(2), list(clip.shape[3:]), kernel_size, stride=stride)
 
-    def index(self, row: int, column: int, rows: slice) -> Index:
-        """Return the index into ``values`` of tap (row, column) for some rows of windows: (b, c, t, rows, w)."""
-        (down, y), (right, x) = divmod(row, self.stride), divmod(column, self.stride)
-        every = slice(None)
-        return every, every, every, y, x, slice(rows.start + down, rows.stop + down), slice(right, right + self.size[1])
 
-    def together(self, values: Tensor) -> Tensor:
-        """Convert values in the shape of ``self.values`` back to a clip."""
-        clip = values.permute(0, 1, 2, 5, 3, 6, 4).flatten(5, 6).flatten(3, 4)
-        return clip[..., : self.sides[0], : self.sides[1]].contiguous()
+def _by_frames(kernels: Tensor, kernel_size: int) -> Tensor:
+    """View kernels (b, k*k, t, h, w) as (b, t, k, k, h, w)."""
+    return kernels.transpose(1, 2).unflatten(2, (kernel_size, kernel_size))
 
 
 @torch.library.custom_op(
@@ -218,22 +190,13 @@ class _Phases:
 )
 def down_filter_op(stack: Tensor, logits: Tensor, kernel_size: int, stride: int) -> tuple[Tensor, Tensor]:
     """Filter a padded clip (b, c, t, s*h + k - s, s*w + k - s); also return the kernels' log-sum-exp (b, h, w)."""
-    (b, c, t), (h, w) = stack.shape[:3], logits.shape[3:]
     dtype = _precise(stack, logits)
-    phases = _Phases(stack, stride, (h, w), dtype)
-    out, log_sum = (torch.empty(shape, dtype=dtype, device=stack.device) for shape in ((b, c, h, w), (b, h, w)))
-    for rows in _tiles(logits):
-        tile = logits[:, :, :, rows].to(dtype)
-        largest = tile.amax((1, 2))
-        weights = (tile - largest[:, None, None]).exp_()
-        total = weights.sum((1, 2))
-        summed = weights.new_zeros(b, c, t, *total.shape[1:])
-        for tap in range(kernel_size**2):
-            read = phases.values[phases.index(*divmod(tap, kernel_size), rows)]
-            summed.addcmul_(read, weights[:, None, tap])
-        out[:, :, rows] = summed.sum(2) / total[:, None]
-        log_sum[:, rows] = largest + total.log()
-    return out, log_sum
+    largest = logits.amax((1, 2)).to(dtype)
+    weights = _by_frames((logits - largest[:, None, None]).exp_(), kernel_size)
+    total = weights.sum((1, 2, 3))
+    channels = _windows(stack.to(dtype), kernel_size, stride).unbind(1)
+    out = torch.stack([(weights * windows).sum((1, 2, 3)) for windows in channels], 1)
+    return (out / total[:, None]).contiguous(), (largest + total.log()).contiguous()
 
 
 @torch.library.custom_op(
@@ -247,19 +210,18 @@ def down_filter_backward_op(
 ) -> tuple[Tensor, Tensor]:
     """Return the gradients of the stack and the logits for a gradient (b, c, h, w)."""
     dtype = _precise(stack, logits)
-    phases = _Phases(stack, stride, (logits.shape[3], logits.shape[4]), dtype)
-    grad, grad_values = grad.to(dtype)[:, :, None], torch.zeros_like(phases.values)
-    grad_logits = torch.empty(logits.shape, dtype=logits.dtype, device=logits.device)
-    for rows in _tiles(logits):
-        weights = (logits[:, :, :, rows].to(dtype) - log_sum[:, None, None, rows]).exp_()
-        grad_rows, grad_weights = grad[:, :, :, rows], torch.empty_like(weights)
-        for tap in range(kernel_size**2):
-            index = phases.index(*divmod(tap, kernel_size), rows)
-            grad_values[index].addcmul_(grad_rows, weights[:, None, tap])
-            grad_weights[:, tap] = (phases.values[index] * grad_rows).sum(1)
-        mean = (weights * grad_weights).sum((1, 2), keepdim=True)  # backward pass of the softmax
-        grad_logits[:, :, :, rows] = grad_weights.sub_(mean).mul_(weights)
-    return phases.together(grad_values).to(stack.dtype), grad_logits
+    by_frames = _by_frames(logits, kernel_size)
+    weights = logits.new_empty(by_frames.shape, dtype=dtype)
+    torch.sub(by_frames, log_sum[:, None, None, None], out=weights).exp_()
+    channels = grad.to(dtype)[:, :, None, None, None].unbind(1)
+    grad_stack = torch.stack([_overlaid(weights * channel, stack, kernel_size, stride) for channel in channels], 1)
+    grad_logits = logits.new_zeros(logits.shape, dtype=dtype)
+    grad_weights = _by_frames(grad_logits, kernel_size)
+    for channel, windows in zip(channels, _windows(stack.to(dtype), kernel_size, stride).unbind(1), strict=True):
+        grad_weights.addcmul_(windows, channel)
+    mean = grad_weights.mul_(weights).sum((1, 2, 3), keepdim=True)  # backward pass of the softmax
+    grad_weights.addcmul_(weights, mean, value=-1)
+    return grad_stack.to(stack.dtype), grad_logits.to(logits.dtype)
 
 
 @torch.library.custom_op(
@@ -267,27 +229,23 @@ def down_filter_backward_op(
 )
 def up_filter_op(padded: Tensor, kernels: Tensor, kernel_size: int, scale: int) -> Tensor:
     """Filter a padded clip (b, c, t, h + k - 1, w + k - 1) to the pixels of each cell, (b, c, s*s, h, w)."""
-    (b, c), (h, w) = padded.shape[:2], kernels.shape[3:]
-    out = torch.empty((b, c, scale**2, h, w), dtype=_precise(padded, kernels), device=padded.device)
-    for rows in _tiles(kernels):
-        seen = padded[:, :, :, rows.start : rows.stop + kernel_size - 1]
-        out[:, :, :, rows] = _up_filtered(seen, kernels[..., rows, :], kernel_size, scale)
-    return out
+    return _up_filtered(padded, kernels, kernel_size, scale).contiguous()
 
 
 def _up_filtered(padded: Tensor, kernels: Tensor, kernel_size: int, scale: int) -> Tensor:
-    """``up_filter_op`` for one tile."""
-    t, h, w = kernels.shape[2:]
-    dtype, taps = _precise(padded, kernels), kernel_size**2
-    padded, kernels = padded.to(dtype), kernels.to(dtype).unflatten(1, (scale**2, taps))
-    shift = 1 / (taps * t) - kernels.mean((2, 3))  # (b, s*s, h, w): added to each tap, makes the sum one
-    box = padded.new_zeros(*padded.shape[:2], 1, h, w)
-    summed = box.expand(-1, -1, scale**2, -1, -1).clone()
-    for frame, tap in _frames_and_taps(t, taps):
-        read = padded[_window(frame, tap, kernel_size, slice(0, h), w)].unsqueeze(2)
-        summed.addcmul_(read, kernels[:, None, :, tap, frame])
-        box += read
-    return summed.addcmul_(box, shift[:, None])
+    """The mean is subtracted from the windows, which gives the same as subtracting it from the larger kernels."""
+    windows, mean = _centered(padded.to(_precise(padded, kernels)), kernel_size)
+    cells = kernels.unflatten(1, (scale**2, -1)).unbind(1)
+    return torch.stack([(windows * cell[:, None]).sum((2, 3)) for cell in cells], 2) + mean[:, :, 0]
+
+
+def _centered(padded: Tensor, kernel_size: int) -> tuple[Tensor, Tensor]:
+    """Return the windows (b, c, k*k, t, h, w) of a padded clip minus their mean, and that mean."""
+    h, w = (side - kernel_size + 1 for side in padded.shape[3:])
+    windows = F.unfold(padded.flatten(1, 2), kernel_size).unflatten(2, (h, w))
+    windows = windows.unflatten(1, (*padded.shape[1:3], kernel_size**2)).transpose(2, 3)
+    mean = windows.mean((2, 3), keepdim=True)
+    return windows - mean, mean
 
 
 @torch.library.custom_op(
@@ -299,31 +257,19 @@ def up_filter_backward_op(
     grad: Tensor, padded: Tensor, kernels: Tensor, kernel_size: int, scale: int
 ) -> tuple[Tensor, Tensor]:
     """Return the gradients of the padded clip and the kernels for a gradient (b, c, s*s, h, w)."""
-    t, _, w = kernels.shape[2:]
-    dtype, taps = _precise(padded, kernels), kernel_size**2
-    values, grad, kernels_of = padded.to(dtype), grad.to(dtype), kernels.unflatten(1, (scale**2, taps))
-    grad_values = values.new_zeros(values.shape)  # always contiguous, as in the fake implementation
-    grad_kernels = torch.empty(kernels_of.shape, dtype=kernels.dtype, device=kernels.device)
-    for rows in _tiles(kernels):
-        tile, grad_rows = kernels_of[:, :, :, :, rows].to(dtype), grad[:, :, :, rows]
-        tile = tile + (1 / (taps * t) - tile.mean((2, 3), keepdim=True))
-        grad_tile = torch.empty_like(tile)
-        for frame, tap in _frames_and_taps(t, taps):
-            index = _window(frame, tap, kernel_size, rows, w)
-            grad_values[index] += (grad_rows * tile[:, None, :, tap, frame]).sum(2)
-            grad_tile[:, :, tap, frame] = (grad_rows * values[index].unsqueeze(2)).sum(1)
-        grad_kernels[:, :, :, :, rows] = grad_tile - grad_tile.mean((2, 3), keepdim=True)
-    return grad_values.to(padded.dtype), grad_kernels.flatten(1, 2)
-
-
-def _frames_and_taps(frames: int, taps: int) -> Iterator[tuple[int, int]]:
-    return ((frame, tap) for frame in range(frames) for tap in range(taps))
-
-
-def _window(frame: int, tap: int, kernel_size: int, rows: slice, width: int) -> Index:
-    """Return the index into a padded clip of one tap for some rows of windows."""
-    down, right = divmod(tap, kernel_size)
-    return slice(None), slice(None), frame, slice(rows.start + down, rows.stop + down), slice(right, right + width)
+    dtype, (b, c, t), k = _precise(padded, kernels), padded.shape[:3], kernel_size
+    grad, cells = grad.to(dtype)[:, :, :, None, None], kernels.unflatten(1, (scale**2, k * k))
+    grad_windows = grad.new_zeros(b, c, t, k * k, *grad.shape[5:])
+    for of_cell, cell in zip(grad.unbind(2), cells.unbind(1), strict=True):
+        grad_windows.addcmul_(of_cell, cell.transpose(1, 2)[:, None])
+    grad_windows += grad.sum(2) / (t * k * k) - grad_windows.mean((2, 3), keepdim=True)
+    grad_padded = _overlaid(grad_windows.flatten(1, 2).unflatten(2, (k, k)), padded, k, 1).unflatten(1, (c, t))
+    del grad_windows
+    windows = _centered(padded.to(dtype), k)[0]
+    grad_kernels = grad.new_zeros(cells.shape)
+    for of_channel, channel in zip(grad.unbind(1), windows.unbind(1), strict=True):
+        grad_kernels.addcmul_(of_channel, channel[:, None])
+    return grad_padded.to(padded.dtype), grad_kernels.flatten(1, 2).to(kernels.dtype)
 
 
 @down_filter_op.register_fake

@@ -22,7 +22,7 @@ from torch import Tensor, nn
 from torch.nn.modules.module import _has_any_global_hook
 
 from vsr.interfaces import Network, with_defaults
-from vsr.ops import winograd
+from vsr.ops import library, winograd
 
 log = logging.getLogger(__name__)
 
@@ -59,7 +59,7 @@ def _load_fast_paths(kind: type) -> bool:
     if package != "vsr.archs":
         return False
     if issubclass(kind, Network) and kind.channels_last and kind.temporal == "image" and "forward" in vars(kind):
-        replaces(kind, "forward")(_in_layout_of_input)
+        replaces(kind, "forward")(_in_channels_last)
     try:
         if importlib.util.find_spec(f"{package}.fast.{name}"):
             importlib.import_module(f"{package}.fast.{name}")
@@ -68,10 +68,13 @@ def _load_fast_paths(kind: type) -> bool:
     return True
 
 
-def _in_layout_of_input(written: Callable[..., Any], network: nn.Module, *args: Any, **kwargs: Any) -> Any:
-    out = written(network, *args, **kwargs)
-    x = next(iter((*args, *kwargs.values())), None)
-    return winograd.in_layout_of(x, out) if isinstance(x, Tensor) and isinstance(out, Tensor) else out
+def _in_channels_last(written: Callable[..., Any], network: nn.Module, x: Any) -> Any:
+    """Run an image network; in eval mode on a CPU with channels last, and so to the same bits with any weights."""
+    if not isinstance(x, Tensor) or x.dim() != 4 or not library.runs_eagerly_on_cpu(x):
+        return written(network, x)
+    image = x if network.training else x.clone(memory_format=torch.channels_last)  # also for a single channel
+    out = written(network, image)
+    return winograd.in_layout_of(x, out) if isinstance(out, Tensor) else out
 
 
 def replaces(kind: type, name: str) -> Callable[[Fast], Fast]:
@@ -87,11 +90,12 @@ def replaces(kind: type, name: str) -> Callable[[Fast], Fast]:
         def method(module: nn.Module, *args: Any, **kwargs: Any) -> Any:
             if torch.compiler.is_compiling() or torch.jit.is_tracing() or "_accelerated" not in vars(module):  # type: ignore[attr-defined]
                 return written(module, *args, **kwargs)
-            if len(args) + len(kwargs) + 1 != arguments:  # an edit has added one
+            given = signature.bind(module, *args, **kwargs).args[1:] if kwargs else args
+            if not len(given) == len(args) + len(kwargs) == count:  # other arguments than the fast path knows
                 return written(module, *args, **kwargs)
-            return fast(written, module, *args, **kwargs)
+            return fast(written, module, *given)
 
-        arguments = len(inspect.signature(written).parameters)
+        signature, count = inspect.signature(written), len(inspect.signature(fast).parameters) - 2
         _written[method] = written
         setattr(kind, name, method)
         return fast
@@ -166,6 +170,6 @@ def is_hooked(layer: nn.Module) -> bool:
     return bool(own or _has_any_global_hook())  # type: ignore[no-untyped-call]
 
 
-def is_conv(layer: Any, side: int, groups: int = 1) -> bool:
-    """Whether a layer is a plain convolution of side x side pixels that keeps the size by a border of zeros."""
-    return is_plain(layer, winograd.Conv2d, nn.Conv2d) and winograd.keeps_size(layer, side, groups)
+def is_conv(layer: Any, side: int, groups: int = 1, padded: bool = True) -> bool:
+    """Whether a layer is a plain convolution with side x side weights; see ``winograd.has_settings``."""
+    return is_plain(layer, winograd.Conv2d, nn.Conv2d) and winograd.has_settings(layer, side, groups, padded)

@@ -11,6 +11,7 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from vsr.ops import library
+from vsr.ops.fusion import is_conv
 
 LEAST_CHANNELS = 32  # each half must fill the widest vector
 
@@ -27,10 +28,8 @@ def gated_depthwise(conv: nn.Conv2d, x: Tensor) -> Tensor:
 def _usable(conv: nn.Conv2d, x: Tensor) -> bool:
     return (
         library.runs_eagerly_on_cpu(x)
-        and library.is_plain(conv, nn.Conv2d)
-        and conv.weight.shape == (x.shape[1], 1, 3, 3)
-        and conv.stride == conv.padding == conv.dilation == (1, 1)
-        and conv.padding_mode == "zeros"
+        and is_conv(conv, 3, groups=x.shape[1])
+        and conv.weight.shape[:2] == (x.shape[1], 1)
         and x.shape[1] >= LEAST_CHANNELS
         and x.dtype == conv.weight.dtype == torch.float32
         and not torch.is_autocast_enabled("cpu")

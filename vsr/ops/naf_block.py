@@ -32,11 +32,10 @@ Norm = tuple[Tensor, Tensor, float]  # weight, bias and eps of a layer norm over
 def usable(x: Tensor) -> bool:
     """Whether there are compiled kernels of ``mix`` and ``feed`` for this image; if not, plain layers are faster."""
     return (
-        x.device.type == "cpu"
+        library.runs_eagerly_on_cpu(x)
+        and x.dim() == 4
         and x.dtype == torch.float32
         and x.numel() > 0
-        and not torch.compiler.is_compiling()
-        and not torch.jit.is_tracing()  # type: ignore[attr-defined]
         and not torch.is_autocast_enabled("cpu")
         and _have_kernels()
     )

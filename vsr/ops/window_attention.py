@@ -9,16 +9,18 @@ as queries and u as keys: 1 in an image, one per frame in a video. A window's p 
 """
 
 from collections.abc import Callable, Sequence
-from functools import partial
+from functools import lru_cache, partial
 from typing import Any
 
 import torch
 import torch.nn.functional as F
 from torch import Tensor
+from torch._subclasses.fake_tensor import is_fake
 from torch.nn.attention import SDPBackend, sdpa_kernel
 
 from vsr.ops import library
 
+MOST_BIASES = 2**26  # values of a bias with a mask for each window, which is as large as the attention weights
 Projection = Callable[[Tensor], Sequence[Tensor]]
 
 
@@ -96,13 +98,17 @@ def shifted_window_mask(rows: int, columns: int, size: int, shift: int, device: 
     return torch.where(windows[:, None] == windows[:, :, None], 0.0, -100.0)
 
 
+_cached_mask = lru_cache(maxsize=4)(shifted_window_mask)
+
+
 def attend(q: Tensor, k: Tensor, v: Tensor, bias: Tensor, scale: float | None, dropout: float) -> Tensor:
-    """Map queries (m, p, c), with keys and values (m, n, c) and a bias (heads, p, n), to (m, p, c)."""
-    depth = q.shape[2] // bias.shape[0]
+    """Map queries (b * m, p, c), with keys and values (b * m, n, c) and a bias ([m,] heads, p, n), to (b * m, p, c)."""
+    depth = q.shape[2] // bias.shape[-3]
     q, k, v = (x.unflatten(2, (-1, depth)).transpose(1, 2) for x in (q, k, v))
     if q.is_cuda and depth % 8:  # fused attention with a bias requires multiples of 8 on GPUs
         q, k, v = (F.pad(x, (0, -depth % 8)) for x in (q, k, v))
-    bias = bias.to(q.dtype).contiguous().expand(q.shape[0], -1, -1, -1)
+    bias = bias.to(q.dtype).contiguous()
+    bias = bias.expand(q.shape[0], -1, -1, -1) if bias.dim() == 3 else bias.repeat(q.shape[0] // bias.shape[0], 1, 1, 1)
     scale = depth**-0.5 if scale is None else scale
     out = F.scaled_dot_product_attention(q, k, v, attn_mask=bias, dropout_p=dropout, scale=scale)
     return out[..., :depth].transpose(1, 2).flatten(2)
@@ -120,15 +126,24 @@ def _in_copies(
         else:
             q, k, v = project(to_windows(part, size))  # a third of the copies that projecting first would take
         t, u, c = q.shape[2], k.shape[2], q.shape[3]
-        masked = bias if mask is None else bias + mask[:, None, :, None].expand(-1, t, -1, u).reshape(bias.shape[1:])
+        masked = bias
+        if mask is not None:  # ([m,] s * s, s * s), the same for all heads and tokens
+            masked = bias + mask[..., None, :, None, :, None].expand(*mask.shape[:-2], 1, -1, t, -1, u).flatten(
+                -4, -3
+            ).flatten(-2)
         out = attend(q.flatten(1, 2), k.flatten(1, 2), v.flatten(1, 2), masked, scale, drop)
         return from_windows(out, size, (*part.shape[:3], t * c))
 
     if not shift:
         return in_part(x, None)
-    # Four parts with one mask each: a mask for every window would be as large as the attention weights.
-    _, right, bottom, corner = shifted_window_mask(2, 2, size, shift, x.device).unbind()
-    strips = x.roll((-shift, -shift), (1, 2)).split((x.shape[1] - size, size), 1)
+    x = x.roll((-shift, -shift), (1, 2))
+    eager = not (torch.compiler.is_compiling() or torch.jit.is_tracing() or is_fake(x))  # type: ignore[attr-defined]
+    masks_of = _cached_mask if eager and x.is_cuda else shifted_window_mask
+    if eager and x.is_cuda and x.shape[:3].numel() // size**2 * bias.numel() <= MOST_BIASES:
+        mask = masks_of(x.shape[1] // size, x.shape[2] // size, size, shift, x.device)
+        return in_part(x, mask).roll((shift, shift), (1, 2))
+    _, right, bottom, corner = masks_of(2, 2, size, shift, x.device).unbind()  # four parts with one mask each
+    strips = x.split((x.shape[1] - size, size), 1)
     rows = []
     for strip, masks in zip(strips, ((None, right), (bottom, corner)), strict=True):
         parts = zip(strip.split((x.shape[2] - size, size), 2), masks, strict=True)

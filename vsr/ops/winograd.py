@@ -19,6 +19,7 @@ from vsr.ops import library
 LEAST_PIXELS = 256  # per image, so that its result does not depend on the batch; below, transforming weights costs more
 LEAST_CHANNELS = 48  # in and out, if both change their memory format for the kernel; below, that costs more
 SIDES = (3, 5, 7)  # of the kernels of layers
+_OF_PYTORCH = nn.Conv2d.forward, nn.Conv2d._conv_forward  # to detect a patch
 
 
 def usable(x: Tensor, weight: Tensor) -> bool:
@@ -61,14 +62,16 @@ def conv2d(x: Tensor, weight: Tensor, bias: Tensor | None, *, slope: float = 1.0
     return out.permute(0, 3, 1, 2)
 
 
-def keeps_size(layer: nn.Conv2d, side: int, groups: int = 1) -> bool:
-    """Whether a layer has a kernel of side x side pixels, no stride or dilation, and zeros that keep the size."""
+def has_settings(layer: nn.Conv2d, side: int, groups: int = 1, padded: bool = True) -> bool:
+    """Whether a layer has side x side weights, no stride or dilation, and if ``padded`` zeros that keep the size."""
     return (
         layer.weight.shape[2:] == (side, side)
         and layer.stride == layer.dilation == (1, 1)
-        and layer.padding in ((side // 2, side // 2), "same")
+        and layer.padding in (((side // 2, side // 2), "same") if padded else ((0, 0), "valid"))
         and layer.padding_mode == "zeros"
         and layer.groups == groups
+        and "_conv_forward" not in vars(layer)
+        and (nn.Conv2d.forward, nn.Conv2d._conv_forward) == _OF_PYTORCH
     )
 
 
@@ -82,24 +85,26 @@ class Conv2d(nn.Conv2d):
 
     def forward(self, x: Tensor, slope: float = 1.0, add: Tensor | None = None, shuffle: int = 1) -> Tensor:
         """Convolve; then optionally a pixel shuffle, a leaky ReLU and a sum, which the kernel does in the same pass."""
-        if not is_scripting():  # TorchScript skips this branch
+        if is_scripting():  # TorchScript compiles only this branch
+            return _finish(self._conv_forward(x, self.weight, self.bias), slope, add, shuffle)
+        else:  # noqa: RET505
             out = self._by_kernel(x, slope, add, shuffle)
-            if out is not None:
-                return out
-        return _finish(self._conv_forward(x, self.weight, self.bias), slope, add, shuffle, inplace=True)
+            return _finish(nn.Conv2d.forward(self, x), slope, add, shuffle, inplace=True) if out is None else out
 
     def _by_kernel(self, x: Tensor, slope: float, add: Tensor | None, shuffle: int) -> Tensor | None:
         if type(x) is not Tensor or not library.runs_eagerly_on_cpu(x) or type(self) is not Conv2d:
             return None  # a subclass may have another ``_conv_forward``, or compute its weight anew at each reading
         weight, bias = self.weight, self.bias
-        if not (usable(x, weight) and weight.shape[2] in SIDES and keeps_size(self, weight.shape[2])):
+        if not (usable(x, weight) and weight.shape[2] in SIDES and has_settings(self, weight.shape[2])):
             return None
         if x.shape[1] != weight.shape[1] or (bias is not None and bias.dtype != x.dtype):
             return None  # PyTorch has the message
         last = self.channels_last or _is_last(x) or _is_last(weight)
         if not last and min(weight.shape[:2]) < LEAST_CHANNELS:
             return None
-        if add is not None and (slope != 1 or shuffle > 1 or add.shape != (len(x), len(weight), *x.shape[2:])):
+        if add is not None and (
+            slope != 1 or shuffle > 1 or add.dtype != x.dtype or add.shape != (len(x), len(weight), *x.shape[2:])
+        ):
             return None
         if shuffle > 1:
             out = _conv_and_shuffle(x, weight, bias, slope, shuffle)

@@ -1,0 +1,226 @@
+"""Fast paths compute what is written, and step back when a layer, a hook or the source differs."""
+
+import copy
+import importlib
+import inspect
+import io
+import logging
+import pkgutil
+import runpy
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+import torch
+import torch.nn.functional as F
+from test_contracts import SMALL
+from torch import Tensor, nn
+
+from vsr.archs import fast, nafnet, swinir
+from vsr.ops import Conv2d, accelerate, fusion, naf_block
+from vsr.ops.folding import Reparameterized, folded
+from vsr.registry import NETWORKS
+
+OPTIONS = {
+    name: {"type": name, **SMALL[name]} for name in ("EDSR", "NAFNet", "SPAN", "ECBSR", "SwinIR", "HAT", "FMANet")
+}
+OPTIONS["DO-Conv"] = OPTIONS["NAFNet"] | {"depthwise": "doconv", "attention": "eca", "skip": "fft"}
+OPTIONS["NAFSSR"] = {"type": "NAFSSR", **SMALL["NAFSSR"]}
+OPTIONS["BiPAM"] = OPTIONS["NAFSSR"] | {"fusion_block": "BiPAM"}
+SHAPES = {"FMANet": (1, 3, 3, 16, 16), "NAFSSR": (1, 6, 16, 16), "BiPAM": (1, 6, 16, 16)}
+
+
+@pytest.fixture(autouse=True)
+def small_parts(monkeypatch: pytest.MonkeyPatch) -> None:
+    for name, size in {
+        "fmanet.TILE": 8,
+        "fmanet_blocks.TILE": 8,
+        "swinir.MLP_PIXELS": 99,
+        "stereo_fusion.WEIGHTS": 999,
+    }.items():
+        monkeypatch.setattr(f"vsr.archs.fast.{name}", size)
+
+
+def written(name: str) -> tuple[Any, Tensor]:
+    """Return a network without fast paths, in which every layer matters, and an input."""
+    torch.manual_seed(0)
+    network = NETWORKS.build(OPTIONS[name]).eval()
+    for parameter in network.parameters():
+        if not parameter.any():
+            nn.init.normal_(parameter, std=0.3)
+    return network, torch.rand(SHAPES.get(name, (1, 3, 16, 16)))
+
+
+def run(network: nn.Module, x: Tensor) -> Tensor:
+    torch.manual_seed(1)
+    out = network(x)
+    return out["output"] if isinstance(out, dict) else out
+
+
+def assert_near(found: Tensor, expected: Tensor) -> None:
+    assert (found - expected).abs().max() <= 1e-4 * expected.abs().max()
+
+
+def assert_runs_as_written(network: nn.Module, x: Tensor) -> None:
+    with torch.no_grad():
+        assert_near(run(accelerate(copy.deepcopy(network)), x), run(network, x))
+
+
+def test_each_fast_path_knows_the_code_as_it_is() -> None:
+    modules = [
+        importlib.import_module(f"{fast.__name__}.{found.name}") for found in pkgutil.iter_modules(fast.__path__)
+    ]
+    sources = {f"{m.__name__}.{k}": v for m in modules for k, v in vars(m).items() if isinstance(v, fusion.Source)}
+    assert len(sources) > 10
+    changed = {name: source.digest() for name, source in sources.items() if not source.unchanged()}
+    assert not changed, "make these fast paths agree with the edited code, then enter these digests"
+
+
+@pytest.mark.parametrize("name", OPTIONS)
+def test_results_gradients_and_keys_stay(name: str) -> None:
+    network, x = written(name)
+    assert_runs_as_written(network, x)
+    quick = accelerate(copy.deepcopy(network.train()))
+    assert list(quick.state_dict()) == list(network.state_dict())
+    assert run(quick, x).is_contiguous()
+    for each in (network, quick):
+        run(each, x).square().sum().backward()
+    assert_near(
+        *(torch.cat([p.grad.flatten() for p in n.parameters() if p.grad is not None]) for n in (quick, network))
+    )
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", OPTIONS)
+def test_a_hook_on_any_one_layer_sees_what_it_sees_without_fast_paths(name: str) -> None:
+    network, x = written(name)
+    quick = accelerate(copy.deepcopy(network))
+    kinds = {(type(layer), path.rpartition(".")[2]): path for path, layer in network.named_modules()}
+    paths = [
+        path for path in kinds.values() if name != "FMANet" or any(part in path for part in ("ffn2", "r_conv", "ups"))
+    ]
+    for path in paths:
+        seen: list[Any] = []
+        for each in (network, quick):
+            hook = each.get_submodule(path).register_forward_pre_hook(
+                lambda _, given, to=seen: to.append(given[0].shape)
+            )
+            with hook, torch.no_grad():
+                each(x)
+            seen.append(None)
+        if len(seen) > 2:
+            assert seen[: len(seen) // 2] == seen[len(seen) // 2 :], path
+
+
+@pytest.mark.parametrize("name", OPTIONS)
+def test_every_layer_with_weights_is_called(name: str) -> None:
+    network, x = written(name)
+    idle = {path for path, layer in accelerate(network).named_modules() if list(layer.parameters(recurse=False))}
+    for path in idle:
+        network.get_submodule(path).register_forward_hook(lambda *_, path=path: idle.discard(path))
+    network(x)
+    assert not idle
+
+
+@pytest.mark.parametrize("name", OPTIONS)
+@pytest.mark.parametrize("edit", ["dilation", "reflection", "wrapped"])
+def test_edited_convolutions_run(name: str, edit: str) -> None:
+    network, x = written(name)
+    before = run(network, x)
+    for path, layer in list(network.named_modules()):
+        if not isinstance(layer, nn.Conv2d | nn.Conv3d):
+            continue
+        if edit == "wrapped":
+            network.set_submodule(path, nn.Sequential(layer, nn.Hardtanh(-0.05, 0.05)))
+        elif edit == "reflection":
+            layer.padding_mode = "reflect"
+        elif layer.padding[-1] == 1:
+            layer.dilation, layer.padding = (*layer.dilation[:-2], 2, 2), (*layer.padding[:-2], 2, 2)
+    assert not torch.allclose(run(network, x), before)
+    assert_runs_as_written(network, x)
+
+
+def in_training_only(norm: Any, x: Tensor) -> Tensor:
+    return (
+        F.layer_norm(x.movedim(1, 3), norm.weight.shape, norm.weight, norm.bias, norm.eps).movedim(3, 1) + norm.training
+    )
+
+
+@pytest.mark.parametrize(
+    ("name", "owner", "attribute", "replacement"),
+    [
+        ("NAFNet", nafnet, "simple_gate", lambda x: x.chunk(2, 1)[0].tanh()),
+        ("NAFNet", nafnet.LayerNorm2d, "forward", in_training_only),
+        ("NAFNet", nn.Identity, "forward", lambda _, x: 2 * x),
+        ("DO-Conv", nafnet.DepthwiseOverConv2d, "forward", lambda _, x: x),
+        ("EDSR", nn.Conv2d, "forward", lambda conv, x: conv._conv_forward(x, 2 * conv.weight, None)),
+        ("SwinIR", swinir.WindowAttention, "forward", lambda _, windows, mask: windows.flip(1)),
+    ],
+)
+def test_code_that_is_replaced_at_run_time_runs(
+    name: str, owner: Any, attribute: str, replacement: Callable[..., Any], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    network, x = written(name)
+    before = run(accelerate(copy.deepcopy(network.train())), x)
+    monkeypatch.setattr(owner, attribute, replacement)
+    assert not torch.allclose(run(network, x), before)
+    assert_runs_as_written(network, x)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "fused"),
+    [("first * second", "first * second.clamp(max=1e9)", False), ("first * second", "first * second  # a note", True)],
+)
+def test_an_edited_file_turns_the_fusion_off_with_one_line(
+    old: str, new: str, fused: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    network, x = written("NAFNet")
+    if not naf_block.usable(x):
+        pytest.skip("no compiled CPU kernels")
+    file = tmp_path / "edited.py"
+    file.write_text("from torch import Tensor\n" + inspect.getsource(nafnet.simple_gate).replace(old, new))
+    monkeypatch.setattr(nafnet, "simple_gate", runpy.run_path(str(file))["simple_gate"])
+    calls, mix = [], naf_block.mix
+    monkeypatch.setattr(naf_block, "mix", lambda *given: calls.append(1) or mix(*given))
+    with caplog.at_level(logging.INFO, fusion.log.name):
+        accelerate(network)(x)
+    assert bool(calls) == fused
+    assert caplog.text.count("run as written") == (not fused)
+
+
+@pytest.mark.parametrize("name", ["SPAN", "DO-Conv"])
+def test_a_folded_copy_has_ordinary_convolutions_and_leaves_the_network(name: str) -> None:
+    network, x = written(name)
+    keys, copied = list(network.state_dict()), folded(network)
+    assert not any(isinstance(layer, Reparameterized) for layer in copied.modules())
+    assert list(network.state_dict()) == keys
+    assert_near(copied(x), network(x))
+    assert folded(copied) is copied
+
+
+def own_network() -> nn.Sequential:
+    return nn.Sequential(nn.Conv2d(48, 48, 3, padding=1), nn.ReLU(inplace=True), nn.Conv2d(48, 48, 3, padding="same"))
+
+
+@pytest.mark.parametrize("layout", [torch.contiguous_format, torch.channels_last])
+def test_an_own_network_keeps_its_results_and_their_layout_also_when_saved(layout: torch.memory_format) -> None:
+    network, x = own_network(), torch.randn(2, 48, 16, 16).to(memory_format=layout)
+    expected, file = network(x), io.BytesIO()
+    torch.save(accelerate(network), file)
+    file.seek(0)
+    for each in (network, copy.deepcopy(network), torch.load(file, weights_only=False)):
+        assert type(each[0]) is Conv2d
+        assert each(x).stride() == expected.stride()
+        assert_near(each(x), expected)
+
+
+@pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:.*torch.jit")
+def test_an_own_network_is_traced_as_plain_convolutions() -> None:
+    network, x = accelerate(own_network()), torch.randn(1, 48, 16, 16)
+    exported = torch.export.export(network, (x,))
+    assert "vsr" not in exported.graph_module.code
+    compiled = torch.compile(network, backend="eager", fullgraph=True)
+    for each in (exported.module(), compiled, torch.jit.script(network), torch.fx.symbolic_trace(network)):
+        assert_near(each(x), network(x))

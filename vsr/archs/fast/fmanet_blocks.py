@@ -1,0 +1,84 @@
+"""FMA-Net's blocks: the fast convolution for its 3D layers, and large frames one at a time."""
+
+from collections.abc import Callable
+from typing import Any
+
+import torch
+from torch import Tensor, nn
+
+from vsr.archs import fmanet_blocks
+from vsr.archs.fast.tiles import GPU_TILE, tiled
+from vsr.archs.fmanet_blocks import RDB, RRDB, ClipConv, DenseLayer, FeedForward, FrameConv
+from vsr.ops import winograd
+from vsr.ops.fusion import Source, is_conv, is_plain, replaces
+from vsr.ops.gate import gated_depthwise
+
+TILE = 96  # largest side in pixels on a CPU
+FRAME = Source(fmanet_blocks, "FrameConv.forward", digest="f66de885")
+CLIP = Source(fmanet_blocks, "ClipConv.forward", digest="6b89b17d")
+FEED = Source(fmanet_blocks, "FeedForward.forward", digest="2cfe5078")
+DENSE = Source(
+    fmanet_blocks, "RRDB.forward", "RDB.forward", "DenseLayer.forward", "FrameConv.forward", "lrelu", digest="070f3db2"
+)
+
+
+def keeps_size(conv: Any, *sides: int) -> bool:
+    """Whether a 3D convolution has a kernel of these sides, and no other setting than zeros that keep the size."""
+    return (
+        conv.weight.shape[2:] == sides
+        and conv.padding == tuple(side // 2 for side in sides)
+        and conv.stride == conv.dilation == (1, 1, 1)
+        and (conv.padding_mode, conv.groups) == ("zeros", 1)
+    )
+
+
+@replaces(FrameConv, "forward")
+def _frame_conv(written: Callable[..., Tensor], conv: FrameConv, x: Tensor) -> Tensor:
+    if type(conv) is FrameConv and winograd.usable(x, conv.weight) and keeps_size(conv, 1, 3, 3) and FRAME.unchanged():
+        return winograd.conv2d(x, conv.weight.squeeze(2), conv.bias)
+    return written(conv, x)
+
+
+@replaces(ClipConv, "forward")
+def _clip_conv(written: Callable[..., Tensor], conv: ClipConv, x: Tensor) -> Tensor:
+    """Add up the 2D convolutions of each frame and its two neighbours."""
+    plain = type(conv) is ClipConv and keeps_size(conv, 3, 3, 3) and CLIP.unchanged()
+    if not (plain and x.dim() == 5 and winograd.usable(x[:, 0], conv.weight)):
+        return written(conv, x)
+    frames = [frame.contiguous(memory_format=torch.channels_last) for frame in x.unbind(1)]
+    before, own, after = conv.weight.unbind(2)
+    outputs = []
+    for i, frame in enumerate(frames):
+        out = winograd.conv2d(frame, own, conv.bias)
+        for j, weight in ((i - 1, before), (i + 1, after)):
+            if 0 <= j < len(frames):
+                out = winograd.conv2d(frames[j], weight, None, add=out)
+        outputs.append(out.permute(0, 2, 3, 1))
+    return torch.stack(outputs, 1).permute(0, 1, 4, 2, 3)
+
+
+@replaces(FeedForward, "forward")
+def _feed_forward(written: Callable[..., Tensor], block: FeedForward, x: Tensor) -> Tensor:
+    """Run in tiles, because the hidden features have five times the channels of x."""
+    pointwise = is_conv(block.project_in, 1) and is_conv(block.project_out, 1)
+    if not (pointwise and is_conv(block.dwconv, 3, groups=len(block.project_in.weight)) and FEED.unchanged()):
+        return written(block, x)
+    return tiled(
+        lambda part: block.project_out(gated_depthwise(block.dwconv, block.project_in(part))),
+        x,
+        cpu_tile=TILE,
+        reach=1,
+        scale=1,
+    )
+
+
+@replaces(RRDB, "forward")
+def _dense_blocks(written: Callable[..., Tensor], blocks: RRDB, x: Tensor) -> Tensor:
+    """Run large frames one at a time: the outputs of all blocks take 9 KB per pixel."""
+    side = TILE if x.device.type == "cpu" else GPU_TILE
+    if torch.is_grad_enabled() or x.is_meta or x.shape[2:].numel() <= side**2 or not DENSE.unchanged():
+        return written(blocks, x)
+    layers = (layer for child in blocks.children() for layer in child.modules() if type(layer) is not nn.ModuleList)
+    if not all(is_plain(layer, RDB, DenseLayer, FrameConv, nn.Sequential) for layer in layers):
+        return written(blocks, x)
+    return torch.cat([written(blocks, frame) for frame in x.split(1)])

@@ -1,0 +1,139 @@
+"""NAFNet on a CPU: each block as two fused operators, which keep pixels in the cache through all their layers."""
+
+import copy
+import functools
+import platform
+from collections.abc import Callable
+from typing import Any
+
+import torch
+from torch import Tensor, nn
+
+from vsr.archs import nafnet
+from vsr.ops import naf_block
+from vsr.ops.fusion import Source, is_conv, is_plain, replaces
+from vsr.ops.winograd import in_layout_of
+
+BLOCK = Source(nafnet, "NAFBlock.forward", "LayerNorm2d.forward", "simple_gate", digest="99835263")
+ENLARGE = Source(nafnet, "UNet.enlarge", digest="5e34bce6")
+
+
+@replaces(nafnet.NAFBlock, "forward")
+def _block(written: Callable[..., Tensor], block: Any, x: Tensor) -> Tensor:
+    if not (naf_block.usable(x) and BLOCK.unchanged() and _has_its_layers(block, x.shape[1])):
+        return written(block, x)
+    depthwise = _pair(block.conv2) if isinstance(block.conv2, nn.Conv2d) else block.conv2.fused()
+    mixed, means = naf_block.mix(x, _norm(block.norm1), _pair(block.conv1), depthwise)
+    sca, scale = block.sca, None
+    if is_plain(sca, nn.Sequential) and len(sca) == 2 and _pools_globally(sca[0]):
+        scale = sca[1](means)
+    elif sca is not None:
+        scale = sca(mixed)
+    if scale is not None and scale.shape != means.shape:  # as with local pooling
+        mixed, scale = mixed * scale, None
+    return naf_block.feed(
+        x,
+        mixed,
+        scale,
+        narrow=_pair(block.conv3),
+        beta=block.beta,
+        norm=_norm(block.norm2),
+        wide=_pair(block.conv4),
+        last=_pair(block.conv5),
+        gamma=block.gamma,
+    )
+
+
+def _has_its_layers(block: Any, c: int) -> bool:
+    """Whether the layers are the ones that the kernels compute, for c channels."""
+    pointwise = ((block.conv1, 2 * c), (block.conv3, c), (block.conv4, 2 * c), (block.conv5, c))
+    conv2, dropout = block.conv2, block.dropout
+    return (
+        all(is_conv(conv, 1) and _are((conv.weight, (k, c, 1, 1)), (conv.bias, (k,))) for conv, k in pointwise)
+        and (
+            (is_conv(conv2, 3, groups=2 * c) and conv2.weight.shape[:2] == (2 * c, 1))
+            or (is_plain(conv2, nafnet.DepthwiseOverConv2d) and conv2.runs_as_one())
+        )
+        and _are((conv2.bias, (2 * c,)), (block.beta, (1, c, 1, 1)), (block.gamma, (1, c, 1, 1)))
+        and all(
+            is_plain(norm, nafnet.LayerNorm2d) and _are((norm.weight, (c,)), (norm.bias, (c,)))
+            for norm in (block.norm1, block.norm2)
+        )
+        and (is_plain(dropout, nn.Identity) or (is_plain(dropout, nn.Dropout) and not dropout.training))
+    )
+
+
+def _are(*expected: tuple[object, tuple[int, ...]]) -> bool:
+    """Whether all are tensors of float32, with these shapes."""
+    return all(isinstance(x, Tensor) and x.shape == shape and x.dtype == torch.float32 for x, shape in expected)
+
+
+def _pools_globally(layer: Any) -> bool:
+    return is_plain(layer, nn.AdaptiveAvgPool2d) and layer.output_size in (1, (1, 1))
+
+
+def _pair(conv: Any) -> naf_block.Pair:
+    return conv.weight, conv.bias
+
+
+def _norm(norm: Any) -> naf_block.Norm:
+    return norm.weight, norm.bias, norm.eps
+
+
+@replaces(nafnet.UNet, "enlarge")
+def _enlarge(written: Callable[..., Tensor], network: nn.Module, up: Any, features: Tensor, skipped: Tensor) -> Tensor:
+    if naf_block.usable(features) and ENLARGE.unchanged() and is_plain(up, nn.Sequential) and len(up) == 2:
+        (conv, shuffle), (b, c, h, w) = up, features.shape
+        plain = is_conv(conv, 1) and conv.bias is None and is_plain(shuffle, nn.PixelShuffle)
+        if plain and shuffle.upscale_factor == 2:
+            k = len(conv.weight) // 4
+            if _are((conv.weight, (4 * k, c, 1, 1)), (skipped, (b, k, 2 * h, 2 * w))):
+                return naf_block.up(features, conv.weight, skipped)
+    return written(network, up, features, skipped)
+
+
+@replaces(nafnet.UNet, "forward")
+def on_a_cpu(written: Callable[..., Tensor], network: nn.Module, x: Tensor) -> Tensor:
+    """Run a network of these blocks in their fastest type and memory format: channels last for plain layers."""
+    if x.device.type != "cpu" or x.dim() != 4:
+        return written(network, x)
+
+    @avoid_emulation
+    def run(network: nn.Module, x: Tensor) -> Tensor:
+        return written(network, x if naf_block.usable(x) else x.contiguous(memory_format=torch.channels_last))
+
+    out = run(network, x)
+    return in_layout_of(x, out) if isinstance(out, Tensor) else out
+
+
+def avoid_emulation(forward: Callable[[Any, Tensor], Tensor]) -> Callable[[Any, Tensor], Tensor]:
+    """Decorate a network's ``forward``: on a CPU without instructions for bfloat16, let it compute in float32.
+
+    There PyTorch's bfloat16 takes ten times as long as float32. The output keeps the input's type.
+    """
+
+    @functools.wraps(forward)
+    def wrapper(network: Any, x: Tensor) -> Tensor:
+        if torch.compiler.is_compiling() or x.device.type != "cpu":
+            return forward(network, x)
+        converted = x.dtype == torch.bfloat16
+        automatic = torch.is_autocast_enabled("cpu") and torch.get_autocast_dtype("cpu") == torch.bfloat16
+        if not (converted or automatic) or multiplies_bfloat16():
+            return forward(network, x)
+        with torch.autocast("cpu", enabled=False):
+            if not converted:
+                return forward(network, x)
+            weights = (*network.parameters(), *network.buffers())
+            # a copy of the modules, but not of their weights: other threads may use these at the same time
+            exact = copy.deepcopy(network, {id(weight): weight.float() for weight in weights})
+            return forward(exact, x.float()).to(x.dtype)
+
+    return wrapper
+
+
+@functools.cache
+def multiplies_bfloat16() -> bool:
+    """Whether this CPU has instructions for products of bfloat16 that PyTorch uses: AVX512-BF16, AMX, or Arm's."""
+    if platform.machine().lower() in ("x86_64", "amd64"):
+        return torch.cpu._is_avx512_bf16_supported() or torch.cpu._is_amx_tile_supported()
+    return torch.backends.mkldnn.is_available() and torch.ops.mkldnn._is_mkldnn_bf16_supported()

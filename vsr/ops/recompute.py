@@ -1,0 +1,52 @@
+"""Trade time for memory in training: compute activations again in the backward pass."""
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+import torch
+import torch.nn.functional as F
+from torch import Tensor, nn
+from torch.utils.checkpoint import checkpoint
+
+
+def checkpoint_activations(network: nn.Module) -> None:
+    """Let ``network`` keep, while it trains, only the inputs of its ``checkpointed`` modules, not what is inside them.
+
+    The backward pass computes the rest again: about a third more time for a fraction of the memory.
+    """
+    kinds: tuple[type[nn.Module], ...] = network.checkpointed  # type: ignore[assignment]
+    for module in network.modules():
+        if isinstance(module, kinds) and not isinstance(module.forward, partial):
+            for layer in module.modules():
+                layer.__class__ = _COUNTING_ONCE.get(type(layer), type(layer))
+            module.forward = partial(recomputed, module.forward)
+
+
+def recomputed(forward: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
+    """Call ``forward`` and keep, for the backward pass, only its arguments: it is called again there."""
+    if not torch.is_grad_enabled() or torch.compiler.is_exporting():
+        return forward(*args, **kwargs)
+    return checkpoint(forward, *args, use_reentrant=False, **kwargs)
+
+
+class _Once:
+    """A batch norm whose running statistics count a batch once, where its activations are computed twice."""
+
+    def forward(self, x: Tensor) -> Tensor:
+        norm: Any = self
+        if norm.training and not torch.compiler.is_compiling() and torch._C._current_graph_task_id() >= 0:
+            mean, var = norm.running_mean, norm.running_var  # which stay with momentum 0
+            return F.batch_norm(x, mean, var, norm.weight, norm.bias, training=True, momentum=0.0, eps=norm.eps)
+        return super().forward(x)  # type: ignore[misc, no-any-return]
+
+
+class BatchNorm2d(_Once, nn.BatchNorm2d):
+    """``nn.BatchNorm2d`` within recomputed modules."""
+
+
+class BatchNorm3d(_Once, nn.BatchNorm3d):
+    """``nn.BatchNorm3d`` within recomputed modules."""
+
+
+_COUNTING_ONCE: dict[type, type] = {nn.BatchNorm2d: BatchNorm2d, nn.BatchNorm3d: BatchNorm3d}
