@@ -69,11 +69,9 @@ def _load_fast_paths(kind: type) -> bool:
 
 
 def _in_channels_last(written: Callable[..., Any], network: nn.Module, x: Any) -> Any:
-    """Run an image network; in eval mode on a CPU with channels last, and so to the same bits with any weights."""
     if not isinstance(x, Tensor) or x.dim() != 4 or not library.runs_eagerly_on_cpu(x):
         return written(network, x)
-    image = x if network.training else x.clone(memory_format=torch.channels_last)  # also for a single channel
-    out = written(network, image)
+    out = written(network, winograd.last_in_eval(x, network))
     return winograd.in_layout_of(x, out) if isinstance(out, Tensor) else out
 
 

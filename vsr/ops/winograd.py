@@ -148,6 +148,13 @@ def _conv_and_shuffle(x: Tensor, weight: Tensor, bias: Tensor | None, slope: flo
     return out.view(b, factor * h, factor * w, -1).permute(0, 3, 1, 2)  # type: ignore[no-any-return]
 
 
+def last_in_eval(x: Tensor, network: nn.Module) -> Tensor:
+    """On a CPU in eval mode, return images with channels last: then the layout of the weights changes no bit."""
+    if network.training or x.device.type != "cpu":
+        return x
+    return x.clone(memory_format=torch.channels_last)  # contiguous() would leave one channel as it is
+
+
 def in_layout_of(x: Tensor, out: Tensor) -> Tensor:
     """Return ``out`` contiguous if the input ``x`` is so on a CPU, as ``nn.Conv2d`` does: callers may ``view`` it."""
     return out.contiguous() if library.runs_eagerly_on_cpu(x) and x.is_contiguous() else out

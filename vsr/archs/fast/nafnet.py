@@ -94,16 +94,16 @@ def _enlarge(written: Callable[..., Tensor], network: nn.Module, up: Any, featur
 
 @replaces(nafnet.UNet, "forward")
 def on_a_cpu(written: Callable[..., Tensor], network: nn.Module, x: Tensor) -> Tensor:
-    """Run a network of these blocks in their fastest type and memory format: channels last for plain layers."""
+    """Run a network of these blocks in their fastest type and memory format."""
     if x.device.type != "cpu" or x.dim() != 4:
         return written(network, x)
-
-    @avoid_emulation
-    def run(network: nn.Module, x: Tensor) -> Tensor:
-        return written(network, x if naf_block.usable(x) else x.contiguous(memory_format=torch.channels_last))
-
-    out = run(network, x)
+    out = avoid_emulation(lambda network, x: written(network, laid_out(x)))(network, x)
     return in_layout_of(x, out) if isinstance(out, Tensor) else out
+
+
+def laid_out(x: Tensor) -> Tensor:
+    """Convert images (b, c, h, w) to the blocks' fastest memory format on a CPU: channels last for plain layers."""
+    return x if x.device.type != "cpu" or naf_block.usable(x) else x.contiguous(memory_format=torch.channels_last)
 
 
 def avoid_emulation(forward: Callable[[Any, Tensor], Tensor]) -> Callable[[Any, Tensor], Tensor]:
