@@ -126,8 +126,7 @@ class RecurrentNetwork(Network):
 
     def forward(self, x: Tensor) -> Tensor:
         """Map clips (b, t, c, h, w) to (b, t, c, s*h, s*w), on the CPU if t > cpu_cache_length."""
-        frames = self.propagate(x)
-        return torch.stack([frame.cpu() if propagation.offloads(self, x.shape[1]) else frame for frame in frames], 1)
+        return propagation.stacked(self.propagate(x), on_cpu=propagation.offloads(self, x.shape[1]))
 
     def propagate(self, x: Tensor, chunk: Chunk | None = None) -> Iterator[Tensor]:
         """Yield the restored frames (b, c, s*h, s*w) of clips x, or of a chunk of them, as soon as each exists."""

@@ -129,6 +129,11 @@ def propagate(network: Recurrent, x: Tensor, chunk: Chunk | None) -> Iterator[Te
         yield from _decoded(network, [_moved(features.pop(i), x.device)])
 
 
+def stacked(frames: Iterator[Tensor], *, on_cpu: bool) -> Tensor:
+    """Return frames (b, c, h, w) as contiguous clips (b, t, c, h, w)."""
+    return torch.stack([(frame.cpu() if on_cpu else frame).contiguous() for frame in frames], 1)
+
+
 def offloads(network: Recurrent, frames: int) -> bool:
     """Return whether features and output of so many frames wait in CPU memory. With gradients that saves nothing."""
     return network.cpu_cache_length is not None and frames > network.cpu_cache_length and not torch.is_grad_enabled()
