@@ -103,8 +103,6 @@ def test_recomputed_and_compiled_networks_are_examined_like_others(tiny: Path, o
     nn.init.constant_(model.network_g.last.weight, 3e38)
     nn.init.constant_(model.network_g.first.bias, 10.0)
     assert examine(model, [batch()], 1)["first_bad"]["where"] == "network_g.last (Conv2d)"
-    compiled = model.network_g._compiled_call_impl
-    assert (compiled is not None) == ("compile=" in override)
 
 
 GAN = [

@@ -17,6 +17,7 @@ from vsr.compat.losses import build_loss, in_two
 from vsr.compat.options import Opt
 from vsr.compat.saved_attributes import bare, kept_attributes, restore_attributes
 from vsr.data.batch_augment import augment_batch
+from vsr.models.algorithms import compile_arguments
 from vsr.models.average import follow
 from vsr.models.gradients import check_gradients
 from vsr.models.image import ImageModel
@@ -63,6 +64,8 @@ class BaseModel(RestorationModel):
         super()._prepare_training()
         if self.steps_itself:
             self.adversary = None  # the subclass has its own network_d, or none
+            if self.options.train and self.options.train.compile:  # its step is its own, too
+                self.network_g.compile(**compile_arguments(self.options.train.compile))
 
     def built(self) -> None:
         """Refuse options that the subclass would ignore; called after its constructor.
@@ -259,8 +262,10 @@ class BaseModel(RestorationModel):
                 return super().accumulate(batches, step)
             torch.manual_seed(derive_seed(*seeds))
             self.network_g.train()
-            self.feed_data(augment_batch(self.batch_augments, self._loaded(batches[0]), (*seeds, 0)))
-            self.optimize_parameters(step)
+            batch = augment_batch(self.batch_augments, self._loaded(batches[0]), (*seeds, 0))
+            self.feed_data(batch)
+            with self.benchmark.of(batch):
+                self.optimize_parameters(step)
         finally:
             self._feeds = False
         logged = self.get_current_log()

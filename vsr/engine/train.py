@@ -27,6 +27,7 @@ from vsr.engine.scaling import samples_a_step, scale_iterations
 from vsr.engine.steps import StepBatches
 from vsr.engine.steps import grouped as grouped  # import path of version 0.1.0
 from vsr.engine.validation import Validation, should_validate
+from vsr.models.algorithms import deterministic
 from vsr.models.restoration import RestorationModel
 from vsr.models.terms import Term
 from vsr.processes import dist, logs
@@ -47,7 +48,7 @@ def train(options: Options, *, fresh: bool = False, force: bool = False) -> None
     if options.train is None:
         raise ValueError("train: expected this section in the option file, found none. Add it, or use test.py.")
     device = dist.init(options.dist.timeout)
-    with closing(RunFolder(options, fresh=fresh)) as folder:
+    with closing(RunFolder(options, fresh=fresh)) as folder, deterministic(options.train.deterministic):
         logs.to_file(folder.root / "train.log")
         log.info("run folder: %s", folder.root)
         while _train(options, folder, device, force=force):

@@ -1,6 +1,7 @@
 """Adversarial training: a discriminator with its own optimiser and schedule."""
 
-from collections.abc import Mapping
+import contextlib
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 import torch
@@ -89,24 +90,30 @@ class Adversary:
         self.network.train()
         self.optimizer.zero_grad()
 
+    @contextlib.contextmanager
+    def frozen(self) -> Iterator[None]:
+        """Keep gradients from the discriminator in this block: its own come from its own loss."""
+        if torch.compiler.is_compiling():  # which cannot trace this; the compiled function is called in such a block
+            yield
+            return
+        self.network.requires_grad_(False)
+        try:
+            yield
+        finally:
+            self.network.requires_grad_(True)
+
     def loss(self, restored: Tensor, real: Tensor) -> Tensor:
         """Return the weighted adversarial loss of network_g, a scalar."""
         restored, real = _images(restored), _images(real)
-        self.network.requires_grad_(False)  # the discriminator's gradient comes from its own loss
-        try:
-            with self.gradients.autocast():
-                if self.options.relativistic:  # first, as in ESRGAN's code: each call refines the spectral norms
-                    with torch.no_grad():
-                        truth = self.network(real)
-                fake = self.network(restored)
-            fake = fake.float()
-            if not self.options.relativistic:
-                return self._judged(fake, is_real=True, is_disc=False)
-            truth = truth.float()
-            real_loss = self._judged(truth - fake.mean(), is_real=False, is_disc=False)
-            return (real_loss + self._judged(fake - truth.mean(), is_real=True, is_disc=False)) / 2
-        finally:
-            self.network.requires_grad_(True)
+        with self.frozen(), self.gradients.autocast():
+            if self.options.relativistic:  # first, as in ESRGAN's code: each call refines the spectral norms
+                with torch.no_grad():
+                    truth = self.network(real).float()
+            fake = self.network(restored).float()
+        if not self.options.relativistic:
+            return self._judged(fake, is_real=True, is_disc=False)
+        real_loss = self._judged(truth - fake.mean(), is_real=False, is_disc=False)
+        return (real_loss + self._judged(fake - truth.mean(), is_real=True, is_disc=False)) / 2
 
     def learn(self, restored: Tensor, real: Tensor, step: int, *, share: float, last: bool) -> dict[str, Tensor]:
         """Add the gradient of the discriminator's losses for one micro-batch.

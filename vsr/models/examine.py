@@ -123,16 +123,14 @@ def _alone(model: RestorationModel) -> Iterator[None]:
         networks.append((model.adversary, model.adversary.network))
     kept = [(buffer, buffer.clone()) for _, network in networks for buffer in network.buffers()]
     wrapped = [(owner, owner.parallel) for owner, _ in networks]
-    compiled = [(network, network._compiled_call_impl) for _, network in networks]
     for owner, network in networks:
-        owner.parallel, network._compiled_call_impl = network, None
+        owner.parallel = network
     try:
-        yield
+        with model.uncompiled():
+            yield
     finally:
         for owner, parallel in wrapped:
             owner.parallel = parallel
-        for network, call in compiled:
-            network._compiled_call_impl = call
         for buffer, before in kept:
             buffer.copy_(before)
         model.offsets.forget()

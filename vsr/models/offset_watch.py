@@ -35,6 +35,11 @@ class OffsetWatch:
         self._peaks = torch.zeros(len(layers), device=device)
         self._first = torch.zeros((), device=device)  # first step, from 1, above the limit
 
+    def keep_in_place(self) -> None:
+        """Promise that the layers' sums keep their addresses: else a network that adds to them gets no CUDA graph."""
+        for sums in self._sums:
+            torch._dynamo.mark_static_address(sums)
+
     def read(self, step: int) -> tuple[dict[str, Tensor], Tensor | None]:
         """Read and reset the layers' offsets of a step, over all its micro-batches; call once per step.
 

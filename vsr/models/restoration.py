@@ -19,6 +19,7 @@ from vsr.inference import Tiling
 from vsr.interfaces import Loss, Network, with_defaults
 from vsr.losses import build as build_loss
 from vsr.models.adversary import take_adversary
+from vsr.models.algorithms import Benchmark, compiled, own_gradients, warn_of_atomics
 from vsr.models.average import follow, take_average
 from vsr.models.freezing import Freezing
 from vsr.models.gradients import Gradients, check_gradients, check_learns
@@ -32,13 +33,14 @@ from vsr.models.restorer import Restorer
 from vsr.models.samples import check_output, check_sizes
 from vsr.models.terms import Term, describe_terms, term_name
 from vsr.models.weights.load import build_network, fill, for_inference, read_weights
-from vsr.ops.build import BuildError, find_compiler
 from vsr.optim import build_optimizer, build_schedule, load_by_name, state_by_name, take_step
 from vsr.optim.optional import ScheduleFree
 from vsr.processes import dist
 from vsr.utils.seeds import derive_seed
 
 log = logging.getLogger(__name__)
+
+CUDA_GRAPHS = ("reduce-overhead", "max-autotune")  # the modes of torch.compile that record them
 
 
 class RestorationModel(Restorer):
@@ -59,7 +61,7 @@ class RestorationModel(Restorer):
     def __init__(self, *, options: Options, device: torch.device, train: bool = True) -> None:
         self.options, self.device, self.trains = options, device, train
         self.enlarges = options.scale  # size of the output of ``restore`` / LQ size
-        self.compiled = train and options.train is not None and options.train.compile
+        self.compiled = train and options.train is not None and bool(options.train.compile)
         torch.manual_seed(options.manual_seed)  # equal initial weights on every process and in every run
         self.network_g = build_network(options.network_g.as_option()).to(device)
         facts, name = with_defaults(self.network_g, Network, scale=options.scale), options.network_g.type
@@ -131,15 +133,13 @@ class RestorationModel(Restorer):
                 name = self.options.network_g.type
                 raise ValueError(f"train.checkpoint_activations: expected false, since {name} does not support it.")
             checkpoint_activations(self.network_g)
-        if self.compiled:
-            try:
-                find_compiler("cpu")
-            except BuildError as error:
-                text = f"train.compile: expected a compiler for torch.compile, got none: {error}. Or set it to false."
-                raise ValueError(text) from error
-            # Compile each crop size of a progressive schedule separately: dynamic sizes make Inductor fail for some
-            # networks.
-            self.network_g.compile(dynamic=False)
+        self.benchmark = Benchmark(options)
+        if options.deterministic:
+            warn_of_atomics(self.network_g, self.device)
+        self._terms = compiled(self._forward_and_losses, options.compile) if self.compiled else self._forward_and_losses
+        self._replays = options.compile in CUDA_GRAPHS
+        if self._replays:
+            self.offsets.keep_in_place()
         self.learns = False  # whether a step has given every trainable parameter a gradient
         self.parallel: nn.Module = self.network_g  # called by the training step; wrapped in DDP at the first step
         self.bad_steps_in_a_row = torch.zeros((), device=self.device)
@@ -267,39 +267,47 @@ class RestorationModel(Restorer):
         sums: dict[str, Tensor] = {}
         for i, batch in enumerate(batches):
             last = i == len(batches) - 1
-            with averaging(self.parallel, now=last):
-                seeds = (self.options.manual_seed, step, dist.rank(), i)
-                prepared = augment_batch(self.batch_augments, self.prepare(batch), seeds)
-                terms = self._backward(prepared, step, len(batches))
-            if self.adversary:
-                restored = terms.pop("restored")
-                terms |= self.adversary.learn(restored, prepared["gt"], step, share=1 / len(batches), last=last)
+            seeds = (self.options.manual_seed, step, dist.rank(), i)
+            prepared = augment_batch(self.batch_augments, self.prepare(batch), seeds)
+            with self.benchmark.of(prepared):
+                with averaging(self.parallel, now=last):
+                    terms, restored = self._backward(prepared, step, len(batches))
+                if self.adversary:
+                    terms |= self.adversary.learn(restored, prepared["gt"], step, share=1 / len(batches), last=last)
+            if self._replays and i == 0 and not last:
+                own_gradients(self.network_g.parameters())
             for name, term in terms.items():
                 sums[name] = sums.get(name, 0) + term.detach() / len(batches)
         return sums
 
-    def _backward(self, batch: Batch, step: int, count: int) -> dict[str, Tensor]:
-        """Run forward and backward on one of ``count`` micro-batches; return the loss terms and ``total``.
+    def _backward(self, batch: Batch, step: int, count: int) -> tuple[dict[str, Tensor], Tensor]:
+        """Run forward and backward on one of ``count`` micro-batches; return the loss terms and the restored images.
 
-        With an adversary they include ``restored``, for training the discriminator; in steps without training of
-        network_g only that.
+        There are no terms in steps that only train the discriminator.
         """
         learns = self.adversary is None or self.adversary.teaches(step)
-        with torch.set_grad_enabled(learns), self.gradients.autocast():
+        with torch.set_grad_enabled(learns), self.adversary.frozen() if self.adversary else contextlib.nullcontext():
+            terms, restored = self._terms(batch, step)
+        if learns:
+            check_learns(terms["total"])
+            self.gradients.scaled(terms["total"] / count).backward()
+        return terms, restored
+
+    def _forward_and_losses(self, batch: Batch, step: int) -> tuple[dict[str, Tensor], Tensor]:
+        """Return the loss terms with ``total``, and the restored images; train.compile makes this one graph."""
+        with self.gradients.autocast():
             produced = self.forward(batch)
             check_output(produced["restored"], None, self.options.network_g.type)
             outputs = {name: output.float() for name, output in produced.items()}
-        terms: dict[str, Tensor] = {}
-        if learns:
-            terms = self.losses(outputs, batch, step)
-            if self.adversary:
-                terms[self.adversary.name] = self.adversary.loss(outputs["restored"], batch["gt"])
-            if unreduced := [name for name, term in terms.items() if term.dim()]:
-                raise ValueError(f"train.losses.{unreduced[0]}: expected a scalar loss. Use reduction: mean.")
-            terms["total"] = torch.stack(tuple(terms.values())).sum()
-            check_learns(terms["total"])
-            self.gradients.scaled(terms["total"] / count).backward()
-        return terms | ({"restored": outputs["restored"]} if self.adversary else {})
+        if not torch.is_grad_enabled():
+            return {}, outputs["restored"]
+        terms = self.losses(outputs, batch, step)
+        if self.adversary:
+            terms[self.adversary.name] = self.adversary.loss(outputs["restored"], batch["gt"])
+        if unreduced := [name for name, term in terms.items() if term.dim()]:
+            raise ValueError(f"train.losses.{unreduced[0]}: expected a scalar loss. Use reduction: mean.")
+        terms["total"] = torch.stack(tuple(terms.values())).sum()
+        return terms, outputs["restored"]
 
     def _update(self, drop: Tensor | None) -> Tensor:
         """Apply the gradients to the weights, or skip the update if ``drop`` is true; return the norm."""

@@ -1,0 +1,146 @@
+"""How a training step runs: cuDNN's benchmark, deterministic algorithms, and one compiled graph."""
+
+import os
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+import test_fmanet_model as fmanet
+import torch
+from prediction_sets import write_humaneva
+from test_combinations import SETTINGS, batch_for, built
+from test_restoration import make_model
+
+from vsr.config import load_options
+from vsr.data.build import build_dataset
+from vsr.engine.train import train
+from vsr.models.algorithms import MOST_SIZES, Benchmark, warn_of_atomics
+from vsr.models.restoration import RestorationModel
+from vsr.ops.deform_conv import ModulatedDeformConv2d
+from vsr.registry import MODELS
+
+PLAIN = {name: next(iter(values)) for name, values in SETTINGS.items()}
+
+
+@pytest.mark.parametrize(
+    ("overrides", "benchmark", "deterministic"),
+    [
+        ([], True, False),
+        (["train.cudnn_benchmark=false"], False, False),
+        (["train.cudnn_benchmark=true", "train.deterministic=true"], False, True),
+    ],
+)
+def test_the_settings_hold_in_training_and_end_with_it(
+    tiny: Path, monkeypatch: pytest.MonkeyPatch, overrides: list[str], benchmark: bool, deterministic: bool
+) -> None:
+    monkeypatch.setattr(os, "environ", dict(os.environ))
+    seen = set()
+
+    def settings() -> tuple[bool, bool, bool]:
+        cudnn = torch.backends.cudnn
+        return cudnn.benchmark, cudnn.deterministic, torch.are_deterministic_algorithms_enabled()
+
+    with torch.nn.modules.module.register_module_forward_pre_hook(
+        lambda module, _: seen.add((module.training, *settings())) if isinstance(module, torch.nn.Conv2d) else None
+    ):
+        train(load_options(tiny, ["train.total_iter=1", "val.compare_bicubic=false", *overrides]))
+    assert seen == {(True, benchmark, deterministic, deterministic), (False, False, deterministic, deterministic)}
+    assert settings() == (False, False, False)
+
+
+@pytest.mark.parametrize(("option", "timed"), [("null", MOST_SIZES), ("true", 40)])
+def test_sizes_that_keep_changing_end_the_benchmark(tiny: Path, option: str, timed: int) -> None:
+    benchmark, flags = Benchmark(load_options(tiny, [f"train.cudnn_benchmark={option}"]).train), []
+    for size in range(40):
+        with benchmark.of({"lq": torch.empty(size)}):
+            flags.append(torch.backends.cudnn.benchmark)
+    assert flags == [True] * timed + [False] * (40 - timed)
+
+
+def test_deformable_convolutions_on_a_gpu_are_named_as_not_deterministic(caplog: pytest.LogCaptureFixture) -> None:
+    layer = ModulatedDeformConv2d.__new__(ModulatedDeformConv2d)
+    torch.nn.Module.__init__(layer)
+    warn_of_atomics(layer, torch.device("cpu"))
+    warn_of_atomics(torch.nn.Conv2d(1, 1, 1), torch.device("cuda"))
+    assert not caplog.records
+    warn_of_atomics(layer, torch.device("cuda"))
+    assert "does not cover the deformable convolutions" in caplog.text
+
+
+@pytest.fixture
+def graphs(monkeypatch: pytest.MonkeyPatch) -> Iterator[list[str | None]]:
+    """Make torch.compile refuse graph breaks and only record the mode of each graph."""
+    found: list[str | None] = []
+    compile_ = torch.compile
+
+    def cheaply(function: Any, *, mode: str | None, **arguments: Any) -> Any:
+        def backend(graph: torch.fx.GraphModule, _: object) -> Any:
+            found.append(mode)
+            return graph.forward
+
+        return compile_(function, backend=backend, fullgraph=True, **arguments)
+
+    monkeypatch.setattr(torch, "compile", cheaply)
+    monkeypatch.setattr("vsr.models.algorithms.find_compiler", lambda _: None)
+    monkeypatch.setitem(SETTINGS["layout"], "compiled", ("train.compile=reduce-overhead",))
+    torch.compiler.reset()
+    yield found
+    torch.compiler.reset()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "settings",
+    [
+        {"network": "MSRResNet", "loss": "two", "accumulate": "2"},
+        {"network": "EDSR", "adversary": "vanilla, R1, gradient penalty", "precision": "bfloat16"},
+        {"network": "EDVR"},
+    ],
+    ids=lambda settings: settings["network"],
+)
+def test_a_step_is_one_graph_that_is_compiled_once(tiny: Path, graphs: list[str], settings: dict[str, str]) -> None:
+    row, totals = PLAIN | settings, []
+    for layout in ("NCHW", "compiled"):
+        model = built(tiny, row | {"layout": layout})
+        for step in (1, 2, 3):
+            batches = [batch_for(row, step + i) | {"key": [f"{step}/{i}"]} for i in range(int(row["accumulate"]))]
+            terms = model.train_step(batches, step)
+        totals.append(float(terms["total"]))
+    assert totals[1] == pytest.approx(totals[0], rel=1e-3)
+    model.validate([batch_for(row, 0)])
+    assert graphs == ["reduce-overhead"]
+
+
+@pytest.mark.slow
+def test_losses_that_use_the_step_are_not_compiled_for_each(
+    tiny: Path, graphs: list[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def losses(self: RestorationModel, outputs: Any, batch: Any, step: int) -> dict[str, torch.Tensor]:
+        return {"pixel": outputs["restored"].mean() * 0 + step / 2}
+
+    monkeypatch.setattr(MODELS.get("VideoModel"), "losses", losses)
+    model = make_model(tiny, "train.compile=true")
+    batch = {"lq": torch.rand(1, 3, 3, 8, 8), "gt": torch.rand(1, 3, 16, 16)}
+    assert [float(model.train_step([batch], step)["total"]) for step in range(1, 6)] == [0.5, 1, 1.5, 2, 2.5]
+    assert len(graphs) <= 2  # PyTorch treats the number 1 separately
+
+
+@pytest.mark.slow
+def test_a_step_of_fma_net_is_one_graph(tmp_path: Path, graphs: list[str]) -> None:
+    model = fmanet.build(fmanet.write_options(tmp_path, 1, fmanet.TINY, "train.compile=true"))
+    for step in (1, 2):
+        model.train_step([fmanet.made_batch(key=f"a/{step}")], step)
+    assert graphs == [None]
+
+
+@pytest.mark.slow
+def test_a_step_of_frame_prediction_is_one_graph(tmp_path: Path, graphs: list[str]) -> None:
+    overrides = ["train.compile=true", "prediction.test_type=opticalflow", "prediction.wsupervised=0.1"]
+    overrides += ["network_g.num_out_ch=2", "datasets.train.with_flow=true", "datasets.val=null"]
+    options = load_options(write_humaneva(tmp_path), overrides)
+    model = MODELS.build({"type": "PredictionModel"}, options=options, device=torch.device("cpu"))
+    samples = build_dataset(options.datasets["train"], key="train", scale=1, seed=0)
+    for step in (1, 2):
+        model.train_step([torch.utils.data.default_collate([samples[step, 0]])], step)
+    assert graphs == [None]

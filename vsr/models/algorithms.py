@@ -1,0 +1,108 @@
+"""How a training step runs on a GPU: cuDNN's benchmark, deterministic algorithms, and torch.compile."""
+
+import contextlib
+import logging
+import os
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any, ParamSpec, TypeVar
+
+import torch
+from torch import Tensor, nn
+
+from vsr.config import TrainOptions
+from vsr.ops.build import BuildError, find_compiler
+from vsr.ops.deform_conv import ModulatedDeformConv2d
+
+log = logging.getLogger(__name__)
+
+Arguments = ParamSpec("Arguments")
+Result = TypeVar("Result")
+
+MOST_SIZES = 16  # of batches in a run with fixed sizes: progressive schedules have a few
+MOST_GRAPHS = 2 * MOST_SIZES  # compiled for one function: for each size, and after parameters are unfrozen
+
+
+class Benchmark:
+    """Lets cuDNN time its algorithms in the forward and backward passes of training, whose sizes repeat.
+
+    Validation and degradations run outside of it, since each new size would be timed.
+    """
+
+    def __init__(self, options: TrainOptions) -> None:
+        self._stated = options.cudnn_benchmark is not None
+        self._on = options.cudnn_benchmark is not False and not options.deterministic
+        self._sizes: set[tuple[torch.Size, ...]] = set()
+        if options.cudnn_benchmark and options.deterministic:
+            log.warning("ignored: train.cudnn_benchmark, as train.deterministic needs the same algorithms in every run")
+
+    @contextlib.contextmanager
+    def of(self, batch: Mapping[str, Any]) -> Iterator[None]:
+        """Set ``cudnn.benchmark`` for the passes over this batch."""
+        if self._on and not self._stated:
+            self._sizes.add(tuple(batch[name].shape for name in ("lq", "gt") if name in batch))
+            self._on = len(self._sizes) <= MOST_SIZES
+            if not self._on:
+                log.info("train.cudnn_benchmark: off from now on, as batches have more than %d sizes", MOST_SIZES)
+        before, torch.backends.cudnn.benchmark = torch.backends.cudnn.benchmark, self._on
+        try:
+            yield
+        finally:
+            torch.backends.cudnn.benchmark = before
+
+
+@contextlib.contextmanager
+def deterministic(on: bool) -> Iterator[None]:
+    """If ``on``, use PyTorch's deterministic algorithms in this block; an operation without one warns."""
+    if not on:
+        yield
+        return
+    os.environ.setdefault("CUBLAS_WORKSPACE_CONFIG", ":4096:8")  # read when cuBLAS is first used
+    cudnn = torch.backends.cudnn
+    before = torch.get_deterministic_debug_mode(), cudnn.deterministic, cudnn.benchmark
+    torch.set_deterministic_debug_mode(before[0] or "warn")
+    cudnn.deterministic, cudnn.benchmark = True, False
+    try:
+        yield
+    finally:
+        torch.set_deterministic_debug_mode(before[0])
+        cudnn.deterministic, cudnn.benchmark = before[1:]
+
+
+def warn_of_atomics(network: nn.Module, device: torch.device) -> None:
+    """Warn that deformable convolutions are not deterministic on a GPU, which PyTorch cannot know of vsr's kernel."""
+    if device.type != "cpu" and any(isinstance(module, ModulatedDeformConv2d) for module in network.modules()):
+        log.warning(
+            "train.deterministic: does not cover the deformable convolutions of network_g, whose gradients a GPU sums "
+            "in any order: two runs will differ"
+        )
+
+
+def compile_arguments(mode: bool | str) -> dict[str, Any]:
+    """Return the arguments of torch.compile for train.compile; raise ValueError if there is no compiler."""
+    try:
+        find_compiler("cpu")
+    except BuildError as error:
+        text = f"train.compile: expected a compiler for torch.compile, got none: {error}. Or set it to false."
+        raise ValueError(text) from error
+    # Compile each crop size of a progressive schedule separately: dynamic sizes make Inductor fail for some networks.
+    return {"mode": None if mode is True else mode, "dynamic": False}
+
+
+def compiled(function: Callable[Arguments, Result], mode: bool | str) -> Callable[Arguments, Result]:
+    """Compile a function of each micro-batch; a new value of an argument ``step`` does not compile it again."""
+    inner = torch.compile(function, **compile_arguments(mode))
+    config: Any = torch.compiler.config  # Any, because its type stubs are incomplete
+
+    def call(*arguments: Arguments.args, **named: Arguments.kwargs) -> Result:
+        torch.compiler.cudagraph_mark_step_begin()  # type: ignore[no-untyped-call]
+        with config.patch(dynamic_sources="L['step']", recompile_limit=MOST_GRAPHS):
+            return inner(*arguments, **named)
+
+    return call
+
+
+def own_gradients(parameters: Iterator[nn.Parameter]) -> None:
+    """Copy gradients out of the memory of a CUDA graph, which its next replay overwrites."""
+    for parameter in parameters:
+        if isinstance(parameter.grad, Tensor):
+            parameter.grad = parameter.grad.clone()
