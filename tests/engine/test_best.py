@@ -7,6 +7,7 @@ import shutil
 from pathlib import Path
 from typing import Any
 
+import numpy as np
 import pytest
 import torch
 from kit import validations
@@ -14,6 +15,7 @@ from kit import validations
 from vsr.cli.main import main
 from vsr.config import Options, load_options
 from vsr.engine.best import checkpoint_digests
+from vsr.engine.evaluate import frame_writer
 from vsr.engine.experiments.runs import read_run
 from vsr.engine.experiments.table import make_table
 from vsr.engine.experiments.text import compare_text
@@ -190,6 +192,12 @@ def test_results_that_are_outdated_or_changed_are_marked(tiny: Path, run: Path, 
     with (results / "val.csv").open("a") as file:
         file.write("d/9,d,9,99.0,x\n")
     assert "tiny: unchecked" in compare_text([read_run(results)])
+
+
+def test_frames_with_the_longest_names_are_saved_with_a_suffix(tmp_path: Path) -> None:
+    for end in "12":
+        frame_writer(tmp_path, "restored")(f"clip/{'图' * 83}{end}", np.zeros((2, 2, 3), np.uint8))
+    assert len(list(tmp_path.glob("clip/*.png"))) == 2
 
 
 def test_a_test_does_not_archive_its_own_input(tiny: Path, clips: Path) -> None:

@@ -1,6 +1,7 @@
 """Measure a model on validation or test sets: ``evaluate`` serves both, and returns ``Results`` to write."""
 
 import logging
+import os
 import sys
 import time
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -386,8 +387,10 @@ def side_by_side(image: np.ndarray) -> np.ndarray:
 
 
 def frame_file(root: Path, suffix: str | None, key: str) -> Path:
-    """Return where the frame of this key is saved below ``root``."""
-    return root / f"{key}{f'_{suffix}' if suffix else ''}.png"
+    """Return where the frame of this key is saved below ``root``; a name that is too long for a file is shortened."""
+    path = root / f"{key}{f'_{suffix}' if suffix else ''}.png"
+    name = os.fsencode(path.name)
+    return path if len(name) <= 255 else path.with_name(f"{name[:230].decode(errors='ignore')}_{digest_of(key)}.png")
 
 
 def frame_writer(root: Path, suffix: str | None) -> OnFrame:

@@ -194,13 +194,15 @@ def _check_outside(root: Path, options: Options, who: str) -> None:
 def write_options(folder: Path, options: Options) -> None:
     """Write the complete options, which reproduce the run or test; call on rank 0 alone."""
     path = folder / "options.yml"
-    earlier = path.read_text(encoding="utf-8", errors="replace") if path.is_file() else None
-    if earlier is not None and (
-        "\ndist:\n" not in earlier or re.search(r"(^|\s)#\s", earlier)
-    ):  # not from this function
+    if path.is_file() and _by_hand(path.read_text(encoding="utf-8", errors="replace")):
         log.warning("%s: was written by hand, and is kept as %s", path, path.rename(archived_name(path, suffix=".yml")))
     with atomic_write(path, "w") as file:
         file.write(dump_options(options))
+
+
+def _by_hand(text: str) -> bool:
+    """Return whether an option file lacks the last section of complete options, or has comments."""
+    return "\ndist:\n" not in text or re.search(r"(?m)^([^'\"\n]*\s)?#", text) is not None
 
 
 def _archive_locked(folder: Path, lock: contextlib.ExitStack | None) -> None:

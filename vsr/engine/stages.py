@@ -96,6 +96,8 @@ def for_test(options: Options, *, named: bool | None = None) -> Options:
     path = replace(path, pretrain_network_g=trained_weights(options))
     if start is not None:  # param_key_g and strict_load_g describe the start weights, too
         key = None if path.param_key_g == started.get("path.param_key_g") else path.param_key_g
+        if key != path.param_key_g or not path.strict_load_g:
+            log.info("ignored: path.param_key_g and strict_load_g, which are for the weights that the run starts from")
         path = replace(path, param_key_g=key, strict_load_g=True)
     if isinstance(start, str):
         log.info(

@@ -18,7 +18,8 @@ def compare_text(runs: Sequence[Run]) -> str:
         values = [f"{own[0]:.{places}f}{'*' if own[0] == best else ' '}" if own else f"{NONE} " for own in found]
         columns.append([f"{metric} ", *values])
         columns.append([name, *("" if own is None or own[1] is None else f"at {own[1]}" for own in found)])
-    lines = [*lay_out(columns), *(["*: the best"] if metrics and len(runs) > 1 else [])]
+    starred = len(runs) > 1 and any(cell.endswith("*") for column in columns[2::2] for cell in column)
+    lines = [*lay_out(columns), *(["*: the best"] if starred else [])]
     lines += definitions_of(runs, (metric for _, metric in metrics))
     lines += caveats(runs, metrics)
     if len(runs) > 1:
