@@ -185,8 +185,9 @@ def packed(values: np.ndarray, depth: int, multiple: int) -> bytes:
 @given(sides, st.integers(3, 37), st.sampled_from([4, 8]), st.sampled_from(["plain", "top down", "runs", "literal"]))
 def test_bmps_with_a_palette(tmp_path: Path, height: int, width: int, depth: int, form: str) -> None:
     palette, indices = noise((2**depth, 4)), noise((height, width), 2**depth - 1)
-    if form == "runs":  # ImageMagick encodes the padding of a row, too
-        rows = [b"".join(bytes([1, i << 8 - depth]) for i in [*row, *[0] * (-width % 4)]) + b"\0\0" for row in indices]
+    if form == "runs":  # ImageMagick encodes the padding of a row, too; it writes no RLE4
+        padding = [0] * (-width % 4) * (depth == 8)
+        rows = [b"".join(bytes([1, i << 8 - depth]) for i in [*row, *padding]) + b"\0\0" for row in indices]
     elif form == "literal":
         rows = [bytes([0, width]) + packed(row, depth, 2) + b"\0\0" for row in indices]
     else:

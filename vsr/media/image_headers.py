@@ -152,7 +152,8 @@ def is_truncated(data: bytes, header: Header) -> bool:
 
 def has_late_exif(end: bytes) -> bool:
     """Return whether the last bytes of a PNG may contain Exif, which ImageMagick writes behind the pixels."""
-    return b"eXIf" in end or _RAW_EXIF in end
+    behind = end[end.rfind(b"IDAT") + 1 :]
+    return b"eXIf" in behind or _RAW_EXIF in behind
 
 
 def png_exif(data: bytes) -> bytes:
@@ -254,8 +255,9 @@ def _bmp(data: bytes) -> Header:
     needed = first + (width * depth + 31) // 32 * 4 * height if compression in (0, 3) else 0
     trouble = "a JPEG or PNG inside a BMP" if compression in (4, 5) else f"{depth} bits per pixel" * (depth > 32)
     trouble = trouble or "16 bits per pixel with alpha" * (alpha and depth == 16)
-    # OpenCV shifts the rows of RLE, does not scale 5 bits to 8, and returns the colours of OS/2's form as grey
-    decoder = "opencv" if compression == 0 and depth != 16 and head != 12 else "pillow"
+    # OpenCV shifts the rows of RLE8, does not scale 5 bits to 8, and returns the colours of OS/2's form as grey.
+    # Pillow 11 drops pixels of RLE4.
+    decoder = "opencv" if compression in (0, 2) and depth != 16 and head != 12 else "pillow"
     return Header(height, width, trouble, needed=needed, alpha=alpha, decoder=decoder)
 
 

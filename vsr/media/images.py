@@ -9,7 +9,7 @@ import os
 import re
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any, BinaryIO, TypeVar
 
 import cv2
 import numpy as np
@@ -129,11 +129,11 @@ def image_size(path: str | Path, *, most_bits: int = 8) -> tuple[int, int]:
 
 def quick_header(path: str | Path, *, any_size: bool = False) -> Header | None:
     """Return the header from the beginning of a file; None if that needs the whole file. See ``read_bytes``."""
-    start = read_bytes(path, HEADER_BYTES, any_size=any_size)
-    if len(start) == HEADER_BYTES and start.startswith(PNG):
-        with Path(path).open("rb") as file:
-            file.seek(max(0, os.fstat(file.fileno()).st_size - END_BYTES))
-            if has_late_exif(file.read()):
+    with _opened(path, any_size) as file:
+        start = file.read(HEADER_BYTES)
+        if len(start) == HEADER_BYTES and start.startswith(PNG):
+            file.seek(max(0, file.seek(0, os.SEEK_END) - END_BYTES))
+            if has_late_exif(file.read(END_BYTES)):
                 return None
     return read_header(start, whole=len(start) < HEADER_BYTES)
 
@@ -224,19 +224,20 @@ def to_8_bits(pixels: Array) -> npt.NDArray[np.uint8]:
 
 def read_bytes(path: str | Path, limit: int = -1, *, any_size: bool = False) -> bytes:
     """Return the first ``limit`` bytes of a file, or all; ``any_size``: do not refuse it for its size."""
+    with _opened(path, any_size) as file:
+        return file.read(limit)
+
+
+def _opened(path: str | Path, any_size: bool) -> BinaryIO:
     path = Path(path)
     if not path.is_file():
         raise FileNotFoundError(f"{path}: expected an image file, got {'a folder' if path.is_dir() else 'nothing'}")
-    with path.open("rb") as file:
-        size = os.fstat(file.fileno()).st_size
-        if size > MOST_BYTES * most_pixels() and not any_size:
-            raise ValueError(
-                f"{path}: expected at most {MOST_BYTES * most_pixels()} bytes, got {size}. It is not an image"
-            )
-        data = file.read(limit)
-    if not data:
+    size, most = path.stat().st_size, MOST_BYTES * most_pixels()
+    if size > most and not any_size:
+        raise ValueError(f"{path}: expected at most {most} bytes, got {size}. It is not an image")
+    if not size:
         raise ValueError(f"{path}: expected an image, got an empty file. Copy it again")
-    return data
+    return path.open("rb")
 
 
 def checked_header(data: bytes, name: str | Path, *, most_bits: int = 8, any_size: bool = False) -> Header:
