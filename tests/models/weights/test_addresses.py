@@ -9,6 +9,7 @@ import torch
 from hub import Hub, hub  # noqa: F401  (a fixture)
 
 import vsr
+from vsr.cli.main import main
 from vsr.models.weights.find import find_weights
 from vsr.models.weights.hub import push
 from vsr.models.weights.load import read_weights, write_file
@@ -88,3 +89,18 @@ def test_a_refused_push_names_the_cause(hub: Hub, folder: Path, monkeypatch: pyt
     with pytest.raises(ValueError, match="hf auth login"):
         push(folder, "lab/mine")
     assert not hub.files
+
+
+@pytest.mark.slow
+def test_a_run_starts_from_a_url_is_pushed_and_restores_from_the_hub(hub: Hub, tiny: Path, tmp_path: Path) -> None:
+    start = vsr.build_network(vsr.load_options(tiny).network_g).state_dict()
+    torch.save({"params": start}, file := io.BytesIO())
+    hub.files["start.pth"] = file.getvalue()
+    changes = [f"path.pretrain_network_g={hub.url}/start.pth?token=secret", "train.total_iter=2", "val.val_freq=2"]
+    assert main(["train", "-opt", str(tiny), "--set", *changes]) == 0
+    run = tmp_path / "experiments" / "tiny"
+    assert main(["publish", str(run), str(tmp_path / "shared"), "--licence", "mit", "--push", "lab/tiny"]) == 0
+    assert not any(b"secret" in content for content in hub.files.values())
+    pulled, trained = vsr.load_network("hf://lab/tiny"), vsr.load_network(find_weights(run))
+    torch.testing.assert_close(pulled.state_dict(), trained.state_dict())
+    assert hub.sent == ["start.pth", "lab/tiny/model.safetensors", "lab/tiny/options.yml"]

@@ -72,3 +72,12 @@ def test_networks_that_resemble_one_of_vsr_are_not_taken_for_it(tmp_path: Path) 
     (line,) = describe_use(tmp_path / "fork.pth")
     assert line.startswith("cannot be loaded without options")
     assert "1 unexpected: attention.weight" in line
+
+
+@pytest.mark.parametrize(("validated", "seed"), [("raw", 0), ("ema", 1)])
+def test_a_run_is_loaded_with_the_weights_that_it_validated(source: Path, validated: str, seed: int) -> None:
+    source.with_name("options.yml").write_text(
+        "name: a\nmodel_type: ImageModel\nscale: 2\ndatasets: {val: {type: PairedImageDataset, dataroot_gt: gt}}\n"
+        f"network_g: {{type: MSRResNet, num_feat: 4, num_block: 1, upscale: 2}}\nval: {{weights: {validated}}}\n"
+    )
+    assert torch.equal(vsr.load_network(source).conv_first.weight, tensors(seed)["conv_first.weight"])

@@ -80,7 +80,8 @@ def load_network(
             beside the checkpoint or in its run folder; without one, the network is detected from the tensors, and
             assumptions are logged.
         device: Device for the network.
-        param_key: Entry of the checkpoint; None: params_ema, else params, else the whole.
+        param_key: Entry of the checkpoint; None: params_ema, else params, else the whole. With ``val.weights: raw`` in
+            the option file, params come first.
         bgr: Whether the network was trained on BGR images, like NAFSSR in NAFNet's code; it is then converted to RGB.
             None: detect the files published by NAFNet or written by FMA-Net's code.
 
@@ -89,7 +90,7 @@ def load_network(
         ValueError: The file is not a checkpoint, or belongs to another network.
     """
     path = local_path(path)
-    option, weights = _with_option(path, read_weights(path, param_key, bgr=bgr), options)
+    option, weights = _with_option(path, options, param_key, bgr)
     network = build_network(option)
     fill(network, weights, source=str(path))
     channels = input_channels(network)
@@ -100,18 +101,25 @@ def load_network(
 
 def find_option(path: str | Path) -> dict[str, Any]:
     """Return the option ``{"type": ..., **arguments}`` with which ``load_network`` builds a checkpoint's network."""
-    option, weights = _with_option(Path(path), read_weights(path), None)
+    option, weights = _with_option(Path(path))
     _fitting_option(option, weights, str(path))
     return option
 
 
 def _with_option(
-    path: Path, weights: Mapping[str, Tensor], options: Options | Mapping[str, Any] | str | Path | None
+    path: Path,
+    options: Options | Mapping[str, Any] | str | Path | None = None,
+    param_key: str | None = None,
+    bgr: bool | None = None,
 ) -> tuple[dict[str, Any], Mapping[str, Tensor]]:
     """Return the option of a checkpoint's network, see ``load_network``, and its weights."""
-    if options is None:  # look in the published folder or run folder
+    if options is None and path.exists():  # look in the published folder or run folder
         places = (path.parent / "options.yml", path.parent.parent / "options.yml")
         options = next((place for place in places if place.is_file()), None)
+    if isinstance(options, str | Path):
+        options = load_options(options)
+    raw = isinstance(options, Options) and options.val.weights == "raw"  # the run's figures are of these weights
+    weights: Mapping[str, Tensor] = read_weights(path, param_key, averaged=not raw, bgr=bgr)
     if options is None:
         weights = _translated(weights, str(path))
     return _network_option(options, weights, str(path)), weights
