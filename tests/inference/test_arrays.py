@@ -8,7 +8,7 @@ import torch
 from torch import Tensor, nn
 
 import vsr
-from vsr.inference.arrays import Settings
+from vsr.inference import Keywords
 
 
 class Doubled(nn.Module):
@@ -84,4 +84,4 @@ def test_other_arrays_are_refused_with_the_way_out(frames: np.ndarray, message: 
 
 def test_type_checkers_know_every_argument() -> None:
     known = inspect.signature(vsr.restore).parameters
-    assert list(Settings.__annotations__) == [name for name in known if name not in ("network", "frames", "output")]
+    assert list(Keywords.__annotations__) == [name for name in known if name not in ("network", "frames", "output")]

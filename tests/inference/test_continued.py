@@ -5,9 +5,7 @@ import torch
 
 from vsr.archs.basicvsr import BasicVSR
 from vsr.archs.spynet import SpyNet
-from vsr.inference import restore, restore_part
-from vsr.inference.calls import Calls
-from vsr.inference.fallback import Tiling
+from vsr.inference import Tiling, restore, restore_segment
 from vsr.models.weights.load import build_network
 
 SWIN = {"mid_channels": 4, "embed_dim": 8, "depths": [1], "num_heads": [1]}
@@ -45,14 +43,14 @@ def calls_of(*modules):
     return calls
 
 
-@pytest.mark.parametrize("name", list(NETWORKS)[:3])
-@pytest.mark.parametrize("skip", [0, 2, 5])
-def test_frame_by_frame_the_result_is_that_of_the_chunk(name, skip):
-    network, x = build(name), torch.rand(8, 3, 7, 9)
-    whole, single = (Calls(network, tiling=Tiling(), carry=True) for _ in range(2))
-    expected = [*whole(x[:5], 3)[skip:], *whole(x[3:], 4)]
-    got = [*single.continued(x[:5], 3, skip=skip), *single.continued(x[3:], 4)]
-    torch.testing.assert_close(got, expected, atol=0, rtol=0)
+@pytest.mark.slow
+@pytest.mark.parametrize("name", NETWORKS)
+def test_chunks_that_see_all_later_frames_are_those_of_the_whole_clip(name):
+    network, clip = build(name), Frames(torch.rand(6, 3, 7, 9))
+    if name == "MIAVSR":  # a chunk's first frame is computed in full
+        network = build_network({"type": name, **SWIN, "use_mask": False})
+    got = torch.stack(list(restore_segment(network, clip, 1, 6, chunk=8, ahead=6)))
+    torch.testing.assert_close(got, restore(network, torch.stack(clip))[1:], rtol=1e-4, atol=1e-5)
 
 
 def test_the_first_frame_comes_before_the_second_is_computed_and_in_the_callers_modes():
@@ -98,16 +96,16 @@ def test_carry_of_a_subclass_is_used():
 def test_progress_follows_the_work_within_a_chunk(name, how, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     network, reports = build(name), []
-    calls = calls_of(*network.trunks().values())
+    calls, update = [], network.update
+    network.update = lambda *given: (calls.append(1), update(*given))[1]
     clip = Frames(torch.rand(6, 3, 8, 8))
-    list(restore_part(network, clip, 0, 4, report=lambda count: reports.append((count, len(calls))), **how))
+    list(restore_segment(network, clip, 0, 4, report=lambda count: reports.append((count, len(calls))), **how))
     assert reports == [(1, pytest.approx(len(calls) * i / 4, abs=1)) for i in (1, 2, 3, 4)]
-    assert not any(trunk._forward_hooks for trunk in network.trunks().values())
 
 
-def test_the_frames_before_a_part_cost_only_their_forward_pass():
+def test_the_frames_before_a_segment_cost_only_their_forward_pass():
     network, clip = build(), Frames(torch.rand(12, 3, 8, 8))
     expected = restore(network, torch.stack(clip))[8:]
     backward = calls_of(network.backward_trunk)
-    assert torch.equal(torch.stack(list(restore_part(network, clip, 8, 12))), expected)
-    assert len(backward) == 4 + 1  # the state comes with a frame
+    assert torch.equal(torch.stack(list(restore_segment(network, clip, 8, 12))), expected)
+    assert len(backward) == 4

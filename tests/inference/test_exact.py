@@ -8,9 +8,9 @@ import pytest
 import torch
 from torch import nn
 
-from tests.inference.test_carried import Recurrent
-from tests.inference.test_clip_parts import Frames
-from vsr.inference import restore, restore_part
+from tests.inference.test_recurrent import InPasses, Recurrent
+from tests.inference.test_segments import Frames
+from vsr.inference import restore, restore_segment
 from vsr.models.weights.load import build_network
 
 TRANSFORMER = {"mid_channels": 8, "embed_dim": 8, "depths": [2], "num_heads": [2], "window_size": [3, 4, 4]}
@@ -29,7 +29,7 @@ NETWORKS: list[dict[str, Any]] = [
 
 @pytest.mark.slow
 @pytest.mark.parametrize("options", NETWORKS, ids=lambda options: options["type"])
-def test_parts_are_those_of_the_whole_clip_in_any_order_and_again(options: dict[str, Any], tmp_path: Path) -> None:
+def test_segments_are_those_of_the_whole_clip_in_any_order_and_again(options: dict[str, Any], tmp_path: Path) -> None:
     torch.manual_seed(0)
     network = build_network(options).eval()
     for name, parameter in network.named_parameters():
@@ -38,17 +38,23 @@ def test_parts_are_those_of_the_whole_clip_in_any_order_and_again(options: dict[
     clip = Frames(torch.rand(8, 3, 9, 14))
     whole = restore(network, clip.frames)
     for first, stop in ((4, 6), (0, 4), (5, 8)):
-        part = torch.stack(list(restore_part(network, clip, first, stop, chunk=3, exact=tmp_path / "features")))
-        torch.testing.assert_close(part, whole[first:stop], rtol=1e-4, atol=1e-4 * whole.abs().max().item())
-    passes = len(getattr(network, "passes", ("backward", "forward")))
+        segment = torch.stack(list(restore_segment(network, clip, first, stop, chunk=3, exact=tmp_path / "features")))
+        torch.testing.assert_close(segment, whole[first:stop], rtol=1e-4, atol=1e-4 * whole.abs().max().item())
+    passes = len(network.branches)
     assert len(list((tmp_path / "features").iterdir())) == passes * 2  # at the borders 3 and 6
+
+
+def test_a_network_with_the_older_methods_runs_exactly(tmp_path: Path) -> None:
+    clip = Frames(torch.rand(8, 3, 4, 4))
+    segment = torch.stack(list(restore_segment(InPasses(), clip, 2, 7, chunk=3, exact=tmp_path)))
+    torch.testing.assert_close(segment, restore(InPasses(), clip.frames)[2:7])
 
 
 def test_a_disk_without_the_space_is_refused_before_the_work(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     network, clip = build_network({"type": "BasicVSR", "num_feat": 8, "num_block": 1}), Frames(torch.rand(5, 3, 16, 16))
     monkeypatch.setattr("shutil.disk_usage", lambda folder: SimpleNamespace(free=1000))
     with pytest.raises(OSError, match=r"exact: expected .* GB for features"):
-        list(restore_part(network, clip, 0, 2, chunk=2, exact=tmp_path))
+        list(restore_segment(network, clip, 0, 2, chunk=2, exact=tmp_path))
     assert clip.read_frames == [0]
     assert not list(tmp_path.iterdir())
 
@@ -56,7 +62,9 @@ def test_a_disk_without_the_space_is_refused_before_the_work(tmp_path: Path, mon
 def test_networks_that_cannot_continue_are_refused(tmp_path: Path) -> None:
     clip = Frames(torch.rand(5, 3, 16, 16))
     with pytest.raises(ValueError, match="exact: expected a recurrent network that can continue in both directions"):
-        restore_part(Recurrent(), clip, 0, 2, exact=tmp_path)
+        restore_segment(Recurrent(), clip, 0, 2, exact=tmp_path)
     cleaning = {"type": "RealBasicVSRNet", "mid_channels": 8, "num_propagation_blocks": 1, "num_cleaning_blocks": 1}
     with pytest.raises(ValueError, match="dynamic_refine_thres: expected 255, got 5"):
-        list(restore_part(build_network({**cleaning, "dynamic_refine_thres": 5}), clip, 0, 2, chunk=2, exact=tmp_path))
+        list(
+            restore_segment(build_network({**cleaning, "dynamic_refine_thres": 5}), clip, 0, 2, chunk=2, exact=tmp_path)
+        )

@@ -9,12 +9,13 @@ from torch import Tensor, nn
 
 from vsr.archs.edvr import EDVR
 from vsr.inference import infer, restore
-from vsr.inference.features import with_kept_features
+from vsr.inference.features import FeatureCache, extracts_once
+from vsr.interfaces import WindowNetwork
 
 SMALL = {"num_feat": 8, "num_frame": 3, "deformable_groups": 2, "num_extract_block": 1, "num_reconstruct_block": 1}
 
 
-class Counting(nn.Module):
+class Counting(WindowNetwork):
     """A window network that knows how many frames it extracted: the sum of a window's features."""
 
     temporal, num_frame, num_in_ch, center_frame_idx, scale = "window", 5, 3, 2, 1
@@ -24,12 +25,8 @@ class Counting(nn.Module):
         self.extracted = 0
         self.alive: weakref.WeakSet[Tensor] = weakref.WeakSet()
 
-    def forward(self, x: Tensor) -> Tensor:
-        features = [f.unflatten(0, x.shape[:2]) for f in self.extract(x.flatten(0, 1))]
-        return self.reconstruct(features, x[:, 2])
-
     def extract(self, frames: Tensor) -> list[Tensor]:
-        self.extracted += len(frames)
+        self.extracted += len(frames) * (frames.shape[-1] != 16)  # not the comparison with forward
         features = [2 * frames, 3 * frames]
         self.alive.update(features)
         return features
@@ -72,7 +69,7 @@ def test_edvr_restores_the_same_video(size: tuple[int, int]) -> None:
 
 
 @pytest.mark.parametrize("options", [{"tile": 4, "tile_overlap": 2}, {"self_ensemble": True}])
-def test_parts_and_views_of_frames_are_computed_again(options: dict) -> None:
+def test_tiles_and_views_of_frames_are_computed_again(options: dict) -> None:
     network = Counting()
     views = 8 if "self_ensemble" in options else 9  # 3 x 3 tiles at 2 pixels' distance
     restore(network, torch.rand(5, 3, 8, 8), **options)
@@ -91,15 +88,17 @@ def test_only_the_features_of_one_window_and_of_the_next_are_held() -> None:
     assert i == 29
 
 
-def test_equal_frames_are_one_frame() -> None:
-    network = Counting()
-    restore(network, torch.zeros(9, 3, 4, 4))
-    assert network.extracted == 1
+def test_frames_without_keys_are_recognised_by_their_pixels() -> None:
+    network, clip = Counting(), torch.rand(1, 7, 3, 4, 4)
+    cache = FeatureCache(network)
+    results = [cache(clip[:, i : i + 5]) for i in range(3)]
+    assert network.extracted == 7
+    torch.testing.assert_close(results, [network(clip[:, i : i + 5]) for i in range(3)])
 
 
 def test_frames_that_changed_are_not_taken_for_those_before() -> None:
     network = Counting()
-    called = with_kept_features(network)
+    called = FeatureCache(network)
     window = torch.rand(1, 5, 3, 4, 4)
     called(window)
     window[0, 2, 0, 0, 0] += 1  # in the memory where the first window was
@@ -110,18 +109,20 @@ def test_frames_that_changed_are_not_taken_for_those_before() -> None:
 
 def test_several_windows_at_once_go_to_the_network_as_they_are() -> None:
     network, windows = Counting(), torch.rand(2, 5, 3, 4, 4)
-    torch.testing.assert_close(with_kept_features(network)(windows), network(windows))
+    torch.testing.assert_close(FeatureCache(network)(windows), network(windows))
 
 
 def test_input_that_edvr_refuses_is_refused() -> None:
-    called = with_kept_features(EDVR(**SMALL).eval())
+    called = FeatureCache(EDVR(**SMALL).eval())
     for shape in ((1, 5, 3, 8, 8), (1, 3, 1, 8, 8)):
         with pytest.raises(ValueError, match=r"x: expected \(b, 3, 3, h, w\), got"):
             infer(called, torch.rand(shape))
 
 
-def test_networks_without_features_are_called_as_they_are() -> None:
-    network = nn.Identity()
-    assert with_kept_features(network) is network
-    compiled = torch.compile(Counting(), backend="eager")
-    assert with_kept_features(compiled) is compiled
+def test_features_are_not_cached_if_extract_mixes_the_frames() -> None:
+    class Mixing(Counting):
+        def extract(self, frames: Tensor) -> list[Tensor]:
+            return super().extract(frames - frames.mean(0))
+
+    assert extracts_once(Counting())
+    assert not extracts_once(Mixing())

@@ -18,7 +18,7 @@ from vsr.config import OptionError, Options, load_options
 from vsr.engine.evaluate import EvaluationSet
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
-from vsr.inference.pairs import flip_pairs
+from vsr.inference.tiles import flip_pairs
 from vsr.media.images import read_image
 from vsr.models.restoration import RestorationModel
 from vsr.models.weights.load import load_network

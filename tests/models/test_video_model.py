@@ -49,7 +49,8 @@ def test_validation_extracts_the_features_of_a_frame_once_and_of_new_weights_aga
     for parameter in network.parameters():
         torch.nn.init.normal_(parameter, std=0.1)
     sizes: list[int] = []
-    network.conv_l2_1.register_forward_hook(lambda _, x, y: sizes.append(len(y)))
+    extract = network.extract  # frames of 16 pixels compare the cache with forward
+    network.extract = lambda x: (sizes.extend([len(x)] * (x.shape[-1] == 8)), extract(x))[1]
     expected = [float(record.metrics["psnr"]) for record in model.validate(windows(5), restore=window_by_window(model))]
     assert sizes == [3] * 5
     sizes.clear()
@@ -63,13 +64,13 @@ def test_validation_extracts_the_features_of_a_frame_once_and_of_new_weights_aga
 def test_a_clip_is_restored_as_a_whole_or_in_chunks(tiny: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     lengths: dict[str, list[tuple[int, int]]] = {}
     results = {}
-    stream = BasicVSR.stream
+    propagate = BasicVSR.propagate
 
-    def noted(self: BasicVSR, x: torch.Tensor, state: Any, keep: int, **more: Any) -> Any:
-        lengths[name].append((x.shape[1], keep))
-        return stream(self, x, state, keep, **more)
+    def noted(self: BasicVSR, x: torch.Tensor, chunk: Any) -> Any:
+        lengths[name].append((x.shape[1], len(chunk.keep)))
+        return propagate(self, x, chunk)
 
-    monkeypatch.setattr(BasicVSR, "stream", noted)
+    monkeypatch.setattr(BasicVSR, "propagate", noted)
     for name, overrides in {"whole": (), "chunks": ("val.chunk=4", "val.chunk_overlap=2")}.items():
         model = make_model(tiny, BASICVSR, *overrides)
         lengths[name] = []

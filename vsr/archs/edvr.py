@@ -18,17 +18,15 @@ from vsr.archs.blocks import (
     check_positive,
     residual_blocks,
 )
-from vsr.archs.head import enlarged_detail
+from vsr.archs.head import OutputLayers
 from vsr.archs.head import last_step as last_step
-from vsr.interfaces import Network
+from vsr.interfaces import WindowNetwork
 from vsr.ops.deform_conv import ModulatedDeformConv2dPack
-from vsr.ops.winograd import Conv2d
 from vsr.registry import NETWORKS
 
 
 def conv(in_channels: int, out_channels: int, size: int = 3, stride: int = 1) -> nn.Conv2d:
-    kind = Conv2d if size > 1 and stride == 1 else nn.Conv2d
-    return kind(in_channels, out_channels, size, stride, padding=size // 2)
+    return nn.Conv2d(in_channels, out_channels, size, stride, padding=size // 2)
 
 
 def lrelu(x: Tensor) -> Tensor:
@@ -214,14 +212,14 @@ class AlignedFeatures(nn.Module):
 
     def _align(self, pyramid: Sequence[Tensor]) -> Tensor:
         """Move all frames of a window's pyramid of (b, t, c, ...) levels onto the centre: (b, t, c, h, w)."""
-        reference = [level[:, self.center_frame_idx] for level in pyramid]
-        frames = range(pyramid[0].shape[1])
-        # frame by frame: the columns of the deformable convolutions are the largest tensors of all
-        return torch.stack([self.pcd_align([level[:, i] for level in pyramid], reference) for i in frames], 1)
+        frames = [level.flatten(0, 1) for level in pyramid]  # all frames as one batch, each beside its reference
+        reference = [level[:, self.center_frame_idx, None].expand_as(level).flatten(0, 1) for level in pyramid]
+        aligned: Tensor = self.pcd_align(frames, reference).reshape(pyramid[0].shape)
+        return aligned
 
 
 @NETWORKS.register
-class EDVR(AlignedFeatures, Network):
+class EDVR(AlignedFeatures, OutputLayers, WindowNetwork):
     """Video restoration of one frame of a window: super-resolution, or deblurring at its size with hr_in.
 
     Args:
@@ -238,7 +236,6 @@ class EDVR(AlignedFeatures, Network):
         scale: Output size / input size: 2, 3 or 4; None: 4, or 1 with hr_in.
     """
 
-    temporal = "window"
     checkpointed: tuple[type[nn.Module], ...] = (ResidualBlockNoBN, PCDAlignment)
     channels_last = True
 
@@ -268,7 +265,6 @@ class EDVR(AlignedFeatures, Network):
         self.num_frame, self.center_frame_idx = num_frame, center
         self.scale = chosen_scale(scale, keeps_size="hr_in: true", kept=hr_in)
         self.size_multiple = 16 if hr_in else 4
-        self.enlarges_by = 4 if hr_in else self.scale  # the features
         self.min_size = self.size_multiple
 
         if with_predeblur:
@@ -283,30 +279,13 @@ class EDVR(AlignedFeatures, Network):
             else conv(num_frame * num_feat, num_feat, 1)
         )
         self.reconstruction = residual_blocks(num_reconstruct_block, num_feat)
-        if self.enlarges_by == 4:
-            self.upconv1 = conv(num_feat, num_feat * 4)
-        self.upconv2 = conv(num_feat, 64 * last_step(self.enlarges_by) ** 2)
-        self.conv_hr = conv(64, 64)
-        self.conv_last = conv(64, num_out_ch)
-
-    def forward(self, x: Tensor) -> Tensor:
-        """Map a window (b, t, num_in_ch, H, W), RGB in [0, 1], to one frame (b, num_out_ch, s*H, s*W).
-
-        Raises:
-            ValueError: the shape is another, or a side is not a multiple of ``size_multiple``.
-        """
-        multiple = self.size_multiple
-        if x.dim() != 5 or x.shape[1:3] != (self.num_frame, self.num_in_ch):
-            raise ValueError(f"x: expected (b, {self.num_frame}, {self.num_in_ch}, h, w), got {tuple(x.shape)}.")
-        if min(x.shape[3:]) < multiple or x.shape[3] % multiple or x.shape[4] % multiple:
-            raise ValueError(
-                f"x: expected sides that are multiples of {multiple}, got {tuple(x.shape[3:])}. Pad the frames."
-            )
-        pyramid = [level.unflatten(0, x.shape[:2]) for level in self.extract(x.flatten(0, 1))]
-        return self.reconstruct(pyramid, x[:, self.center_frame_idx])
+        self.add_output_layers(num_feat, 4 if hr_in else self.scale, num_out_ch)
 
     def extract(self, frames: Tensor) -> list[Tensor]:
         """Map frames (n, num_in_ch, H, W) to their pyramid: [(n, c, h, w), (n, c, h/2, w/2), (n, c, h/4, w/4)]."""
+        multiple, size = self.size_multiple, tuple(frames.shape[2:])
+        if any(side < multiple or side % multiple for side in size):
+            raise ValueError(f"x: expected sides that are multiples of {multiple}, got {size}. Pad the frames.")
         first = self.conv_1x1(self.predeblur(frames)) if self.with_predeblur else lrelu(self.conv_first(frames))
         return self._pyramid(first)
 
@@ -321,7 +300,7 @@ class EDVR(AlignedFeatures, Network):
 
     def _enlarge(self, fused: Tensor, center: Tensor) -> Tensor:
         """Turn fused features (b, c, h, w) into what is added to the centre frame (b, num_in_ch, H, W), and add it."""
-        return enlarged_detail(self, self.reconstruction(fused)) + bilinear_base(center, self.num_out_ch, self.scale)
+        return self.upsample(self.reconstruction(fused)) + bilinear_base(center, self.num_out_ch, self.scale)
 
 
 def _check(

@@ -13,7 +13,7 @@ import struct
 import tempfile
 from pathlib import Path
 
-from vsr.cli.arguments import add_option_file
+from vsr.cli.arguments import add_option_file, names_weights
 
 AXES = ("batch", "size")
 # An exported file ends with digests: of its checkpoint's place, of the checkpoint's content, and of all bytes before.
@@ -38,7 +38,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(given: argparse.Namespace) -> int:
     from vsr.config import load_options
-    from vsr.engine.stages import trained_weights
+    from vsr.engine.stages import for_test
     from vsr.inference.export import export_onnx, export_program, save_program
     from vsr.models.weights.find import find_weights
     from vsr.models.weights.load import load_network
@@ -51,9 +51,10 @@ def run(given: argparse.Namespace) -> int:
     options, checkpoint = load_options(given.opt, given.overrides) if given.opt else None, given.checkpoint
     if checkpoint is None and options is None:
         raise ValueError("checkpoint: expected a file, or an option file that names one. Add it.")
+    param_key = given.param_key
     if checkpoint is None and options is not None:
-        named = options.path.pretrain_network_g  # an earlier stage is only the starting point of training
-        checkpoint = named if isinstance(named, str) else trained_weights(options)
+        path = for_test(options, named=names_weights(given)).path
+        checkpoint, param_key = path.pretrain_network_g, param_key or path.param_key_g
     source, target = find_weights(checkpoint), Path(given.file)
     files = sorted(source.glob("*.pt")) if source.is_dir() else [source]  # FMA-Net has two
     place = _digest(os.fsencode(way_to(source, target.parent)))
@@ -61,7 +62,7 @@ def run(given: argparse.Namespace) -> int:
     if target.exists() and any(map(target.samefile, files)):
         raise ValueError(f"{target}: expected another file for the export, got its checkpoint. Name another one.")
     _check_target(target, place, weights, overwrite=given.overwrite)
-    network = load_network(source, options, param_key=given.param_key)
+    network = load_network(source, options, param_key=param_key)
     form = {key: getattr(given, key) for key in ("batch", "num_frame", "dynamic")}
     with tempfile.TemporaryDirectory() as folder:
         made = Path(folder, "exported")

@@ -1,17 +1,13 @@
-"""Inference with any callable: padding, tiles, self-ensemble, and windows over streams of frames."""
+"""Inference on tensors with any callable: padding, tiles, self-ensemble, windows and chunks. See ``Runner``."""
 
-from vsr.inference.arrays import Settings as Keywords  # noqa: F401
-from vsr.inference.arrays import restore as restore
-from vsr.inference.calls import Precision as Precision
-from vsr.inference.calls import computing as computing
-from vsr.inference.calls import infer as infer
-from vsr.inference.fallback import Tiling as Tiling
-from vsr.inference.frames import check_restores as check_restores
-from vsr.inference.frames import device_of as device_of
-from vsr.inference.frames import stated_channels as stated_channels
-from vsr.inference.parts import AHEAD as AHEAD
-from vsr.inference.parts import BEHIND as BEHIND
-from vsr.inference.parts import Clip as Clip
-from vsr.inference.parts import restore_part as restore_part
-from vsr.inference.tiles import Restorer as AnyNetwork  # noqa: F401
-from vsr.inference.tiles import frames_first as frames_first
+from vsr.inference.inputs import check_restores, device_of, frames_first, stated_channels
+from vsr.inference.restore import Keywords, infer, restore, restore_segment
+from vsr.inference.runner import Clip, Runner
+from vsr.inference.settings import AHEAD, BEHIND, AnyNetwork, Precision, Settings, Tiling, computing
+
+restore_part = restore_segment  # its earlier name
+
+__all__ = [
+    "AHEAD", "BEHIND", "AnyNetwork", "Clip", "Keywords", "Precision", "Runner", "Settings", "Tiling", "check_restores",
+    "computing", "device_of", "frames_first", "infer", "restore", "restore_part", "restore_segment", "stated_channels",
+]  # fmt: skip

@@ -3,11 +3,9 @@
 Multiply-adds and activations are counted on the meta device, without computation or memory.
 """
 
-import contextlib
-import math
 import os
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -15,8 +13,9 @@ import torch
 from torch import Tensor, nn
 from torch.utils._python_dispatch import TorchDispatchMode
 
-from vsr.inference.frames import stated_channels
+from vsr.inference.inputs import evaluating, stated_channels, valid_side
 from vsr.interfaces import Network, with_defaults
+from vsr.ops import accelerate
 from vsr.registry import NETWORKS
 
 CLIP = 5  # frames per input of a clip network
@@ -82,7 +81,7 @@ def complexity(
         option = {"type": network} if isinstance(network, str) else network
         with torch.device("meta"):
             built = NETWORKS.build(option)
-        real = NETWORKS.build(option) if memory else built
+        real = accelerate(NETWORKS.build(option)) if memory else built
     shapes = input_shapes(built, size or usual_size(built), num_frame)
     meta = {name: tensor.to("meta") for name, tensor in _tensors(built).items()}
     with torch.no_grad(), evaluating(built), _Counter() as counter:
@@ -117,8 +116,7 @@ def usual_size(network: Any) -> tuple[int, int]:
         return stated.input_size, stated.input_size
     if all(stated.fixed_size):
         return stated.fixed_size
-    side = max(256 if stated.scale == 1 else 64, stated.min_size)
-    side = math.ceil(side / stated.size_multiple) * stated.size_multiple
+    side = valid_side(network, 256 if stated.scale == 1 else 64)
     return side, side
 
 
@@ -175,19 +173,6 @@ def allocated_by(run: Callable[[], object], device: torch.device) -> int:
 
 def _tensors(network: nn.Module) -> dict[str, Tensor]:
     return {**dict(network.named_parameters()), **dict(network.named_buffers())}
-
-
-@contextlib.contextmanager
-def evaluating(network: Any) -> Iterator[None]:
-    """Put a module into eval mode; afterwards restore the training flag of each part."""
-    training = [m for m in network.modules() if m.training] if isinstance(network, nn.Module) else []
-    for module in training:
-        module.training = False
-    try:
-        yield
-    finally:
-        for module in training:
-            module.training = True
 
 
 def _convolution(out: Tensor, x: Tensor, weight: Tensor, *arguments: Any) -> int:

@@ -17,10 +17,10 @@ import torch
 from torch import Tensor, nn
 from torch.export import Dim, ExportedProgram
 
-import vsr.ops  # noqa: F401  (registers the operators that programs call)
-from vsr.inference.complexity import evaluating, input_channels
-from vsr.inference.tiles import frames_first
+from vsr.inference.complexity import input_channels
+from vsr.inference.inputs import evaluating, frames_first
 from vsr.interfaces import Network, with_defaults
+from vsr.ops.folding import folded
 from vsr.utils.files import atomic_write
 from vsr.utils.precision import full_float32
 
@@ -86,7 +86,7 @@ def export_program(
         ValueError: The network cannot be traced like this, or the arguments do not fit it; the message explains why.
         RuntimeError: The program's output differs from the network's.
     """
-    network = frames_first(network)
+    network = frames_first(folded(network))
     with evaluating(network), torch.no_grad(), full_float32():
         program, form = _trace(network, size, batch, num_frame, channels, dynamic)
         try:
@@ -138,7 +138,7 @@ def export_onnx(
     translations = onnx_translations()
     if opset < LEAST_OPSET:
         raise ValueError(f"opset: expected {LEAST_OPSET} or more, got {opset}.")
-    network = frames_first(network)
+    network = frames_first(folded(network))
     with evaluating(network), torch.no_grad(), full_float32():
         program, form = _trace(network, size, batch, num_frame, channels, dynamic)
         used = {node.target for node in program.graph.nodes}

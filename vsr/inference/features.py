@@ -1,81 +1,58 @@
 """Run window networks frame by frame, computing the features of each frame once instead of once per window."""
 
-from collections.abc import Sequence
-from typing import Protocol, runtime_checkable
+from collections.abc import Hashable, Sequence
+from typing import TypeGuard
 
 import torch
 from torch import Tensor
 
-from vsr.inference.tiles import Restorer
-from vsr.interfaces import Network, with_defaults
+from vsr.inference.inputs import agrees_with_forward
+from vsr.interfaces import Network, WindowNetwork, is_called_plainly, with_defaults
+from vsr.ops.fusion import is_hooked
 
 
-@runtime_checkable
-class _InTwoSteps(Protocol):
-    def __call__(self, x: Tensor) -> Tensor: ...
-
-    def extract(self, frames: Tensor) -> list[Tensor]:
-        """Map frames (n, c, h, w) to their features: tensors of n entries each."""
-
-    def reconstruct(self, pyramid: Sequence[Tensor], center: Tensor) -> Tensor:
-        """Map the features of windows, tensors (b, t, ...), and their centre frames (b, c, h, w) to the output."""
+def extracts_once(network: object) -> TypeGuard[WindowNetwork]:
+    """Return whether a ``FeatureCache`` computes what calling the network does, and no hook could tell them apart."""
+    if not isinstance(network, WindowNetwork) or type(network).forward is not WindowNetwork.forward:
+        return False
+    if not is_called_plainly(network) or any(map(is_hooked, network.modules())):
+        return False
+    return agrees_with_forward(network, FeatureCache(network), network.num_frame)
 
 
-class FeatureNetwork(_InTwoSteps, Protocol):
-    """A window network whose forward is ``reconstruct`` of the features that ``extract`` returns for each frame."""
+class FeatureCache:
+    """Calls a window network, and keeps the features of the last window. Use it only for constant weights.
 
-    num_frame: int
-    num_in_ch: int
-    center_frame_idx: int
-
-
-def with_kept_features(network: Restorer) -> Restorer:
-    """Return the network as a function that caches features between calls, if the network supports it.
-
-    Use the function only for one video and for constant weights.
-    """
-    # check the class: a compiled module forwards attributes, but calling these would run uncompiled code
-    if issubclass(type(network), _InTwoSteps):
-        return _KeptFeatures(network)  # type: ignore[arg-type]
-    return network
-
-
-class _KeptFeatures:
-    """Calls a window network, caching the features of the previous window.
-
-    A frame is recognised by its pixels: comparing them is cheap in relation to computing features, and callers
-    need not number frames. Features are always computed frame by frame, so that the result
-    does not depend on earlier calls.
+    Features are always computed frame by frame, so that the result does not depend on earlier calls.
     """
 
-    def __init__(self, network: FeatureNetwork) -> None:
+    def __init__(self, network: WindowNetwork) -> None:
         self.network = network
-        stated = with_defaults(network, Network)
-        self.size_multiple, self.min_size = stated.size_multiple, stated.min_size
-        self.kept: list[tuple[Tensor, list[Tensor]]] = []  # the frames (1, c, h, w) of a window, with their features
+        self.stated = with_defaults(network, Network, num_in_ch=None, center_frame_idx=network.num_frame // 2)
+        self.clear()
 
-    def __call__(self, x: Tensor) -> Tensor:
-        network = self.network
-        if x.shape[:3] != (1, network.num_frame, network.num_in_ch):
-            return network(x)  # several windows at once, or a shape that the network will reject
-        before, self.kept = self.kept, []
-        try:
-            window = [self._features(frame, before) for frame in x.split(1, 1)]
-            pyramid = [torch.cat(level)[None] for level in zip(*window, strict=True)]  # keeps channels last
-            return network.reconstruct(pyramid, x[:, network.center_frame_idx])
-        except (RuntimeError, MemoryError):  # free the cached features if memory has run out
-            self.kept = []
-            raise
+    def clear(self) -> None:
+        self._features: dict[Hashable, list[Tensor]] = {}
+        self._frames: list[tuple[Hashable, Tensor]] = []
 
-    def _features(self, frame: Tensor, before: list[tuple[Tensor, list[Tensor]]]) -> list[Tensor]:
-        """Return the features of a frame (1, 1, c, h, w), and cache them for the next window."""
-        frame = frame[:, 0]
-        for entries in (self.kept, before):
-            for known, features in entries:
-                if known.shape == frame.shape and known.dtype == frame.dtype and torch.equal(known, frame):
-                    if entries is before:
-                        self.kept.append((known, features))
-                    return features
-        features = self.network.extract(frame)
-        self.kept.append((frame.clone(), features))  # a copy, so that the window can be freed
-        return features
+    def __call__(self, x: Tensor, keys: Sequence[Hashable] | None = None) -> Tensor:
+        """Restore a window (1, t, c, h, w); ``keys`` identify its frames, else their pixels do."""
+        if x.dim() != 5 or x.shape[:3] != (1, self.network.num_frame, self.stated.num_in_ch or x.shape[2]):
+            return self.network(x)  # type: ignore[no-any-return]  # several windows, or a shape that it will reject
+        keys = self._recognised(x[0]) if keys is None else keys
+        self._features = {key: self._features[key] for key in keys if key in self._features}
+        for i, key in enumerate(keys):
+            if key not in self._features:
+                self._features[key] = self.network.extract(x[:, i])
+        levels = zip(*(self._features[key] for key in keys), strict=True)
+        pyramid = [torch.cat(level)[None] for level in levels]  # keeps channels last
+        return self.network.reconstruct(pyramid, x[:, self.stated.center_frame_idx])
+
+    def _recognised(self, window: Tensor) -> list[Hashable]:
+        """Return a key for each frame: that of the first equal one in this or the last window."""
+        known = [(key, frame) for key, frame in self._frames if frame.shape == window.shape[1:]]
+        known += [(object(), frame) for frame in window]
+        equal = torch.stack([(window == frame).flatten(1).all(1) for _, frame in known], 1).tolist()
+        keys = [known[row.index(True)][0] if True in row else object() for row in equal]  # NaN equals nothing
+        self._frames = list(zip(keys, window.clone(), strict=True))
+        return keys

@@ -1,54 +1,51 @@
-"""Restore images, windows, clips and streams of frames with bounded memory."""
+"""Restore tensors and arrays in one call: the public functions, each a short way to a ``Runner``."""
 
 from collections.abc import Iterable, Iterator
-from typing import overload
+from pathlib import Path
+from typing import Any, TypedDict, Unpack, overload
 
+import numpy as np
 import torch
 from torch import Tensor
 
-from vsr.inference.calls import Calls, Precision
-from vsr.inference.calls import infer as infer
-from vsr.inference.carried import steps
-from vsr.inference.fallback import Tiling
-from vsr.inference.frames import Moved, describe
-from vsr.inference.streams import chunks, separately, windows
-from vsr.inference.tiles import Restorer
-from vsr.utils.frame_indices import shortest_clip
+from vsr.inference.inputs import describe, frames_first
+from vsr.inference.recurrent import OnFrames
+from vsr.inference.runner import Clip, Runner
+from vsr.inference.settings import AHEAD, BEHIND, AnyNetwork, Precision, Settings, Tiling, check_tile
+from vsr.inference.tiles import run_tiles
+from vsr.interfaces import Array, Network, with_defaults
+from vsr.utils.levels import to_levels
+
+LEVELS = {"uint8": 255, "uint16": 65535}  # value of white
 
 
+class Keywords(TypedDict, total=False):
+    """The arguments of ``restore`` except network and frames, for type checkers."""
+
+    padding: str
+    chunk: int
+    chunk_overlap: int
+    tile: int
+    tile_overlap: int
+    self_ensemble: bool
+    tiling: Tiling | None
+    device: torch.device | str | None
+    precision: Precision
+
+
+@overload  # an array is also an iterable
+def restore(  # type: ignore[overload-overlap]
+    network: AnyNetwork, frames: Array, **keywords: Unpack[Keywords]
+) -> Array: ...
 @overload
-def restore(
-    network: Restorer,
-    frames: Tensor,
-    *,
-    padding: str = ...,
-    chunk: int = ...,
-    chunk_overlap: int = ...,
-    tile: int = ...,
-    tile_overlap: int = ...,
-    self_ensemble: bool = ...,
-    tiling: Tiling | None = ...,
-    device: torch.device | str | None = ...,
-    precision: Precision = ...,
-) -> Tensor: ...
+def restore(network: AnyNetwork, frames: Tensor, **keywords: Unpack[Keywords]) -> Tensor: ...
 @overload
-def restore(
-    network: Restorer,
-    frames: Iterable[Tensor],
-    *,
-    padding: str = ...,
-    chunk: int = ...,
-    chunk_overlap: int = ...,
-    tile: int = ...,
-    tile_overlap: int = ...,
-    self_ensemble: bool = ...,
-    tiling: Tiling | None = ...,
-    device: torch.device | str | None = ...,
-    precision: Precision = ...,
-) -> Iterator[Tensor]: ...
-def restore(
-    network: Restorer,
-    frames: Tensor | Iterable[Tensor],
+def restore(network: AnyNetwork, frames: Iterable[Array], **keywords: Unpack[Keywords]) -> Iterator[Array]: ...
+@overload
+def restore(network: AnyNetwork, frames: Iterable[Tensor], **keywords: Unpack[Keywords]) -> Iterator[Tensor]: ...
+def restore(  # type: ignore[misc]  # the overloads name these keywords as ``Keywords``
+    network: AnyNetwork,
+    frames: Any,
     *,
     padding: str = "reflection_circle",
     chunk: int = 0,
@@ -59,7 +56,7 @@ def restore(
     tiling: Tiling | None = None,
     device: torch.device | str | None = None,
     precision: Precision = "float32",
-) -> Tensor | Iterator[Tensor]:
+) -> Any:
     """Restore every frame of a video, in order.
 
     The network's attribute ``temporal`` determines its input: an 'image' network gets single frames, a 'window' network
@@ -69,29 +66,29 @@ def restore(
     faster and rounds to 10 bits.
 
     An iterable is read lazily: image and window networks hold at most ``num_frame`` frames, however long the video; a
-    clip network holds ``chunk`` frames, or the whole clip. If a window network has ``extract`` and ``reconstruct``, the
-    features of each frame are computed only once and cached as long as a window needs them, unless tiles are used,
-    which are meant for little memory.
+    clip network holds ``chunk`` frames, or the whole clip. A ``WindowNetwork`` extracts the features of each frame only
+    once, unless tiles are used, which are meant for little memory.
 
     Args:
         network: The network, or any function with the same signature.
         frames: (t, 3, h, w), or an iterable of (3, h, w), all of one size for window and clip networks;
             RGB, floating point in [0, 1] or uint8. Networks for other images may need another number of channels.
+            Or numpy arrays: (t, h, w, 3), an image (h, w, 3), or an iterable of images; also uint16.
         padding: How to fill windows beyond the clip's ends, see ``generate_frame_indices``. For clips that
             are too short for it, 'replicate' is used with a warning.
         chunk: Frames that a clip network gets at a time; 0: all, as for published results.
         chunk_overlap: Frames that neighbouring chunks share. Each shared frame is taken from the chunk in which it is
-            farther from the end, and so has more context. A network with ``carry`` (see ``CarryingNetwork``) or
-            ``between`` (see ``PassingNetwork``) passes its state to the next chunk, and uses the shared frames as
-            context after the chunk.
+            farther from the end, and so has more context. A ``RecurrentNetwork`` passes its state to the next chunk,
+            and uses the shared frames as context after the chunk.
         tile, tile_overlap, self_ensemble: See ``infer``.
         tiling: Instead of tile and tile_overlap: tiles that shrink if memory is insufficient.
         device: Device to compute on; a module is moved there. None: that of the network's parameters.
         precision: 'float32', 'tf32' (GPUs only), 'bfloat16' or 'float16'; 'auto': the fastest with a loss below 0.01
-            dB, see ``vsr.inference.calls.fast_precision``.
+            dB, see ``vsr.inference.settings.fast_precision``.
 
     Returns:
-        (t, 3, s*h, s*w), or an iterator of (3, s*h, s*w); floating point, not clamped, on the frames' device.
+        (t, 3, s*h, s*w), or an iterator of (3, s*h, s*w); floating point, not clamped, on the frames' device. For
+        arrays: an array, or an iterator of arrays, of the same type.
 
     Raises:
         ValueError: The network does not restore images; a frame has another type or shape, exceeds 2, or changes the
@@ -102,43 +99,154 @@ def restore(
             f"frames: expected a tensor (t, 3, h, w) or an iterable of (3, h, w), got {describe(frames)}. "
             "For a single frame, pass frame[None]."
         )
-    _check_chunk(chunk, chunk_overlap)
-    calls = Calls(
-        network,
-        tiling=tiling or Tiling(tile, tile_overlap),
-        self_ensemble=self_ensemble,
-        carry=chunk > 0,
-        precision=precision,
-    )
-    shortest_clip(calls.num_frame, padding)  # checks both
-    moved = Moved(frames, calls.network, device, one_size=calls.temporal != "image")
-    if calls.temporal == "image":
-        found = (calls(frame) for frame in moved)
-    elif calls.temporal == "window":
-        found = (calls(torch.stack(window)) for window in windows(moved, calls.num_frame, padding))
-    elif calls.carried:
-        found = (frame for clip, keep in steps(moved, chunk, chunk_overlap) for frame in calls.continued(clip, keep))
-    else:
-        found = (frame for clip, kept in chunks(moved, chunk, chunk_overlap) for frame in separately(calls(clip)[kept]))
-    results = (frame.to(moved.home) for frame in found)
-    if not isinstance(frames, Tensor):
-        return results
-    return _stacked(results, frames, calls.stated.scale)
-
-
-def _stacked(results: Iterator[Tensor], frames: Tensor, scale: int) -> Tensor:
-    """Write the results into one tensor as they arrive, so that they are never in memory twice."""
-    stacked = torch.empty(0, frames.shape[1], frames.shape[2] * scale, frames.shape[3] * scale, device=frames.device)
-    for i, result in enumerate(results):
+    if isinstance(frames, np.ndarray) and (frames.ndim not in (2, 3, 4) or 0 in frames.shape):
+        raise ValueError(f"frames: expected an array (t, h, w, 3) or (h, w, 3), got {frames.dtype} {frames.shape}.")
+    settings = Settings(
+        padding=padding, chunk=chunk, chunk_overlap=chunk_overlap, tiling=tiling or Tiling(tile, tile_overlap),
+        self_ensemble=self_ensemble, device=device, precision=precision,
+    )  # fmt: skip
+    runner = Runner(network, settings)
+    if isinstance(frames, Tensor):
+        return stacked(runner, frames)
+    if not isinstance(frames, np.ndarray):
+        return _like_the_first(runner, frames)
+    clip, restored = frames if frames.ndim == 4 else frames[None], np.empty(0)
+    for i, frame in enumerate(_like_the_first(runner, clip)):  # only single frames are in memory as floating point
         if i == 0:
-            stacked = result.new_empty(len(frames), *result.shape)
-        stacked[i] = result
-    return stacked
+            restored = np.empty((len(clip), *frame.shape), frame.dtype)
+        restored[i] = frame
+    return restored if frames.ndim == 4 else restored[0]
 
 
-def _check_chunk(chunk: int, overlap: int) -> None:
-    if chunk < 0 or overlap < 0 or (chunk and overlap >= chunk):
-        raise ValueError(
-            f"chunk: expected 0 for whole clips, or a number of frames above chunk_overlap, got chunk {chunk} and "
-            f"chunk_overlap {overlap}. Use longer chunks or a smaller overlap."
+def restore_segment(
+    network: AnyNetwork,
+    clip: Clip,
+    first: int,
+    stop: int,
+    *,
+    padding: str = "reflection_circle",
+    chunk: int = 0,
+    ahead: int = AHEAD,
+    behind: int = BEHIND,
+    tiling: Tiling | None = None,
+    self_ensemble: bool = False,
+    device: torch.device | str | None = None,
+    precision: Precision = "float32",
+    exact: str | Path | None = None,
+    report: OnFrames | None = None,
+) -> Iterator[Tensor]:
+    """Restore the frames ``first`` to ``stop - 1`` of a clip.
+
+    Segments can be restored in any order, in any process, and repeatedly. For an image or window network they equal the
+    frames of the whole clip, up to rounding: the neighbouring frames are read, too. A recurrent network starts
+    ``behind`` frames before the segment and gets ``ahead`` frames after each chunk. Without ``exact`` it runs in its
+    ``stabilized`` form if the clip has more than 15 frames.
+
+    Args:
+        network, padding, self_ensemble, device, precision: See ``restore``.
+        clip: The whole clip; only the frames needed for the segment are read, once and in order.
+        first, stop: The segment; 0 <= first <= stop <= len(clip).
+        chunk: Frames that a clip network gets at a time; 0: 60, or 80 if it carries no state to the next chunk;
+            fewer if memory is short. That usually changes a recurrent network's PSNR by under 0.01 dB.
+        ahead: Context frames after each chunk for a clip network, which are not restored.
+        behind: Context frames before each chunk; if the network carries its state, only before the segment.
+        tiling: Size of the tiles; None: whole frames, or tiles if memory is short.
+        exact: A folder for the states of a recurrent network at the chunks' borders, used only for this clip and these
+            weights: the result equals that of the whole clip, up to rounding. The first segment reads all of it.
+        report: Called with the number of newly restored frames; within a chunk, in proportion to the work done.
+
+    Yields:
+        Frames (3, s*h, s*w), floating point, not clamped, on the frames' device.
+
+    Raises:
+        ValueError: As in ``restore``; or the segment is not within the clip.
+    """
+    settings = Settings(
+        padding=padding, chunk=chunk, ahead=ahead, behind=behind, tiling=tiling or Tiling(shrink=True),
+        self_ensemble=self_ensemble, device=device, precision=precision, exact=exact is not None,
+    )  # fmt: skip
+    return Runner(network, settings).segment(clip, first, stop, states=exact, report=report)
+
+
+def infer(
+    network: AnyNetwork, x: Tensor, *, tile: int = 0, tile_overlap: int = 16, self_ensemble: bool = False
+) -> Tensor:
+    """Run a network on frames of any size, without gradients.
+
+    The frames are padded to the network's ``size_multiple`` and ``min_size`` (default 1), and the output is cropped.
+    The network is not switched to eval mode.
+
+    Args:
+        network: Maps (b, 3, h, w) or (b, t, 3, h, w) to the same shape, or one frame of it, with h and w scaled by s.
+        x: (b, 3, h, w) or (b, t, 3, h, w), floating point, RGB in [0, 1].
+        tile: Side, in input pixels, of the tiles in which frames are restored; 0: whole frames. Rounded up to
+            ``size_multiple``. A stereo network (``kind``) gets strips of this height and full width, because it
+            compares the views along rows.
+        tile_overlap: Overlap of neighbouring tiles in input pixels.
+        self_ensemble: Average over the 8 flips and rotations, at 8 times the cost; for stereo pairs over 4 flips.
+
+    Returns:
+        The network's output for the original frames: (b, 3, s*h, s*w) or (b, t, 3, s*h, s*w).
+
+    Raises:
+        ValueError: ``x`` has another shape or type, tile and overlap do not fit, or the size of the network's output is
+            not an integer multiple of its input's.
+    """
+    if not isinstance(x, Tensor) or x.dim() not in (4, 5) or not x.is_floating_point() or 0 in x.shape:
+        raise ValueError(f"x: expected a floating point tensor (b, 3, h, w) or (b, t, 3, h, w), got {describe(x)}.")
+    check_tile(tile, tile_overlap)
+    network = frames_first(network)
+    with torch.no_grad():
+        return run_tiles(
+            network, x, with_defaults(network, Network), Tiling(tile, tile_overlap), self_ensemble=self_ensemble
         )
+
+
+def stacked(runner: Runner, frames: Tensor) -> Tensor:
+    """Restore frames (t, c, h, w) into one tensor as they arrive, so that they are never in memory twice."""
+    height, width = (side * runner.stated.scale for side in frames.shape[2:])
+    results = torch.empty(0, frames.shape[1], height, width, device=frames.device)
+    for i, result in enumerate(runner.stream(frames)):
+        if i == 0:
+            results = result.new_empty(len(frames), *result.shape)
+        results[i] = result
+    return results
+
+
+def _like_the_first(runner: Runner, frames: Iterable[Any]) -> Iterator[Any]:
+    """Restore frames lazily; return arrays if the first frame is an array."""
+    first: list[Array | None] = []
+
+    def tensors() -> Iterator[Tensor]:
+        for frame in frames:
+            is_array = isinstance(frame, np.ndarray)
+            if not first:
+                first.append(frame if is_array else None)
+            yield _to_tensor(frame) if is_array else frame
+
+    return map(lambda result: _to_array(result, first[0]), runner.stream(tensors()))  # noqa: C417  (holds no result)
+
+
+def _to_tensor(frame: Array) -> Tensor:
+    """Return an image (h, w, c) or (h, w) as a tensor (c, h, w) with its own memory."""
+    white = LEVELS.get(frame.dtype.name)
+    if frame.ndim not in (2, 3) or (white is None and frame.dtype.kind != "f"):
+        raise ValueError(
+            f"frames: expected images (h, w, 3) of uint8, uint16 or floating point in [0, 1], got {frame.dtype} "
+            f"{frame.shape}. Convert them: frame.astype('uint8')."
+        )
+    planes = frame[None] if frame.ndim == 2 else frame.transpose(2, 0, 1)
+    if frame.dtype == np.uint8:
+        return torch.from_numpy(np.array(planes, order="C"))
+    return torch.from_numpy(np.array(planes, np.float32, order="C")) / (white or 1)
+
+
+def _to_array(result: Tensor, like: Array | None) -> Tensor | Array:
+    """Return a restored image (c, h, w) as an array of the type and number of axes of ``like``, if there is one."""
+    if like is None:
+        return result
+    if like.dtype.name in LEVELS:
+        array = to_levels(result, 8 * like.dtype.itemsize)
+    else:
+        array = result.float().permute(1, 2, 0).contiguous().cpu().numpy().astype(like.dtype)
+    return array[..., 0] if like.ndim == 2 else array

@@ -1,119 +1,162 @@
-"""Pad frames to the sizes that a network accepts, and process them in tiles that fit into memory."""
+"""The driver of tiles: pads frames, cuts them into tiles and views of the self-ensemble, and joins the results."""
 
+import itertools
 import math
-from collections.abc import Callable
-from typing import TypeVar
+from collections.abc import Iterator
 
 import torch
 from torch import Tensor
 
-from vsr.interfaces import Network as Interface
-from vsr.interfaces import with_defaults
-
-Restorer = Callable[[Tensor], Tensor]  # a network, or any function with the same signature
-Network = Restorer  # deprecated name
+from vsr.inference.inputs import frames_first as frames_first
+from vsr.inference.inputs import upload, valid_side
+from vsr.inference.settings import AnyNetwork, Tiling
+from vsr.interfaces import Network, with_defaults
 
 # This share of the overlap is discarded at each tile's edge, because the network saw padding instead of neighbours
 # there; over the rest the tiles are blended.
 TRIM = 3 / 8
+Restorer = AnyNetwork
 
 
-N = TypeVar("N", bound=Restorer)
-
-
-def frames_first(network: N) -> N:
-    """Return the network with the input layout (b, [t,] c, h, w); networks with another one have ``frames_first``."""
-    converted: N = with_defaults(network, Interface, frames_first=lambda: network).frames_first()
-    return converted
-
-
-def padded(
-    network: Restorer, x: Tensor, *, multiple: int, smallest: int, tile: int, overlap: int, whole_rows: bool = False
+def run_tiles(
+    call: AnyNetwork,
+    x: Tensor,
+    stated: Network,
+    tiling: Tiling,
+    *,
+    self_ensemble: bool = False,
+    dtype: torch.dtype | None = None,
+    home: torch.device | None = None,
 ) -> Tensor:
-    """Pad (..., h, w) on the right and at the bottom to a valid size, run the network, crop the result.
+    """Run a network on overlapping tiles and blend the results linearly where they overlap.
 
-    The padding mirrors the image; if the image is smaller than the padding, the edge is repeated.
+    The result equals that of the whole frame, up to rounding, if the network's receptive field extends at most 3/8 of
+    the overlap; for others the seams are blended. Besides one tile, only the result is in memory; with the
+    self-ensemble, twice.
 
     Args:
-        network: Maps (..., h, w) to (..., s*h, s*w).
-        x: Any number of leading dimensions.
-        multiple: Sides must be multiples of it.
-        smallest: Minimum length of the sides.
-        tile, overlap, whole_rows: See ``tiled``; 0: the whole frame at once.
-
-    Returns:
-        (..., s*h, s*w)
+        call: Maps (..., h, w) to (..., s*h, s*w); it gets the tiles and views in a fixed order.
+        x: (..., h, w) of any size.
+        stated: The attributes of the network.
+        tiling: Size of the tiles.
+        self_ensemble: Average over the 8 flips and rotations; for stereo pairs over the 4 that keep their geometry.
+        dtype, home: Type and device of the result; None: those that the network returns.
     """
-    height, width = x.shape[-2:]
-    x = pad_frames(x, multiple=multiple, smallest=smallest)
-    if tile:
-        tile = _round_up(max(tile, smallest), multiple)
-        result = tiled(network, x, tile=tile, overlap=overlap, multiple=multiple, whole_rows=whole_rows)
-    else:
-        result = network(x)
-    scale = _scale(result, x)
-    return result[..., : height * scale, : width * scale]
+    total, views = None, views_of(stated, self_ensemble)
+    for view in views:
+        seen = _turned(x, stated, *view)
+        canvas = _Canvas(pad_frames(seen, stated), stated, tiling, home)
+        for tile in canvas.tiles():
+            canvas.add(call(tile))
+        result, returned = canvas.result(*seen.shape[-2:]), canvas.dtype
+        del canvas
+        if not self_ensemble:
+            return result.to(dtype or returned)
+        result = _turned(result, stated, *view, back=True).to(torch.promote_types(result.dtype, torch.float32))
+        total = result.clone() if total is None else total.add_(result)
+        del result
+    assert total is not None
+    return total.div_(len(views)).to(dtype or returned)
 
 
-def pad_frames(x: Tensor, *, multiple: int, smallest: int) -> Tensor:
-    """Pad (..., h, w) at the right and at the bottom, see ``padded``."""
+def views_of(stated: Network, self_ensemble: bool) -> list[tuple[int, bool]]:
+    """Return the quarter turns of each view, and whether it is mirrored."""
+    if not self_ensemble:
+        return [(0, False)]
+    return list(itertools.product(range(0, 4, 2 if stated.kind == "stereo" else 1), (False, True)))
+
+
+def _turned(x: Tensor, stated: Network, turns: int, mirrored: bool, *, back: bool = False) -> Tensor:
+    if stated.kind == "stereo":
+        return flip_pairs(x, mirrored != (turns == 2), turns == 2)
+    if back:
+        x = torch.rot90(x, -turns, (-2, -1)) if turns else x
+        return x.flip(-1) if mirrored else x
+    x = x.flip(-1) if mirrored else x
+    return torch.rot90(x, turns, (-2, -1)).contiguous() if turns else x
+
+
+def flip_pairs(pairs: Tensor, horizontal: bool, vertical: bool) -> Tensor:
+    """Flip stereo pairs (..., 2c, h, w); mirrored views swap places. Applying it twice restores the input."""
+    if horizontal:
+        pairs = pairs.roll(pairs.shape[-3] // 2, -3).flip(-1)
+    return pairs.flip(-2) if vertical else pairs
+
+
+def pad_frames(x: Tensor, stated: Network) -> Tensor:
+    """Pad (..., h, w) at the right and at the bottom to a size that the network accepts.
+
+    The padding mirrors the image; if the image is smaller than the padding, the edge is repeated.
+    """
     for dim in (-2, -1):
         size = x.shape[dim]
-        padding = _round_up(max(size, smallest), multiple) - size
-        if padding:
+        if padding := valid_side(stated, size) - size:
             positions = torch.arange(size + padding, device=x.device)
             mirrored = (size - 1) - (positions - (size - 1)).abs() if padding < size else positions.clamp(max=size - 1)
             x = x.index_select(dim, mirrored)
     return x
 
 
-def tiled(network: Restorer, x: Tensor, *, tile: int, overlap: int, multiple: int, whole_rows: bool = False) -> Tensor:
-    """Run the network on overlapping tiles and blend the results linearly where they overlap.
+def grid(size: tuple[int, ...], stated: Network, tile: int, overlap: int) -> list[tuple[list[int], int]]:
+    """Return the starts of the tiles and their length, down and across frames of a size (h, w) after padding.
 
-    Tiles start at multiples of ``multiple``, so that networks with strides use the same grid as in the whole frame. The
-    result equals that of the whole frame, up to rounding, if the network's receptive field extends at most 3/8 of the
-    overlap; for others the seams are blended.
-
-    Args:
-        network: Maps (..., h, w) to (..., s*h, s*w).
-        x: (..., h, w) with sides that are multiples of ``multiple``.
-        tile: Side of a tile, a multiple of ``multiple``.
-        overlap: Minimum overlap of neighbours in pixels; rounded up to ``multiple``.
-        whole_rows: Tiles are as wide as the frame.
-
-    Returns:
-        (..., s*h, s*w)
+    Tiles start at multiples of ``size_multiple``, so that networks with strides use the same grid as in the whole
+    frame. Those of a stereo network are as wide as the frame, because it compares the views along rows.
     """
-    overlap = _round_up(overlap, multiple)
+    multiple, (height, width) = stated.size_multiple, (valid_side(stated, side) for side in size)
+    if not tile:
+        return [([0], height), ([0], width)]
+    tile, overlap = valid_side(stated, tile), math.ceil(overlap / multiple) * multiple
     if overlap >= tile:
         raise ValueError(
             f"tile_overlap: expected less than the tile of {tile}, got {overlap} (both rounded up to multiples of "
             f"{multiple}, which the network requires). Use larger tiles or a smaller overlap."
         )
-    height, width = x.shape[-2:]
-    wide = width if whole_rows else tile
-    tops, lefts = _starts(height, tile, overlap, multiple), _starts(width, wide, overlap, multiple)
-    if len(tops) == len(lefts) == 1:
-        return network(x)
-    result, scale, rows, columns = None, 1, [], []
-    for i, top in enumerate(tops):
-        for j, left in enumerate(lefts):
-            part = x[..., top : top + tile, left : left + wide]
-            restored = network(part.contiguous())
-            if result is None:
-                scale, dtype = _scale(restored, part), restored.dtype
-                # in half precision, summing the weighted tiles would add rounding errors
-                finer = torch.promote_types(dtype, torch.float32)
-                result = restored.new_zeros(*restored.shape[:-2], height * scale, width * scale, dtype=finer)
-                rows, columns = (
-                    [w.to(result) for w in _weights(starts, size, side, scale)]
-                    for starts, size, side in ((tops, height, tile), (lefts, width, wide))
-                )
-            target = result[..., scale * top : scale * (top + tile), scale * left : scale * (left + wide)]
-            target += restored * rows[i][:, None] * columns[j]
-            del restored  # before the next tile is computed, to save memory
-    assert result is not None, "there is at least one tile"
-    return result.to(dtype)
+    sides = (height, tile), (width, width if stated.kind == "stereo" else tile)
+    return [(_starts(side, length, overlap, multiple), min(side, length)) for side, length in sides]
+
+
+class _Canvas:
+    """Cuts padded frames into tiles, and sums their results, which must be added in the same order."""
+
+    dtype: torch.dtype  # of the network's results
+    _sum: Tensor
+    _scale: int
+
+    def __init__(self, x: Tensor, stated: Network, tiling: Tiling, home: torch.device | None) -> None:
+        self._x, self._home, self._added = x, home, 0
+        self._grid = grid(x.shape[-2:], stated, tiling.tile, tiling.overlap)
+        (tops, self._high), (lefts, self._wide) = self._grid
+        self._corners = list(itertools.product(tops, lefts))
+
+    def tiles(self) -> Iterator[Tensor]:
+        for top, left in self._corners:
+            tile = self._x[..., top : top + self._high, left : left + self._wide]
+            yield tile.contiguous() if len(self._corners) > 1 else self._x
+
+    def add(self, restored: Tensor) -> None:
+        if self._added == 0:
+            self._scale = output_scale(restored, (self._high, self._wide))
+            self.dtype = restored.dtype
+        restored, scale = restored.to(self._home or restored.device), self._scale
+        if len(self._corners) == 1:
+            self._sum = restored
+            return
+        if self._added == 0:  # in half precision, summing the weighted tiles would add rounding errors
+            size, finer = self._x.shape[-2:], torch.promote_types(restored.dtype, torch.float32)
+            self._sum = restored.new_zeros(*restored.shape[:-2], size[0] * scale, size[1] * scale, dtype=finer)
+            self._rows, self._columns = (
+                [upload(weight.to(finer), restored.device) for weight in _weights(starts, side, length, scale)]
+                for (starts, length), side in zip(self._grid, size, strict=True)
+            )
+        (top, left), (i, j) = self._corners[self._added], divmod(self._added, len(self._columns))
+        target = self._sum[..., scale * top : scale * (top + self._high), scale * left : scale * (left + self._wide)]
+        target += (restored * self._rows[i][:, None]).mul_(self._columns[j])
+        self._added += 1
+
+    def result(self, height: int, width: int) -> Tensor:
+        """Return the result for frames of this size before padding."""
+        return self._sum[..., : height * self._scale, : width * self._scale]
 
 
 def _starts(size: int, tile: int, overlap: int, multiple: int) -> list[int]:
@@ -141,19 +184,20 @@ def _weights(starts: list[int], size: int, tile: int, scale: int) -> list[Tensor
     return [w / total[s * scale : (s + length) * scale] for s, w in zip(starts, weights, strict=True)]
 
 
-def _round_up(size: int, multiple: int) -> int:
-    return -(-size // multiple) * multiple
-
-
-def _scale(result: Tensor, x: Tensor) -> int:
-    """Return the factor by which the result is larger; raise ValueError if that is not an integer."""
+def output_scale(result: Tensor, size: tuple[int, ...]) -> int:
+    """Return the factor by which the result is larger than the input's size; ValueError if it is no integer."""
     if not isinstance(result, Tensor):
         raise ValueError(f"network: expected it to return a tensor, got {type(result).__name__}. Wrap it.")
-    scale = result.shape[-1] // x.shape[-1]
-    if scale < 1 or result.shape[-2:] != (x.shape[-2] * scale, x.shape[-1] * scale):
+    scale = result.shape[-1] // size[1]
+    if scale < 1 or result.shape[-2:] != (size[0] * scale, size[1] * scale):
         raise ValueError(
-            f"network: expected an output of a whole multiple of the input's size {x.shape[-2]}x{x.shape[-1]}, "
+            f"network: expected an output of a whole multiple of the input's size {size[0]}x{size[1]}, "
             f"got {'x'.join(map(str, result.shape[-2:]))}. "
             "Does it restore images? Then check its size_multiple and min_size."
         )
     return scale
+
+
+def average_flips(restore: AnyNetwork, pairs: Tensor) -> Tensor:
+    """Return the mean of ``restore`` over the four flips of stereo pairs (b, 2c, h, w), left view first."""
+    return run_tiles(restore, pairs, with_defaults(None, Network, kind="stereo"), Tiling(), self_ensemble=True)

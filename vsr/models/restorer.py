@@ -1,8 +1,10 @@
 """The inference half of a model class: restore and measure frames. Sufficient for testing."""
 
 import contextlib
+import dataclasses
 import logging
 import math
+from collections import UserDict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
@@ -13,10 +15,8 @@ from torch import Tensor, nn
 
 from vsr.config import Options
 from vsr.data.sample import to_device
-from vsr.inference import Tiling, infer
-from vsr.inference.tiles import Network
+from vsr.inference import AnyNetwork, Runner, Settings, Tiling
 from vsr.interfaces import Metric, Model, with_defaults
-from vsr.interfaces import Network as NetworkFacts
 from vsr.models.gradients import autocast
 from vsr.models.samples import as_measured, named_frames, plain
 from vsr.processes import dist
@@ -33,6 +33,16 @@ Pictures = tuple[np.ndarray, np.ndarray | None]  # restored frame and ground tru
 Totals = Mapping[str, float]  # of one set, by metric
 
 
+class OnDemand(UserDict[str, Any]):
+    """A prepared batch whose entries go to the device when they are read: restoring rarely needs the ground truth."""
+
+    device: torch.device
+
+    def __getitem__(self, key: str) -> Any:
+        self.data.update(to_device({key: self.data[key]}, self.device))
+        return self.data[key]
+
+
 class Restorer(Model):
     """Restores and measures with the network of ``RestorationModel``, which defines these attributes and trains it.
 
@@ -45,6 +55,7 @@ class Restorer(Model):
     tiling: Tiling
     compiled: bool
     compares_input = False  # also measure the input if val.compare_bicubic is false
+    _runners: list[Runner] | None = None  # during a validation, in which the weights do not change: one, once needed
 
     @property
     def metrics(self) -> Mapping[str, Metric]:
@@ -70,22 +81,38 @@ class Restorer(Model):
         """Move a batch to the device, and convert images to float32 in [0, 1]."""
         return to_device(self.arranged(batch), self.device)
 
+    def _on_demand(self, batch: Batch) -> Batch:
+        """Prepare a validation batch; unless ``prepare`` is overridden, only as far as it is read."""
+        if type(self).prepare is not Restorer.prepare:
+            return self.prepare(batch)
+        prepared = OnDemand(self.arranged(batch))
+        prepared.device = self.device
+        return prepared
+
+    @property
+    def _settings(self) -> Settings:
+        val = self.options.val
+        return Settings(
+            chunk=val.chunk, chunk_overlap=val.chunk_overlap, tiling=self.tiling, self_ensemble=val.self_ensemble,
+            device=self.device, precision=val.precision,
+        )  # fmt: skip
+
+    @property
+    def runner(self) -> Runner:
+        """Runs ``inference_network`` with the options in val."""
+        runners = [] if self._runners is None else self._runners
+        if not runners:
+            runners.append(Runner(self.inference_network, self._settings))
+        return runners[0]
+
     def restore(self, batch: Batch) -> Tensor:
         """Restore a prepared batch with ``inference_network``, using tiles and self-ensemble as configured."""
-        return self._restored(batch["lq"], self_ensemble=self.options.val.self_ensemble)
+        return self.runner.run(batch["lq"])
 
-    def _restored(
-        self, x: Tensor, *, self_ensemble: bool, network: Network | None = None, whole: Network | None = None
-    ) -> Tensor:
-        """Restore frames in tiles according to val.tile or the memory; ``whole`` is used for frames without tiles."""
-        network = network or self.inference_network
-
-        def at(tile: int) -> Tensor:
-            called, overlap = network if tile or whole is None else whole, self.tiling.overlap
-            return infer(called, x, tile=tile, tile_overlap=overlap, self_ensemble=self_ensemble)
-
-        self.tiling.fit(network, x)
-        return self.tiling.run(at, x, multiple=with_defaults(network, NetworkFacts).size_multiple)
+    def _restored(self, x: Tensor, *, self_ensemble: bool, network: AnyNetwork | None = None) -> Tensor:
+        """Restore frames with another function than the network, or another choice of the self-ensemble."""
+        settings = dataclasses.replace(self._settings, self_ensemble=self_ensemble)
+        return Runner(network or self.inference_network, settings).run(x)
 
     def restore_at_precision(self, batch: Batch) -> Tensor:
         """Restore a prepared batch in the precision of val.precision; return float32."""
@@ -102,7 +129,7 @@ class Restorer(Model):
     def restored(self, batches: Iterable[Batch]) -> Iterator[tuple[Batch, Tensor]]:
         """Restore this process's share of an evaluation set; yield each batch with its restored frames."""
         for batch in batches:
-            yield batch, self.restore_at_precision(self.prepare(batch))
+            yield batch, self.restore_at_precision(self._on_demand(batch))
 
     def uncompiled(self) -> contextlib.AbstractContextManager[Any]:
         """Run a compiled network uncompiled: compiling it for each frame size would take minutes."""
@@ -137,41 +164,43 @@ class Restorer(Model):
         self.inference_network.eval()
         records = []
         before: tuple[str, Pictures] | None = None  # clip of the previous frame, and its restored and true pictures
-        found = self.restored(loader) if restore is None else ((b, restore(self.prepare(b))) for b in loader)
-        for number, (batch, frames) in enumerate(self._uncompiled_each(found)):
-            image = batch["lq"].dim() == 4
-            named = named_frames(self.arranged(batch))
-            for (key, target), frame in zip(named, frames.reshape(-1, *frames.shape[-3:]), strict=True):
-                picture, truth = as_measured(frame, target)
-                clip, finite = key.rpartition("/")[0], bool(torch.isfinite(frame).all())
-                follows = before is not None and before[0] == clip and not image and key not in after_gaps
-                known = before[1] if before is not None and follows else None
-                before = (clip, (picture, truth)) if finite else None
-                if number < lead:
-                    continue
-                if finite:
-                    values = self._measure(picture, truth, known, batch)
-                else:  # uint8 has no NaN: the frame would be measured as black
-                    values = dict.fromkeys(self._measurable(truth, known), math.nan)
-                if on_frame:
-                    deep = batch["lq"].dtype == torch.uint16 if target is None else target.dtype == np.uint16
-                    on_frame(key, to_levels(frame, 16) if deep else picture)
-                if not finite:
-                    log.warning("%s: the restored frame has non-finite values; its metrics are NaN", key)
-                records.append((key, values, image, self.options.val.totals == "frames"))
+        found = self.restored(loader) if restore is None else ((b, restore(self._on_demand(b))) for b in loader)
+        with self._validating():
+            for number, (batch, frames) in enumerate(found):
+                image = batch["lq"].dim() == 4
+                named = named_frames(self.arranged(batch))
+                for (key, target), frame in zip(named, frames.reshape(-1, *frames.shape[-3:]), strict=True):
+                    picture, truth = as_measured(frame, target)
+                    clip, finite = key.rpartition("/")[0], bool(torch.isfinite(frame).all())
+                    follows = before is not None and before[0] == clip and not image and key not in after_gaps
+                    known = before[1] if before is not None and follows else None
+                    before = (clip, (picture, truth)) if finite else None
+                    if number < lead:
+                        continue
+                    if finite:
+                        values = self._measure(picture, truth, known, {**batch, "key": [key]})
+                    else:  # uint8 has no NaN: the frame would be measured as black
+                        values = dict.fromkeys(self._measurable(truth, known), math.nan)
+                    if on_frame:
+                        deep = batch["lq"].dtype == torch.uint16 if target is None else target.dtype == np.uint16
+                        on_frame(key, to_levels(frame, 16) if deep else picture)
+                    if not finite:
+                        log.warning("%s: the restored frame has non-finite values; its metrics are NaN", key)
+                    records.append((key, values, image, self.options.val.totals == "frames"))
         dist.wait_for_all()  # shares have the same size, but not the same duration
         gathered = [record for part in dist.gather_json(records) for record in part]
         of_set = {name: metric.total() for name, metric in self.metrics.items() if metric.total is not None}
         shared = {name: value for name, value in of_set.items() if value is not None}
         return [Record(key, {**shared, **values}, *rest) for key, values, *rest in gathered]
 
-    def _uncompiled_each(self, restored: Iterator[tuple[Batch, Tensor]]) -> Iterator[tuple[Batch, Tensor]]:
-        while True:
+    @contextlib.contextmanager
+    def _validating(self) -> Iterator[None]:
+        self._runners = []
+        try:
             with self.uncompiled():
-                item = next(restored, None)
-            if item is None:
-                return
-            yield item
+                yield
+        finally:
+            self._runners = None
 
     def _measurable(self, target: np.ndarray | None, before: Pictures | None) -> list[str]:
         """Return the metrics that apply to a frame: most need ground truth, some also the frame before."""
@@ -196,7 +225,12 @@ class Restorer(Model):
                 value = float(metric.measure(frame, truth, before=last))  # type: ignore[arg-type]
             else:
                 value = self.measured(metric, frame, truth, batch)
-            if metric.total is None:
+            if metric.total is not None:
+                continue
+            if math.isnan(value):  # such as NIQE of a black frame; it would make the total NaN for good
+                what = "pair" if self.of_pairs else "frame"
+                log.warning("%s: %s is nan; the %s is excluded from its mean", batch["key"][0], name, what)
+            else:
                 values[name] = value
         return values
 

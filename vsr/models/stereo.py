@@ -9,7 +9,6 @@ import torch
 from torch import Tensor
 
 from vsr.config import Options
-from vsr.inference.pairs import average_flips
 from vsr.interfaces import Metric, Network, with_defaults
 from vsr.models.restoration import Batch, Pictures, RestorationModel
 from vsr.registry import MODELS
@@ -80,12 +79,7 @@ class StereoModel(RestorationModel):
 
     def restore(self, batch: Batch) -> Tensor:
         """Restore a batch as in the base class; self-ensemble uses the four flips that preserve a pair's geometry."""
-        val = self.options.val
-        if not self.sees_both:
-            return _joined(self._restored(_apart(batch["lq"]), self_ensemble=val.self_ensemble))
-        if not val.self_ensemble:
-            return self._restored(batch["lq"], self_ensemble=False)
-        return average_flips(lambda pairs: self._restored(pairs, self_ensemble=False), batch["lq"])
+        return self.runner.run(batch["lq"]) if self.sees_both else _joined(self.runner.run(_apart(batch["lq"])))
 
 
 def _apart(pairs: Tensor) -> Tensor:

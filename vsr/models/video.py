@@ -2,21 +2,18 @@
 
 import itertools
 from collections import deque
-from collections.abc import Callable, Collection, Iterable, Iterator
-from typing import Any
+from collections.abc import Iterable, Iterator
 
 import torch
 from torch import Tensor
 
 from vsr.data.sample import to_float
-from vsr.inference import restore as restore_clip
-from vsr.inference.features import with_kept_features
-from vsr.inference.tiles import Restorer
+from vsr.inference.restore import stacked
 from vsr.interfaces import Network, temporal_of, with_defaults
-from vsr.models.restoration import Batch, OnFrame, RestorationModel
+from vsr.models.restoration import Batch, RestorationModel
+from vsr.models.restorer import OnDemand
 from vsr.registry import MODELS
 from vsr.utils.frame_indices import generate_frame_indices
-from vsr.utils.records import Record
 
 PADDING = "reflection_circle"  # as in the windows of test sets
 
@@ -28,8 +25,6 @@ class VideoModel(RestorationModel):
     Image networks can be used as well: they restore each frame separately. Window networks may train on clips, which
     losses over several frames need: each frame is then restored from the window around it.
     """
-
-    _window_network: Restorer | None = None  # during a validation: the network with cached features
 
     def check_sample(self, sample: Batch, where: str, *, train: bool) -> None:
         network, name, shape = self.network_g, self.options.network_g.type, tuple(sample["lq"].shape)
@@ -81,21 +76,6 @@ class VideoModel(RestorationModel):
             lq = lq[:, [generate_frame_indices(i, length, num_frame, PADDING) for i in range(length)]]
         return {"restored": self.parallel(lq.flatten(0, 1)).unflatten(0, lq.shape[:2])}
 
-    def validate(
-        self,
-        loader: Iterable[Batch],
-        *,
-        restore: Callable[[Batch], Tensor] | None = None,
-        on_frame: OnFrame | None = None,
-        lead: int = 0,
-        after_gaps: Collection[str] = (),
-    ) -> list[Record]:
-        self._window_network = with_kept_features(self.inference_network)  # consecutive windows share frames
-        try:
-            return super().validate(loader, restore=restore, on_frame=on_frame, lead=lead, after_gaps=after_gaps)
-        finally:
-            self._window_network = None
-
     @property
     def streams(self) -> bool:
         val = self.options.val
@@ -105,54 +85,40 @@ class VideoModel(RestorationModel):
 
     def restored(self, batches: Iterable[Batch]) -> Iterator[tuple[Batch, Tensor]]:
         """Restore a share as in the base class; clips that arrive as batches of one frame are processed as streams."""
-        for clip, parts in itertools.groupby(batches, _clip_of_one_frame):
-            restored = super().restored if clip is None else self._streamed
-            yield from restored(parts)
+        waiting = deque[Batch]()
 
-    def _streamed(self, batches: Iterable[Batch]) -> Iterator[tuple[Batch, Tensor]]:
-        val, waiting = self.options.val, deque[Batch]()
-
-        def frames() -> Iterator[Tensor]:
-            for batch in batches:
+        def frames(clip: Iterable[Batch]) -> Iterator[Tensor]:
+            for batch in clip:
                 waiting.append(batch)
-                frame = batch["lq"][0, 0]
-                yield frame if frame.dtype == torch.uint8 else to_float(frame)
+                yield _bytes_or_floats(batch["lq"][0, 0])
 
-        for frame in restore_clip(self.inference_network, frames(), precision=val.precision, **self._how()):
-            yield waiting.popleft(), frame.float()[None, None]
-
-    def _how(self) -> dict[str, Any]:
-        """Return the options for restoring clips."""
-        val = self.options.val
-        return {
-            "chunk": val.chunk,
-            "chunk_overlap": val.chunk_overlap,
-            "tiling": self.tiling,
-            "self_ensemble": val.self_ensemble,
-            "device": self.device,
-        }
+        for name, group in itertools.groupby(batches, _clip_of_one_frame):
+            if name is None:
+                for batch in group:
+                    yield batch, self.restore_at_precision(self._on_demand(batch))
+            else:
+                for frame in self.runner.stream(frames(group)):
+                    yield waiting.popleft(), frame.float()[None, None]
 
     def restore(self, batch: Batch) -> Tensor:
-        val = self.options.val
         whole_clips = temporal_of(self.network_g) == "clip"
         if "frames" not in batch and not whole_clips:  # windows
-            whole = None if val.self_ensemble else self._window_network
-            return self._restored(batch["lq"], self_ensemble=val.self_ensemble, whole=whole)
-        clips = [self._restore_clip(clip, mirrored=val.flip_seq and whole_clips) for clip in batch["lq"]]
+            return self.runner.run(batch["lq"])
+        clips = []
+        for clip in (batch.data if isinstance(batch, OnDemand) else batch)["lq"]:
+            frames = _bytes_or_floats(clip.cpu())  # like the result: only the current frames must fit on the device
+            if self.options.val.flip_seq and whole_clips:  # append the mirror image, as BasicVSR does
+                there, back = stacked(self.runner, torch.cat((frames, frames.flip(0)))).chunk(2)
+                clips.append((there + back.flip(0)) / 2)
+            else:
+                clips.append(stacked(self.runner, frames))
         if "frames" not in batch:  # val.center_frame_only
             return torch.stack([clip[len(clip) // 2] for clip in clips])
         return torch.stack(clips) if len(clips) > 1 else clips[0][None]
 
-    def _restore_clip(self, clip: Tensor, *, mirrored: bool) -> Tensor:
-        """Restore all frames of a clip (t, 3, h, w); ``mirrored``: append its mirror image, as BasicVSR does."""
-        total = len(clip)
-        frames = clip.cpu()  # like the result: only the current frames must fit on the device
-        restored = restore_clip(
-            self.inference_network,
-            torch.cat((frames, frames.flip(0))) if mirrored else frames,
-            **self._how(),
-        )
-        return (restored[:total] + restored[total:].flip(0)) / 2 if mirrored else restored
+
+def _bytes_or_floats(frames: Tensor) -> Tensor:
+    return frames if frames.dtype == torch.uint8 else to_float(frames)
 
 
 def _clip_of_one_frame(batch: Batch) -> str | None:

@@ -8,6 +8,7 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from vsr.inference import Tiling, infer, restore
+from vsr.interfaces import WindowNetwork
 
 
 class Limited(nn.Module):
@@ -33,19 +34,16 @@ class LimitedClip(Limited):
     temporal = "clip"
 
 
-class LimitedWindow(Limited):
+class LimitedWindow(WindowNetwork, Limited):
     """A window network whose features are kept while frames are whole."""
 
     temporal, num_frame, num_in_ch, center_frame_idx = "window", 3, 3, 1
 
     def extract(self, frames: Tensor) -> list[Tensor]:
-        return [super().forward(frames)]
+        return [Limited.forward(self, frames)]
 
     def reconstruct(self, pyramid: Any, center: Tensor) -> Tensor:
         return pyramid[0].mean(1) + F.interpolate(center, scale_factor=2)
-
-    def forward(self, x: Tensor) -> Tensor:
-        return self.reconstruct([torch.stack([self.extract(f)[0] for f in x.unbind(1)], 1)], x[:, 1])
 
 
 @pytest.fixture
@@ -144,7 +142,7 @@ def test_infer_itself_does_not_retry() -> None:
 def test_tiles_are_chosen_before_the_memory_of_a_cpu_runs_out(monkeypatch: pytest.MonkeyPatch, warnings: Any) -> None:
     network, frame = Limited(most=10**9), torch.rand(1, 3, 200, 300)
     whole = 200 * 300 * 3 * 4 * 10  # the frame, smoothed, and twice the result of four times as many pixels
-    monkeypatch.setattr("vsr.inference.fallback.free_memory", lambda device: whole // 2)
+    monkeypatch.setattr("vsr.inference.plan.free_memory", lambda device: whole // 2)
     tiled = restore(network, frame, tiling=Tiling(shrink=True))
     assert max(max(size) for size in network.sizes) < 200
     torch.testing.assert_close(tiled, restore(network, frame))

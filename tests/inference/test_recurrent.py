@@ -1,6 +1,5 @@
 """Clips restored in chunks by networks that continue from the previous chunk."""
 
-from collections.abc import Iterator
 from typing import Any
 
 import pytest
@@ -10,12 +9,13 @@ from torch import Tensor, nn
 
 from vsr.archs.basicvsr import BasicVSR
 from vsr.inference import restore
-from vsr.inference.carried import steps
+from vsr.inference.recurrent import States, loop_of
+from vsr.interfaces import Chunk
 from vsr.models.weights.load import build_network
 
 
 class Recurrent(nn.Module):
-    """Each frame gets a decaying sum of blurred frames before, and the means of ``reach`` frames behind it."""
+    """Each frame gets a decaying sum of blurred frames before, and ``reach`` later frames; by the older methods."""
 
     temporal, scale = "clip", 2
 
@@ -28,7 +28,8 @@ class Recurrent(nn.Module):
         return self.carry(x, None, x.shape[1])[0]
 
     def carry(self, x: Tensor, state: Tensor | None, keep: int) -> tuple[Tensor, Tensor]:
-        self.seen.append((x.shape[1], keep))
+        if x.shape[1:] != (3, 3, 16, 16):  # not the comparison with forward
+            self.seen.append((x.shape[1], keep))
         out: list[Tensor] = []
         state = torch.zeros_like(x[:, 0]) if state is None else state
         for i in range(keep):
@@ -63,35 +64,55 @@ def test_a_second_video_starts_again() -> None:
 
 
 def test_a_state_of_another_cut_into_tiles_is_not_used() -> None:
-    from vsr.inference.carried import Carried
-
-    carried = Carried(Recurrent())
-    x = torch.ones(1, 2, 3, 4, 4)
-    carried.start(2)
-    fresh = carried(x)
-    carried.start(2)
-    gone_on = carried(x)
-    assert not torch.equal(gone_on, fresh)
-    carried.again()  # the same chunk once more, as if memory had run out
-    assert torch.equal(carried(x), gone_on)
-    carried.start(2)
-    half = carried(x[..., :2])
-    assert torch.equal(half[..., 0, 0], fresh[..., 0, 0])
+    states, chunk, x = States(), Chunk(range(2), range(2)), torch.ones(1, 2, 3, 4, 4)
+    states.entering(chunk, x).left.update(forward=1, backward=2)
+    states.advance()
+    assert states.entering(chunk, x).states == {"forward": 1}
+    assert states.entering(chunk, x).states == {}  # a second tile
+    states.again()  # the same chunk once more, as if memory had run out
+    assert states.entering(chunk, x).states == {"forward": 1}
+    states.again()
+    assert states.entering(chunk, x[..., :2]).states == {}
 
 
-def test_chunks_keep_each_frame_once() -> None:
-    def frames(total: int) -> Iterator[Tensor]:
-        yield from (torch.full((3, 1, 1), float(i)) for i in range(total))
+class InPasses(nn.Module):
+    """Sums the frames backward, then those sums forward; by ``between``."""
 
-    for total in range(9):
-        for chunk in range(1, 6):
-            for ahead in range(chunk):
-                parts = list(steps(frames(total), chunk, ahead))
-                assert [int(f[0]) for part, keep in parts for f in part[:keep]] == list(range(total))
-                assert all(keep <= len(part) <= chunk for part, keep in parts)
-                assert len(parts) == 1 or all(keep <= chunk - ahead for _, keep in parts)
-                # they look ahead by the given number of frames, or to the clip's end
-                assert all(len(part) - keep == ahead or int(part[-1][0]) == total - 1 for part, keep in parts)
+    temporal, passes, context = "clip", ("backward", "forward"), 0
+
+    def forward(self, x: Tensor) -> Tensor:
+        return self.between(x, (None, None), 0, x.shape[1], x.shape[1])[0]
+
+    def between(self, x: Tensor, states: Any, first: int, stop: int, total: int) -> Any:
+        later = x.flip(1).cumsum(1).flip(1) + (0 if stop == total else states[0])
+        if len(states) == 1:
+            return None, later[:, :1]
+        sums = later.cumsum(1) + (0 if first == 0 else states[1])
+        return sums, sums[:, -1:]
+
+
+def test_a_network_in_passes_continues_its_forward_pass() -> None:
+    clip = torch.rand(9, 3, 4, 4)
+    clip[6:] = 0  # the first chunk, of 6 frames, sees all that follows it
+    torch.testing.assert_close(restore(InPasses(), clip, chunk=6, chunk_overlap=3), restore(InPasses(), clip))
+
+
+def test_older_methods_run_only_if_they_compute_what_forward_says() -> None:
+    class Clamped(Recurrent):
+        def forward(self, x: Tensor) -> Tensor:
+            return super().forward(x).clamp(max=100)
+
+    class Edited(Recurrent):
+        carry = Recurrent.carry
+
+        def forward(self, x: Tensor) -> Tensor:
+            return self.carry(x, None, x.shape[1])[0] / 2
+
+    hooked, replaced = Recurrent(), Recurrent()
+    hooked.register_forward_hook(lambda *_: None)
+    replaced.forward = lambda x: x
+    assert loop_of(Recurrent()) is not None
+    assert [loop_of(network) for network in (Clamped(), Edited(), hooked, replaced)] == [None] * 4
 
 
 @pytest.fixture
@@ -103,16 +124,6 @@ def basicvsr() -> BasicVSR:
             nn.init.normal_(parameter, std=0.2)  # so that features matter
     assert isinstance(network, BasicVSR)
     return network.eval()
-
-
-@torch.no_grad()
-def test_basicvsr_continues_bit_for_bit_if_it_sees_all_later_frames(basicvsr: BasicVSR) -> None:
-    clip = torch.rand(1, 6, 3, 16, 16)
-    expected = basicvsr(clip)
-    first, state = basicvsr.carry(clip, None, 2)
-    second, state = basicvsr.carry(clip[:, 2:], state, 3)
-    third, _ = basicvsr.carry(clip[:, 5:], state, 1)
-    torch.testing.assert_close(torch.cat((first, second, third), 1), expected, rtol=1e-4, atol=1e-5)
 
 
 @pytest.mark.slow

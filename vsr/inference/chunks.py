@@ -1,0 +1,90 @@
+"""Cut a stream of frames into inputs for a network: chunks, or windows."""
+
+import itertools
+import logging
+import math
+from collections.abc import Iterable, Iterator
+from typing import TypeVar
+
+import torch
+from torch import Tensor
+
+from vsr.utils.frame_indices import generate_frame_indices, shortest_clip
+
+log = logging.getLogger(__name__)
+
+T = TypeVar("T")
+
+
+def chunks(
+    frames: Iterable[Tensor], borders: Iterable[int], *, ahead: int, behind: int, start: int = 0, ending: float = 0
+) -> Iterator[tuple[Tensor, range, range]]:
+    """Cut a clip at the given frame numbers, and read no more of it than the next chunk needs.
+
+    Args:
+        frames: (c, h, w) each.
+        borders: Rising; each chunk restores the frames from one border up to the next, or to the end of the clip.
+        ahead, behind: Context frames after and before those, as far as the clip has them.
+        start: Number of the first of ``frames``.
+        ending: So many of the first chunks restore their context frames, too, if the clip ends with these.
+
+    Yields:
+        The frames (n, c, h, w), their numbers, and the numbers of those to restore.
+    """
+    source, held = iter(frames), list[Tensor]()
+    for number, (first, stop) in enumerate(itertools.pairwise(borders)):
+        dropped = max(0, first - behind - start)
+        held, start = held[dropped:], start + dropped
+        held += itertools.islice(source, stop + ahead + (number < ending) - start - len(held))
+        end = start + len(held)
+        if end <= first:
+            return
+        ends = number < ending and end <= stop + ahead
+        seen = range(start, min(end, stop + ahead))
+        x = torch.stack(held[: len(seen)])
+        held[: len(seen)] = x.unbind()  # views: no frame is in memory twice
+        yield x, seen, range(first, end if ends else min(stop, end))
+        if ends:
+            return
+
+
+def even_borders(first: int, stop: int, longest: int) -> list[int]:
+    """Return the borders of the fewest ranges of similar length, at most ``longest``, from ``first`` to ``stop``."""
+    count = math.ceil((stop - first) / longest)
+    return [first, *(first + i * (stop - first) // count for i in range(1, count + 1))]
+
+
+def windows(frames: Iterable[T], num_frame: int, padding: str, *, first: int = 0, start: int = 0) -> Iterator[list[T]]:
+    """Yield the window around each frame from ``first`` on, holding at most ``num_frame`` frames.
+
+    The windows at the start and at the end need the first and the last ``num_frame`` frames, the
+    others fewer; so a window is yielded as soon as its last frame, or the end of the clip, has been read.
+
+    Args:
+        frames: In order.
+        num_frame, padding: See ``generate_frame_indices``.
+        first: Position in the clip of the first frame to yield a window for.
+        start: Position in the clip of the first frame in ``frames``.
+    """
+    source, held, read, ended = iter(frames), dict[int, T](), start, False
+    for index in itertools.count(first):
+        while not ended and read <= max(index + num_frame // 2, num_frame - 1):
+            frame = next(source, None)
+            if frame is None:
+                ended = True
+                break
+            held.pop(read - num_frame, None)
+            held[read] = frame
+            read += 1
+        if index == read:
+            return
+        if read < shortest_clip(num_frame, padding):  # the length is only known here
+            log.warning(
+                "a clip of %d frame(s) is too short for padding '%s' of windows of %d: using 'replicate' instead, "
+                "which repeats the end frames",
+                read,
+                padding,
+                num_frame,
+            )
+            padding = "replicate"
+        yield [held[i] for i in generate_frame_indices(index, read, num_frame, padding)]

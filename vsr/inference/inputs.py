@@ -1,0 +1,246 @@
+"""Check and prepare network and frames before restoring, with advice on how to convert unsuitable ones."""
+
+import contextlib
+import inspect
+import math
+from collections import deque
+from collections.abc import Iterable, Iterator
+from typing import Any, TypeVar
+
+import torch
+from torch import Tensor, nn
+
+from vsr.inference.settings import AnyNetwork
+from vsr.interfaces import Network, with_defaults
+from vsr.utils.precision import tf32
+
+N = TypeVar("N", bound=AnyNetwork)
+
+GREATEST = 2.0  # limit for frames in [0, 1]: sharpening may exceed 1; unscaled bytes exceed 2 unless a frame is black
+_OTHER_KINDS = {
+    "discriminator": "a discriminator. Take the weights of network_g, net_g_*.pth",
+    "flow": "an optical flow network. It is a module of restoration networks such as BasicSR's BasicVSR",
+    "prediction": "a network that predicts the next frame. Use test.py with its option file",
+}
+
+
+def check_restores(network: Any) -> None:
+    """Raise ValueError unless ``network`` can be a function that maps images to images."""
+    name = type(network).__name__
+    if not callable(network):
+        raise ValueError(f"network: expected a network, got {name}. Load it: vsr.load_network(path).")
+    kind = with_defaults(network, Network).kind
+    if isinstance(kind, str) and kind in _OTHER_KINDS:
+        raise ValueError(f"network: expected one that restores images, got {name}, {_OTHER_KINDS[kind]}.")
+    if isinstance(network, nn.Module):
+        needed = _needed(network)
+        if len(needed) > 1:
+            raise ValueError(
+                f"network: expected one that restores images, got {name}, which needs {' and '.join(needed)}. "
+                "Wrap it in a function of the images alone."
+            )
+
+
+def _needed(network: nn.Module) -> list[str]:
+    """Return the names of the required arguments of ``forward``."""
+    try:
+        parameters = inspect.signature(network.forward).parameters.values()
+    except (TypeError, ValueError):  # a compiled network has no signature
+        return []
+    places = (inspect.Parameter.POSITIONAL_ONLY, inspect.Parameter.POSITIONAL_OR_KEYWORD)
+    return [p.name for p in parameters if p.default is inspect.Parameter.empty and p.kind in places]
+
+
+def frames_first(network: N) -> N:
+    """Return the network with the input layout (b, [t,] c, h, w); networks with another one have ``frames_first``."""
+    converted: N = with_defaults(network, Network, frames_first=lambda: network).frames_first()
+    return converted
+
+
+@contextlib.contextmanager
+def evaluating(network: Any) -> Iterator[None]:
+    """Put a module into eval mode; afterwards restore the training flag of each layer."""
+    training = [m for m in network.modules() if m.training] if isinstance(network, nn.Module) else []
+    for module in training:
+        module.training = False
+    try:
+        yield
+    finally:
+        for module in training:
+            module.training = True
+
+
+def valid_side(network: object, side: int) -> int:
+    """Return the shortest side, from ``side`` on, that a network accepts."""
+    stated = with_defaults(network, Network)
+    return math.ceil(max(side, stated.min_size) / stated.size_multiple) * stated.size_multiple
+
+
+def trial_frames(shape: tuple[int, ...], like: Tensor) -> Tensor:
+    """Return frames that differ from each other, also in brightness, without drawing random numbers."""
+    ramp = torch.linspace(0, 1, math.prod(shape), device=like.device)
+    return (ramp * ramp.mul(1000 * math.e).sin() + 0.5).view(shape).to(like.dtype)
+
+
+def agrees_with_forward(network: nn.Module, shortcut: AnyNetwork, frames: int) -> bool:
+    """Return whether a function gives the network's result for a few small frames; True if it refuses those."""
+    like, side = next(network.parameters(), torch.empty(0)), valid_side(network, 16)
+    x = trial_frames((1, frames, stated_channels(network)[1] or 3, side, side), like)
+    with torch.no_grad(), evaluating(network), tf32(False), torch.autocast(x.device.type, enabled=False):
+        try:
+            wanted = network(x.clone())
+        except (RuntimeError, ValueError):
+            return True
+        try:
+            got = shortcut(x)
+        except (RuntimeError, ValueError, TypeError):
+            return False
+    if not isinstance(wanted, Tensor) or got.shape != wanted.shape:
+        return False
+    return not (got - wanted).abs().max() > max(1e-4, 8 * torch.finfo(x.dtype).eps) * wanted.abs().max()
+
+
+def device_of(network: AnyNetwork, device: torch.device | str | None) -> torch.device | str | None:
+    """Return the device to compute on: ``device``, else that of the network; None: that of the frames."""
+    parameter = _first_parameter(network)
+    return device if device is not None or parameter is None else parameter.device
+
+
+def _first_parameter(network: AnyNetwork) -> Tensor | None:
+    return next(network.parameters(), None) if isinstance(network, nn.Module) else None
+
+
+class Moved:
+    """Checks each frame, moves it to the network's device, and converts it to floating point there.
+
+    Args:
+        frames: (3, h, w) each.
+        network: Its first parameter determines device and precision.
+        device: To compute on; None: that of the frames.
+        one_size: Raise an error if the frames' size changes.
+    """
+
+    home: torch.device  # device of the frames, set by the first one
+
+    def __init__(
+        self, frames: Iterable[Tensor], network: AnyNetwork, device: torch.device | str | None, *, one_size: bool
+    ) -> None:
+        parameter = _first_parameter(network)
+        self.device = None if device is None else torch.device(device)
+        self.dtype = None if parameter is None else parameter.dtype
+        self.frames, self.one_size = frames, one_size
+
+    def __iter__(self) -> Iterator[Tensor]:
+        shape, brightness = None, _Brightness()
+        for i, frame in enumerate(self.frames):
+            _check_frame(frame, f"frames: frame {i}")
+            shape = shape if shape is not None and self.one_size else frame.shape
+            if frame.shape != shape:
+                raise ValueError(
+                    f"frames: frame {i}: expected {tuple(shape)} like the frames before, got {tuple(frame.shape)}. "
+                    "Restore clips of different sizes one by one."
+                )
+            self.home = frame.device
+            there = upload(frame, self.device or frame.device)  # bytes, not floats
+            if there.dtype == torch.uint8:
+                yield there.to(self.dtype or torch.float32) / 255
+            else:
+                brightness.see(i, frame)
+                yield there.to(self.dtype or there.dtype)
+        brightness.judge(wait=True)
+
+
+def upload(tensor: Tensor, device: torch.device) -> Tensor:
+    """Move a tensor to a device, without waiting for the work that a GPU has queued."""
+    if tensor.is_cpu and device.type == "cuda":
+        return tensor.contiguous().pin_memory().to(device, non_blocking=True)
+    return tensor.to(device)
+
+
+def _check_frame(frame: Any, where: str) -> None:
+    if not isinstance(frame, Tensor) or frame.dim() != 3 or 0 in frame.shape:
+        raise ValueError(f"{where}: expected a tensor (3, h, w), got {describe(frame)}.")
+    if frame.is_floating_point() or frame.dtype == torch.uint8:
+        return
+    greatest = int(frame.max()) if frame.dtype != torch.uint16 else int(frame.int().max())
+    if frame.dtype == torch.bool or greatest <= 1:
+        advice = "Convert it: frame.float()."
+    elif greatest <= 255:
+        advice = "Convert it: frame.to(torch.uint8)."
+    else:
+        advice = "Divide it by the greatest value that its pixels can have: frame.float() / 65535 for 16 bits."
+    raise ValueError(f"{where}: expected floating point in [0, 1] or uint8, got {describe(frame)}. {advice}")
+
+
+class _Brightness:
+    """Rejects floating point frames whose values are not in [0, 1].
+
+    Without waiting for a GPU: the maximum of a frame is checked after it has been copied to the host, while later
+    frames are being computed.
+    """
+
+    def __init__(self) -> None:
+        self.coming: deque[tuple[int, Tensor, torch.cuda.Event | None]] = deque()
+
+    def see(self, i: int, frame: Tensor) -> None:
+        greatest, event = frame.detach().max(), None
+        if frame.is_cuda:
+            there = greatest
+            greatest = torch.empty((), dtype=there.dtype, pin_memory=True)
+            greatest.copy_(there, non_blocking=True)
+            event = torch.cuda.Event()
+            event.record(torch.cuda.current_stream(frame.device))
+        self.coming.append((i, greatest, event))
+        self.judge(wait=i == 0)
+
+    def judge(self, *, wait: bool) -> None:
+        """Check the maxima that have arrived; with ``wait`` all of them."""
+        while self.coming:
+            i, greatest, event = self.coming[0]
+            if event is not None and not event.query():
+                if not wait:
+                    return
+                event.synchronize()
+            self.coming.popleft()
+            if greatest > GREATEST:
+                depth = 255 if greatest <= 256 else 65535
+                raise ValueError(
+                    f"frames: frame {i}: expected values in [0, 1], got up to {float(greatest):.4g}. Divide the frames "
+                    f"by {depth}{', or pass uint8' if depth == 255 else ''}."
+                )
+
+
+def stated_channels(network: object) -> tuple[str, int]:
+    """Return the number of input channels and the attribute that states it; 0: none does. Stereo pairs count both."""
+    stated = with_defaults(network, Network, num_in_ch=0, in_chans=0, img_channel=0)
+    known = {"num_in_ch": stated.num_in_ch, "in_chans": stated.in_chans, "img_channel": stated.img_channel}
+    name, channels = next(((name, channels) for name, channels in known.items() if channels), ("", 0))
+    return name, channels * (2 if stated.kind == "stereo" else 1)
+
+
+def explain_channels(network: Any, frame: Tensor) -> str | None:
+    """Return why ``network`` cannot process a frame (..., c, h, w) with so many channels; None if it might."""
+    argument, wanted = stated_channels(network)
+    if not wanted or not isinstance(with_defaults(network, Network, kind=None).kind, str):  # perhaps another attribute
+        return None
+    got = frame.shape[-3]
+    if got == wanted:
+        return None
+    if frame.shape[-1] == wanted:
+        advice = "They seem to be (h, w, c): frame.permute(2, 0, 1)."
+    elif wanted == 1:
+        advice = "It restores grey images: frame.mean(0, keepdim=True)."
+    elif wanted == 6 and got == 3:
+        advice = "It restores stereo pairs: torch.cat((left, right))."
+    elif got == 1:
+        advice = f"Repeat the grey channel: frame.expand({wanted}, -1, -1)."
+    elif got > wanted:
+        advice = f"Remove the others, such as alpha: frame[:{wanted}]."
+    else:
+        advice = f"It was trained on images with {wanted} channels, perhaps including alpha."
+    channels = f"{wanted} channel{'' if wanted == 1 else 's'}"
+    return f"frames: expected {channels}, as {type(network).__name__} takes ({argument}), got {got}. {advice}"
+
+
+def describe(value: object) -> str:
+    return f"{tuple(value.shape)} of {value.dtype}" if isinstance(value, Tensor) else type(value).__name__

@@ -1,0 +1,352 @@
+"""The one way from frames to the network, for validation, ``vsr.restore`` and ``vsr restore``."""
+
+import contextlib
+import functools
+import itertools
+import math
+import sys
+from collections import deque
+from collections.abc import Hashable, Iterable, Iterator, Sequence
+from pathlib import Path
+from typing import Any, Protocol
+
+import torch
+from torch import Tensor, nn
+
+from vsr.inference import exact
+from vsr.inference.chunks import chunks, even_borders, windows
+from vsr.inference.features import FeatureCache, extracts_once
+from vsr.inference.inputs import Moved, check_restores, device_of, evaluating, explain_channels, frames_first
+from vsr.inference.plan import CPU, Planner
+from vsr.inference.recurrent import Loop, OnFrames, Share, States, loop_of, stabilized
+from vsr.inference.settings import AnyNetwork, Settings, Tiling, computing, fast_precision
+from vsr.inference.tiles import grid, output_scale, pad_frames, run_tiles, views_of
+from vsr.interfaces import (
+    Chunk,
+    Network,
+    RecurrentNetwork,
+    WindowNetwork,
+    is_called_plainly,
+    temporal_of,
+    with_defaults,
+)
+from vsr.ops import accelerate
+from vsr.ops.folding import folded
+from vsr.utils.frame_indices import shortest_clip
+from vsr.utils.memory import give_back
+
+CHUNK = 60  # frames of a segment at a time, with the context frames
+FEWEST = 10  # restored frames of the shortest chunk
+SHORT = 15  # frames of BasicVSR's training clips; clips up to this length need no stabilisation
+
+
+class Clip(Protocol):
+    """Random access to the frames of a long video."""
+
+    def __len__(self) -> int: ...
+
+    def read(self, first: int, stop: int) -> Iterator[Tensor]:
+        """Yield the frames ``first`` to ``stop - 1``: (3, h, w), uint8, or floating point in [0, 1]."""
+
+
+class Runner:
+    """Restores batches, streams and segments with one network, whose weights must not change meanwhile.
+
+    The network runs in eval mode, on ``settings.device``. A runner keeps its plan for the memory from call to call.
+
+    Raises:
+        ValueError: An attribute of the network is invalid.
+    """
+
+    def __init__(self, network: AnyNetwork, settings: Settings) -> None:
+        if type(network) in (nn.DataParallel, nn.parallel.DistributedDataParallel) and is_called_plainly(network):
+            network = network.module  # it has the attributes, and a single sample cannot be shared
+        if isinstance(network, nn.Module) and settings.device is not None:
+            network.to(settings.device)
+        network = folded(accelerate(network))
+        self.network = self._given = frames_first(network)
+        self.settings, self.device = settings, device_of(network, settings.device)
+        self.temporal = temporal_of(self.network)
+        self.stated = with_defaults(self.network, Network, num_frame=None, scale=1, input_size=0, fixed_size=(0, 0))
+        self.stated.temporal = self.temporal
+        if self.temporal not in ("image", "window", "clip"):
+            raise ValueError(
+                f"network.temporal: expected 'image', 'window' or 'clip', got {self.temporal!r}. Correct it."
+            )
+        self.num_frame = self.stated.num_frame if self.temporal == "window" else 1
+        if not isinstance(self.num_frame, int):
+            raise ValueError(f"network.num_frame: expected the length of the window, got {self.num_frame!r}. Set it.")
+        self.tiling = settings.tiling or Tiling()
+        self._cache = FeatureCache(self.network) if extracts_once(self.network) else None
+        self._loop: Loop | None = None
+        self._planner = Planner(self.stated, self.tiling, self._trial, 3 if settings.self_ensemble else 1)
+        if settings.compile and isinstance(network, nn.Module):
+            _compile(network)
+
+    def run(self, x: Tensor, keys: Sequence[Hashable] | None = None) -> Tensor:
+        """Restore a batch of images, windows or whole clips, floating point and on the device, by ``forward``.
+
+        Args:
+            x: (b, c, h, w) or (b, t, c, h, w).
+            keys: Of the frames of a single window; see ``FeatureCache``.
+        """
+        self._planner.fit(x, [x.shape[1] if self.temporal == "clip" else 1])
+        while True:
+            call = functools.partial(self._cache, keys=keys) if self._cache and self._whole else self.network
+            try:
+                with self._computing(x):
+                    return run_tiles(call, x, self.stated, self.tiling, **self._joining(x))
+            except (RuntimeError, MemoryError) as error:
+                self._planner.retreat(error, x)
+            if self._cache:
+                self._cache.clear()
+            give_back()  # outside the handler, because the error keeps the tensors of the failed attempt in memory
+
+    def stream(self, frames: Iterable[Tensor]) -> Iterator[Tensor]:
+        """Restore frames (c, h, w) lazily and in order; see ``restore``."""
+        chunk, overlap = self.settings.chunk, self.settings.chunk_overlap
+        if chunk < 0 or overlap < 0 or (chunk and overlap >= chunk):
+            raise ValueError(
+                f"chunk: expected 0 for whole clips, or a number of frames above chunk_overlap, got chunk {chunk} and "
+                f"chunk_overlap {overlap}. Use longer chunks or a smaller overlap."
+            )
+        self._start(self._given)
+        moved = self._moved(frames)
+        if self.temporal != "clip":
+            return _at_home(self._each(moved), moved)
+        if not chunk:
+            cut = chunks(moved, (0, sys.maxsize), ahead=0, behind=0)
+        elif self._loop:  # only a clip in one chunk restores its last frames with it: they would need more memory
+            cut = chunks(moved, itertools.count(0, chunk - overlap), ahead=overlap, behind=self._loop.context, ending=1)
+        else:  # each shared frame is taken from the chunk in which it is farther from the end
+            ahead, behind = overlap - overlap // 2, overlap // 2
+            borders = itertools.chain([0], itertools.count(chunk - ahead, chunk - overlap))
+            cut = chunks(moved, borders, ahead=ahead, behind=behind, ending=math.inf)
+        return _at_home(self._chunks(cut), moved)
+
+    def segment(
+        self, clip: Clip, first: int, stop: int, *, states: str | Path | None = None, report: OnFrames | None = None
+    ) -> Iterator[Tensor]:
+        """Restore the frames ``first`` to ``stop - 1`` of a clip; see ``restore_segment``.
+
+        Args:
+            states: The folder for ``settings.exact``.
+        """
+        total, settings = len(clip), self.settings
+        if not 0 <= first <= stop <= total:
+            raise ValueError(f"first, stop: expected a segment of the clip's {total} frames, got {first} and {stop}.")
+        fades = self.temporal == "clip" and total > SHORT and not settings.exact
+        self._start(stabilized(self._given) if fades else self._given)
+        if self.temporal == "clip" and settings.exact:
+            assert states is not None, "exact needs a folder"
+            return self._exactly(clip, first, stop, Path(states), report)
+        context = settings.ahead + (0 if self._loop else settings.behind)
+        if min(settings.ahead, settings.behind, settings.chunk) < 0 or 0 < settings.chunk <= context:
+            raise ValueError(
+                f"chunk: expected more frames than the {context} context frames, got chunk {settings.chunk}, "
+                f"ahead {settings.ahead} and behind {settings.behind}. Use longer chunks, or fewer context frames."
+            )
+        if first == stop:
+            return iter(())
+        if self.temporal == "clip":
+            moved = self._moved(clip.read(max(0, first - settings.behind), min(total, stop + settings.ahead)))
+            return _at_home(self._chunks(self._cut(moved, first, stop, total, context), first, report), moved)
+        half = self.num_frame // 2
+        start = max(0, min(first - half, total - self.num_frame))  # windows at the clip's ends need all frames there
+        moved = self._moved(clip.read(start, min(total, max(stop + half, self.num_frame))))
+        return _at_home(itertools.islice(self._each(moved, first, start), stop - first), moved, report)
+
+    # ---------------------------------------------------------------- images and windows
+
+    def _each(self, moved: Moved, first: int = 0, start: int = 0) -> Iterator[Tensor]:
+        """Restore single frames, or each from its window; ``moved`` begins with frame ``start``."""
+        named = ((object(), frame) for frame in moved)
+        for window in windows(named, self.num_frame, self.settings.padding, first=first, start=start):
+            keys, frames = zip(*window, strict=True)
+            x = frames[0][None] if self.temporal == "image" else torch.stack(frames)[None]
+            yield self._checked(self.run(x, keys), x)[0]  # no name holds the result: a photo has gigabytes
+
+    # ---------------------------------------------------------------- clips
+
+    def _cut(
+        self, moved: Moved, first: int, stop: int, total: int, context: int
+    ) -> Iterator[tuple[Tensor, range, range]]:
+        """Cut a segment into chunks as long as the memory allows; ``moved`` begins ``behind`` frames before it."""
+        settings, loop, source = self.settings, self._loop, iter(moved)
+        start, frame = max(0, first - settings.behind), next(source)
+        longest = settings.chunk or max(CHUNK, 2 * context)
+        if loop and not settings.chunk and stop - start > longest - settings.ahead:
+            longest -= settings.ahead // 5  # context frames need memory that a clip in one chunk does not need
+        most = min(longest, total + context)
+        lengths = [most] if settings.chunk else range(most, min(most, context + FEWEST) - 1, -1)
+        length = self._planner.fit(frame[None, None], lengths, context, loops=loop is not None) - context
+        frames = itertools.chain([frame], source)
+        if loop is None:
+            yield from chunks(frames, even_borders(first, stop, length), ahead=settings.ahead, behind=settings.behind,
+                              start=start)  # fmt: skip
+            return
+        if not loop.coupled:  # warming up needs no later frames, and leaves shorter chunks
+            warming = itertools.islice(frames, first - start)
+            yield from chunks(warming, even_borders(start, first, length), ahead=0, behind=0, start=start)
+            start = first
+        borders = even_borders(start, stop, length)
+        yield from chunks(frames, borders, ahead=settings.ahead, behind=loop.context, start=start)
+
+    def _chunks(
+        self, cut: Iterable[tuple[Tensor, range, range]], first: int = 0, report: OnFrames | None = None
+    ) -> Iterator[Tensor]:
+        """Restore consecutive chunks; frames before ``first`` only warm up the states."""
+        states, origin = States(), sys.maxsize
+        for x, seen, kept in cut:
+            origin = min(origin, seen.start)  # for the network, the clip begins where it has no state
+            keep = range(min(max(first, kept.start), kept.stop) - seen.start, kept.stop - seen.start)
+            share = Share(len(keep), report)
+            if self._loop:
+                frames = range(kept.start - seen.start, len(x))
+                chunk = Chunk(frames, keep, start=seen.start - origin, report=share.update)
+                yield from self._continued(x[None], chunk, states, share)
+            else:
+                yield from _separately(self._checked(self.run(x[None]), x[None])[0, keep.start : keep.stop])
+            share.end()
+
+    def _continued(self, x: Tensor, chunk: Chunk, states: States, share: Share) -> Iterator[Tensor]:
+        """Restore a chunk with the loop. Whole frames are yielded as soon as they exist."""
+        assert self._loop is not None
+        loop, done = self._loop, 0
+        self._planner.fit(x, [len(chunk.frames)], chunk.frames.stop - chunk.keep.stop, loops=True)
+
+        def call(tile: Tensor) -> Tensor:
+            home = CPU if self._planner.offload else tile.device
+            frames = [frame.to(home) for frame in loop.propagate(tile, self._placed(states.entering(chunk, tile)))]
+            return torch.stack(frames, 1) if frames else tile[:, :0]
+
+        while True:
+            (tops, _), (lefts, _) = grid(x.shape[-2:], self.stated, self.tiling.tile, self.tiling.overlap)
+            calls = len(tops) * len(lefts) * len(views_of(self.stated, self.settings.self_ensemble))
+            share.expect(calls * chunk.updates(loop.branches))
+            try:
+                if self._whole:
+                    frames = self._propagate(x, states.entering(chunk, x))
+                else:
+                    with self._computing(x):
+                        frames = _separately(run_tiles(call, x, self.stated, self.tiling, **self._joining(x))[0])
+                for frame in itertools.islice(frames, done, None):
+                    done += 1
+                    yield frame
+                return states.advance()
+            except (RuntimeError, MemoryError) as error:
+                self._planner.retreat(error, x, loops=True)
+            states.again()
+            give_back()
+
+    def _propagate(self, x: Tensor, chunk: Chunk) -> Iterator[Tensor]:
+        """Run the loop on whole frames; its modes and precision must not apply to the caller between two frames."""
+        assert self._loop is not None
+        padded, dtype = pad_frames(x, self.stated), self._joining(x)["dtype"]
+        with self._computing(x):
+            frames = self._loop.propagate(padded, self._placed(chunk))
+        while True:
+            with self._computing(x):
+                frame = next(frames, None)
+            if frame is None:
+                return
+            scale = output_scale(frame, padded.shape[-2:])
+            yield frame[0, :, : x.shape[-2] * scale, : x.shape[-1] * scale].to(dtype or frame.dtype)
+
+    def _exactly(self, clip: Clip, first: int, stop: int, folder: Path, report: OnFrames | None) -> Iterator[Tensor]:
+        loop = exact.exact_loop(self._loop, self.network)
+        if not self._whole or self.settings.chunk < 0:
+            raise ValueError("exact: expected whole frames without self_ensemble. Remove one of these options.")
+        if first == stop:
+            return iter(())
+        moved = self._moved(clip.read(0, 1))
+        [frame] = moved
+        lengths = [self.settings.chunk] if self.settings.chunk else exact.chunk_lengths(folder)
+        length = self._planner.fit(frame[None, None], lengths, loops=True, cuts=False)
+        borders = exact.Borders(
+            loop, self._propagate, lambda *span: self._moved(clip.read(*span)), len(clip), length, folder
+        )
+        return _at_home(borders.restore(first, stop, report, frame), moved)
+
+    # ---------------------------------------------------------------- shared
+
+    def _start(self, network: AnyNetwork) -> None:
+        check_restores(network)
+        shortest_clip(self.num_frame, self.settings.padding)  # checks both
+        self.network, self._loop = network, loop_of(network) if self.temporal == "clip" else None
+
+    def _moved(self, frames: Iterable[Tensor]) -> Moved:
+        return Moved(frames, self.network, self.device, one_size=self.temporal != "image")
+
+    @property
+    def _whole(self) -> bool:
+        """Whether the network gets each frame once. Only then features are cached: tiles are for little memory."""
+        return not (self.tiling.tile or self.settings.self_ensemble)
+
+    def _placed(self, chunk: Chunk) -> Chunk:
+        chunk.offload = self._planner.offload
+        return chunk
+
+    def _joining(self, x: Tensor) -> dict[str, Any]:
+        """Return the arguments of ``run_tiles``; in another precision the result has the type of the input."""
+        dtype = None if self.settings.precision == "float32" else x.dtype
+        return {
+            "self_ensemble": self.settings.self_ensemble,
+            "dtype": dtype,
+            "home": CPU if self._planner.offload else None,
+        }
+
+    def _checked(self, y: Tensor, x: Tensor) -> Tensor:
+        of_clip = self.temporal == "clip"
+        if y.dim() != (5 if of_clip else 4) or (of_clip and y.shape[1] != x.shape[1]):
+            form = "all frames (1, t, 3, h, w)" if of_clip else "one frame (1, 3, h, w)"
+            raise ValueError(
+                f"network.temporal: expected {form} from a network that is '{self.temporal}', got {tuple(y.shape)}. "
+                "Correct the attribute."
+            )
+        return y
+
+    def _trial(self, x: Tensor, keep: int, offload: bool) -> None:
+        """Run the network for the planner; a compiled one is not compiled for these sizes."""
+        eagerly = torch.compiler.set_stance("force_eager") if self.settings.compile else contextlib.nullcontext()
+        with eagerly, self._computing(x):
+            if self._loop:
+                deque(self._loop.propagate(x, Chunk(range(x.shape[1]), range(keep), offload=offload)), 0)
+            else:
+                (FeatureCache(self._cache.network) if self._cache else self.network)(x)
+
+    @contextlib.contextmanager
+    def _computing(self, x: Tensor) -> Iterator[None]:
+        precision = self.settings.precision
+        precision = fast_precision(self.network, x.device) if precision == "auto" else precision
+        try:  # no_grad, not inference_mode, whose tensors could never be used in training
+            with torch.no_grad(), evaluating(self.network), computing(precision, x.device):
+                yield
+        except (ValueError, RuntimeError) as error:
+            if reason := explain_channels(self.network, x):
+                raise ValueError(reason) from error
+            raise
+
+
+def _compile(network: nn.Module, *, top: bool = True) -> None:
+    """Compile a network; of one that inference runs in steps, the blocks, so that its output layers stay in tiles."""
+    if isinstance(network, RecurrentNetwork | WindowNetwork | nn.ModuleDict | nn.ModuleList):
+        for block in network.children():
+            _compile(block, top=False)
+    elif top or any(network.children()):
+        network.compile(dynamic=False)  # dynamic sizes make Inductor fail for some networks
+
+
+def _at_home(restored: Iterator[Tensor], moved: Moved, report: OnFrames | None = None) -> Iterator[Tensor]:
+    def deliver(frame: Tensor) -> Tensor:
+        if report:
+            report(1)
+        return frame.to(moved.home)
+
+    return map(deliver, restored)  # a generator would hold the last frame
+
+
+def _separately(frames: Tensor) -> Iterator[Tensor]:
+    """Yield copies of frames (t, c, h, w), so that keeping one frame does not keep all in memory."""
+    for i in range(len(frames)):
+        yield frames[i].clone()

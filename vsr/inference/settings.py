@@ -1,0 +1,100 @@
+"""How frames are restored: the settings that validation, ``vsr.restore`` and ``vsr restore`` share."""
+
+import contextlib
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from typing import Literal, get_args
+
+import torch
+from torch import Tensor
+
+from vsr.interfaces import Network, with_defaults
+from vsr.utils.precision import full_float32, tf32
+
+AnyNetwork = Callable[[Tensor], Tensor]  # a network, or any function with the same signature
+Precision = Literal["auto", "float32", "tf32", "bfloat16", "float16"]
+PRECISIONS = get_args(Precision)
+
+AHEAD = 20  # with so many frames after each chunk, BasicVSR's PSNR is within 0.002 dB of that of the whole clip
+BEHIND = 20
+
+
+@dataclass(eq=False)
+class Tiling:
+    """The tile size: initially as requested, smaller after memory was too short for it.
+
+    Args:
+        tile: Side in input pixels; 0: whole frames.
+        overlap: Input pixels that neighbouring tiles share.
+        shrink: Use smaller tiles if memory is short, down to 64 pixels or four times the overlap; later frames start
+            with the size that worked. Without it, and below that size, the error is raised.
+        option: Name of the option that the warning recommends.
+    """
+
+    tile: int = 0
+    overlap: int = 16
+    shrink: bool = field(default=False, kw_only=True)
+    option: str = field(default="tile", kw_only=True)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Settings:
+    """All choices of a ``Runner``; ``restore`` and ``restore_segment`` describe them.
+
+    Args:
+        chunk_overlap: Only for streams, whose length is unknown.
+        ahead, behind, exact: Only for segments.
+        compile: Compile the network in place with torch.compile; for recurrent and window networks, their blocks.
+
+    Raises:
+        ValueError: A value is invalid.
+    """
+
+    padding: str = "reflection_circle"
+    chunk: int = 0
+    chunk_overlap: int = 6
+    ahead: int = AHEAD
+    behind: int = BEHIND
+    exact: bool = False
+    tiling: Tiling | None = None
+    self_ensemble: bool = False
+    device: torch.device | str | None = None
+    precision: Precision = "float32"
+    compile: bool = False
+
+    def __post_init__(self) -> None:
+        if self.precision not in PRECISIONS:
+            raise ValueError(f"precision: expected one of {', '.join(PRECISIONS)}, got {self.precision!r}.")
+        if self.tiling is not None:
+            check_tile(self.tiling.tile, self.tiling.overlap)
+
+
+def check_tile(tile: int, overlap: int) -> None:
+    if tile < 0 or overlap < 0 or (tile and overlap >= tile):
+        raise ValueError(
+            f"tile: expected 0 for whole frames, or a side in pixels above tile_overlap, got tile {tile} and "
+            f"tile_overlap {overlap}. Use larger tiles or a smaller overlap."
+        )
+
+
+def fast_precision(network: AnyNetwork, device: torch.device) -> Precision:
+    """Return the precision in which a network is fastest on a device with a PSNR change below 0.01 dB.
+
+    On CPUs with AMX, channels-last convolutions take a third to a fifth of the time in bfloat16; networks with their
+    own kernels gain nothing.
+    """
+    amx = getattr(torch.cpu, "_is_amx_tile_supported", lambda: False)
+    if device.type == "cpu" and with_defaults(network, Network).channels_last and amx():
+        return "bfloat16"
+    return "tf32" if device.type == "cuda" else "float32"
+
+
+@contextlib.contextmanager
+def computing(precision: Precision, device: torch.device) -> Iterator[None]:
+    """Let networks compute in this precision within the block, without converting their weights."""
+    with tf32(True) if precision == "tf32" else full_float32():
+        if precision in ("float32", "tf32"):
+            yield
+        else:
+            with torch.autocast(device.type, dtype=getattr(torch, precision)):
+                yield
