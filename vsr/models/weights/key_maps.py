@@ -166,6 +166,11 @@ def translate(weights: Mapping[str, Tensor]) -> tuple[dict[str, Tensor], str]:
         weights["mean"] = torch.tensor(_MEAN).view(1, 3, 1, 1)
         weights["std"] = torch.tensor(_STD).view(1, 3, 1, 1)
         found.append("SpyNet's mean and std, which are missing in the file")
+    if "conv_1.eval_conv.weight" in weights and "conv_1.sk.weight" not in weights:
+        from vsr.archs.span import with_branches  # only here: an error in that file must not stop other networks
+
+        weights = with_branches(weights)
+        found.append("SPAN's folded convolutions into the branches that it trains")
     return weights, "; ".join(found)
 
 
