@@ -170,6 +170,22 @@ _ROOMS = {  # new package: {old name: new name in that package}
 }
 MOVED = {old: f"{package}.{new}" for package, names in _ROOMS.items() for old, new in names.items()}
 RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or ':name' in the same module}
+    "vsr.archs.blocks": {
+        "BatchNorm2d": "vsr.ops.recompute:BatchNorm2d",
+        "BatchNorm3d": "vsr.ops.recompute:BatchNorm3d",
+        "Conv2d": "vsr.ops.winograd:Conv2d",
+        "avoid_emulation": "vsr.archs.fast.nafnet:avoid_emulation",
+        "checkpoint_activations": "vsr.ops.recompute:checkpoint_activations",
+        "convolve": "vsr.ops.winograd:convolve",
+        "in_layout_of": "vsr.ops.winograd:in_layout_of",
+        "last_in_eval": "vsr.ops.winograd:last_in_eval",
+        "multiplies_bfloat16": "vsr.archs.fast.nafnet:multiplies_bfloat16",
+        "recomputed": "vsr.ops.recompute:recomputed",
+    },
+    "vsr.archs.head": {"TILE": "vsr.archs.fast.head:TILE"},
+    "vsr.archs.nafnet": {"laid_out": "vsr.archs.fast.nafnet:laid_out"},
+    "vsr.archs.stereo_fusion": {"rows_at_once": "vsr.archs.fast.stereo_fusion:rows_at_once"},
+    "vsr.archs.swinir": {"MLP_PIXELS": "vsr.archs.fast.swinir:MLP_PIXELS"},
     "vsr.config": {"FMANET_LOSSES": "vsr.models.fmanet_options:FMANET_LOSSES"},
     "vsr.data.loading.bad_samples": {"TOLD": ":SHOWN"},
     "vsr.engine.experiments.originals": {"Source": ":PictureSeries"},
@@ -188,8 +204,9 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
         "ARGUMENTS": "vsr.ops.deform_definition:ARGUMENTS",
         "BLOCK_BYTES": "vsr.ops.deform_definition:BLOCK_BYTES",
     },
-    "vsr.prepare.check_names": {"Tell": ":Report"},
+    "vsr.prepare.check_names": {"Report": ":OnProblem", "Tell": ":OnProblem"},
     "vsr.prepare.jobs": {"script_arguments": "vsr.cli.data.shared:add_work"},
+    "vsr.prepare.lmdb_sources": {"Source": ":ImageToStore"},
     "vsr.prepare.reds": {"MAX_SAID": ":MAX_NAMED"},
     "vsr.prepare.subimages": {"grid_arguments": "vsr.cli.data.shared:grid_arguments"},
     "vsr.prepare.vimeo90k": {"MAX_SAID": ":MAX_NAMED"},
