@@ -126,3 +126,9 @@ def test_help_imports_nothing_heavy() -> None:
     )
     run = subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, text=True, check=True)
     assert run.stderr.strip() == ""
+
+
+def test_a_typographic_dash_from_a_web_page_is_named(capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(SystemExit):
+        cli.main(["train", "-opt", "x.yml", "\u2013set", "name=y"])
+    assert "U+2013 (en dash)" in capsys.readouterr().err

@@ -27,6 +27,7 @@ import vsr
 from vsr.processes.orphans import die_with_torchrun
 from vsr.registry import suggest
 from vsr.utils.allocator import restart_tuned
+from vsr.utils.pasted import pasted_hint
 
 DONE, ERROR, USAGE, STOPPED = 0, 1, 2, 130  # exit statuses; docs/commands.md
 COMMANDS = {  # and groups of commands, in the order of ``--help``
@@ -85,7 +86,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
             sys.stdout.write(f"vsr {vsr.__version__}\n")
             return DONE
         if word not in below:
-            sys.stderr.write(f"{command}: unknown command '{word}'.{suggest(str(word), below)}\n")
+            sys.stderr.write(
+                f"{command}: unknown command '{word}'.{pasted_hint(str(word)) or suggest(str(word), below)}\n"
+            )
             return USAGE
         name = f"{name} {word}".strip()
     return run_command(name, words, prog=f"vsr {name}")
@@ -118,11 +121,19 @@ def run_command(name: str, arguments: Sequence[str] | None = None, *, prog: str 
         return STOPPED
 
 
+class _Parser(argparse.ArgumentParser):
+    """A parser whose errors name invisible characters and typographic dashes."""
+
+    def error(self, message: str) -> NoReturn:
+        hint = pasted_hint(message)
+        super().error(f"{message.rstrip('.')}.{hint}" if hint and hint not in message else message)
+
+
 def make_parser(name: str, prog: str | None = None) -> argparse.ArgumentParser:
     """Return the parser of one subcommand; see ``run_command``."""
     module = _module(name)
     description, _, epilog = module.__doc__.rstrip().partition("\n\n")
-    parser = argparse.ArgumentParser(
+    parser = _Parser(
         prog=prog, description=description, epilog=epilog, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     module.add_arguments(parser)
