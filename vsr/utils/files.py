@@ -187,7 +187,9 @@ def link_or_copy(path: Path, place: str) -> None:
     """
     source = path.parent / place
     try:
-        path.symlink_to(place, target_is_directory=source.is_dir())
+        path.symlink_to(Path(place), target_is_directory=source.is_dir())  # Windows follows only backslashes
+        if not os.path.lexists(path):  # Wine reports success without making one
+            raise OSError(errno.ENOSYS, os.strerror(errno.ENOSYS))
     except OSError as error:
         if error.errno not in _NO_LINKS and getattr(error, "winerror", 0) != _NOT_PRIVILEGED:
             raise
