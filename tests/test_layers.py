@@ -16,6 +16,7 @@ import ast
 import subprocess
 import sys
 from collections.abc import Iterator
+from graphlib import TopologicalSorter
 from pathlib import Path
 
 import pytest
@@ -96,7 +97,15 @@ def broken_rules(source: str, path: str) -> list[str]:
                 found.append(f"{name}: vsr.{other} does not lie below vsr.{own}")
             elif own == other == "data" and DATA.get(name.split(".")[2], 0) > DATA.get(room(path), 0) and room(path):
                 found.append(f"{name}: vsr.data.{name.split('.')[2]} does not lie below vsr.data.{room(path)}")
-            elif own == "archs" and other not in ("archs", "ops", "registry", "interfaces"):
+            elif (
+                Path(path).parent.name == "archs"
+                and name.startswith(("vsr.archs.fast", "vsr.ops.library"))
+                and room(path)
+            ):
+                found.append(f"{name}: fast paths are put on a network from outside")
+            elif own == "inference" and other == "media":
+                found.append(f"{name}: vsr.inference takes tensors, not files")
+            elif own == "archs" and other not in ("archs", "ops", "registry", "interfaces", "propagation"):
                 found.append(f"{name}: a network file is to be read alone")
         elif own == "archs" and name.split(".")[0] not in {"torch", *sys.stdlib_module_names}:
             found.append(
@@ -168,6 +177,17 @@ def test_imports_go_downwards_only(path: Path) -> None:
         return
     assert inside.split("/")[0].removesuffix(".py") in LAYERS, "a new package: give it a layer above"
     assert broken_rules(path.read_text(encoding="utf-8"), inside) == []
+
+
+def test_no_modules_import_each_other_in_a_circle() -> None:
+    files = {
+        ".".join(path.relative_to(ROOT).with_suffix("").parts): path for path in LIBRARY if path.stem != "__init__"
+    }
+    graph = {}
+    for module, path in files.items():
+        names = set(imports(ast.parse(path.read_text(encoding="utf-8")), module.rpartition(".")[0]))
+        graph[module] = files.keys() & {*names, *(name.rpartition(".")[0] for name in names)}
+    assert len(list(TopologicalSorter(graph).static_order())) == len(files)
 
 
 @pytest.mark.parametrize("path", [*LIBRARY, *ENTRIES], ids=lambda p: str(p.relative_to(ROOT)))
