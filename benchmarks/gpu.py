@@ -14,7 +14,9 @@ It downloads nothing. Install before, beside the PyTorch for the GPU:
 - nvidia-ml-py, for the GPU's utilisation
 - the torchvision that fits PyTorch: the peer of the deformable convolution (else a grid_sample form is)
 
-and, no wheel, the CUDA toolkit (nvcc) and g++.
+- nvcc: pip install 'cuda-toolkit[nvcc,cccl]'
+
+and, no wheel, g++.
 """
 
 import argparse
@@ -103,6 +105,7 @@ def write_rows(function: str, rows: Path, *, reduced: bool) -> None:
     signal.signal(signal.SIGINT, signal.default_int_handler)  # ignored where a shell runs this in the background
     sys.path[:0] = [str(folder) for folder in (ROOT, ROOT / "tests", ROOT / "tests" / "support")]
     importlib.import_module("vsr.processes.orphans").die_with_parent()
+    torch.backends.cudnn.benchmark = True  # as BasicSR sets it: for the peers and for vsr
     module, _, name = function.partition(":")
     with rows.open("w", encoding="utf-8") as file:
         for row in getattr(importlib.import_module(module), name)(device_here(), reduced=reduced):

@@ -1,5 +1,6 @@
 """Fixtures of the whole suite: small clips on disk and a small option file that trains on them."""
 
+import atexit
 import os
 import shutil
 import socket
@@ -53,6 +54,11 @@ def pytest_configure(config: pytest.Config) -> None:
         if reason := second_device.misfit():
             pytest.exit(reason, pytest.ExitCode.NO_TESTS_COLLECTED)
         second_device.install()
+
+
+def pytest_sessionfinish(session: pytest.Session, exitstatus: int) -> None:
+    if session.config.getoption("--simulated-gpu"):
+        atexit.register(second_device.leave, exitstatus)
 
 
 @pytest.hookimpl(tryfirst=True)

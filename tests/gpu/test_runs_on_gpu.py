@@ -22,7 +22,7 @@ from vsr.models.restoration import RestorationModel
 
 pytestmark = pytest.mark.cuda
 RECIPES = [  # one for each model class, and a GAN
-    ("EDVR/edvr_m_x4_reds", "bfloat16"),
+    ("EDVR/edvr_m_x4_vimeo90k_wotsa", "bfloat16"),
     ("BasicVSR/basicvsr_reds", "float32"),
     ("NAFNet/nafnet_w64_gopro", "float16"),
     ("NAFSSR/nafssr_t_x4", "float32"),
