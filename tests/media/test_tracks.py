@@ -8,23 +8,11 @@ import av
 import cv2
 import numpy as np
 import pytest
-from films import delay, flashing, subtitles_of, write_film
+from films import delay, flashing, rewritten, subtitles_of, write_film
 from videos import counting
 
 from vsr.media.describe import describe
-from vsr.media.encoding.writer import Plan, join, plan_output, write_segment
 from vsr.media.source import VideoSource
-
-
-def rewritten(source: Path, target: Path) -> Plan:
-    """Write the frames of a video as they are, through two segments."""
-    video = VideoSource(source)
-    plan = plan_output(video, target)
-    half, parts = video.frames // 2, [target.with_suffix(".1"), target.with_suffix(".2")]
-    write_segment(plan, video.read(0, half), 0, parts[0])
-    write_segment(plan, video.read(half), half, parts[1])
-    join(plan, parts)
-    return plan
 
 
 def complete(out, stream) -> None:
@@ -108,7 +96,7 @@ def test_a_gap_and_damage_in_the_sound_neither_stop_nor_shift_it(
                 new.mux(packet)
     with caplog.at_level(logging.WARNING, "vsr"):
         plan = rewritten(path, tmp_path / "b.webm")
-    assert "A damaged part of the audio, at 0.2 s, is dropped" in caplog.text
+    assert "audio track 1 (ac3): dropped 0.10 s that is damaged, first at 0.2 s" in caplog.text
     assert abs(delay(plan.target)) < 0.002
 
 

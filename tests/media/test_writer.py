@@ -17,6 +17,7 @@ import pytest
 from videos import card, corners, counting, numbers, write_video
 
 from vsr.media.colour import Colour
+from vsr.media.encoding.plan import draft_plan
 from vsr.media.encoding.writer import Plan, join, plan_output, write_segment
 from vsr.media.hdr import HdrLight
 from vsr.media.source import VideoSource
@@ -73,15 +74,12 @@ def test_missing_frames_and_foreign_segments_leave_the_target_as_it_was(tmp_path
     assert sorted(path.name for path in tmp_path.iterdir()) == ["0", "3", "a.mp4", "b.mp4", "other"]
 
 
-def test_a_full_disk_is_foreseen_and_named(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
-) -> None:
+def test_a_full_disk_is_named_before_joining(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     source = VideoSource(write_video(tmp_path / "a.mp4", counting(3)))
     plan = plan_output(source, tmp_path / "b.mp4")
     monkeypatch.setattr("shutil.disk_usage", lambda path: type("Usage", (), {"free": 100})())
     write_segment(plan, source.read(), 0, tmp_path / "0")
-    assert "b.mp4: needs about 0.0 MB more disk space, but only 0.0 MB are free" in caplog.text
-    with pytest.raises(OSError, match=r"b\.mp4: no space left on the disk: .* are needed and .* are free") as caught:
+    with pytest.raises(OSError, match=r"b\.mp4: no space left on the disk: need .* or more, free") as caught:
         join(plan, [tmp_path / "0"])
     assert caught.value.errno == errno.ENOSPC
 
@@ -137,8 +135,39 @@ def test_turned_and_anamorphic_videos_are_upright_with_their_shape(tmp_path: Pat
     result = VideoSource(rewritten(source, tmp_path / "b.mp4").target)
     assert (result.width, result.height, result.rotation, result.pixel_aspect) == (48, 64, 0, Fraction(15, 16))
     assert corners(next(result.read())[..., ::-1]) == "BRWG"
-    with pytest.raises(ValueError, match="pixels 15/16 times as wide as high, got vp9 in webm"):
-        plan_output(source, tmp_path / "b.webm")
+
+
+@pytest.mark.parametrize(
+    ("target", "codec"),
+    [("b.mkv", "ffv1"), ("b.mkv", "h264"), ("b.mkv", "prores"), ("b.mkv", "av1"), ("b.webm", "vp9"), ("b.mp4", "vp9"),
+     ("b.mp4", "av1"), ("b.mov", "prores")],
+)  # fmt: skip
+@pytest.mark.parametrize("title", [{}, {"title": "Wide..."}])
+def test_every_container_keeps_the_shape_of_the_pixels(tmp_path: Path, target: str, codec: str, title: dict) -> None:
+    def prepare(stream) -> None:
+        stream.codec_context.sample_aspect_ratio = Fraction(32, 27)
+
+    source = VideoSource(write_video(tmp_path / "a.mp4", counting(2, 64, 108), prepare=prepare))
+    result = VideoSource(rewritten(source.but(track_metadata=title), tmp_path / target, codec=codec).target)
+    assert (
+        result.width,
+        result.pixel_aspect,
+        numbers(np.uint8(p >> result.bits // 10 * 8) for p in result.read()),
+    ) == (108, Fraction(32, 27), [0, 1])
+    if target in ("b.mkv", "b.webm"):
+        assert result.track_metadata.get("title") == title.get("title")
+    assert plan_output(source, tmp_path / target, pixel_aspect=Fraction(1)).source.pixel_aspect == 1
+
+
+@pytest.mark.parametrize(
+    ("size", "rate", "codec", "warned"),
+    [((4096, 2304), 50, None, False), ((5120, 2880), 25, None, True), ((3840, 2160), 100, None, True),
+     ((8800, 64), 25, None, True), ((5120, 2880), 25, "hevc", False)],
+)  # fmt: skip
+def test_a_result_beyond_level_5_2_is_named(tmp_path: Path, size: tuple, rate: int, codec: str, warned: bool) -> None:
+    source = VideoSource(write_video(tmp_path / "a.mp4", counting(2), rate=rate))
+    plan = draft_plan(source, tmp_path / "b.mp4", size, codec=codec, crf=None, pix_fmt=None, lossless=False)
+    assert any("beyond H.264 level 5.2" in note and "--codec hevc" in note for note in plan.notes) is warned
 
 
 def hdr_video(path: Path, transfer: int) -> Path:

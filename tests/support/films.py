@@ -9,6 +9,9 @@ import av
 import numpy as np
 from av.subtitles.subtitle import SubtitleSet
 
+from vsr.media.encoding.writer import Plan, join, plan_output, write_segment
+from vsr.media.source import VideoSource
+
 SECOND = 48000  # samples
 ASS = b"""[Script Info]
 ScriptType: v4.00+
@@ -113,3 +116,67 @@ def subtitles_of(path: Path) -> list[tuple[str, float]]:
             if packet.size
             for line in packet.decode()
         ]
+
+
+def rewritten(source: Path | VideoSource, target: Path, **options: Any) -> Plan:
+    """Write the frames of a video as they are, through two segments."""
+    video = VideoSource(source) if isinstance(source, Path) else source
+    plan = plan_output(video, target, **options)
+    half, parts = video.frames // 2, [target.with_suffix(".1"), target.with_suffix(".2")]
+    write_segment(plan, video.read(0, half), 0, parts[0])
+    write_segment(plan, video.read(half), half, parts[1])
+    join(plan, parts)
+    return plan
+
+
+def write_recording(
+    path: Path,
+    *,
+    frames: int = 50,
+    first: int = 0,
+    codec: str = "libx264",
+    sound: str = "mp2",
+    rate: int = SECOND,
+    layout: str = "stereo",
+    heard: Callable[[int], bool] = lambda number: True,
+    shown: Callable[[int], bool] = lambda number: True,
+    width: int = 64,
+) -> bytes:
+    """Write 25 frames a second of noise with a flash and a beep at frame 30; return the bytes of the file.
+
+    Args:
+        first: The time of the first frame, in frames.
+        heard, shown: Return whether the sound and the picture of a frame are stored.
+    """
+    noise = np.random.default_rng(first).integers(0, 60, (frames, 48, width, 3), np.uint8)
+    with av.open(str(path), "w") as out:
+        video = out.add_stream(codec, rate=25, width=width, height=48, options={"g": "10", "bf": "2", "threads": "1"})
+        audio = out.add_stream(sound, rate=rate, layout=layout, options={"aac_coder": "fast"} if sound == "aac" else {})
+        channels, each = audio.codec_context.channels, rate // 25
+        for number in range(frames):
+            picture = av.VideoFrame.from_ndarray(noise[number] + np.uint8(190 * (number == 30)))
+            picture.pts, picture.time_base = first + number, Fraction(1, 25)
+            if shown(number):
+                out.mux(video.encode(picture))
+            wave = np.cos(np.arange(each) * 2000 * np.pi / rate, dtype=np.float32) * (0.5 if number == 30 else 0.01)
+            frame = av.AudioFrame.from_ndarray(np.tile(wave, (channels, 1)), format="fltp", layout=layout)
+            frame.sample_rate, frame.pts, frame.time_base = rate, (first + number) * each, Fraction(1, rate)
+            packets = audio.encode(frame)
+            out.mux(packets if heard(number) else [])
+        out.mux(video.encode(None) + audio.encode(None))
+    return path.read_bytes()
+
+
+def flashes_and_beeps(path: Path) -> tuple[list[float], list[float]]:
+    """Return the seconds of the flashes and the beeps; MP4 is played without looking at the times, as players do."""
+    with av.open(str(path)) as film:
+        flashes = [f.time for f in film.decode(video=0) if f.to_ndarray(format="gray", threads=1).mean() > 150]
+    beeps, time, resampler = [-1.0], None, av.AudioResampler("fltp")
+    with av.open(str(path)) as film:
+        for frame in film.decode(audio=0):
+            time = frame.time if time is None or path.suffix != ".mp4" else time
+            loud = np.abs(resampler.resample(frame)[0].to_ndarray()).max(0) > 0.15
+            if loud.any() and time > beeps[-1] + 0.3:
+                beeps.append(time + loud.argmax() / frame.sample_rate)
+            time += frame.samples / frame.sample_rate
+    return flashes, beeps[1:]

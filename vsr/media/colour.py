@@ -5,7 +5,9 @@ All output is 8-bit RGB with the transfer curve of BT.709, and wide gamuts are c
 
 from typing import NamedTuple
 
+import numpy as np
 from av import VideoFrame
+from numpy.typing import NDArray
 
 # Code points of ITU-T H.273, which ffmpeg uses as well.
 UNKNOWN = 2
@@ -80,3 +82,10 @@ class Colour(NamedTuple):
 def matrix_of_size(width: int, height: int) -> int:
     """Return the matrix that players assume for an untagged video of this size: BT.709 for HD, BT.601 for SD."""
     return 1 if max(width, height) >= HD_SIZE[0] or min(width, height) >= HD_SIZE[1] else 6
+
+
+def is_grey(picture: NDArray[np.uint8] | NDArray[np.uint16]) -> bool:
+    """Return whether the channels of a picture (h, w, 3) are equal, up to the rounding of a conversion from YUV."""
+    level = 1 if picture.dtype == np.uint8 else 257
+    sparse_first = (picture[::16, ::16], picture)  # most pictures fail the first test
+    return all(int(np.ptp(part, axis=2).max()) <= level for part in sparse_first)

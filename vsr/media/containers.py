@@ -1,5 +1,6 @@
-"""Detect truncated video files by comparing the file size with the size in the container's headers."""
+"""Detect truncated video files by the sizes in their headers, and files that are not videos."""
 
+import itertools
 from collections.abc import Iterator
 from pathlib import Path
 from typing import IO
@@ -8,6 +9,55 @@ _SLACK = 16  # bytes by which writers may be off
 _EBML, _SEGMENT = b"\x1a\x45\xdf\xa3", b"\x18\x53\x80\x67"
 _ASF = bytes.fromhex("3026b2758e66cf11a6d900aa0062ce6c")
 _ASF_FILE = bytes.fromhex("a1dcab8c47a9cf118ee400c00c205365")  # the object with the file's properties
+_OTHER_FILES = {  # by their first bytes
+    (b"PK\3\4", b"Rar!", b"7z\xbc\xaf", b"\x1f\x8b"): "an archive. Unpack it, and name the video in it",
+    (b"version https://git-lfs",): "a Git LFS pointer. Fetch the video with: git lfs pull",
+    (b"<!doctype", b"<html"): "a web page. Download the video itself",
+    (b"dvdvideo-",): "the index of a DVD. Join the title's VOB files, in their order, and name the result",
+    (b"#extm3u", b"mpls0"): "a playlist. Name the video itself",
+    (b"%pdf",): "a PDF document. Name a video",
+}
+
+
+def other_kind(path: Path) -> str | None:
+    """Return what a file is, and what to do, if it is plainly not a video."""
+    if path.is_dir():
+        return "a folder. Name a video in it"
+    if not path.is_file():
+        return None
+    with path.open("rb") as file:
+        head = file.read(0x8006)
+    if not head:
+        return "an empty file. It was truncated; copy it again"
+    if head[0x8001:] in (b"CD001", b"BEA01"):
+        return "a disc image. Mount it, and name a video in it"
+    start = head.lstrip().lower()
+    return next(
+        (kind for marks, kind in _OTHER_FILES.items() if start.startswith(tuple(map(bytes.lower, marks)))), None
+    )
+
+
+def lacks_index(path: Path) -> bool:
+    """Return whether a file is an MP4 or MOV with frames but without their index, which a camera writes last."""
+    names = _box_names(path)
+    return b"mdat" in names and b"moov" not in names
+
+
+def unread_files(path: Path) -> int:
+    """Return how many appended files ffmpeg ignores: it reads one MP4, or two Matroska files."""
+    with path.open("rb") as file:
+        if file.read(4) != _EBML:
+            return max(0, _box_names(path).count(b"moov") - 1)
+        return max(0, len(list(_matroska(file, path.stat().st_size))) - 2)
+
+
+def _box_names(path: Path) -> list[bytes]:
+    with path.open("rb") as file:
+        names = []
+        for start in (0, *_boxes(file, path.stat().st_size)):
+            file.seek(start + 4)
+            names.append(file.read(4))
+    return names
 
 
 def missing_bytes(path: Path) -> int:
@@ -21,7 +71,7 @@ def missing_bytes(path: Path) -> int:
         if head[:4] == b"RIFF":
             ends = _riff(file, total)
         elif head[:4] == _EBML:
-            ends = _matroska(file, total)
+            ends = itertools.islice(_matroska(file, total), 1)
         elif head == _ASF[:12]:
             ends = _asf(file)
         elif head[4:8] in (b"ftyp", b"moov", b"mdat", b"wide", b"free", b"skip", b"pnot", b"styp"):
@@ -61,7 +111,7 @@ def _riff(file: IO[bytes], total: int) -> Iterator[int]:
 
 
 def _matroska(file: IO[bytes], total: int) -> Iterator[int]:
-    """Yield the end of the segment of a Matroska file."""
+    """Yield the end of each segment of a Matroska file."""
     start = 0
     while start + 12 <= total:
         file.seek(start)
@@ -75,7 +125,6 @@ def _matroska(file: IO[bytes], total: int) -> Iterator[int]:
         start += 4 + length + size
         if name == _SEGMENT:
             yield start
-            return
 
 
 def _asf(file: IO[bytes]) -> Iterator[int]:

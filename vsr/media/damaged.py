@@ -1,11 +1,13 @@
 """Read damaged videos: decode what is possible, and keep the number of frames."""
 
+import itertools
 from collections.abc import Generator
 from pathlib import Path
 
 import av.error
 from av import VideoFrame
 
+from vsr.media.opening import packets_of
 from vsr.media.reader import open_stream
 from vsr.media.timeline import Timeline
 
@@ -23,9 +25,9 @@ def decode_all(path: Path, time: int | None = None) -> Generator[VideoFrame]:
         stream.codec_context.options = {}  # remove the option that makes some decoders stop at damage
         if time is not None:
             container.seek(time, stream=stream)
-        for packet in container.demux(stream):
+        for packet in itertools.chain(packets_of(container, [stream]), [None]):
             try:
-                yield from packet.decode()
+                yield from stream.decode(packet)
             except (av.error.FFmpegError, MemoryError):  # dav1d reports damaged data as MemoryError
                 continue
 

@@ -1,27 +1,118 @@
 """Open video files with PyAV 18 or 19, and convert what the two versions return differently."""
 
+import functools
+import io
 import os
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from fractions import Fraction
 from pathlib import Path
-from typing import Any
+from typing import IO, Any
 
 import av
+import av.error
+import numpy as np
+from av import Packet
 from av.codec.hwaccel import HWAccel
 from av.container import InputContainer, OutputContainer
+from av.stream import Stream
+from PIL import Image, ImageSequence
+
+from vsr.utils.files import file_version
 
 PYAV_18 = av.__version__.startswith("18.")
 # PyAV 19 always escapes bytes of metadata that are not UTF-8; PyAV 18 raises an error by default.
 _ESCAPING: dict[str, Any] = {"metadata_errors": "surrogateescape"} if PYAV_18 else {}
+_RECORDINGS = ("mpegts", "mpeg", "mpegvideo", "h264", "hevc", "dv")
+_SEARCH_ALL = {"probesize": str(1 << 60), "analyzeduration": str(1 << 60), "fflags": "+nobuffer"}
+_MOST_ERRORS = 100  # in a row, after which the rest of a file counts as unreadable
 
 
-def open_media(path: Path, hardware: HWAccel | None = None) -> InputContainer:
+def open_media(path: Path, hardware: HWAccel | None = None, *, late_tracks: bool = False) -> InputContainer:
     """Open a file for reading, whatever its name; pass its metadata through ``readable``.
+
+    Args:
+        late_tracks: Read an MPEG program or transport stream to its end, to find tracks that begin late.
 
     Raises:
         av.error.FFmpegError: The file cannot be opened.
     """
-    return av.open(_address(path), "r", hwaccel=hardware, **_ESCAPING)
+    animation = _animation(path)  # by its name alone, ffmpeg takes 'a%d.gif' for a pattern of pictures
+    if animation == "webp":
+        return av.open(io.BytesIO(_webp_as_video(path, file_version(path))), "r")
+    options = _SEARCH_ALL if late_tracks else {}
+    return av.open(_address(path), "r", animation, container_options=options, hwaccel=hardware, **_ESCAPING)
+
+
+def open_pipe(stream: IO[bytes]) -> InputContainer:
+    """Open a stream of bytes for reading, like ``open_media``."""
+    return av.open(stream, "r", **_ESCAPING)
+
+
+def is_recording(container: InputContainer) -> bool:
+    """Return whether a file's format has no header: it may start anywhere, and change in the middle."""
+    return container.format.name in _RECORDINGS
+
+
+def packets_of(container: InputContainer, streams: Sequence[Stream]) -> Iterator["Packet[Any]"]:
+    """Yield the packets of some streams, without empty ones, and continue after unreadable parts of the file."""
+    errors = 0
+    while errors < _MOST_ERRORS:
+        try:
+            for packet in container.demux(list(streams)):
+                if packet.size:
+                    errors = 0
+                    yield packet
+        except av.error.InvalidDataError:
+            errors += 1
+        except IndexError:  # at the end, PyAV 18 looks for the streams that began after it had opened the file
+            return
+        else:
+            return
+
+
+def is_animated(path: Path) -> bool:
+    """Return whether a file is an animated PNG or WebP."""
+    return _animation(path) in ("apng", "webp")
+
+
+def _animation(path: Path) -> str | None:
+    """Return apng, webp or gif for such an animation; None for all other files."""
+    if not path.is_file():  # reading would take the bytes of a named pipe
+        return None
+    with path.open("rb") as file:
+        head = file.read(21)
+        if head[:4] == b"GIF8":
+            return "gif"
+        if head[8:16] == b"WEBPVP8X":
+            return "webp" if int.from_bytes(head[20:], "big") & 2 else None
+        file.seek(8)
+        while head[:4] == b"\x89PNG" and len(chunk := file.read(12)) == 12 and chunk[4:8] != b"IDAT":
+            if chunk[4:8] == b"acTL":
+                return "apng" if int.from_bytes(chunk[8:], "big") > 1 else None
+            file.seek(int.from_bytes(chunk[:4], "big"), os.SEEK_CUR)
+    return None
+
+
+@functools.lru_cache(1)
+def _webp_as_video(path: Path, version: tuple[int, ...]) -> bytes:
+    """Return an animated WebP as a lossless video: the ffmpeg of PyAV 18 cannot decode it."""
+    data, time = io.BytesIO(), 0
+    try:
+        with Image.open(path) as image, av.open(data, "w", format="mov") as out:
+            stream = out.add_stream("png", rate=1000)
+            context = stream.codec_context
+            context.width, context.height, context.pix_fmt, context.thread_count = *image.size, "rgba", 1
+            context.options = {"compression_level": "1"}
+            for picture in ImageSequence.Iterator(image):
+                frame = av.VideoFrame.from_ndarray(np.asarray(picture.convert("RGBA")), format="rgba")
+                (packet,) = stream.encode(frame)
+                packet.pts = packet.dts = time
+                packet.duration = duration = picture.info.get("duration") or 100  # milliseconds, as in browsers
+                out.mux(packet)
+                time += duration
+    except (OSError, EOFError, Image.DecompressionBombError) as error:
+        raise ValueError(str(error)) from error
+    return data.getvalue()
 
 
 def create_media(path: Path, container: str, options: Mapping[str, str] | None = None) -> OutputContainer:
@@ -37,6 +128,11 @@ def create_media(path: Path, container: str, options: Mapping[str, str] | None =
 def _address(path: Path) -> str:
     """Return an absolute path: in a relative one, ffmpeg takes the text before a colon for a protocol."""
     return os.fspath(path.absolute())
+
+
+def reason(error: Exception) -> str:
+    """Return the cause of an error without its number and file name, which may be that of a temporary file."""
+    return str(error.strerror if isinstance(error, av.error.FFmpegError) else error)
 
 
 def as_text(data: bytes) -> str:

@@ -1,10 +1,11 @@
 """Convert decoded frames to pictures: deinterlaced, RGB, upright, all of one size."""
 
+import functools
 import gc
 import logging
 import os
 from collections.abc import Iterable, Iterator
-from typing import cast
+from typing import NamedTuple, cast
 
 import av.error
 import cv2
@@ -51,13 +52,13 @@ def _free_graphs() -> None:
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(before=_free_graphs)
 
-_SMALLEST = 8  # minimum side of a picture that can be interlaced
+SMALLEST = 8  # minimum side of a picture that can be interlaced
 
 
 def deinterlacer(stream: VideoStream) -> str | None:
     """Return the arguments of ffmpeg's ``bwdif`` filter for a stream; None if it cannot contain interlaced frames."""
     context = stream.codec_context
-    if context.codec.canonical_name in _NEVER_INTERLACED or min(context.width, context.height) < _SMALLEST:
+    if context.codec.canonical_name in _NEVER_INTERLACED or min(context.width, context.height) < SMALLEST:
         return None
     order = _FIELD_ORDERS.get(int(context.field_order))
     if order and context.codec.canonical_name not in _MARKING:
@@ -65,17 +66,40 @@ def deinterlacer(stream: VideoStream) -> str | None:
     return "mode=send_frame:parity=auto:deint=interlaced"
 
 
+def _matching_filters(order: str) -> list[tuple[str, str]]:
+    """Return the filters that join the fields of film to whole frames, and mark those that stay combed.
+
+    Args:
+        order: Which field is first: tff, bff, or auto for the frames' marks.
+    """
+    unmark = [] if order == "auto" else [("setfield", "mode=prog")]
+    return [*unmark, ("fieldmatch", f"order={order}:combmatch=full")]
+
+
+class Shape(NamedTuple):
+    """The stored (width, height) of a frame, and the filters that turn it upright."""
+
+    size: tuple[int, int]
+    turn: tuple[tuple[str, str], ...]
+
+    @classmethod
+    def of(cls, frame: VideoFrame) -> "Shape":
+        return cls((frame.width, frame.height), turning_filters(frame))
+
+
 class Pictures:
-    """Converts frames to pictures, arrays (h, w, 3), one per frame.
+    """Converts frames to pictures, arrays (h, w, 3), one per frame or field.
 
     A picture of interlaced video depends on the neighbouring frames, any other picture only on its own frame.
 
     Args:
         name: Name of the video for messages.
-        deinterlace: See ``deinterlacer``.
+        deinterlace: See ``deinterlacer``; '': keep interlaced frames as they are.
         pixels: ffmpeg's pixel format of the output: bgr24, rgb24, or rgb48le for uint16.
         keep_hdr: Keep transfer curve and primaries; False: convert HDR and wide gamuts to BT.709.
         quiet: Do not log that conversion.
+        match: Match the fields of film before deinterlacing; the first is tff, bff or auto. None: do not.
+        shape: Of the video's first frame; None: that of the first one given.
     """
 
     def __init__(
@@ -86,11 +110,12 @@ class Pictures:
         *,
         keep_hdr: bool = False,
         quiet: bool = False,
+        match: str | None = None,
+        shape: Shape | None = None,
     ) -> None:
         self._name, self._deinterlace = name, deinterlace
         self._pixels, self._keep_hdr, self._quiet = pixels, keep_hdr, quiet
-        self._size: tuple[int, int] | None = None  # (width, height) of the first frame as stored
-        self._turn: tuple[tuple[str, str], ...] = ()
+        self._match, self._shape = match, shape
 
     def convert(self, frames: Iterable[VideoFrame]) -> Iterator[Picture]:
         """Yield the pictures of frames.
@@ -101,9 +126,9 @@ class Pictures:
         graph, key, facts = None, "", None
         try:
             for frame in frames:
-                if self._size is None:
+                if facts is None:
                     self._first(frame)
-                if frame.interlaced_frame and not self._deinterlace:
+                if frame.interlaced_frame and self._deinterlace is None:
                     raise ValueError(
                         f"{self._name}: expected video that can be deinterlaced, got fields stored as separate "
                         f"pictures of {frame.width}x{frame.height}. Deinterlace it with the program that made it."
@@ -132,19 +157,18 @@ class Pictures:
             _keep(graph, key)
 
     def _first(self, frame: VideoFrame) -> None:
-        self._size, self._turn = (frame.width, frame.height), turning_filters(frame)
+        self._shape = self._shape or Shape.of(frame)
         if not self._quiet and (wide := Colour.of(frame).beyond_bt709):
             log.warning("%s: converting %s to BT.709", self._name, wide)
 
     def _graph(self, frame: VideoFrame) -> tuple[Graph, str]:
         """Return a graph that converts frames like this one, and its key."""
-        assert self._size is not None
+        assert self._shape is not None
+        (width, height), turn = self._shape
         colour, pixels = Colour.of(frame), frame.format
         is_rgb = pixels.is_rgb or pixels.has_palette or colour.matrix == RGB
-        if (frame.width, frame.height) != self._size:
-            log.warning("%s: scaling frames of %dx%d to %dx%d like the first one", self._name, frame.width,
-                        frame.height, *self._size)  # fmt: skip
-        width, height = self._size
+        if (frame.width, frame.height) != (width, height):
+            _warn_of_size(self._name, frame.width, frame.height, width, height)
         source = (
             f"video_size={frame.width}x{frame.height}:pix_fmt={pixels.name}:time_base=1/1000:pixel_aspect=1/1:"
             f"colorspace={colour.matrix}:range={colour.range}"
@@ -153,12 +177,13 @@ class Pictures:
         try:
             grey = len(pixels.components) == 1
             colours = colour.to_rgb(frame.width, frame.height, is_rgb=is_rgb, grey=grey, keep_hdr=self._keep_hdr)
-            steps = [("bwdif", self._deinterlace)] if self._deinterlace else []
+            steps = _matching_filters(self._match) if self._match else []
+            steps += [("bwdif", self._deinterlace)] if self._deinterlace else []
             # planar first: ffmpeg computes it two and a half times faster than packed pixels
             planes = "gbrp" if self._pixels.endswith("24") else "gbrp16le"
             steps += [("scale", f"w={width}:h={height}:{colours}"), ("format", f"pix_fmts={planes}")]
-            if self._turn or planes != "gbrp":  # else OpenCV packs the planes, which is faster
-                steps += [("scale", ""), ("format", f"pix_fmts={self._pixels}"), *self._turn]
+            if turn or planes != "gbrp":  # else OpenCV packs the planes, which is faster
+                steps += [("scale", ""), ("format", f"pix_fmts={self._pixels}"), *turn]
             key = f"{source} {steps}"
             if idle := _idle.pop(key, None):
                 return idle, key
@@ -175,6 +200,11 @@ class Pictures:
                 "Convert it to H.264 or FFV1 first."
             ) from error
         return graph, key
+
+
+@functools.lru_cache(16)
+def _warn_of_size(name: str, *sizes: int) -> None:
+    log.warning("%s: scaling frames of %dx%d to %dx%d like the first one", name, *sizes)
 
 
 def _pulled(graph: Graph, pixels: str) -> Iterator[Picture]:

@@ -18,10 +18,10 @@ from av.stream import Disposition
 from av.video.stream import VideoStream
 from numpy.typing import NDArray
 
-from vsr.media.containers import missing_bytes
+from vsr.media.containers import lacks_index, missing_bytes, other_kind
 from vsr.media.hardware import EXACT_CODECS, hardware_decoder
-from vsr.media.opening import fraction, open_media
-from vsr.media.pictures import Picture, Pictures, deinterlacer
+from vsr.media.opening import fraction, is_recording, open_media, packets_of, reason
+from vsr.media.pictures import Picture, Pictures, Shape, deinterlacer
 from vsr.media.timeline import Timeline, every_packet_shows, one_to_one, read_timeline
 from vsr.utils.drives import read_again
 from vsr.utils.files import file_version
@@ -34,7 +34,6 @@ DECODING = 1
 _MP4 = "mov,mp4,m4a,3gp,3g2,mj2"
 _STRICT = ("mjpeg", "ffv1")  # by default these decoders only log errors
 _COVERS = Disposition.attached_pic | Disposition.timed_thumbnails
-_BROADCAST = ("mpegts", "mpeg", "mpegvideo", "h264", "hevc", "dv")  # without a header: recordings may start anywhere
 _Take = Callable[[int, int | None], Generator[VideoFrame]]
 _TORN = 3  # maximum distance, in packets, of a broken packet from the end of a cut recording
 _MOST_HEADERS = 1 << 16  # that are kept; Vimeo-90K has 64612 training clips
@@ -77,18 +76,21 @@ def convert_frames(
 
     Args:
         take: Returns the decoded frames of a range of numbers; None: ``frames_between``.
-        how: See ``Pictures``.
+        how: See ``Pictures``; by default, what is marked as interlaced is deinterlaced.
 
     Raises:
         ValueError: The file is not a video, or damaged.
     """
-    deinterlace = read_header(path).deinterlace
-    around = 1 if deinterlace else 0  # number of neighbouring frames that affect a picture
-    start = max(0, first - around)
+    how = {"deinterlace": read_header(path).deinterlace, **how}
+    around = bool(how["deinterlace"]) + bool(how.get("match"))  # number of neighbouring frames that affect a picture
+    each = 2 if "send_field" in (how["deinterlace"] or "") else 1  # pictures per frame
+    start = max(0, first // each - around)
     take = take or functools.partial(frames_between, path)
-    with contextlib.closing(take(start, None if stop is None else stop + around)) as frames:
-        pictures = Pictures(str(path), deinterlace, **how).convert(frames)
-        yield from itertools.islice(pictures, first - start, None if stop is None else stop - start)
+    if start and "shape" not in how:
+        how["shape"] = Shape.of(first_frame(path))
+    with contextlib.closing(take(start, None if stop is None else -(-stop // each) + around)) as frames:
+        pictures = Pictures(str(path), **how).convert(frames)
+        yield from itertools.islice(pictures, first - each * start, None if stop is None else stop - each * start)
 
 
 def count_frames(path: Path) -> int:
@@ -176,19 +178,26 @@ def open_stream(path: Path, hardware: HWAccel | None = None) -> Iterator[tuple[I
     Raises:
         ValueError: The file cannot be opened, or contains no video.
     """
+    if kind := read_again(lambda: other_kind(path), path):
+        raise ValueError(f"{path}: expected a video, but it is {kind}.")
     try:
         container = read_again(lambda: open_media(path, hardware), path)
     except (av.error.FFmpegError, ValueError) as error:
         if isinstance(error, OSError) and not isinstance(error, ValueError):
             raise
-        raise ValueError(
-            f"{path}: expected a video, but it cannot be opened: {error}. "
-            "The file is truncated, damaged or in an unknown format; copy it again."
-        ) from error
+        if path.is_file() and lacks_index(path):
+            cause = "its index is missing. The recording or the copy was not finished; copy it again, or repair it"
+        else:
+            cause = f"{reason(error)}. The file is truncated, damaged or in an unknown format; copy it again"
+        raise ValueError(f"{path}: expected a video, but it cannot be opened: {cause}.") from error
     with container:
-        streams = [s for s in container.streams.video if not s.disposition & _COVERS and s.codec_context is not None]
-        if not streams:
-            raise ValueError(f"{path}: expected a video, got a file without one. Remove it, or name another.")
+        videos = [stream for stream in container.streams.video if not stream.disposition & _COVERS]
+        streams = [stream for stream in videos if stream.codec_context is not None]
+        if videos and not streams:
+            raise ValueError(f"{path}: expected a video that ffmpeg decodes, got an unknown codec. Convert it first.")
+        if not streams or container.format.name == "tty":  # ffmpeg would draw a text file
+            kind = " (it has only sound)" if container.streams.audio else ""
+            raise ValueError(f"{path}: expected a video, got a file without one{kind}. Remove it, or name another.")
         stream = max(streams, key=_rank)
         # hardware has few buffers, and each thread takes one
         stream.codec_context.thread_type = "NONE" if hardware else "AUTO"
@@ -218,16 +227,23 @@ def frames_between(path: Path, start: int, stop: int | None, timeline: Timeline 
     """
     if start and not timeline:
         timeline = _timeline(path)
+    yield from with_hardware(path, start, lambda first, hardware: _between(path, first, stop, timeline, hardware))
+
+
+def with_hardware(
+    path: Path, start: int, take: Callable[[int, HWAccel | None], Iterator[VideoFrame]]
+) -> Generator[VideoFrame]:
+    """Yield the frames that ``take`` returns from a number on: from the hardware decoder, if any, until it fails."""
     if hardware := _hardware_for(path):
         try:
-            for frame in _between(path, start, stop, timeline, hardware):
+            for frame in take(start, hardware):
                 yield frame
                 start += 1
             return
         except (ValueError, RuntimeError, av.error.FFmpegError):  # the CPU will show whether the file is damaged
             _cpu_only.add(path)
             log.warning("%s: the hardware decoder failed at frame %d; decoding on the CPU", path, start)
-    yield from _between(path, start, stop, timeline, None)
+    yield from take(start, None)
 
 
 def _hardware_for(path: Path) -> HWAccel | None:
@@ -257,7 +273,7 @@ def _after_jump(
     first = number = timeline.key_before(start)
     with open_stream(path, hardware) as (container, stream):
         # without an index, seeking ends a little too late
-        earlier = timeline.key_before(start, 2 if container.format.name in _BROADCAST else 0)
+        earlier = timeline.key_before(start, 2 if is_recording(container) else 0)
         container.seek(timeline.times[earlier], stream=stream)
         try:
             for frame in _decoded(path, container, stream):
@@ -270,6 +286,21 @@ def _after_jump(
                 number += 1
         except ValueError:  # decoding from the start will show whether the file is damaged
             return
+
+
+def first_frame(path: Path) -> VideoFrame:
+    """Return the first frame that can be decoded, even if it is damaged.
+
+    Raises:
+        ValueError: The file is not a video, or has no such frame.
+    """
+    with open_stream(path) as (container, stream):
+        stream.codec_context.options, stream.codec_context.thread_type = {}, "NONE"
+        for packet in itertools.chain(packets_of(container, [stream]), [None]):
+            with contextlib.suppress(av.error.FFmpegError, MemoryError):
+                for frame in stream.decode(packet):
+                    return frame
+    raise ValueError(f"{path}: expected a video, but no frame can be decoded. The file is damaged or copy-protected.")
 
 
 def decode(path: Path, hardware: HWAccel | None = None) -> Generator[VideoFrame]:
@@ -289,8 +320,8 @@ def _decoded(path: Path, container: InputContainer, stream: VideoStream) -> Iter
         ValueError: Packets are missing or cannot be decoded, except at the cut ends of a recording.
     """
     number, begun, times = 0, False, list[int | None]()
-    packets, first = container.demux(stream), None
-    recording = container.format.name in _BROADCAST
+    packets, first = _until_flushed(container, stream), None
+    recording = is_recording(container)
     try:
         for packet in packets:
             begun = begun or (packet.is_keyframe and not recording)
@@ -315,9 +346,14 @@ def _decoded(path: Path, container: InputContainer, stream: VideoStream) -> Iter
             raise ValueError(f"{lost} frames cannot be decoded")
     except (av.error.FFmpegError, ValueError) as error:
         raise ValueError(
-            f"{path}: expected a complete video, but after {number} frames: {error}. "
+            f"{path}: expected a complete video, but after {number} frames: {reason(error)}. "
             "The file is truncated or damaged; copy it again."
         ) from error
+
+
+def _until_flushed(container: InputContainer, stream: VideoStream) -> Iterator["Packet[VideoStream]"]:
+    with contextlib.suppress(IndexError):  # see packets_of
+        yield from container.demux(stream)
 
 
 def _decode(packet: "Packet[VideoStream]") -> tuple[list[VideoFrame], bool]:

@@ -1,34 +1,38 @@
 """A video to restore: its properties, and its frames in RGB by number."""
 
+import bisect
 import contextlib
-import functools
+import copy
+import itertools
 import logging
-from collections.abc import Callable, Generator, Iterator, Mapping
-from dataclasses import dataclass
+import math
+from collections.abc import Generator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from fractions import Fraction
 from pathlib import Path
+from typing import Any, Self
 
 import av
 from av import VideoFrame
+from av.audio.stream import AudioStream
+from av.container import InputContainer
 from av.sidedata.sidedata import Type
 from av.stream import Discard, Disposition, Stream
 from av.video.stream import VideoStream
 
+from vsr.media import interlacing
+from vsr.media.clock import LONGEST_GAP, Clock, has_long_gap, steady_times
 from vsr.media.colour import ONE_THREAD, Colour
-from vsr.media.damaged import decode_all, mended_frames
+from vsr.media.containers import unread_files
+from vsr.media.damaged import mended_frames
+from vsr.media.frame_index import Bookmark, FrameIndex, warn_of_damage
 from vsr.media.hdr import HdrLight
-from vsr.media.opening import fraction, readable
-from vsr.media.orientation import turning_filters
-from vsr.media.pictures import Picture
-from vsr.media.reader import check_whole, convert_frames, decode, frames_between, open_stream
-from vsr.media.timeline import (
-    Timeline,
-    in_decoding_order,
-    make_timeline,
-    read_timeline,
-    regular_times,
-    rising_times,
-)
+from vsr.media.interlacing import CYCLE, Treatment
+from vsr.media.opening import fraction, is_recording, open_media, readable
+from vsr.media.pictures import Picture, Shape, deinterlacer
+from vsr.media.reader import check_whole, convert_frames, first_frame, frames_between, open_stream, with_hardware
+from vsr.media.timeline import Timeline, in_decoding_order, read_timeline, regular_times
+from vsr.utils.progress import duration_text
 
 log = logging.getLogger(__name__)
 
@@ -45,6 +49,8 @@ class Track:
         codec: ffmpeg's name; '': unknown.
         metadata: language, title and others.
         disposition: ffmpeg's flags: default, forced ...
+        late: It begins too late for ffmpeg to find it, unless the file is opened with ``late_tracks``.
+        empty: It is announced, but contains no sound.
     """
 
     index: int
@@ -52,6 +58,8 @@ class Track:
     codec: str
     metadata: Mapping[str, str]
     disposition: Disposition
+    late: bool = False
+    empty: bool = False
 
     @classmethod
     def of(cls, stream: Stream) -> "Track":
@@ -61,7 +69,10 @@ class Track:
         else:
             codec = "" if stream.type == "attachment" else getattr(stream, "name", None) or ""
         kind = "cover" if cover else stream.type
-        return cls(stream.index, kind, codec, readable(stream.metadata), stream.disposition)
+        empty = (
+            isinstance(stream, AudioStream) and stream.codec_context is not None and not stream.codec_context.channels
+        )
+        return cls(stream.index, kind, codec, readable(stream.metadata), stream.disposition, empty=empty)
 
     def __str__(self) -> str:
         facts = [self.codec, *(self.metadata.get(key, "") for key in ("language", "title", "filename"))]
@@ -74,16 +85,20 @@ class VideoSource:
     Args:
         path: The video file.
         hdr: bt709: convert HDR and wide gamuts to BT.709. keep: return the stored PQ or HLG values in BT.2020.
+        deinterlace: auto: examine the frames, and choose one of the following. off: keep them as they are. frames: one
+            picture per frame. fields: one per field. film: match the fields, and undo 3:2 pulldown.
 
     Attributes:
         width, height: Of the upright frames, in pixels.
-        frames: The exact number of frames.
+        frames: The exact number of frames that ``read`` returns.
         times: Display time of each frame, ascending, in units of ``time_base``. If a constant frame rate was rounded to
             the file's time units, these are the exact times.
         end: End of the last frame, in the same units.
         time_base: In seconds.
         rate: Average frame rate.
         start: Time of the file's first audio or video data, in seconds.
+        span: The seconds from and up to which the other tracks belong to the frames.
+        clock: Converts the stored times of the other tracks.
         pixel_aspect: Width / height of an upright pixel.
         rotation: Clockwise rotation, in degrees, that makes the stored frames upright.
         colour: The tags of the stored frames.
@@ -91,54 +106,56 @@ class VideoSource:
         light: HDR metadata, if HDR is kept.
         bits: Per stored value.
         interlaced: Whether the stored frames consist of two fields.
+        treatment: What ``read`` does about fields; None: the video is progressive.
+        damaged: Whether damaged frames have been met so far.
         captions: Whether the frames contain closed captions.
         alpha: Whether the first frame has transparent parts, or may have them in WebM. ``read`` ignores them.
         tracks: All other streams.
         chapters, metadata, track_metadata: From PyAV, for the file and for the video stream.
 
     Raises:
-        ValueError: The file is not a video, or damaged; or ``hdr`` is unknown.
+        ValueError: The file is not a video, or damaged; or an option is unknown.
     """
 
     colour: Colour
     time_base: Fraction
+    times: Sequence[int]
+    end: int
+    rate: Fraction
+    span = (-math.inf, math.inf)
+    clock = Clock()
+    treatment: Treatment | None = None
+    damaged = False
 
-    def __init__(self, path: str | Path, *, hdr: str = "bt709") -> None:
-        if hdr not in HDR_MODES:
-            raise ValueError(f"hdr: expected one of {', '.join(HDR_MODES)}, got {hdr!r}.")
+    def __init__(self, path: str | Path, *, hdr: str = "bt709", deinterlace: str = "auto") -> None:
+        check_options(hdr, deinterlace)
         self.path = Path(path)
         check_whole(self.path)
-        with contextlib.closing(decode(self.path)) as frames:
-            first = next(frames)
-        with open_stream(self.path) as (container, stream):
-            self._describe(stream, first)
-            self.start = max(Fraction(container.start_time or 0, av.time_base), Fraction(0))
-            self.tracks = tuple(
-                Track.of(other)
-                for other in container.streams
-                if other.index != stream.index and other.discard != Discard.all  # that would be an MP4's chapter names
+        first = first_frame(self.path)
+        if lost := unread_files(self.path):
+            log.warning(
+                "%s: ffmpeg ignores %d of the files that were appended to it; restore them one by one", path, lost
             )
-            self.chapters = container.chapters()
-            for chapter in self.chapters:
-                chapter["time_base"], chapter["metadata"] = (
-                    fraction(chapter["time_base"]),
-                    readable(chapter["metadata"]),
-                )
-            self.metadata, self.track_metadata = readable(container.metadata), readable(stream.metadata)
-            rate = fraction(stream.average_rate or stream.guessed_rate, 25)
-            end = (stream.start_time or 0) + (stream.duration or 0)
-            timeline = None if in_decoding_order(container, stream) else read_timeline(container, stream)
-        self.hdr = self.colour.hdr if hdr == "keep" else None
-        self.light = HdrLight.of(first) if self.hdr else None
-        self._timeline, times = (timeline, timeline.times) if timeline else self._decoded_times(rate)
-        self.frames = len(times)
-        if exact := regular_times(times, self.time_base, rate):
-            (self.times, self.time_base), self.rate = exact, rate
-            self.end = self.times[-1] + int(1 / rate / self.time_base)
+        with open_stream(self.path) as (container, stream):
+            self._describe(stream, first, hdr)
+            self._describe_file(container)
+            self.rate = fraction(stream.average_rate or stream.guessed_rate, 25)
+            self.end = (stream.start_time or 0) + (stream.duration or 0)
+            marks, recording, unordered = (
+                deinterlacer(stream),
+                is_recording(container),
+                in_decoding_order(container, stream),
+            )
+            timeline = None if unordered else read_timeline(container, stream)
+        self._index: Timeline | FrameIndex
+        if timeline and not (recording and has_long_gap(timeline.times, self.time_base)):
+            self._index, times = timeline, timeline.times
         else:
-            gap = (times[-1] - times[0]) // (len(times) - 1) if len(times) > 1 else round(1 / rate / self.time_base)
-            self.times, self.end = times, end if end > times[-1] else times[-1] + max(gap, 1)
-            self.rate = self.frames / ((self.end - times[0]) * self.time_base)
+            times = self._decoded_times(recording=recording, unordered=unordered)
+        self._bookmark, self._cycles = Bookmark(), list[int]()
+        self._set_times(times)
+        starts = interlacing.sample_starts(self.frames, self._index.key_before)
+        self._treat(interlacing.choose_treatment(deinterlace, first, marks, starts, self._stored), deinterlace)
 
     def read(self, first: int = 0, stop: int | None = None) -> Generator[Picture]:
         """Yield the frames from number ``first`` up to ``stop``, arrays (h, w, 3) in RGB.
@@ -153,64 +170,170 @@ class VideoSource:
             ValueError: The file has changed, or cannot be decoded. Damaged frames raise no error: they are decoded as
                 far as possible, and the first one is logged.
         """
-        stop = self.frames if stop is None else min(stop, self.frames)
-        number = max(0, first)
-        try:
-            for picture in self._convert(number, stop, frames_between):
-                yield picture
-                number += 1
-        except ValueError:
-            if self._timeline is None:
-                raise
-            log.warning(
-                "%s is damaged near frame %d: frames are decoded as far as possible, and a missing one "
-                "repeats the one before it", self.path, number,
-            )  # fmt: skip
-            for picture in self._convert(number, stop, mended_frames):
-                yield picture
-                number += 1
+        number, stop = max(0, first), self.frames if stop is None else min(stop, self.frames)
+        if number < stop:
+            with contextlib.closing((self._film if self._cycles else self._convert)(number, stop)) as pictures:
+                for picture in pictures:
+                    yield picture
+                    number += 1
         if number < stop:
             raise ValueError(
                 f"{self.path}: expected {self.frames} frames, got {number}. The file has changed; start again."
             )
 
-    def _convert(self, first: int, stop: int, take: Callable[..., Generator[VideoFrame]]) -> Iterator[Picture]:
-        """Yield the frames that ``take`` returns for a video, in RGB."""
-        if first < stop:
-            kind = {"pixels": "rgb24" if self.bits <= 8 else "rgb48le", "keep_hdr": self.hdr is not None, "quiet": True}
-            known = functools.partial(take, self.path, timeline=self._timeline)
-            with contextlib.closing(convert_frames(self.path, first, stop, known, **kind)) as pictures:
-                yield from pictures
+    def cut(self, first: int, stop: int) -> "VideoSource":
+        """Return the frames from number ``first`` up to ``stop`` as a video, with their sound, subtitles and chapters.
 
-    def _describe(self, stream: VideoStream, frame: VideoFrame) -> None:
+        Raises:
+            ValueError: There are no such frames.
+        """
+        if not 0 <= first < min(stop, self.frames):
+            raise ValueError(f"{self.path}: expected some of its {self.frames} frames, got {first} up to {stop}.")
+        return _Cut(self, first, min(stop, self.frames))
+
+    def but(self, **properties: Any) -> Self:
+        """Return the same frames with other properties for the output, such as ``pixel_aspect``."""
+        other = copy.copy(self)
+        vars(other).update(properties)
+        return other
+
+    def _film(self, first: int, stop: int) -> Generator[Picture]:
+        """Yield frames like ``read``, from whole cycles of pulldown."""
+        start, end = bisect.bisect_right(self._cycles, first) - 1, bisect.bisect_left(self._cycles, stop)
+        counts = (after - before for before, after in itertools.pairwise(self._cycles[start : end + 1]))
+        with contextlib.closing(self._convert(max(0, CYCLE * start - 1), CYCLE * end)) as pictures:
+            film = interlacing.without_repeats(pictures, counts, next(pictures, None) if start else None)
+            yield from itertools.islice(film, first - self._cycles[start], stop - self._cycles[start])
+
+    def _convert(self, first: int, stop: int) -> Generator[Picture]:
+        return convert_frames(self.path, first, stop, self._continued, **self._how)
+
+    def _continued(self, start: int, stop: int | None) -> Generator[VideoFrame]:
+        return self._bookmark.frames(self._stored, self._index.key_before(start), start, stop)
+
+    def _stored(self, start: int, stop: int | None) -> Generator[VideoFrame]:
+        """Yield the frames as the decoder returns them, with a substitute for each that is lost."""
+        index = self._index
+        if isinstance(index, FrameIndex):
+            yield from with_hardware(self.path, start, lambda first, hardware: index.frames(first, stop, hardware))
+            return
+        try:
+            for frame in frames_between(self.path, start, stop, index):
+                yield frame
+                start += 1
+        except ValueError:
+            if not self.damaged:
+                warn_of_damage(self.path, start)
+            self.damaged = True
+            yield from mended_frames(self.path, start, stop, index)
+
+    def _describe(self, stream: VideoStream, frame: VideoFrame, hdr: str) -> None:
         """Read the properties of the stream and its first frame."""
         self.index, self.time_base = stream.index, fraction(stream.time_base, Fraction(1, av.time_base))
         self.codec, self.pixel_format = stream.codec_context.codec.canonical_name, frame.format.name
         self.bits = max(part.bits for part in frame.format.components)
         self.colour, self.interlaced = Colour.of(frame), bool(frame.interlaced_frame)
+        self.hdr = self.colour.hdr if hdr == "keep" else None
+        self.light = HdrLight.of(frame) if self.hdr else None
         with_alpha = any(part.is_alpha for part in frame.format.components)
         self.alpha = with_alpha and bool(frame.to_ndarray(format="rgba", threads=ONE_THREAD)[..., 3].min() < 255)
         # VP8 and VP9 store it beside the frames, where ffmpeg's decoders ignore it
         self.alpha |= any(key.lower() == "alpha_mode" and value == "1" for key, value in stream.metadata.items())
         self.captions = Type.A53_CC in frame.side_data
-        self.rotation = -frame.rotation % 360
-        turned = any(name == "transpose" for name, _ in turning_filters(frame))
+        self.rotation, self.track_metadata = -frame.rotation % 360, readable(stream.metadata)
+        shape = Shape.of(frame)
+        turned = any(name == "transpose" for name, _ in shape.turn)
         self.width, self.height = (frame.height, frame.width) if turned else (frame.width, frame.height)
         aspect = fraction(stream.sample_aspect_ratio, 1)
         self.pixel_aspect = 1 / aspect if turned else aspect
+        pixels = "rgb24" if self.bits <= 8 else "rgb48le"
+        self._how: dict[str, Any] = {"pixels": pixels, "keep_hdr": self.hdr is not None, "quiet": True, "shape": shape}
 
-    def _decoded_times(self, rate: Fraction) -> tuple[Timeline | None, tuple[int, ...]]:
-        """Decode all frames; return their times, and a timeline if these are sufficient for finding frames."""
+    def _describe_file(self, container: InputContainer) -> None:
+        """Read the other tracks, the chapters and the metadata."""
+        self.start = max(Fraction(container.start_time or 0, av.time_base), Fraction(0))
+        # an MP4's chapter names are a discarded stream
+        tracks = {stream.index: Track.of(stream) for stream in container.streams if stream.discard != Discard.all}
+        if container.format.name in ("mpeg", "mpegts"):
+            with open_media(self.path, late_tracks=True) as searched:
+                for track in map(Track.of, searched.streams):
+                    if track.index not in tracks or tracks[track.index].empty:
+                        tracks[track.index] = replace(track, late=True)
+        self.tracks = tuple(track for track in tracks.values() if track.index != self.index)
+        self.chapters, self.metadata = container.chapters(), readable(container.metadata)
+        for chapter in self.chapters:
+            chapter["time_base"], chapter["metadata"] = fraction(chapter["time_base"]), readable(chapter["metadata"])
+
+    def _decoded_times(self, *, recording: bool, unordered: bool) -> tuple[int, ...]:
+        """Decode all frames to index them; return their times without jumps."""
         log.info("%s: counting the frames by decoding them", self.path)
-        try:
-            shown = [_times_of(frame) for frame in decode(self.path)]
-        except ValueError:  # read() will report the damage
-            shown = [_times_of(frame) for frame in decode_all(self.path)]
-        timeline = make_timeline([time for time, _, _ in shown], {time for time, _, key in shown if key})
-        if timeline:
-            return timeline, tuple(sorted(timeline.times))
-        return None, rising_times([time for _, time, _ in shown], 1 / rate / self.time_base)
+        index = self._index = FrameIndex(self.path)
+        stored = sorted(index.times, key=lambda time: math.inf if time is None else time) if unordered else index.times
+        step, self.damaged = 1 / self.rate / self.time_base, index.damaged
+        times, self.clock = steady_times(stored, index.packets, index.heard, step, self.time_base, recording=recording)
+        if self.clock.jumps or self.end <= times[-1]:
+            self.end = times[-1] + index.length
+        if jumps := self.clock.jumps:
+            if not 0 <= self.clock.times[0] - self.start < LONGEST_GAP:  # the sound begins after a jump
+                self.start = times[0] * self.time_base
+            self.span = float(self.start) - 0.1, math.inf
+            when = "once, after" if len(jumps) == 1 else f"{len(jumps)} times, first after"
+            log.info(
+                "%s: the stored times jump %s %s; pictures and sound continue without a break",
+                self.path, when, duration_text(jumps[0] - self.start),
+            )  # fmt: skip
+        return times
+
+    def _set_times(self, times: Sequence[int]) -> None:
+        """Set the times of the frames, and correct ``rate``, ``end`` and ``time_base``, which are estimates before."""
+        self.frames = len(times)
+        if exact := regular_times(times, self.time_base, self.rate):
+            self.times, self.time_base = exact
+            self.end = self.times[-1] + int(1 / self.rate / self.time_base)
+        else:
+            gap = (times[-1] - times[0]) // (len(times) - 1)
+            self.times, self.end = tuple(times), self.end if self.end > times[-1] else times[-1] + max(gap, 1)
+            self.rate = self.frames / ((self.end - times[0]) * self.time_base)
+
+    def _treat(self, treatment: Treatment, mode: str) -> None:
+        """Apply a treatment of fields to the times and to ``read``."""
+        self._how |= {"deinterlace": treatment.deinterlace, "match": treatment.match}
+        if treatment.note:
+            self.treatment = treatment
+            log.info("%s: %s", self.path, treatment.note)
+        if treatment.doubled:
+            pairs = itertools.pairwise([*self.times, self.end])
+            times = [half for time, later in pairs for half in (2 * time, time + later)]
+            self.time_base, self.rate, self.end = self.time_base / 2, 2 * self.rate, 2 * self.end
+            self._set_times(times)
+            return
+        if mode in ("auto", "film") and (even := interlacing.even_film_times(self.times, self.time_base)):
+            log.info("%s: found film that is marked for 3:2 pulldown; its frames are spaced evenly", self.path)
+            self.rate = Fraction(24000, 1001)
+            self._set_times(even)
+        if treatment.pulldown:
+            times, self.end, self._cycles = interlacing.film_times(self.times, self.end, self.time_base)
+            self.time_base, self.rate = self.time_base / 4, self.rate * (4 if len(times) < self.frames else 5) / 5
+            self._set_times(times)
 
 
-def _times_of(frame: VideoFrame) -> tuple[int | None, int | None, bool]:
-    return frame.pts, frame.best_effort_timestamp, frame.key_frame
+class _Cut(VideoSource):
+    """Some consecutive frames of a video."""
+
+    def __init__(self, whole: VideoSource, first: int, stop: int) -> None:
+        vars(self).update(vars(whole))
+        self._whole, self._first = whole, first
+        self.frames, self.times = stop - first, whole.times[first:stop]
+        self.start, self.end = self.times[0] * self.time_base, whole.times[stop] if stop < whole.frames else whole.end
+        self.span = float(self.start), float(self.end * self.time_base)
+
+    def read(self, first: int = 0, stop: int | None = None) -> Generator[Picture]:
+        stop = self.frames if stop is None else min(stop, self.frames)
+        return self._whole.read(self._first + max(0, first), self._first + stop)
+
+
+def check_options(hdr: str, deinterlace: str) -> None:
+    """Raise ValueError if an option of ``VideoSource`` is unknown."""
+    for name, value, known in (("hdr", hdr, HDR_MODES), ("deinterlace", deinterlace, interlacing.DEINTERLACE_MODES)):
+        if value not in known:
+            raise ValueError(f"{name}: expected one of {', '.join(known)}, got {value!r}.")

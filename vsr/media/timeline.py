@@ -2,12 +2,15 @@
 
 import bisect
 import functools
+import math
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 
 from av.container import InputContainer
 from av.video.stream import VideoStream
+
+from vsr.media.opening import fraction, is_recording, packets_of
 
 # Each packet of these codecs contains one frame. In others some are hidden (VP8), empty or half a frame (MPEG-4).
 _ONE_TO_ONE = {
@@ -60,11 +63,17 @@ def read_timeline(container: InputContainer, stream: VideoStream) -> Timeline | 
     if not one_to_one(stream):
         return None
     times, keys = [], []
-    for packet in container.demux(stream):
-        if not packet.size or packet.is_discard:  # dropped frames, and those removed by an edit list
+    recording, latest, decoded = is_recording(container), -math.inf, -math.inf
+    for packet in packets_of(container, [stream]):
+        if packet.is_discard:  # removed by an edit list
             continue
-        if packet.pts is None:
+        if packet.pts is None or (packet.is_keyframe and packet.pts < latest):  # the times start again
             return None
+        if recording and packet.dts is not None:
+            if packet.dts < decoded or (packet.pts - packet.dts) * fraction(packet.time_base) > 1:
+                return None
+            decoded = packet.dts
+        latest = max(latest, packet.pts)
         times.append(packet.pts)
         if packet.is_keyframe:
             keys.append(packet.pts)
@@ -89,18 +98,6 @@ def make_timeline(times: Sequence[int | None], keys: Collection[int | None]) -> 
 def in_decoding_order(container: InputContainer, stream: VideoStream) -> bool:
     """Return whether the packets may lack display times: AVI files only store the order of decoding."""
     return container.format.name == "avi" and bool(stream.codec_context.has_b_frames)
-
-
-def rising_times(times: Sequence[int | None], step: Fraction) -> tuple[int, ...]:
-    """Return strictly ascending times: a missing or too early one becomes the previous time plus ``step``."""
-    result: list[int] = []
-    for time in times:
-        last = result[-1] if result else None
-        if last is None:
-            result.append(time or 0)
-        else:
-            result.append(time if time is not None and time > last else last + max(1, round(step)))
-    return tuple(result)
 
 
 def regular_times(times: Sequence[int], unit: Fraction, rate: Fraction) -> tuple[tuple[int, ...], Fraction] | None:

@@ -1,8 +1,13 @@
 """Join encoded segments into the restored video, without encoding again."""
 
 import bisect
+import errno
+import heapq
 import itertools
+import logging
+import math
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
 from fractions import Fraction
 from pathlib import Path
 from typing import TYPE_CHECKING, cast
@@ -11,17 +16,23 @@ from av.container import OutputContainer
 from av.video.stream import VideoStream
 
 from vsr.media.encoding.cropping import cropped_template
+from vsr.media.encoding.display_size import ROOM, store_display_size
 from vsr.media.encoding.plan import Plan
-from vsr.media.encoding.segments import appearing
-from vsr.media.encoding.tracks import AnyPacket, kept_metadata, opened_tracks
-from vsr.media.opening import create_media, fraction, open_media
+from vsr.media.encoding.tracks import AnyPacket, Transfer, converted, kept_metadata, opened_tracks, time_of
+from vsr.media.opening import create_media, fraction, open_media, reason
+from vsr.media.source import VideoSource
+from vsr.utils.files import replacing
 
 if TYPE_CHECKING:
     from av.container.core import Chapter  # only exists in the type stubs
 
+log = logging.getLogger(__name__)
+
 
 def join(plan: Plan, segments: Sequence[str | Path], *, record: Callable[[int], object] | None = None) -> None:
     """Join segments into the planned file, with the tracks, chapters and metadata of the source.
+
+    Whatever of these cannot be written is converted or dropped, with a warning.
 
     Args:
         segments: In order; together they contain each frame of the source once.
@@ -32,45 +43,107 @@ def join(plan: Plan, segments: Sequence[str | Path], *, record: Callable[[int], 
         OSError: The disk is full.
     """
     paths = [Path(segment) for segment in segments]
-    with appearing(plan.target, size=sum(path.stat().st_size for path in paths)) as temporary:
-        count = assemble(plan, paths, temporary)
+    with replacing(plan.target, size=sum(path.stat().st_size for path in paths)) as temporary:
+        count, notes = _assemble_what_works(plan, paths, temporary)
         if count != plan.source.frames:
             raise ValueError(
                 f"{plan.target}: expected segments with {plan.source.frames} frames, got {count}. Write the others."
             )
+        for note in notes:
+            log.warning("%s: %s", plan.target, note)
         if record:
             record(temporary.stat().st_size)
 
 
-def assemble(plan: Plan, segments: Sequence[Path], path: Path, *, tried: int | None = None) -> int:
+def _assemble_what_works(plan: Plan, segments: Sequence[Path], path: Path) -> tuple[int, list[str]]:
+    """Write a file like ``assemble``, without the parts that fail; return the number of frames, and notes."""
+    notes = list[str]()
+
+    def attempt(plan: Plan, segments: Sequence[Path]) -> int | str:
+        """Return the number of frames, or the reason of the failure."""
+        notes.clear()
+        try:
+            return assemble(plan, segments, path, notes=notes)
+        except Exception as error:  # whatever is wrong with a track, it must not cost the restored frames
+            if isinstance(error, OSError) and error.errno != errno.EPERM:  # ffmpeg's -1 reads as EPERM
+                raise
+            return reason(error)
+
+    if isinstance(outcome := attempt(plan, segments), int):
+        return outcome, notes
+    bare, changes = replace(plan, transfers=()), []
+    if isinstance(cause := attempt(bare, segments[:1]), str):
+        bare = replace(bare, source=plan.source.but(chapters=[], metadata={}, track_metadata={}))
+        changes.append(f"chapters and metadata are dropped, because they cannot be written: {cause}")
+    kept = list[Transfer]()
+    for transfer in plan.transfers:
+        if isinstance(cause := attempt(replace(bare, transfers=(transfer,)), segments[:1]), int):
+            kept.append(transfer)
+            continue
+        other = converted(transfer, plan.container)
+        if works := other != transfer and isinstance(attempt(replace(bare, transfers=(other,)), segments[:1]), int):
+            kept.append(other)
+        done = f"converted to {other.encoder.removeprefix('lib')}" if works else "dropped"
+        changes.append(f"{transfer.track} is {done}, because it cannot be written as planned: {cause}")
+    if isinstance(outcome := attempt(replace(bare, transfers=tuple(kept)), segments), int):
+        return outcome, [*changes, *notes]
+    return assemble(bare, segments, path), [
+        *changes,
+        f"all other tracks are dropped, because they cannot be written: {outcome}",
+    ]
+
+
+def assemble(
+    plan: Plan, segments: Sequence[Path], path: Path, *, tried: int | None = None, notes: list[str] | None = None
+) -> int:
     """Write segments and the other tracks to a file; return the number of frames.
 
     Args:
-        tried: Only write this many packets of the other tracks, as a test; None: all.
+        tried, notes: See ``opened_tracks``.
     """
     source, metadata, count = plan.source, kept_metadata(plan.source.metadata), 0
-    options = {}
+    options, notes = {}, [] if notes is None else notes
     if plan.container in ("mp4", "mov"):
         phone = any(key.startswith("com.") for key in metadata)  # location and camera, which need their own key format
         options["movflags"] = "+faststart" + ("+use_metadata_tags" if phone else "")
-    with (
-        create_media(path, plan.container, options) as out,
-        open_media(segments[0]) as head,
-    ):
+    shaped = source.pixel_aspect != 1 and plan.container in ("matroska", "webm")
+    with create_media(path, plan.container, options) as out, open_media(segments[0]) as head:
         stream = _picture_stream(out, head.streams.video[0], plan)
-        with opened_tracks(source.path, plan.transfers, out, source.start) as others:
+        if shaped:
+            stream.metadata["title"] = stream.metadata.get("title", "") + ROOM
+        with opened_tracks(source, plan.transfers, out, notes, tried) as others:
             out.metadata.update(metadata)
-            out.set_chapters([_moved(chapter, source.start) for chapter in source.chapters])
-            for packet in _by_time(_pictures(plan, segments, stream), itertools.islice(others, tried)):
+            out.set_chapters(_chapters(source, notes))
+            for packet in heapq.merge(others, _pictures(plan, segments, stream), key=time_of):
                 count += packet.stream_index == stream.index
                 out.mux(packet)
+    if shaped:
+        store_display_size(path, (plan.width, plan.height), source.pixel_aspect, webm=plan.container == "webm")
     return count
 
 
-def _moved(chapter: "Chapter", start: Fraction) -> "Chapter":
-    """Return a chapter shifted for a file whose time 0 is at ``start`` seconds."""
-    shift = round(start / (chapter["time_base"] or 1))
-    return {**chapter, "start": max(0, chapter["start"] - shift), "end": chapter["end"] - shift}
+def _chapters(source: VideoSource, notes: list[str]) -> list["Chapter"]:
+    """Return the chapters within a video, in its times, in order and without overlap."""
+    length, found = round((source.end * source.time_base - source.start) * 1000), dict[int, "Chapter"]()
+    for chapter in source.chapters:
+        start, end = (
+            round((chapter[key] * fraction(chapter["time_base"]) - source.start) * 1000) for key in ("start", "end")
+        )
+        if start >= length:
+            if source.span[1] == math.inf:  # otherwise it is only outside the part that was asked for
+                notes.append(
+                    f"the chapter '{chapter['metadata'].get('title', '')}' is dropped: it begins after the end"
+                )
+        elif start >= 0 or end > 0:
+            if max(0, start) in found:
+                notes.append(f"the chapter '{chapter['metadata'].get('title', '')}' is dropped: it begins with another")
+            times = {"start": max(0, start), "end": end if end > start else length, "time_base": Fraction(1, 1000)}
+            found.setdefault(max(0, start), cast("Chapter", {**chapter, **times}))
+    starts = [*sorted(found), length]
+    return [
+        {**found[start], "id": number, "end": min(found[start]["end"], later)}
+        for number, (start, later) in enumerate(itertools.pairwise(starts), 1)
+    ]
 
 
 def _picture_stream(out: OutputContainer, old: VideoStream, plan: Plan) -> VideoStream:
@@ -126,20 +199,3 @@ def _nearest(times: Sequence[int], time: Fraction) -> int:
     return min(
         (number - 1, number), key=lambda near: abs(times[near] - time) if 0 <= near < len(times) else float("inf")
     )
-
-
-def _by_time(pictures: Iterator[AnyPacket], others: Iterator[AnyPacket]) -> Iterator[AnyPacket]:
-    """Merge the packets of two iterators by time, as players expect."""
-    other = next(others, None)
-    for picture in pictures:
-        while other is not None and _time(other) <= _time(picture):
-            yield other
-            other = next(others, None)
-        yield picture
-    if other is not None:
-        yield other
-        yield from others
-
-
-def _time(packet: AnyPacket) -> Fraction:
-    return (packet.dts if packet.dts is not None else packet.pts or 0) * fraction(packet.time_base)

@@ -20,6 +20,7 @@ from vsr.media.source import VideoSource
 _LIMITED, _FULL = 1, 2  # range
 _BT709, _PAL, _NTSC = 1, 5, 6  # primaries
 _PAL_HEIGHTS = (288, 576)
+_MOST_BLOCKS, _BLOCK_RATE = 36864, 2073600  # in a frame, and per second
 
 
 @dataclass(frozen=True)
@@ -61,6 +62,8 @@ class Plan:
     def unit(self) -> int:
         """The largest time step, in units of the source, that divides the duration of every frame."""
         times = self.source.times
+        if isinstance(times, range):  # of a pipe, without an end
+            return times.step
         return math.gcd(*(later - time for time, later in itertools.pairwise(times))) or self.source.end - times[0]
 
     def decoding_time(self, count: int, first: int = 0) -> int:
@@ -78,7 +81,8 @@ class Plan:
         """A hash of everything that affects the segments: segments of equal plans can be joined."""
         source = (self.source.times, self.source.pixel_aspect, self.source.light)
         facts = (self.encoding, self.container, self.width, self.height, self.colour, source, av.__version__)
-        return hashlib.sha256(repr(facts).encode()).hexdigest()[:16]
+        fields = repr(self.source.treatment) if self.source.treatment else ""
+        return hashlib.sha256(f"{facts!r}{fields}".encode()).hexdigest()[:16]
 
 
 def draft_plan(
@@ -96,7 +100,7 @@ def draft_plan(
     Raises:
         ValueError: The options conflict with each other or with the source.
     """
-    if target.exists() and target.samefile(source.path):
+    if target.exists() and source.path.exists() and target.samefile(source.path):
         raise ValueError(f"{target}: expected another file than the input. Choose another name.")
     container = container_of(target)
     encoding = choose_encoding(
@@ -118,7 +122,20 @@ def draft_plan(
         notes += (f"{wide} is converted to BT.709",)
     if source.light and encoding.encoder not in LIGHT_OPTIONS:
         notes += (f"the HDR metadata (mastering display, light levels) is dropped: {encoding.codec} has none",)
+    if encoding.codec == "h264" and _beyond_level(*size, source.rate):
+        notes += (
+            f"{size[0]}x{size[1]} at {float(source.rate):.4g} fps is beyond H.264 level 5.2, where most phones, "
+            "televisions and hardware decoders stop. Use --codec hevc or av1, or a smaller size (--height, --outscale)",
+        )
     return Plan(source, target, container, encoding, *size, _colour(source, size, encoding), transfers, notes)
+
+
+def _beyond_level(width: int, height: int, rate: Fraction) -> bool:
+    """Return whether frames exceed H.264 level 5.2 (table A-1 of the standard), counted in blocks of 16x16 pixels."""
+    across, down = -(-width // 16), -(-height // 16)
+    return (
+        across * down > _MOST_BLOCKS or max(across, down) ** 2 > 8 * _MOST_BLOCKS or across * down * rate > _BLOCK_RATE
+    )
 
 
 def _colour(source: VideoSource, size: tuple[int, int], encoding: Encoding) -> Colour:

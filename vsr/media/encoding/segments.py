@@ -1,10 +1,6 @@
 """Write segments of a restored video, each of which is a valid video file."""
 
-import contextlib
-import errno
-import logging
 import os
-import shutil
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any, cast
@@ -20,11 +16,8 @@ from vsr.media.encoding.plan import Plan
 from vsr.media.hdr import LIGHT_OPTIONS
 from vsr.media.opening import create_media
 from vsr.media.pictures import Picture
-from vsr.utils.files import temporary_beside
+from vsr.utils.files import replacing
 from vsr.utils.priority import kept_priority
-from vsr.utils.progress import size_text
-
-log = logging.getLogger(__name__)
 
 # Rounded to the nearest value, with interpolated chroma.
 _EXACT = Interpolation.BICUBIC | Interpolation.ACCURATE_RND | Interpolation.FULL_CHR_H_INT
@@ -47,7 +40,7 @@ def write_segment(plan: Plan, frames: Iterable[Picture], first: int, path: str |
         OSError: The disk is full.
     """
     count = 0
-    with appearing(Path(path)) as temporary, create_media(temporary, plan.container) as out:
+    with replacing(Path(path)) as temporary, create_media(temporary, plan.container) as out:
         stream = _add_encoder(plan, out, threads)
         for packet in _encoded(plan, stream, frames, first):
             # x265 writes random decoding times for less than three frames
@@ -57,24 +50,12 @@ def write_segment(plan: Plan, frames: Iterable[Picture], first: int, path: str |
             count += 1
         if not count:
             raise ValueError(f"{path}: expected frames from number {first}, got none.")
-    if first == 0:
-        _check_space(plan, Path(path), count)
     return count
-
-
-def _check_space(plan: Plan, path: Path, count: int) -> None:
-    """Warn if the disk is too small for all segments and the joined file, estimated from the first ``count`` frames."""
-    size, free = path.stat().st_size, shutil.disk_usage(path.parent).free
-    needed = 2 * size * plan.source.frames // count - size
-    if needed > free:
-        log.warning(
-            "%s: needs about %s more disk space, but only %s are free", plan.target, size_text(needed), size_text(free)
-        )
 
 
 def _encoded(plan: Plan, stream: VideoStream, frames: Iterable[Picture], first: int) -> Iterator["Packet[VideoStream]"]:
     """Yield one packet for each frame, in decoding order."""
-    times, convert = plan.source.times, _Converter(plan)
+    times, convert = plan.source.times, Converter(plan)
     for number, picture in enumerate(frames, first):
         if number >= len(times):
             raise ValueError(
@@ -84,41 +65,6 @@ def _encoded(plan: Plan, stream: VideoStream, frames: Iterable[Picture], first: 
         frame.pts, frame.time_base = (times[number] - times[first]) // plan.unit, plan.source.time_base * plan.unit
         yield from stream.encode(frame)
     yield from stream.encode(None)
-
-
-@contextlib.contextmanager
-def appearing(path: Path, *, size: int = 0) -> Iterator[Path]:
-    """Yield a temporary name for a file, which is renamed to ``path`` if the block succeeds, and removed otherwise.
-
-    Args:
-        size: Expected size in bytes, if known.
-
-    Raises:
-        OSError: The disk is full, or has less free space than ``size``.
-    """
-    temporary = temporary_beside(path)
-    try:
-        if shutil.disk_usage(path.parent).free < size:
-            raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
-        yield temporary
-        with temporary.open("rb+") as file:
-            os.fsync(file.fileno())
-        os.replace(temporary, path)
-    except OSError as error:
-        if error.errno not in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG):
-            raise
-        needed, free = (
-            f"{size_text(size)} are needed and " if size else "",
-            size_text(shutil.disk_usage(path.parent).free),
-        )
-        raise OSError(
-            error.errno,
-            f"{path}: no space left on the disk: {needed}{free} are free. The earlier segments are complete: free "
-            "some space and run the same command again",
-        ) from error
-    finally:
-        with contextlib.suppress(OSError):
-            temporary.unlink()
 
 
 def _add_encoder(plan: Plan, out: OutputContainer, threads: int) -> VideoStream:
@@ -143,7 +89,7 @@ def _add_encoder(plan: Plan, out: OutputContainer, threads: int) -> VideoStream:
     return stream
 
 
-class _Converter:
+class Converter:
     """Converts RGB arrays to frames for the encoder, with the matrix of the plan."""
 
     def __init__(self, plan: Plan) -> None:

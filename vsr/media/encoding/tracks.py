@@ -1,25 +1,22 @@
 """Transfer audio, subtitles, covers and attachments to another file: copy, convert, or drop them with a note."""
 
 import contextlib
-import logging
-from collections.abc import Callable, Iterator, Mapping, Sequence
+import heapq
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
-from pathlib import Path
-from typing import Any, TypeAlias, cast
+from typing import TypeAlias, cast
 
-import av
-import av.error
 from av import Packet
 from av.audio.stream import AudioStream
 from av.container import InputContainer, OutputContainer
 from av.stream import Discard, Stream
 from av.subtitles.stream import SubtitleStream
 
-from vsr.media.opening import PYAV_18, fraction, open_media
-from vsr.media.source import Track
-
-log = logging.getLogger(__name__)
+from vsr.media.encoding.sound import Sound
+from vsr.media.encoding.subtitles import Subtitles
+from vsr.media.opening import fraction, open_media, packets_of
+from vsr.media.source import Track, VideoSource
 
 AnyPacket: TypeAlias = "Packet[Stream]"
 
@@ -41,8 +38,6 @@ _SUBTITLES = {
     "webm": ({"webvtt"}, "webvtt"),
 }
 _COVERS = {"mjpeg": ("cover.jpg", "image/jpeg"), "png": ("cover.png", "image/png")}
-_BITS_A_CHANNEL = {"aac": 128_000, "libopus": 96_000}  # per second
-_LAYOUTS = ("mono", "stereo", "2.1", "4.0", "5.0", "5.1", "6.1", "7.1")  # by the number of channels
 _QUICKTIME_LANGUAGES = {"deu": "ger", "nld": "dut", "swe": "sve", "ell": "gre", "isl": "ice", "zho": "chi"}
 _STALE = {"duration", "encoder", "software", "bps", "number_of_frames", "number_of_bytes", "major_brand",
           "minor_version", "compatible_brands", "vendor_id"}  # fmt: skip
@@ -78,11 +73,15 @@ def plan_tracks(tracks: Sequence[Track], container: str) -> tuple[tuple[Transfer
 
 def _way(track: Track, container: str) -> tuple[str, str]:
     """Return the encoder for a track ('': copy it), and the reason why the container cannot hold it ('': it can)."""
+    if track.empty:
+        return "", "it contains no sound"
     if track.kind == "audio":
         known, encoder = _SOUND[container]
     elif track.kind == "subtitle":
         known, encoder = _SUBTITLES[container]
         if track.codec in _IMAGES - known:
+            if track.codec not in _SUBTITLES["matroska"][0]:
+                return "", f"{container} files do not support this kind of subtitles"
             return "", f"{container} files do not support picture subtitles; .mkv does"
     elif track.kind == "cover":
         fits = container in ("mp4", "matroska") and track.codec in _COVERS
@@ -107,127 +106,106 @@ def kept_metadata(metadata: Mapping[str, str]) -> dict[str, str]:
     }
 
 
+def converted(transfer: Transfer, container: str) -> Transfer:
+    """Return a transfer that converts its track, if the track is sound or text."""
+    kind, codec = transfer.track.kind, transfer.track.codec
+    encoders = _SOUND if kind == "audio" else _SUBTITLES if kind == "subtitle" and codec not in _IMAGES else None
+    return Transfer(transfer.track, encoders[container][1]) if encoders else transfer
+
+
 @contextlib.contextmanager
 def opened_tracks(
-    source: Path, transfers: Sequence[Transfer], out: OutputContainer, start: Fraction
+    source: VideoSource, transfers: Sequence[Transfer], out: OutputContainer, notes: list[str], tried: int | None = None
 ) -> Iterator[Iterator[AnyPacket]]:
-    """Add tracks to a file without a header yet, and return their packets in the source's order.
+    """Add tracks to a file without a header yet, and return their packets by time.
 
     Args:
-        source: The file with the tracks.
-        start: Time of the source, in seconds, that becomes time 0.
+        notes: Gets a line for each thing that is repaired, converted or dropped beyond the plan.
+        tried: Only read about this many packets of sound, as a test; None: all.
     """
     if not transfers:  # the source may be a folder of frames, which cannot be opened
         yield iter(())
         return
-    with open_media(source) as container:
-        ways = {transfer.track.index: _open(container, transfer, out) for transfer in transfers}
-        yield _packets(container, {index: way for index, way in ways.items() if way}, start)
+    with contextlib.ExitStack() as stack:
+
+        def opened(*tracks: Track) -> InputContainer:
+            return stack.enter_context(open_media(source.path, late_tracks=any(track.late for track in tracks)))
+
+        container, packets = opened(*(transfer.track for transfer in transfers)), list[Iterable[AnyPacket]]()
+        heard = _heard(source, container, [transfer.track for transfer in transfers], tried)
+        for transfer in transfers:
+            track, way = transfer.track, heard.get(transfer.track.index)
+            new: Stream | None
+            if isinstance(way, Sound):
+                new, again = way.add(out, transfer.encoder, _SOUND[out.format.name][1]), opened(track)
+                stream = cast(AudioStream, again.streams[track.index])
+                packets.append(way.packets(stream, _only(again, [stream])))
+            elif way:
+                new = way.add(out, transfer.encoder)
+                packets.append(way.packets())
+            else:
+                new = _add_attached(opened(track), track, out, packets)
+            notes += way.notes if way else []
+            if new is not None:
+                _label(new, track, out.format.name)
+        yield heapq.merge(*packets, key=time_of)
 
 
-_Way = Callable[[AnyPacket], list[AnyPacket]]
+def _heard(
+    source: VideoSource, container: InputContainer, tracks: Sequence[Track], tried: int | None
+) -> dict[int, Sound | Subtitles]:
+    """Read the sound and the subtitles once; return them by the index of their stream."""
+    ways = dict[int, Sound | Subtitles]()
+    for track in tracks:
+        stream = container.streams[track.index]
+        if track.kind == "audio":
+            ways[track.index] = Sound(source, track, cast(AudioStream, stream))
+        elif track.kind == "subtitle":
+            ways[track.index] = Subtitles(source, track, cast(SubtitleStream, stream))
+    indices, frames = [*ways, *([source.index] if source.clock.jumps else [])], 0
+    for packet in _only(container, [container.streams[index] for index in indices]) if ways else ():
+        if (way := ways.get(packet.stream.index)) is None:
+            frames += 1
+            continue
+        way.hear(packet, frames)
+        if tried is not None and isinstance(way, Sound) and way.heard >= tried:
+            break
+    return ways
 
 
-def _open(container: InputContainer, transfer: Transfer, out: OutputContainer) -> _Way | None:
-    """Add a track to a file; return a function that converts its packets, or None if the header is sufficient."""
-    track, old = transfer.track, container.streams[transfer.track.index]
-    if track.kind == "cover" and out.format.name == "matroska":
-        picture = next(packet for packet in container.demux(old) if packet.size)
-        out.add_attachment(*_COVERS[track.codec], bytes(picture))
-        container.seek(0)
-        return None
-    way: _Way
-    if not transfer.encoder:
-        new: Stream = out.add_stream_from_template(old, opaque=True)
-        way = _as_it_is if out.format.name in ("mp4", "mov") else _without_hidden
-        if track.kind == "audio" and way is _without_hidden and "mp4" in container.format.name and not PYAV_18:
-            # ffmpeg 9 counts the hidden samples as padding, which players would skip although they are gone
-            context = cast(Any, new.codec_context)
-            context.initial_padding = int.from_bytes(context.extradata[10:12], "little") if track.codec == "opus" else 0
-    elif track.kind == "audio":
-        new, way = _sound(cast(AudioStream, old), transfer.encoder, out)
-    else:
-        new, way = _text(cast(SubtitleStream, old), transfer.encoder, out)
-    new.metadata.clear()  # a template's metadata is copied as it is
-    new.metadata.update(kept_metadata(track.metadata))
-    if out.format.name == "mov" and (language := new.metadata.get("language")) in _QUICKTIME_LANGUAGES:
-        new.metadata["language"] = _QUICKTIME_LANGUAGES[language]
-    new.disposition = track.disposition
-    if track.kind == "attachment":
-        return None
-
-    def forward(packet: AnyPacket) -> list[AnyPacket]:
-        packets = way(packet)
-        for other in packets:
-            other.stream = new
-        return packets
-
-    return forward
-
-
-def _as_it_is(packet: AnyPacket) -> list[AnyPacket]:
-    return [packet] if packet.size else []
-
-
-def _without_hidden(packet: AnyPacket) -> list[AnyPacket]:
-    """Return a packet, unless an edit list removes it: only MP4 supports these; other files would play it."""
-    return [packet] if packet.size and not packet.is_discard else []
-
-
-def _sound(old: AudioStream, encoder: str, out: OutputContainer) -> tuple[AudioStream, _Way]:
-    decoder = old.codec_context
-    new = cast(AudioStream, out.add_stream(encoder, rate=48000 if encoder == "libopus" else decoder.sample_rate))
-    if decoder.layout.name.endswith("channels"):  # PCM without a channel layout
-        decoder.layout = _LAYOUTS[decoder.channels - 1]
-    new.codec_context.layout = decoder.layout.name
-    new.codec_context.bit_rate = _BITS_A_CHANNEL.get(encoder, 0) * decoder.channels
-
-    def convert(packet: AnyPacket) -> list[AnyPacket]:
-        try:
-            frames = old.decode(packet if packet.size else None)
-        except av.error.FFmpegError as error:
-            log.warning("A damaged part of the audio, at %.1f s, is dropped: %s", _seconds(packet), error)
-            return []
-        return [other for frame in (*frames, *(() if packet.size else (None,))) for other in new.encode(frame)]
-
-    return new, convert
-
-
-def _text(old: SubtitleStream, encoder: str, out: OutputContainer) -> tuple[SubtitleStream, _Way]:
-    new = cast(SubtitleStream, out.add_stream(encoder))
-    old.codec_context.open(strict=False)
-    new.codec_context.subtitle_header = old.codec_context.subtitle_header
-
-    def convert(packet: AnyPacket) -> list[AnyPacket]:
-        text = old.codec_context.decode2(packet) if packet.size else None
-        if not text:  # the gap between two subtitles
-            return []
-        result = new.codec_context.encode_subtitle(text)
-        result.pts = result.dts = packet.pts
-        result.duration, result.time_base = packet.duration, packet.time_base
-        return [result]
-
-    return new, convert
-
-
-def _packets(container: InputContainer, ways: Mapping[int, _Way], start: Fraction) -> Iterator[AnyPacket]:
+def _only(container: InputContainer, streams: Sequence[Stream]) -> Iterator[AnyPacket]:
+    """Return the packets of some streams; ffmpeg skips the bytes of the others where it can."""
     for stream in container.streams:
-        if stream.index not in ways:
+        if stream.index not in (wanted.index for wanted in streams):
             stream.discard = Discard.all
-    last = dict[int, int]()
-    for packet in container.demux([container.streams[index] for index in ways]) if ways else ():
-        for other in ways[packet.stream.index](packet):
-            shift = round(start / fraction(other.time_base))
-            pts, dts = (None if time is None else time - shift for time in (other.pts, other.dts))
-            # some files have missing or decreasing times, which no container accepts
-            before = last.get(other.stream_index)
-            earliest = before + 1 if before is not None else min(time for time in (pts, dts, 0) if time is not None)
-            wanted = dts if dts is not None else pts
-            other.dts = earliest if wanted is None else max(earliest, wanted)
-            other.pts = other.dts if pts is None else max(pts, other.dts)
-            last[other.stream_index] = other.dts
-            yield other
+    return packets_of(container, streams)
 
 
-def _seconds(packet: AnyPacket) -> float:
-    return float((packet.pts or 0) * packet.time_base)
+def _add_attached(
+    container: InputContainer, track: Track, out: OutputContainer, packets: list[Iterable[AnyPacket]]
+) -> Stream | None:
+    """Add a cover or an attachment to a file, and its packet to ``packets``; return its stream, if it needs labels."""
+    old = container.streams[track.index]
+    if track.kind == "attachment":
+        return out.add_stream_from_template(old, opaque=True)
+    picture = next(packets_of(container, [old]))
+    if out.format.name == "matroska":
+        out.add_attachment(*_COVERS[track.codec], bytes(picture))
+        return None
+    picture.stream = new = out.add_stream_from_template(old, opaque=True)
+    picture.pts = picture.dts = 0
+    packets.append([picture])
+    return new
+
+
+def _label(stream: Stream, track: Track, container: str) -> None:
+    stream.metadata.clear()  # that of a template may be in a code page
+    stream.metadata.update(kept_metadata(track.metadata))
+    if container == "mov" and (language := stream.metadata.get("language")) in _QUICKTIME_LANGUAGES:
+        stream.metadata["language"] = _QUICKTIME_LANGUAGES[language]
+    stream.disposition = track.disposition
+
+
+def time_of(packet: AnyPacket) -> Fraction:
+    """Return the second at which a packet is decoded."""
+    return (packet.dts if packet.dts is not None else packet.pts or 0) * fraction(packet.time_base)

@@ -1,7 +1,9 @@
 """Write restored videos: test the plan, write independent segments, and join them."""
 
+import errno
 import tempfile
 from dataclasses import replace
+from fractions import Fraction
 from pathlib import Path
 
 import av.error
@@ -11,7 +13,7 @@ from vsr.media.encoding.joining import assemble, join
 from vsr.media.encoding.plan import Plan, draft_plan
 from vsr.media.encoding.segments import write_segment
 from vsr.media.encoding.tracks import kept_metadata
-from vsr.media.opening import fraction, open_media
+from vsr.media.opening import open_media, reason
 from vsr.media.source import VideoSource
 
 __all__ = ["Plan", "join", "plan_output", "write_segment"]
@@ -30,6 +32,7 @@ def plan_output(
     crf: int | None = None,
     pix_fmt: str | None = None,
     lossless: bool = False,
+    pixel_aspect: Fraction | None = None,
 ) -> Plan:
     """Decide how to write a video, and encode one frame as a test.
 
@@ -42,6 +45,7 @@ def plan_output(
         crf: Lower is better quality and a larger file. None: visually lossless, 16 for h264.
         pix_fmt: ffmpeg's name. None: yuv420p, which all players support; 10 bits if HDR is kept.
         lossless: Preserve each value.
+        pixel_aspect: Width / height of the new pixels; None: that of the source.
 
     Returns:
         The plan; ``notes`` has a line for each thing that is converted or dropped.
@@ -50,7 +54,7 @@ def plan_output(
         ValueError: The options conflict with each other or with the source, or the encoder rejects them.
         OSError: The folder is not writable.
     """
-    target = Path(target)
+    target, source = Path(target), source.but(pixel_aspect=pixel_aspect) if pixel_aspect else source
     size = size or (max(1, round(source.width * scale)), max(1, round(source.height * scale)))
     plan = draft_plan(source, target, size, codec=codec, crf=crf, pix_fmt=pix_fmt, lossless=lossless)
     target.parent.mkdir(parents=True, exist_ok=True)
@@ -60,34 +64,27 @@ def plan_output(
             write_segment(plan, [np.zeros((plan.height, plan.width, 3), np.uint8)], 0, segment)
             assemble(plan, [segment], whole, tried=_TRIED)
         except av.error.FFmpegError as error:
+            if isinstance(error, OSError) and error.errno != errno.EPERM:  # ffmpeg's -1 reads as EPERM
+                raise
             raise ValueError(
                 f"{target}: {plan.encoding.encoder} or the {plan.container} file rejects frames of {plan.width}x"
-                f"{plan.height} with the tracks of {source.path}: {error}. Choose another codec or .mkv."
+                f"{plan.height} with the tracks of {source.path}: {reason(error)}. Choose another codec or .mkv."
             ) from error
         notes = _missing(plan, whole)
     return replace(plan, notes=(*plan.notes, *notes))
 
 
 def _missing(plan: Plan, path: Path) -> tuple[str, ...]:
-    """Return a line for each kind of metadata that a file has lost.
-
-    Raises:
-        ValueError: The pixel aspect ratio was lost.
-    """
+    """Return a line for each kind of metadata that a file has lost."""
     with open_media(path) as container:
         found = {key.lower() for key in container.metadata}
-        aspect = fraction(container.streams.video[0].sample_aspect_ratio, 1)
         named = [stream.language not in (None, "und") for stream in container.streams if stream.type in _SPOKEN]
-    if abs(aspect / plan.source.pixel_aspect - 1) > 0.01:
-        raise ValueError(
-            f"{plan.target}: expected a format that supports pixels {plan.source.pixel_aspect} times as wide as "
-            f"high, got {plan.encoding.codec} in {plan.container}. Choose .mp4, or the codec h264 or hevc."
-        )
     notes = []
     if lost := sorted(key for key in kept_metadata(plan.source.metadata) if key.lower() not in found):
         notes.append(f"metadata is dropped, which {plan.container} files do not support: {', '.join(lost)}")
     spoken = [transfer.track for transfer in plan.transfers if transfer.track.kind in _SPOKEN]
-    for track, has_language in zip(spoken, named, strict=True):
+    # MP4 leaves out a track of which the test had no packet
+    for track, has_language in zip(spoken, named, strict=True) if len(spoken) == len(named) else ():
         if not has_language and track.metadata.get("language", "und") != "und":
             notes.append(f"the language of {track} is dropped: {plan.container} files have no code for it")
     return tuple(notes)

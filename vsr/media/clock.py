@@ -1,0 +1,115 @@
+"""Put all tracks of a recording on one clock, although its stored times start again, jump or are damaged."""
+
+import bisect
+import itertools
+from collections.abc import Sequence
+from dataclasses import dataclass
+from fractions import Fraction
+
+LONGEST_GAP = 10  # seconds; in a recording a longer one without sound is a jump of the times, as for ffmpeg
+_LOOK_AHEAD = 32  # packets within which times return to their course after damage
+_APART = 3.0  # seconds by which neighbouring packets of two tracks may differ
+_CONTINUES = 0.5  # seconds
+_BURST = 1.5  # seconds of sound that a file may store between two frames without a gap
+
+
+@dataclass(frozen=True)
+class Clock:
+    """The jumps in the times of a video; all values are in seconds.
+
+    Args:
+        jumps: The steady time of the first frame after each jump.
+        shifts: Steady time - stored time: before the first jump, and after each.
+        packets, times: The numbers of the frames' packets and the frames' steady times, both ascending.
+    """
+
+    jumps: tuple[float, ...] = ()
+    shifts: tuple[float, ...] = (0.0,)
+    packets: tuple[int, ...] = ()
+    times: tuple[float, ...] = ()
+
+    def steady(self, time: float, after: int, expected: float | None) -> float:
+        """Return the steady time of a packet of sound or subtitles.
+
+        Near a jump, the packet's place in the file does not show on which side it belongs.
+
+        Args:
+            time: Its stored time.
+            after: Number of video packets before it in the file.
+            expected: The steady time at which the packet before it ends; None: unknown.
+        """
+        if not self.jumps:
+            return time
+        now = self.times[min(bisect.bisect_left(self.packets, after), len(self.times) - 1)]
+        first, last = (bisect.bisect_right(self.jumps, now + apart) for apart in (-_APART, _APART))
+        choices = [time + shift for shift in self.shifts[first : last + 1]]
+        if expected is not None and any(abs(choice - expected) < _CONTINUES for choice in choices):
+            now = expected
+        return min(choices, key=lambda choice: abs(choice - now))
+
+
+def has_long_gap(times: Sequence[int], unit: Fraction) -> bool:
+    """Return whether two of these ascending times, in units of ``unit`` seconds, are far apart."""
+    return max((later - time for time, later in itertools.pairwise(times)), default=0) * unit > LONGEST_GAP
+
+
+def mended_times(times: Sequence[float | None], lengths: Sequence[float], tolerance: float) -> list[float]:
+    """Replace missing times, and those that leave their course and soon return, with the end of the packet before.
+
+    Args:
+        lengths: The duration of each packet.
+        tolerance: The largest deviation that is on course.
+    """
+
+    def returns(number: int, expected: float) -> bool:
+        for later in range(number + 1, min(number + _LOOK_AHEAD, len(times))):
+            expected += lengths[later - 1]
+            if (time := times[later]) is not None and abs(time - expected) <= tolerance:
+                return True
+        return False
+
+    first = next((number for number, time in enumerate(times) if time is not None), 0)
+    expected, result = (times[first] or 0) - sum(lengths[:first]) if times else 0, []
+    for number, time in enumerate(times):
+        if time is None or (abs(time - expected) > tolerance and returns(number, expected)):
+            time = expected
+        result.append(time)
+        expected = time + lengths[number]
+    return result
+
+
+def steady_times(
+    times: Sequence[int | None], packets: Sequence[int], heard: Sequence[float], step: Fraction, unit: Fraction, *,
+    recording: bool,
+) -> tuple[tuple[int, ...], Clock]:  # fmt: skip
+    """Return strictly ascending times of frames, and the clock that keeps the other tracks in step with them.
+
+    After a jump, the frames continue at once, or when the sound that lies between them has ended.
+
+    Args:
+        times, packets, heard: See ``FrameIndex``.
+        step: The duration of a frame, in units of the times.
+        unit: In seconds.
+        recording: Whether times may also jump forward; in other files a long gap is a still picture.
+    """
+    known = [time for time in times if time is not None]
+    ascending = all(time < later for time, later in itertools.pairwise(known))
+    frame, second = float(step), float(1 / unit)
+    longest = max(LONGEST_GAP * second, LONGEST_GAP * frame) if recording else float("inf")
+    stored = mended_times(times, [frame] * len(times), longest if ascending else 2 * frame)
+    result, jumps, shifts = [round(stored[0])], list[int](), [0]
+    for number in range(1, len(stored)):
+        last, time = result[-1], round(stored[number]) + shifts[-1]
+        if not -1.5 * frame < time - last <= longest:
+            # a frame's packet is only complete when the next one begins
+            sound = heard[packets[number]] - heard[max(0, packets[number - 1] - 2)]
+            pause = sound * second if sound > _BURST else frame
+            if not 0 < time - last < pause + _APART * second:
+                jumps.append(last + max(1, round(pause)))
+                shifts.append(shifts[-1] + jumps[-1] - time)
+                time = jumps[-1]
+        result.append(time if time > last else last + max(1, round(frame / 2)))
+    if not jumps:
+        return tuple(result), Clock()
+    begins, moves, shown = (tuple(value / second for value in values) for values in (jumps, shifts, result))
+    return tuple(result), Clock(begins, moves, tuple(sorted(packets)), shown)

@@ -1,0 +1,204 @@
+"""Find frames by the numbers of their packets, in videos whose times are missing, repeated or out of order."""
+
+import bisect
+import contextlib
+import itertools
+import logging
+from collections import deque
+from collections.abc import Callable, Generator, Iterator
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import NamedTuple
+
+import av.error
+from av import Packet, VideoFrame
+from av.codec.hwaccel import HWAccel
+from av.container import InputContainer
+from av.video.stream import VideoStream
+
+from vsr.media.opening import fraction, is_recording, packets_of
+from vsr.media.reader import open_stream
+
+log = logging.getLogger(__name__)
+
+_MOST_MISSING = 64  # consecutive frames that a decoder may lose after a seek
+_FAR = 240  # frames after a key frame, from which a decoder is kept for the next read
+_MOST_KEPT = 128  # frames that such a read may go back
+_KEPT_PIXELS = 1 << 28
+
+
+class _Place(NamedTuple):
+    """Where a packet is: its byte (None: it shares one with the packet before), its size and its time."""
+
+    byte: int | None
+    size: int
+    time: int | None
+
+
+class FrameIndex:
+    """Decodes a video once, damaged frames included; then reads any frames from the key frame before them.
+
+    Attributes:
+        packets: The number of each frame's packet, in display order.
+        times: The stored time of each frame, in units of the stream's time base; None: unknown.
+        length: The stored duration of the last packet, in the same units; 0: unknown.
+        heard: For each packet, the seconds of the first sound track that precede it in the file.
+
+    Raises:
+        ValueError: The file is not a video, or no frame can be decoded.
+    """
+
+    def __init__(self, path: Path) -> None:
+        self.path, self.damaged, self.length = path, False, 0
+        self.packets, self.times, self.heard = list[int](), list[int | None](), list[float]()
+        self._places, self._keys = list[_Place](), [0]
+        with open_stream(path) as (container, stream):
+            recording = is_recording(container)
+            palette = stream.codec_context.format is not None and stream.codec_context.format.has_palette
+            for frame in _numbered(stream, enumerate(self._noted(container, stream))):
+                if (frame is None or frame.is_corrupt) and self.packets and not self.damaged:
+                    self.damaged = True
+                    warn_of_damage(path, len(self.packets))
+                if frame is None or frame.pts is None or not 0 <= frame.pts < len(self._places):
+                    continue
+                if frame.key_frame and self.packets and not palette:  # only the first packet contains the palette
+                    self._keys.append(len(self.packets))
+                self.packets.append(frame.pts)
+                self.times.append(self._places[frame.pts].time)
+        if not self.packets:
+            raise ValueError(f"{path}: expected a video, but no frame can be decoded. Copy the file again.")
+        keys = [self.times[key] or 0 for key in self._keys]
+        by_time = not recording and keys == sorted(keys)
+        self._ways = ("time", "byte", "") if by_time else ("byte", "")  # of seeking; the last reads from the start
+
+    def _noted(self, container: InputContainer, stream: VideoStream) -> Iterator["Packet[VideoStream]"]:
+        heard = 0.0
+        for packet in packets_of(container, [stream, *container.streams.audio[:1]]):
+            if packet.stream.index != stream.index:
+                heard += float((packet.duration or 0) * fraction(packet.time_base))
+                continue
+            self._places.append(_Place(packet.pos, packet.size, packet.dts if packet.pts is None else packet.pts))
+            self.heard.append(heard)
+            self.length = packet.duration or 0
+            yield packet
+
+    def key_before(self, number: int) -> int:
+        """Return the number of the last key frame up to frame ``number``."""
+        return self._keys[bisect.bisect_right(self._keys, number) - 1]
+
+    def frames(self, start: int, stop: int | None, hardware: HWAccel | None = None) -> Generator[VideoFrame]:
+        """Yield the frames from number ``start`` up to ``stop``; one that the decoder loses repeats the one before."""
+        stop = len(self.packets) if stop is None else min(stop, len(self.packets))
+        key = self.key_before(start)
+        for first, seek in [*((key, way) for way in self._ways if key), (0, "")]:
+            if start >= stop:
+                return
+            with open_stream(self.path, hardware) as (container, stream):
+                packets = self._from(container, stream, self.packets[first] if first else 0, seek)
+                for frame in itertools.islice(self._in_order(stream, packets, first), start - first, stop - first):
+                    yield frame
+                    start += 1
+        if start < stop and hardware:
+            raise ValueError(f"frame {start} cannot be decoded")
+
+    def _in_order(
+        self, stream: VideoStream, packets: Iterator[tuple[int, "Packet[VideoStream]"]], number: int
+    ) -> Iterator[VideoFrame]:
+        """Yield the frames from the key frame ``number`` on."""
+        latest = None
+        for frame in _numbered(stream, packets):
+            coming = self.packets[number : number + _MOST_MISSING]
+            if frame is not None and frame.pts in coming:
+                missing = coming.index(frame.pts)
+                if missing and latest is None and number:  # this key frame needs earlier ones after all
+                    return
+                yield from [latest or frame] * missing
+                latest, number = frame, number + missing + 1
+                yield frame
+
+    def _from(
+        self, container: InputContainer, stream: VideoStream, first: int, seek: str
+    ) -> Iterator[tuple[int, "Packet[VideoStream]"]]:
+        """Yield the packets from number ``first`` with their numbers; none if this way of seeking misses it."""
+        if not seek:
+            yield from itertools.islice(enumerate(packets_of(container, [stream])), first, None)
+            return
+        # The first packets after a seek may be incomplete, so it starts some packets earlier.
+        located = list(itertools.islice((n for n in range(first, -1, -1) if self._places[n].byte is not None), 4))
+        if not located:
+            return
+        wanted, earlier = self._places[located[0]], self._places[located[-1]]
+        try:
+            if seek == "time":
+                container.seek(earlier.time or 0, stream=stream)
+            else:
+                container.seek(earlier.byte or 0, unsupported_byte_offset=True)
+        except av.error.FFmpegError:
+            return
+        packets = packets_of(container, [stream])
+        for packet in packets:
+            if (packet.pos, packet.size) == (wanted.byte, wanted.size):
+                numbered = enumerate(itertools.chain([packet], packets), located[0])
+                yield from itertools.islice(numbered, first - located[0], None)
+            elif (packet.pos or 0) > (wanted.byte or 0):
+                return
+
+
+def _numbered(stream: VideoStream, packets: Iterator[tuple[int, "Packet[VideoStream]"]]) -> Iterator[VideoFrame | None]:
+    """Yield frames whose pts is the number of their packet, and None for each damaged packet."""
+    context = stream.codec_context
+    context.options = {}  # remove the option that makes some decoders stop at damage
+    for number, packet in itertools.chain(packets, [(0, None)]):
+        if packet is not None:
+            packet.pts = packet.dts = number
+            if packet.is_corrupt:
+                yield None
+        try:
+            yield from context.decode(packet)
+        except (av.error.FFmpegError, MemoryError):  # dav1d reports damaged data as MemoryError
+            yield None
+
+
+def warn_of_damage(path: Path, number: int) -> None:
+    log.warning(
+        "%s is damaged near frame %d: frames are decoded as far as possible, and the one before a missing one is "
+        "shown in its place", path, number,
+    )  # fmt: skip
+
+
+@dataclass
+class _Decoder:
+    frames: Generator[VideoFrame]
+    number: int  # of its next frame
+    recent: deque[VideoFrame] = field(default_factory=deque)
+
+
+class Bookmark:
+    """Keeps a decoder between reads where key frames are rare, so that no read starts at the beginning again."""
+
+    def __init__(self) -> None:
+        self._idle: deque[_Decoder] = deque(maxlen=1)
+
+    def frames(
+        self, take: Callable[[int, int | None], Generator[VideoFrame]], key: int, start: int, stop: int | None
+    ) -> Generator[VideoFrame]:
+        """Yield the frames of ``take(start, stop)``, where ``key`` is the last key frame up to ``start``."""
+        if stop is None or start - key < _FAR:
+            yield from take(start, stop)
+            return
+        decoder = None
+        with contextlib.suppress(IndexError):  # another thread may have taken it
+            decoder = self._idle.pop()
+        if decoder is None or decoder.number < key or start < decoder.number - len(decoder.recent):
+            decoder = _Decoder(take(start, None), start)
+        with contextlib.suppress(GeneratorExit):  # a reader that stops early leaves the decoder usable
+            for number in range(start, stop):
+                while decoder.number <= number:
+                    if (frame := next(decoder.frames, None)) is None:
+                        return
+                    decoder.recent.append(frame)
+                    decoder.number += 1
+                    if len(decoder.recent) > min(_MOST_KEPT, 1 + _KEPT_PIXELS // (frame.width * frame.height)):
+                        decoder.recent.popleft()
+                yield decoder.recent[number - decoder.number]
+        self._idle.append(decoder)
