@@ -7,7 +7,7 @@ import pytest
 import torch
 from torch import Tensor, nn
 
-from vsr.inference.tiles import frames_first
+from vsr.inference import frames_first
 from vsr.ops import accelerate
 from vsr.ops.recompute import checkpoint_activations
 from vsr.registry import LOSSES, NETWORKS
