@@ -81,3 +81,9 @@ def test_a_run_is_loaded_with_the_weights_that_it_validated(source: Path, valida
         f"network_g: {{type: MSRResNet, num_feat: 4, num_block: 1, upscale: 2}}\nval: {{weights: {validated}}}\n"
     )
     assert torch.equal(vsr.load_network(source).conv_first.weight, tensors(seed)["conv_first.weight"])
+
+
+def test_a_folder_stands_for_its_weights(source: Path) -> None:
+    assert torch.equal(vsr.load_network(source.parent).conv_first.weight, tensors(1)["conv_first.weight"])
+    with pytest.raises(FileExistsError, match="got one that is converted"):
+        convert(source.parent, source)

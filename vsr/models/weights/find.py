@@ -1,5 +1,6 @@
 """Find a checkpoint by a path, a run folder, a published name or an address."""
 
+import contextlib
 import difflib
 import logging
 import os
@@ -46,9 +47,13 @@ def find_weights(named: str | Path, *, report: Report | None = None) -> Path:
 def local_path(named: str | Path, *, report: Report | None = None) -> Path:
     """Download a published name, a URL or hf://owner/repo/file once, and return its file; return any other path.
 
-    An existing file or folder comes first. See ``find_weights`` for the errors.
+    An existing file comes first; a run folder or a published folder stands for its weights.
+    See ``find_weights`` for the errors.
     """
     name = str(named)
+    if os.path.isdir(name):
+        with contextlib.suppress(FileNotFoundError, ValueError):  # the caller reports it
+            return _in_folder(Path(name))
     if os.path.exists(name):
         return Path(name)
     if name in TABLE:
