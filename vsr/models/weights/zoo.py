@@ -54,9 +54,10 @@ def fetch(name: str, folder: str | Path = FOLDER, *, report: Report | None = Non
     source = entry.source
     if isinstance(source, Page):
         raise RuntimeError(
-            f"{name}: its authors give no direct address. Download {target.name} from {source.address} in a browser, "
-            f"and save it as {target.absolute()}"
+            f"{name} ({entry.what}; licence: {entry.licence}): its authors give no direct address. Download "
+            f"{target.name} from {source.address} in a browser, and save it as {target.absolute()}"
         )
+    log.info("fetching %s (licence: %s)", name, entry.licence)
     try:
         if isinstance(source, Url):
             download(source.address, target, digest=entry.digest, report=report)
