@@ -303,9 +303,11 @@ def _encode_deep(kind: Format, pixels: Pixels, photo: Photo, exif: Image.Exif) -
     OpenCV only writes the pixels, and grey with alpha as RGB with alpha.
     """
     channels = pixels.shape[2]
-    order = {1: [0], 2: [0, 0, 0, 1], 3: [2, 1, 0], 4: [2, 1, 0, 3]}[channels]  # take() makes one copy, an index two
+    if channels > 1:
+        pixels = pixels[..., [0, 0, 0, 1]] if channels == 2 else pixels
+        pixels = cv2.cvtColor(pixels, cv2.COLOR_RGB2BGR if channels == 3 else cv2.COLOR_RGBA2BGRA)
     suffix = {"PNG": ".png", "TIFF": ".tif", "PPM": ".pgm" if channels == 1 else ".ppm"}[kind.name]
-    done, encoded = cv2.imencode(suffix, pixels.take(order, axis=2))
+    done, encoded = cv2.imencode(suffix, pixels)
     if not done:
         raise ValueError(f"OpenCV cannot encode {pixels.shape} as {kind.name}")
     if kind.name == "PNG":
