@@ -136,8 +136,22 @@ def make_parser(name: str, prog: str | None = None) -> argparse.ArgumentParser:
     parser = _Parser(
         prog=prog, description=description, epilog=epilog, formatter_class=argparse.RawDescriptionHelpFormatter
     )
+    parser.register("action", None, _Last)
     module.add_arguments(parser)
     return parser
+
+
+class _Last(argparse.Action):
+    """Stores the last value of a flag, as argparse does, and reports a value that it overrules."""
+
+    _seen: argparse.Namespace | None = None
+
+    def __call__(
+        self, parser: argparse.ArgumentParser, given: argparse.Namespace, value: Any, flag: str | None = None
+    ) -> None:
+        if self._seen is given and (before := vars(given)[self.dest]) != value:
+            sys.stderr.write(f"{flag} {before} is ignored: {flag} {value} comes after it\n")
+        vars(given)[self.dest], self._seen = value, given
 
 
 def _module(name: str) -> Any:
