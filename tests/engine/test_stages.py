@@ -1,5 +1,6 @@
 """Chains of option files: each run starts from what the one before it has left."""
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -7,7 +8,7 @@ import torch
 
 from vsr.config import load_options
 from vsr.engine.run_folder import write_options
-from vsr.engine.stages import starting_weights, trained_weights
+from vsr.engine.stages import for_test, starting_weights, trained_weights
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.models.weights.load import read_weights
@@ -33,6 +34,7 @@ def test_the_best_weights_may_be_asked_for(tiny: Path, tmp_path: Path) -> None:
     train(load_options(tiny))
     options = load_options(tiny, ["name=second", f"path.pretrain_network_g={{stage: {tiny}, weights: best}}"])
     assert starting_weights(options) == str(tmp_path / "experiments/tiny/models/net_g_best.pth")
+    assert for_test(replace(options, train=None)).path.pretrain_network_g == starting_weights(options)
 
 
 @pytest.mark.slow
@@ -62,7 +64,7 @@ def test_a_stage_that_has_not_run_or_not_ended_is_named_with_what_to_do(
     train(load_options(tiny, ["train.total_iter=4"]))
     assert "net_g_4.pth" in str(starting_weights(load_options(tiny, second(tiny))))
     assert "has train.total_iter: 8, but its run was shortened to 4 steps" in caplog.text
-    assert "this stage starts from the moving average (EMA) of step 4, which is still 66%" in caplog.text
+    assert "its weights are the moving average (EMA) of step 4, which is still 66%" in caplog.text
     write_options(tmp_path / "experiments/tiny", load_options(tiny))  # as a run does that is stopped after step 4
     with pytest.raises(ValueError, match=r"step 8, found step 4"):
         starting_weights(load_options(tiny, second(tiny)))

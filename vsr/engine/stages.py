@@ -27,7 +27,7 @@ def starting_weights(options: Options) -> str | None:
     if not isinstance(named, StageOptions):
         return named
     before = load_options(named.stage)
-    if _models(before) == _models(options):
+    if options.train is not None and _models(before) == _models(options):
         raise ValueError(
             f"path.pretrain_network_g.stage: expected the option file of another run than this one "
             f"({options.name}), got {named.stage}. Give them different names."
@@ -41,7 +41,7 @@ def starting_weights(options: Options) -> str | None:
     _check_finished(named, before, weights)
     if options.path.param_key_g != "params":
         decay = float(run_options(run_root(before)).get("train.ema_decay", 0))
-        warn_of_lagging_average(decay, step_of(weights) or 0, "this stage starts from")
+        warn_of_lagging_average(decay, step_of(weights) or 0, "path.pretrain_network_g.stage: its weights are")
     log.info("path.pretrain_network_g: using %s of the stage %s", weights, named.stage)
     return str(weights)
 
@@ -84,10 +84,13 @@ def for_test(options: Options, *, named: bool | None = None) -> Options:
     """
     path, models, started = options.path, _models(options), run_options(run_root(options))
     start = path.pretrain_network_g
+    trained = best_weights(models) or newest_weights(models)
+    if isinstance(start, StageOptions) and (named or (options.train is None and not trained)):
+        return replace(options, path=replace(path, pretrain_network_g=starting_weights(options)))
     if isinstance(start, str):
         if options.train is None:
             return options
-        if not (best_weights(models) or newest_weights(models)):
+        if not trained:
             log.info("%s has no weights: using path.pretrain_network_g, %s", models, start)
             return options
         other = Path(started.get("path.pretrain_network_g", "")).resolve() != Path(start).resolve()
@@ -96,13 +99,9 @@ def for_test(options: Options, *, named: bool | None = None) -> Options:
     path = replace(path, pretrain_network_g=trained_weights(options))
     if start is not None:  # param_key_g and strict_load_g describe the start weights, too
         key = None if path.param_key_g == started.get("path.param_key_g") else path.param_key_g
-        if key != path.param_key_g or not path.strict_load_g:
-            log.info("ignored: path.param_key_g and strict_load_g, which are for the weights that the run starts from")
+        more = ", param_key_g and strict_load_g" if key != path.param_key_g or not path.strict_load_g else ""
+        log.info("using the run's weights; ignored: path.pretrain_network_g%s. --set names other weights", more)
         path = replace(path, param_key_g=key, strict_load_g=True)
-    if isinstance(start, str):
-        log.info(
-            "using the run's weights; for the ones that it starts from add --set path.pretrain_network_g=%s", start
-        )
     return replace(options, path=path)
 
 

@@ -12,7 +12,6 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from vsr.archs.blocks import checkpoint_activations
 from vsr.config import Options
 from vsr.data.batch_augment import augment_batch, build_batch_augments
 from vsr.inference import Tiling
@@ -33,6 +32,7 @@ from vsr.models.restorer import Restorer
 from vsr.models.samples import check_output, check_sizes
 from vsr.models.terms import Term, describe_terms, term_name
 from vsr.models.weights.load import build_network, fill, for_inference, read_weights
+from vsr.ops.recompute import checkpoint_activations
 from vsr.optim import build_optimizer, build_schedule, load_by_name, state_by_name, take_step
 from vsr.optim.optional import ScheduleFree
 from vsr.processes import dist

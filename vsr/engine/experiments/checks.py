@@ -18,7 +18,7 @@ def differences(runs: Sequence[Run], set_name: str, metric: str) -> list[str]:
     """Return in what the values of a metric on a set differ besides the network; empty: they compare."""
     found = [(run, part) for run in runs if (part := run.latest(set_name, metric))]
     exact = all(run.definition(set_name, metric) for run, _ in found)
-    aspects = {
+    aspects: dict[str, list[object]] = {
         "definition": [r.definition(set_name, metric) if exact else r.described.get(metric) for r, _ in found],
         "totals": [part.origin.totals if part.origin else run.option("val.totals") for run, part in found],
         "files": [part.data for _, part in found],

@@ -17,7 +17,7 @@ from vsr.engine.experiments.runs import Run, definitions_of, higher_is_better, m
 from vsr.engine.reports.markup import latex, markdown
 from vsr.engine.reports.results import BESIDE, decimals_of
 from vsr.inference.complexity import complexity, usual_size
-from vsr.models.weights.load import for_inference
+from vsr.models.weights.load import build_network, for_inference
 from vsr.registry import NETWORKS
 from vsr.utils.csv_names import to_cell
 from vsr.utils.devices import device_name
@@ -130,7 +130,7 @@ def _costs(
 
 def _seconds(option: Mapping[str, Any], shapes: Sequence[Sequence[int]], device: torch.device) -> float:
     """Return the median time of a forward pass on random input."""
-    network = for_inference(NETWORKS.build(option).to(device))
+    network = for_inference(build_network(option).to(device))
     inputs = [torch.rand(tuple(shape), device=device) for shape in shapes]
     with torch.inference_mode():
         timer = Timer("network(*inputs)", globals={"network": network, "inputs": inputs})
