@@ -65,7 +65,7 @@ class Header(NamedTuple):
         grey: Whether it is stored as grey; OpenCV returns grey with alpha as colours.
         decoder: The library that reads this form correctly: opencv, pillow or tifffile.
         white: The decoder's value for white, if it is not the largest of its type; 0: that one is black.
-        transparent: The grey value that stands for transparent pixels, which the decoder ignores.
+        transparent: The grey value that marks transparent pixels, which the decoder ignores.
         extra: 'premultiplied': the decoder's colours are multiplied by alpha. 'band': the last channel has no stated
             meaning, and is only accepted as padding.
     """

@@ -47,7 +47,7 @@ def find_weights(named: str | Path, *, report: Report | None = None) -> Path:
 def local_path(named: str | Path, *, report: Report | None = None) -> Path:
     """Download a published name, a URL or hf://owner/repo/file once, and return its file; return any other path.
 
-    An existing file comes first; a run folder or a published folder stands for its weights.
+    An existing file comes first; for a run folder or a published folder, its weights are returned.
     See ``find_weights`` for the errors.
     """
     name = str(named)
