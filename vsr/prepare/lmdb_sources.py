@@ -162,7 +162,7 @@ def find_sources(root: str, *, only: str | None = None) -> Sources:
     if only is not None:
         found = _chosen(found, only)
     if not found.images and not found.videos:
-        raise ValueError(f"root: expected images or videos in '{root}', got none.{skipped.reasons()} Check the path.")
+        raise ValueError(f"root: expected images or videos in '{root}', got none.{skipped.reasons()}")
     _check_keys(found)
     return found
 
@@ -251,11 +251,11 @@ def _chosen(found: Sources, only: str) -> Sources:
             clips.setdefault(parent.as_posix(), []).append(image)
     videos = {stem(video): video for video in found.videos}
     known = dict.fromkeys([*clips, *videos, *keys, *found.images, *found.videos])
-    images, chosen_videos = [], []
+    images, chosen_videos, video_files = [], [], set(found.videos)
     for name in pick(read_any_list(only, known, argument="only"), known, f"only {only}"):
         if name in clips:
             images += clips[name]
-        elif name in videos or name in found.videos:
+        elif name in videos or name in video_files:
             chosen_videos.append(videos.get(name, name))
         else:
             images.append(keys.get(name, name))

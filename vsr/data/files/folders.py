@@ -91,9 +91,10 @@ class Skipped:
         return lines
 
     def reasons(self) -> str:
-        """Return the end of an error message about finding nothing: '' if nothing was skipped."""
+        """Return the end of an error message about finding nothing: what was skipped, and what to do."""
         system = [f"skipped the system folders {', '.join(self.system)}"] if self.system else []
-        return "".join(f" It {line.rstrip('.')}." for line in [*self.lines(), *system])
+        skipped = "".join(f" It {line.rstrip('.')}." for line in [*self.lines(), *system])
+        return skipped if self.kinds else f"{skipped} Check the path."  # with pictures or arrays in it, it is right
 
     def report(self) -> None:
         """Log what was skipped, once per process, or add it to the notes of ``noted``."""

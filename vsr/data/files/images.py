@@ -100,7 +100,7 @@ class DiskStorage:
         if not found:
             raise ValueError(
                 f"{argument}: expected folders of images ({' '.join(IMAGE_SUFFIXES)}) or video files "
-                f"({' '.join(VIDEO_SUFFIXES)}) in '{root}', got none.{skipped.reasons()} Check the path."
+                f"({' '.join(VIDEO_SUFFIXES)}) in '{root}', got none.{skipped.reasons()}"
             )
         return named_clips(found, path, argument)
 
@@ -115,8 +115,7 @@ class DiskStorage:
             skipped.videos += [below + name for name in videos]
         if not found:
             raise ValueError(
-                f"{argument}: expected images ({' '.join(IMAGE_SUFFIXES)}) in '{root}', got none.{skipped.reasons()} "
-                "Check the path."
+                f"{argument}: expected images ({' '.join(IMAGE_SUFFIXES)}) in '{root}', got none.{skipped.reasons()}"
             )
         return list(in_order(found))
 

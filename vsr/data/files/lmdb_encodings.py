@@ -25,7 +25,7 @@ import numpy as np
 
 from vsr.data.augment import Region
 from vsr.media.image_headers import HEADER_BYTES, most_pixels
-from vsr.media.images import Array, Frame, decode_image, encoded_size, whole_size
+from vsr.media.images import END_BYTES, Array, Frame, decode_image, encoded_size, whole_size
 
 ENCODINGS = ("png", "tiles", "raw")
 TILE = 64  # approximate side in pixels; see benchmarks/data.py
@@ -101,7 +101,7 @@ class Picture:
             self._read_head()
         else:
             self.kind = "png"
-            size = encoded_size(bytes(data[:HEADER_BYTES]), name, most_bits=16)
+            size = encoded_size(bytes(data[:HEADER_BYTES]), name, most_bits=16, end=bytes(data[-END_BYTES:]))
             self.size = whole_size(bytes(data), name, most_bits=16) if size is None else size
 
     @property

@@ -103,7 +103,7 @@ def _files(root: Path) -> dict[str, str]:
     if not found:
         raise ValueError(
             f"dataroot_lq: expected images ({' '.join(IMAGE_SUFFIXES)}) or videos ({' '.join(VIDEO_SUFFIXES)}) in "
-            f"'{root}', got none.{skipped.reasons()} Check the path."
+            f"'{root}', got none.{skipped.reasons()}"
         )
     return {name: found[name] for name in in_order(list(found))}
 
