@@ -1,5 +1,6 @@
 """DVDs, television and tapes: what is detected, and the frames and times that result."""
 
+import functools
 import logging
 from fractions import Fraction
 from pathlib import Path
@@ -10,7 +11,9 @@ import pytest
 from films import rewritten
 from videos import write_video
 
+from vsr.data.files.video_cache import frames_of_video, read_cached, video_length
 from vsr.media.encoding.writer import plan_output
+from vsr.media.images import read_image
 from vsr.media.reader import read_pictures
 from vsr.media.source import VideoSource
 
@@ -164,3 +167,20 @@ def test_copies_of_the_demo_clip_come_back(tmp_path: Path) -> None:
     path = dvd(tmp_path / "c.mpg", woven(film))
     assert "found interlacing" in VideoSource(path).treatment.note
     assert len(list(VideoSource(path, deinterlace="fields").read())) == len(film)
+
+
+@pytest.mark.parametrize(("mode", "count"), [(None, 25), ("auto", 20), ("off", 25), ("fields", 50), ("film", 20)])
+def test_data_sets_have_the_same_choice(
+    tmp_path: Path, mode: str | None, count: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("VSR_CACHE", str(tmp_path / "cache"))
+    path = dvd(tmp_path / "a.mpg", telecined([frame // np.uint8([1, 2, 3]) for frame in pan(20)]), NTSC)
+    usual, _ = frames_of_video(path)
+    assert video_length(path, deinterlace=mode) == count
+    folder, names = frames_of_video(path, 6, 11, deinterlace=mode)
+    assert (folder == usual) is (mode is None)
+    expected = list(VideoSource(path, deinterlace=mode or "frames").read(6, 12))
+    (folder / names[0]).unlink()
+    found = [read_cached(functools.partial(read_image, folder / name), folder / name) for name in names]
+    np.testing.assert_array_equal(found, expected)
+    assert len(frames_of_video(path, deinterlace=mode)[1]) == count

@@ -141,9 +141,9 @@ def test_rare_key_frames_do_not_restart_the_decoder(
     )
     whole, stored, starts = list(source.read()), source._stored, []
     monkeypatch.setattr(source, "_stored", lambda start, stop: starts.append(start) or stored(start, stop))
-    for first in (10, 15, 25, 12):
+    for first in (8, 10, 15, 25, 12):
         np.testing.assert_array_equal(list(source.read(first, first + 10)), whole[first : first + 10])
-    assert len(starts) == 1
+    assert len(starts) == 2
 
 
 @pytest.mark.parametrize(("name", "lost"), [("a.mp4", 2), ("a.mkv", 1)])

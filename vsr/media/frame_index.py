@@ -178,12 +178,15 @@ class Bookmark:
 
     def __init__(self) -> None:
         self._idle: deque[_Decoder] = deque(maxlen=1)
+        self._far_reads = 0
 
     def frames(
         self, take: Callable[[int, int | None], Generator[VideoFrame]], key: int, start: int, stop: int | None
     ) -> Generator[VideoFrame]:
         """Yield the frames of ``take(start, stop)``, where ``key`` is the last key frame up to ``start``."""
-        if stop is None or start - key < _FAR:
+        far = start - key >= _FAR
+        self._far_reads += far
+        if stop is None or not far or self._far_reads == 1:  # a single read leaves no open file or threads behind
             yield from take(start, stop)
             return
         decoder = None

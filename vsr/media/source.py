@@ -332,7 +332,7 @@ class _Cut(VideoSource):
         return self._whole.read(self._first + max(0, first), self._first + stop)
 
 
-def check_options(hdr: str, deinterlace: str) -> None:
+def check_options(hdr: str = "bt709", deinterlace: str = "auto") -> None:
     """Raise ValueError if an option of ``VideoSource`` is unknown."""
     for name, value, known in (("hdr", hdr, HDR_MODES), ("deinterlace", deinterlace, interlacing.DEINTERLACE_MODES)):
         if value not in known:

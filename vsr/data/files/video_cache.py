@@ -31,6 +31,7 @@ from vsr.media.reader import (
     read_header,
     read_pictures,
 )  # fmt: skip
+from vsr.media.source import VideoSource, check_options
 from vsr.utils.drives import read_again
 from vsr.utils.files import cache_root, sync_disks, temporary_beside
 from vsr.utils.memory import free_memory
@@ -55,10 +56,13 @@ if hasattr(cv2, "IMWRITE_PNG_FILTER"):  # OpenCV 4.12
     _PLAIN_PNG += [cv2.IMWRITE_PNG_FILTER, cv2.IMWRITE_PNG_FILTER_NONE]
 
 _uncompressed: set[Path] = set()  # folders of frames
-_asked: dict[str, tuple[Path, int, int | None]] = {}  # folder of frames -> video, first and last frame in use
+_Use = tuple[Path, int, int | None, str | None]  # video, first and last frame in use, deinterlace
+_asked: dict[str, _Use] = {}  # by folder of frames
 
 
-def frames_of_video(path: Path, first: int = 0, last: int | None = None) -> tuple[Path, tuple[str, ...]]:
+def frames_of_video(
+    path: Path, first: int = 0, last: int | None = None, *, deinterlace: str | None = None
+) -> tuple[Path, tuple[str, ...]]:
     """Return a folder with frames of a video as PNG files, and their names in order.
 
     They have 16 bits per channel if the video has more than 8.
@@ -70,12 +74,13 @@ def frames_of_video(path: Path, first: int = 0, last: int | None = None) -> tupl
         path: The video file.
         first: Number of the first required frame, from 0; 00000000.png is the video's first.
         last: Number of the last one, inclusive; None: the video's last.
+        deinterlace: See ``VideoSource``; None: one picture per frame, deinterlaced if it is marked as interlaced.
 
     Raises:
         ValueError: The file cannot be decoded completely.
         OSError: The cache is not writable.
     """
-    folder = _folder(path)
+    folder = _folder(path, deinterlace)
     try:
         lease(folder.parent, [folder.name])
         names = _present(folder, first, last)
@@ -83,36 +88,36 @@ def frames_of_video(path: Path, first: int = 0, last: int | None = None) -> tupl
             with FileLock(f"{folder}.lock"):
                 names = _present(folder, first, last)
                 if names is None:
-                    names = _complete(path, folder, first, last)
+                    names = _complete(path, folder, first, last, deinterlace)
     except OSError as error:
         raise _unwritable(folder, path, error) from error
-    _, start, stop = _asked.get(str(folder), (path, first, last))
+    _, start, stop, _ = _asked.get(str(folder), (path, first, last, None))
     ends = None if stop is None or last is None else max(stop, last)
-    _asked[str(folder)] = (path, min(start, first), ends)
+    _asked[str(folder)] = (path, min(start, first), ends, deinterlace)
     return folder, names
 
 
-def list_frames(path: Path) -> tuple[Path, tuple[str, ...]]:
+def list_frames(path: Path, *, deinterlace: str | None = None) -> tuple[Path, tuple[str, ...]]:
     """Return the result of ``frames_of_video`` for a whole video, without decoding it into the cache.
 
     Raises:
         ValueError: The file is not a video, or damaged.
     """
-    folder = _folder(path)
-    return folder, tuple(map(_name, range(video_length(path))))
+    folder = _folder(path, deinterlace)
+    return folder, tuple(map(_name, range(video_length(path, deinterlace=deinterlace))))
 
 
-def video_length(path: Path) -> int:
+def video_length(path: Path, *, deinterlace: str | None = None) -> int:
     """Return the exact number of frames of a video.
 
     Raises:
         ValueError: The file is not a video, or damaged.
     """
-    folder = _folder(path)
+    folder = _folder(path, deinterlace)
     known = read_record(folder).get("frames")
     if isinstance(known, int):
         return known
-    count = count_frames(path)
+    count = VideoSource(path, deinterlace=deinterlace).frames if deinterlace else count_frames(path)
     lease(folder.parent, [folder.name])
     with contextlib.suppress(OSError):  # a read-only cache: count again next time
         folder.mkdir(parents=True, exist_ok=True)
@@ -120,7 +125,7 @@ def video_length(path: Path) -> int:
     return count
 
 
-def reserve_videos(paths: Sequence[Path], *, whole: bool = True) -> None:
+def reserve_videos(paths: Sequence[Path], *, whole: bool = True, deinterlace: str | None = None) -> None:
     """Protect the cached frames of a set's videos, and warn if the set exceeds the cache's size limit.
 
     Call this before decoding the first of them, which may remove frames of other videos. The frames of a set
@@ -129,10 +134,11 @@ def reserve_videos(paths: Sequence[Path], *, whole: bool = True) -> None:
     Args:
         paths: The videos.
         whole: Whether all frames will be used; otherwise the size is unknown, and there is no warning.
+        deinterlace: See ``frames_of_video``.
     """
     if not paths:
         return
-    folders = [_folder(path) for path in paths]
+    folders = [_folder(path, deinterlace) for path in paths]
     root = folders[0].parent
     lease(root, [folder.name for folder in folders])
     if _is_small(map(_size, paths, folders), root):
@@ -175,30 +181,33 @@ def read_cached(read: Callable[[], Result], path: str | Path) -> Result:
         folder = os.path.dirname(path)
         if folder not in _asked:
             raise
-    video, first, last = _asked[folder]
+    video, first, last, deinterlace = _asked[folder]
     log.warning("%s: frames are missing in the cache; decoding %s again", folder, video)
-    found, _ = frames_of_video(video, first, last)
+    found, _ = frames_of_video(video, first, last, deinterlace=deinterlace)
     if str(found) != folder:
         raise ValueError(f"{video}: expected the same video as at the start of the run, got another one. Restore it.")
     return read()
 
 
-def videos_in_use() -> dict[str, tuple[Path, int, int | None]]:
+def videos_in_use() -> dict[str, _Use]:
     """Return the state that ``read_cached`` needs in another process; pass it to ``use_videos`` there."""
     return dict(_asked)
 
 
-def use_videos(videos: dict[str, tuple[Path, int, int | None]]) -> None:
+def use_videos(videos: dict[str, _Use]) -> None:
     """Register videos that another process has opened, for ``read_cached``."""
     _asked.update(videos)
 
 
-def _folder(path: Path) -> Path:
-    """Return the cache folder of a video: its name depends on the content and the version of the decoder."""
+def _folder(path: Path, deinterlace: str | None = None) -> Path:
+    """Return the cache folder of a video: its name depends on the content and the way of decoding."""
     read_again(path.stat, path)  # report a missing video before any error of the cache
     root = cache_root() / "frames"
     content = identity(path, root / ".known")[:16]
     way = f"{DECODING}-16" if _has_deep_frames(path) else f"{DECODING}"
+    if deinterlace is not None:
+        check_options(deinterlace=deinterlace)
+        way += f"-{deinterlace}"
     readable = re.sub(r"[^A-Za-z0-9._-]+", "_", path.stem)[:60].lstrip(".")
     return root / first_name(root / ".known" / f"{content}-{way}", f"{readable}-{content}-{way}")
 
@@ -239,7 +248,7 @@ def _present(folder: Path, first: int, last: int | None) -> tuple[str, ...] | No
     return tuple(wanted)
 
 
-def _complete(path: Path, folder: Path, first: int, last: int | None) -> tuple[str, ...]:
+def _complete(path: Path, folder: Path, first: int, last: int | None, deinterlace: str | None) -> tuple[str, ...]:
     """Decode the missing ones of the frames ``first`` to ``last``; return the names of all."""
     count = read_record(folder).get("frames")
     end = last if last is not None else count - 1 if isinstance(count, int) else None
@@ -258,7 +267,7 @@ def _complete(path: Path, folder: Path, first: int, last: int | None) -> tuple[s
     new = folder.with_name(f".new.{folder.name}")
     shutil.rmtree(new, ignore_errors=True)
     try:
-        decoded = decode_video(path, new, first=start, last=stop, deep=True, compress=compress)
+        decoded = decode_video(path, new, first=start, last=stop, deep=True, compress=compress, deinterlace=deinterlace)
         if stop is not None and decoded < stop - start + 1:
             raise ValueError(f"{path}: expected frames up to {stop}, but the last one is {start + decoded - 1}.")
         _merge(new, folder)
@@ -304,6 +313,7 @@ def decode_video(
     last: int | None = None,
     deep: bool = False,
     compress: bool = True,
+    deinterlace: str | None = None,
 ) -> int:
     """Write frames of a video into a folder, which appears when it is complete; return their number.
 
@@ -320,6 +330,7 @@ def decode_video(
         last: Number of the last one, inclusive; None: the video's last.
         deep: Write 16 bits per channel if the video has more than 8; only for .png.
         compress: False: PNG files of twice the size, which are much faster to write and read.
+        deinterlace: See ``frames_of_video``.
 
     Raises:
         ValueError: The file cannot be decoded completely.
@@ -334,7 +345,7 @@ def decode_video(
     try:
         with ThreadPoolExecutor(min(threads, os.cpu_count() or 1)) as pool:
             writing: deque[Future[None]] = deque()
-            for count, frame in enumerate(read_pictures(path, first, last, deep=deep), start=1):
+            for count, frame in enumerate(_pictures(path, first, last, deep, deinterlace), start=1):
                 file = partial / f"{first + count - 1:0{digits}d}{suffix}"
                 writing.append(pool.submit(_write, file, frame, parameters))
                 if len(writing) > FRAMES_IN_FLIGHT:
@@ -344,13 +355,26 @@ def decode_video(
                     log.info("%s: %d of about %d frames", path.name, count, about)
             for written in writing:
                 written.result()
-        if last is None:
+        if last is None and not deinterlace:
             check_count(path, first + count, promised_frames(path) or 0)
         sync_disks()  # otherwise a power failure could leave a complete-looking folder with empty files
         partial.rename(folder)
     finally:
         shutil.rmtree(partial, ignore_errors=True)
     return count
+
+
+def _pictures(path: Path, first: int, last: int | None, deep: bool, deinterlace: str | None) -> Iterator[Frame]:
+    """Yield frames like ``read_pictures``, with a choice of deinterlacing."""
+    if deinterlace is None:
+        yield from read_pictures(path, first, last, deep=deep)
+        return
+    source = VideoSource(path, deinterlace=deinterlace)
+    for picture in source.read(first, None if last is None else last + 1):
+        if source.damaged:
+            raise ValueError(f"{path}: expected a complete video, but some frames are damaged. Copy it again.")
+        levels = picture if deep or source.bits <= 8 else cv2.convertScaleAbs(picture, alpha=1 / 257)
+        yield cv2.cvtColor(levels, cv2.COLOR_RGB2BGR)
 
 
 def check_count(path: Path, count: int, expected: int) -> None:
