@@ -41,7 +41,7 @@ class _Handler(http.server.BaseHTTPRequestHandler):
             self.wfile.write(data)
 
     def do_GET(self) -> None:
-        name = re.sub(r"/resolve/[^/]+", "", self.path.partition("?")[0])[1:]
+        name = re.sub(r"/(resolve|revision)/[^/]+", "", self.path.partition("?")[0])[1:]
         if (repository := name.removeprefix("api/models/")) in self.server.private:
             self.answer({"id": repository, "private": self.server.private[repository]})
         elif (data := self.server.files.get(name)) is not None:
