@@ -4,10 +4,11 @@ import os
 from pathlib import Path
 
 import pytest
-from doubling import Doubled, photo
+from doubling import Doubled, DoubledClip, frames_of, photo
 from hypothesis import example, given
 from hypothesis import strategies as st
-from videos import counting, write_video
+from PIL import Image
+from videos import counting, numbers, write_video
 
 from vsr.jobs.clips import SEGMENT, segments_of
 from vsr.jobs.inputs import Found, find_inputs, has_videos
@@ -101,3 +102,20 @@ def test_a_text_file_among_photos_does_not_make_them_a_video(tmp_path):
     photo(tmp_path / "a.png").with_suffix(".xmp").touch()
     assert not has_videos([tmp_path / "*"])
     assert has_videos([tmp_path / "a.xmp"])
+
+
+def test_animations_are_videos(tmp_path):
+    still, moving = photo(tmp_path / "a.png"), tmp_path / "sub" / "b.png"
+    moving.parent.mkdir()
+    first, *others = map(Image.fromarray, counting(3))
+    first.save(moving, save_all=True, append_images=others, duration=40)
+    found = find_inputs(Doubled(), [tmp_path])
+    assert (found.photos, found.videos, has_videos([tmp_path]), has_videos([moving])) == (
+        [still],
+        [moving],
+        False,
+        True,
+    )
+    assert find_inputs(DoubledClip(), [moving.parent]).videos == [moving]
+    restore_files(Doubled(), [moving])
+    assert numbers(frames_of(moving.with_name("b_restored.mp4"))) == [0, 1, 2]

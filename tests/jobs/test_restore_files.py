@@ -13,7 +13,7 @@ from films import write_film
 from videos import counting, numbers, write_video
 
 import vsr
-from vsr.jobs import clips
+from vsr.jobs import chain, clips
 from vsr.jobs.inputs import has_videos
 from vsr.jobs.run import restore_files
 from vsr.jobs.video import VideoJob
@@ -184,7 +184,9 @@ def test_nothing_to_restore_is_reported(tmp_path):
 def test_vsr_restore_takes_files_and_names_of_weights(tmp_path):
     source = write_video(tmp_path / "in.mp4", counting(3))
     torch.save({"params": small().state_dict()}, tmp_path / "weights.pth")
-    outcome = vsr.restore(str(tmp_path / "weights.pth"), source, tmp_path / "out.mp4", crf=30, self_ensemble=False)
+    outcome = vsr.restore(
+        str(tmp_path / "weights.pth"), source, tmp_path / "out.mp4", crf=30, self_ensemble=False, tile=40
+    )
     assert outcome.finished == [(source, tmp_path / "out.mp4")]
     frames = vsr.restore(tmp_path / "weights.pth", np.zeros((2, 8, 8, 3), np.uint8))
     assert frames.shape == (2, 16, 16, 3)
@@ -243,7 +245,7 @@ def test_frames_are_resized_and_rounded_on_the_device_of_the_network(tmp_path, m
         seen.append((frame.device.type, *frame.shape))
         return np.zeros((*frame.shape[1:], 3), np.uint8)
 
-    monkeypatch.setattr(clips, "to_levels", to_levels)
+    monkeypatch.setattr(chain, "to_levels", to_levels)
     source = VideoSource(write_video(tmp_path / "in.mp4", counting(2, 16, 16)))
     VideoJob(Doubled().to("meta"), source, tmp_path / "out.mp4", made_by="", scale=3).run()
     assert seen == [("meta", 3, 48, 48)] * 2

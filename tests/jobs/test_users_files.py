@@ -241,9 +241,8 @@ def test_two_matches_of_a_pattern_get_no_advice_that_destroys_one(tmp_path, caps
     network = vsr.build_network({"type": "MSRResNet", "num_feat": 8, "num_block": 1, "upscale": 2})
     torch.save({"params": network.state_dict()}, "w.pth")
     command = ["restore", *(photo(tmp_path / name).name for name in ("a.jpg", "b.jpg")), "-w", "w.pth"]
-    assert main([*command, "--crf", "1", "--crf", "2"]) == 1
+    assert main([*command, "--crf", "2"]) == 1
     text = capsys.readouterr().err
     assert ("--output" in text, "--overwrite" in text) == (True, False)
-    assert "--crf 1 is ignored: --crf 2 comes after it" in text
     assert "--crf is ignored: it is for results that are videos" in text
     assert main([*command, "--output", "out"]) == main([*command, "--overwrite"]) == 0

@@ -4,14 +4,18 @@ A video keeps its sound, subtitles, chapters and timing. The same command contin
 
 examples:
   vsr restore in.mp4 out.mp4
-  vsr restore photos/ restored/ --weights realesrgan_x4plus
-  vsr restore old.mkv --weights experiments/my_run --outscale 2 --compare
+  vsr restore in.mp4 --preview --weights basicvsr_reds4 --weights realbasicvsr_x4
+  vsr restore dvd.vob out.mp4 --start 12:30 --duration 10 --height 1080
+  vsr restore noisy.mp4 out.mp4 --weights basicvsrpp_denoise --then basicvsr_reds4
+  vsr restore photos/ restored/ --weights experiments/my_run --compare
   vsr restore in.mp4 frames/%06d.png
+  ffmpeg -i in.avi -f yuv4mpegpipe - | vsr restore - - | ffmpeg -i - out.mp4
   torchrun --nproc_per_node=4 -m vsr restore videos/ restored/
 """
 
 import argparse
 import logging
+import re
 from pathlib import Path
 from typing import Any
 
@@ -21,39 +25,37 @@ log = logging.getLogger(__name__)
 
 STOPPED = "stopped: the same command continues"
 PHOTO_WEIGHTS, VIDEO_WEIGHTS = "realesrgan_x4plus", "basicvsr_reds4"  # defaults
-
-
-class _Last(argparse.Action):
-    """Stores the last value of a flag, as argparse does, and notes the values that it overrules."""
-
-    def __call__(
-        self, parser: argparse.ArgumentParser, given: argparse.Namespace, value: Any, flag: str | None = None
-    ) -> None:
-        values, name = vars(given), self.option_strings[-1] if self.option_strings else ""
-        if name in given.seen and values[self.dest] != value:
-            given.overruled += (f"{name} {values[self.dest]} is ignored: {name} {value} comes after it",)
-        values[self.dest] = value
-        given.seen += (name,)
+DEINTERLACE = ("auto", "off", "frames", "fields", "film")
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.register("action", None, _Last)
-    parser.set_defaults(seen=(), overruled=())
     parser.add_argument(
         "files", nargs="+", metavar="INPUT [OUTPUT]",
-        help="videos, photos, patterns or folders, then a file or folder for the result (default: beside the input)",
+        help="videos, photos, patterns or folders, then a file or folder for the result (default: beside the input); "
+        "- is a pipe with y4m",
     )  # fmt: skip
     parser.add_argument("-o", "--output", metavar="PATH", help="an alternative to OUTPUT after any number of inputs")
     parser.add_argument(
-        "-w", "--weights", metavar="WEIGHTS",
-        help="a checkpoint, a run folder or a published name (`vsr weights list`); default: "
-        f"{VIDEO_WEIGHTS} for videos, {PHOTO_WEIGHTS} for photos",
+        "-w", "--weights", metavar="WEIGHTS", action="append",
+        help="a checkpoint, a run folder, a published name (`vsr weights list`), a URL or hf://owner/repo/file; "
+        f"default: {VIDEO_WEIGHTS} for videos, {PHOTO_WEIGHTS} for photos",
+    )  # fmt: skip
+    parser.add_argument(
+        "--then", metavar="WEIGHTS", action="append", help="restore the result further with these; may be repeated"
+    )
+    parser.add_argument(
+        "--preview", action="store_true",
+        help="only show 3 seconds, or 3 photos, with each --weights beside Lanczos: a video and a page",
     )  # fmt: skip
     parser.add_argument("--overwrite", action="store_true", help="also replace your files, and results of other inputs")
     parser.add_argument("--compare", action="store_true", help="also write a comparison with bicubic enlargement")
 
+    size = parser.add_argument_group("size", "default: that of the network's output")
+    size.add_argument("--outscale", type=float, metavar="S", help="size of the result / size of the input")
+    size.add_argument("--height", type=int, metavar="PIXELS", help="the picture keeps its shape, with square pixels")
+    size.add_argument("--width", type=int, metavar="PIXELS", help="with --height: as large as fits into both")
+
     network = parser.add_argument_group("network")
-    network.add_argument("--outscale", type=float, metavar="S", help="size of the result / size of the input")
     network.add_argument("--device", help="cpu, cuda, cuda:1, mps or xpu; default: the best one here")
     network.add_argument("--precision", choices=["auto", "float32", "tf32", "bfloat16", "float16"], default="auto")
     network.add_argument("--tile", type=int, default=0, help="tile size in pixels; default: as large as memory allows")
@@ -62,8 +64,15 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--exact", action="store_true",
         help="recurrent networks: process the whole clip at once, with its features on disk",
     )  # fmt: skip
+    network.add_argument("--compile", action="store_true", help="use torch.compile: a slow start, for long jobs")
 
     video = parser.add_argument_group("videos")
+    video.add_argument("--start", type=seconds, metavar="TIME", help="of an excerpt: 90, 1:30 or 0:01:30.5")
+    video.add_argument("--duration", type=seconds, metavar="TIME", help="of an excerpt; default: to the end")
+    video.add_argument(
+        "--deinterlace", choices=DEINTERLACE, default="auto",
+        help="frames: one picture per frame; fields: one per field; film: undo pulldown; default: by the pictures",
+    )  # fmt: skip
     video.add_argument("--codec", help="h264 (default), hevc, av1, vp9, prores or ffv1")
     video.add_argument("--crf", type=int, help="lower is better quality and a larger file; default: 16 for h264")
     video.add_argument("--pix-fmt", metavar="FORMAT", help="pixel format as in ffmpeg; default: yuv420p")
@@ -76,46 +85,81 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     photos.add_argument("--quality", type=int, default=95, metavar="Q", help="JPEG and WebP quality, 1 to 100 (95)")
 
 
+def seconds(text: str) -> float:
+    """Convert a time as ffmpeg takes it: seconds, MM:SS or HH:MM:SS, with a fraction or without."""
+    if not re.fullmatch(r"(\d+:){0,2}(\d+\.?\d*|\.\d+)", text):
+        raise argparse.ArgumentTypeError(f"expected seconds or HH:MM:SS, such as 90 or 1:30, got {text!a}")
+    return float(sum(float(part) * 60**place for place, part in enumerate(reversed(text.split(":")))))
+
+
 def run(given: argparse.Namespace) -> int:
     with importing():
-        from vsr.inference.fallback import Tiling
+        from vsr.inference import Tiling
         from vsr.jobs.inputs import has_videos
-        from vsr.jobs.output_folder import OccupiedError
-        from vsr.jobs.run import restore_files
+        from vsr.jobs.options import FileOptions
+        from vsr.jobs.preview import preview
         from vsr.models.weights.find import find_weights
         from vsr.models.weights.load import load_network
         from vsr.processes import dist, logs
 
     logs.setup()
-    for line in given.overruled:
-        log.warning("%s", line)
     inputs, output = split_files(given.files, given.output)
     device = dist.init(600, given.device)  # always: processes started by torchrun share the work
-    weights = given.weights or (VIDEO_WEIGHTS if has_videos(inputs) else PHOTO_WEIGHTS)
+    names = _chosen_weights(given, VIDEO_WEIGHTS if given.weights or has_videos(inputs) else PHOTO_WEIGHTS)
+    networks = {name: load_network(find_weights(name), device=device) for name in [*names, *(given.then or ())]}
+    how = {name: vars(given)[name] for name in ("self_ensemble", "precision", "exact", "compile")}
+    how |= {"tiling": Tiling(given.tile, shrink=True, option="--tile"), "device": device}
+    options = {name: vars(given)[name] for name in FileOptions.__annotations__}
+    options |= {"weights": names[0], "then": [networks[name] for name in given.then or ()]}
+    failed = False
+    if not given.preview:
+        failed = _restore(given, networks[names[0]], inputs, output, how=how, **options)
+    elif dist.is_main():
+        labels = [Path(name).name for name in names]
+        labels = labels if len(set(labels)) == len(names) else names
+        preview(
+            {label: networks[name] for label, name in zip(labels, names, strict=True)},
+            inputs,
+            output,
+            how=how,
+            **options,
+        )
+    dist.wait_for_all()  # torchrun kills the other processes as soon as one exits with status 1
+    dist.shutdown()
+    return int(failed)
+
+
+def _chosen_weights(given: argparse.Namespace, default: str) -> list[str]:
+    """Return all weights for a preview, else the last ones."""
     if not given.weights:
-        log.info("weights: %s; --weights chooses others", weights)
-    network = load_network(find_weights(weights), device=device)
-    how = {
-        "tiling": Tiling(given.tile, shrink=True, option="--tile"),
-        "self_ensemble": given.self_ensemble,
-        "device": device,
-        "precision": given.precision,
-        "exact": given.exact,
-    }
-    named = ("outscale", "hdr", "codec", "crf", "pix_fmt", "lossless", "fps", "alpha", "quality")
-    options = {name: getattr(given, name) for name in (*named, "overwrite", "compare")}
+        log.info("weights: %s; --weights chooses others", default)
+        return [default]
+    if given.preview:
+        return list(dict.fromkeys(given.weights))
+    *earlier, last = given.weights
+    for name in (name for name in earlier if name != last):
+        log.warning(
+            "--weights %s is ignored: --weights %s comes after it. --then applies both, --preview compares them",
+            name,
+            last,
+        )
+    return [last]
+
+
+def _restore(given: argparse.Namespace, network: Any, inputs: list[str], output: str | None, **options: Any) -> bool:
+    """Run the job; return whether some inputs have failed."""
+    from vsr.jobs.output_folder import OccupiedError
+    from vsr.jobs.run import restore_files
+
     try:
-        outcome = restore_files(network, inputs, output, how=how, **options)
+        return bool(restore_files(network, inputs, output, **options).failed)
     except OccupiedError as error:
         if given.output is not None or not _like_two_matches(given.files):
             raise
-        raise ValueError(
+        raise ValueError(  # without the advice --overwrite, which would destroy an input
             f"{output}: expected a name for the result of {inputs[0]}, got {error.found}. If both are inputs, as "
             "from a pattern, name a folder for the results with --output. Otherwise choose another name."
         ) from error
-    dist.wait_for_all()  # torchrun kills the other processes as soon as one exits with status 1
-    dist.shutdown()
-    return 1 if outcome.failed else 0
 
 
 def split_files(files: list[str], output: str | None) -> tuple[list[str], str | None]:

@@ -5,6 +5,7 @@ import itertools
 import logging
 import tempfile
 from collections.abc import Iterable, Iterator
+from fractions import Fraction
 from pathlib import Path
 
 from vsr.engine.reports.comparison import Frames
@@ -47,9 +48,9 @@ class Extras:
         self._results.write(self.page.name, data)
         return self.page
 
-    def write_video(self, source: VideoSource, frames: Iterator[Picture]) -> Path:
-        """Write a frame for each frame of the source, with its sound."""
-        _write_video(source, frames, self.video, self._results)
+    def write_video(self, source: VideoSource, frames: Iterator[Picture], pixel_aspect: Fraction | None) -> Path:
+        """Write a frame for each frame of the source, with its sound; see ``plan_output``."""
+        _write_video(source, frames, self.video, self._results, pixel_aspect)
         return self.video
 
 
@@ -59,9 +60,15 @@ def compare_videos(source: VideoSource, restored: Frames, target: Path) -> None:
     _write_video(source, frames, target, ResultFolder(target.parent, "", overwrite=True))
 
 
-def _write_video(source: VideoSource, frames: Iterator[Picture], target: Path, results: ResultFolder) -> None:
+def _write_video(
+    source: VideoSource,
+    frames: Iterator[Picture],
+    target: Path,
+    results: ResultFolder,
+    pixel_aspect: Fraction | None = None,
+) -> None:
     first = next(frames)
-    plan = plan_output(source, target, size=(first.shape[1], first.shape[0]))
+    plan = plan_output(source, target, size=(first.shape[1], first.shape[0]), pixel_aspect=pixel_aspect)
     with tempfile.TemporaryDirectory(prefix=".vsr.", dir=target.parent) as folder:
         segment = Path(folder, f"segment{target.suffix}")
         write_segment(plan, itertools.chain([first], frames), 0, segment)

@@ -1,5 +1,6 @@
 """Read a clip from numbered pictures in a folder, and write a restored one."""
 
+import copy
 import logging
 import os
 from collections import Counter
@@ -9,6 +10,7 @@ from pathlib import Path
 
 import numpy as np
 
+from vsr.jobs.forecast import Space
 from vsr.jobs.names import folded, frame_names, is_pattern, numbered
 from vsr.jobs.origins import clip_identity, file_id, short_hash
 from vsr.jobs.output_folder import ResultFolder
@@ -40,6 +42,7 @@ class FrameFolder:
     Args:
         path: The folder; subfolders are ignored.
         names: Of the frames; None: all pictures in the folder.
+        limit: See ``read_photo``.
 
     Attributes:
         frames: Number of frames.
@@ -52,11 +55,11 @@ class FrameFolder:
         ValueError: The folder has no pictures, or they differ in size.
     """
 
-    def __init__(self, path: str | Path, names: Sequence[str] | None = None) -> None:
-        self.path = Path(path)
+    def __init__(self, path: str | Path, names: Sequence[str] | None = None, *, limit: bool = True) -> None:
+        self.path, self._limit = Path(path), limit
         self.names = list(names or frame_names(self.path))
         files = [self.path / name for name in self.names]
-        headers = list(map_ahead(photo_header, files, threads=THREADS))
+        headers = list(map_ahead(partial(photo_header, limit=limit), files, threads=THREADS))
         self.frames, (self.height, self.width) = len(files), headers[0].size
         for name, header in zip(self.names, headers, strict=True):
             if header.size != headers[0].size:
@@ -69,7 +72,7 @@ class FrameFolder:
         self.bits = 16 if any(header.bits > 8 for header in headers) else 8
         if transparent := sum(header.alpha for header in headers):
             log.warning("%s: the alpha channel of %d frames is ignored", self.path, transparent)
-        self.icc_profile = read_photo(files[0]).icc_profile
+        self.icc_profile = read_photo(files[0], limit=limit).icc_profile
 
     def __len__(self) -> int:
         return self.frames
@@ -78,6 +81,12 @@ class FrameFolder:
     def identity(self) -> str:
         """A hash that changes when the frames change."""
         return clip_identity(self.path)
+
+    def cut(self, first: int, stop: int) -> "FrameFolder":
+        """Return the frames from number ``first`` up to ``stop`` as a clip."""
+        clip = copy.copy(self)
+        clip.names, clip.frames = self.names[first:stop], stop - first
+        return clip
 
     def read(self, first: int = 0, stop: int | None = None) -> Generator[Pixels]:
         """Yield the frames from number ``first`` up to ``stop``, arrays (h, w, 3) in RGB, uint8 or uint16.
@@ -88,7 +97,7 @@ class FrameFolder:
         yield from map_ahead(self._frame, self.names[first:stop], threads=THREADS)
 
     def _frame(self, name: str) -> Pixels:
-        pixels = read_photo(self.path / name).pixels
+        pixels = read_photo(self.path / name, limit=self._limit).pixels
         pixels = pixels[..., :3] if pixels.shape[2] > 2 else pixels[..., [0, 0, 0]]
         return pixels.astype(np.uint16) * 257 if 8 * pixels.itemsize < self.bits else pixels
 
@@ -161,6 +170,11 @@ class FrameSequence:
                 yield from claim_segments(segments, self.has, self.work.path, wait=self._wait)
         if all(map(self.has, segments)):
             self.work.remove()
+
+    def space(self, sample: Sequence[Pixels], left: int) -> Space:
+        """Return the disk space of all frames, by encoding one."""
+        size = len(_encode((self.names[0], sample[-1]), self._profile, self._quality)[1])
+        return Space(self._results.folder, size * len(self.names), size * left)
 
     def write(self, segment: range, frames: Iterable[Pixels]) -> None:
         """Write the frames of a segment, arrays (h, w, 3) in RGB, uint8 or uint16."""

@@ -1,11 +1,12 @@
 """Find the videos, clips and photos among a user's files and folders, and the output path of each result."""
 
+import contextlib
 import functools
 import itertools
 import logging
 import os
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, TypeVar
@@ -13,11 +14,12 @@ from typing import Any, TypeVar
 from vsr.data.files.folders import kind_of, walk
 from vsr.data.files.stereo_layouts import pairs_in
 from vsr.interfaces import Network, temporal_of, with_defaults
-from vsr.jobs.names import distinct, is_pattern, lengthened, listed, matching
+from vsr.jobs.names import distinct, is_pattern, is_pipe, lengthened, listed, matching
 from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.work_folder import is_work_folder
 from vsr.media.encoding.encoders import CONTAINERS
 from vsr.media.images import UNREAD_IMAGE_SUFFIXES
+from vsr.media.opening import is_animated
 from vsr.media.photo_files import FORMATS
 from vsr.media.pillow_formats import more_suffixes
 
@@ -50,6 +52,11 @@ class Found:
 
     def __len__(self) -> int:
         return len(self.videos) + len(self.clips) + len(self.photos)
+
+    def files(self) -> list[Path]:
+        """Return the videos, photos and views."""
+        views = (each if isinstance(each, tuple) else (each,) for each in self.photos)
+        return [*self.videos, *itertools.chain.from_iterable(views)]
 
     def default_output(self) -> Path:
         """Return the default location of results: beside the source."""
@@ -103,6 +110,11 @@ class Found:
         return dict(zip(videos, distinct([name.as_posix() for name in names]), strict=True))
 
 
+def leading(networks: Sequence[Any]) -> Any:
+    """Return the network that decides what the inputs of several are: one for pairs or clips, if there is one."""
+    return max(networks, key=lambda each: (with_defaults(each, Network).kind == "stereo", temporal_of(each) != "image"))
+
+
 def find_inputs(network: Any, inputs: Iterable[str | Path], output: str | Path | None = None) -> Found:
     """Return the inputs for a network among files, folders and patterns.
 
@@ -119,10 +131,11 @@ def find_inputs(network: Any, inputs: Iterable[str | Path], output: str | Path |
     stereo = with_defaults(network, Network).kind == "stereo"
     clips = not stereo and (temporal_of(network) != "image" or (output is not None and _is_clip(Path(output))))
     folders = [path for path in given if path.is_dir()]
-    pictures = [path for path in given if is_picture(path) and not path.is_dir()]
+    files = {path: is_picture(path) and not _moves(path) for path in given if not path.is_dir()}
+    pictures = [path for path, still in files.items() if still]
     root = given[0] if given == folders[:1] else Path(os.path.commonpath([path.parent for path in given]))
     found = Found(root, named=len(given) == 1 or (stereo and len(pictures) == 2))
-    found.videos += [path for path in given if not is_picture(path) and not path.is_dir()]
+    found.videos += [path for path, still in files.items() if not still]
     if stereo:
         found.photos += _pairs(pictures, folders, output)
         found.named = found.named and not folders
@@ -133,19 +146,27 @@ def find_inputs(network: Any, inputs: Iterable[str | Path], output: str | Path |
         if clips and len(pictures) > 1:
             log.warning("%s: restored one by one. For a clip, name the folder of its frames", listed(pictures))
     for folder in folders if not stereo else ():
-        for place, images, videos in _walk(folder):
-            found.videos += own.outside([place / name for name in sorted(videos)], folder)
-            if clips and images:
-                found.clips += own.outside([place], folder)
-            else:
-                found.photos += own.outside([place / name for name in sorted(images)], folder)
-        found.named = found.named and found.clips == [folder] and len(found) == 1
+        _add_folder(found, folder, own, clips=clips)
     found.videos, found.clips, found.photos = _once(found.videos), _once(found.clips), _once(found.photos)
     if own.skipped:
         log.info("%s: skipped as input, because it is part of the output", listed(own.skipped))
     if not len(found):
         raise FileNotFoundError(f"{', '.join(map(str, given))}: expected videos or pictures, found none there.")
     return found
+
+
+def _add_folder(found: Found, folder: Path, own: "_Output", *, clips: bool) -> None:
+    """Add the videos below a folder, and its pictures as photos or as clips."""
+    for place, images, videos in _walk(folder):
+        pictures = [place / name for name in sorted(images)]
+        is_clip = clips and not all(map(_moves, pictures))
+        moving = set() if is_clip else set(filter(_moves, pictures))
+        found.videos += own.outside(sorted([*(place / name for name in videos), *moving]), folder)
+        if is_clip:
+            found.clips += own.outside([place], folder)
+        else:
+            found.photos += own.outside([path for path in pictures if path not in moving], folder)
+    found.named = found.named and found.clips == [folder] and len(found) == 1
 
 
 def _given(inputs: Iterable[str | Path]) -> list[Path]:
@@ -229,19 +250,28 @@ def is_picture(path: str | Path) -> bool:
     return kind_of(path) == "image" or (suffix in UNREAD_IMAGE_SUFFIXES and suffix not in _ANIMATED)
 
 
+def _moves(picture: Path) -> bool:
+    with contextlib.suppress(OSError):  # reported when the file is read, without stopping the others
+        return is_animated(picture)
+    return False
+
+
 def _is_clip(output: Path) -> bool:
     """Return whether the name of an output is that of a video or of numbered frames."""
     return not output.is_dir() and (output.suffix.lower() in CONTAINERS or is_pattern(output))
 
 
 def has_videos(inputs: Iterable[str | Path]) -> bool:
-    """Return whether there is a video among files, folders and patterns; beside photos, only its suffix shows one."""
+    """Return whether there is a video among files, folders and patterns; beside photos, animations do not count."""
+    if any(map(is_pipe, inputs := list(inputs))):
+        return True
     given = _given(inputs)
     files = [path for path in given if not path.is_dir()]
-    others = [path for path in files if not is_picture(path)]
-    if others and (others == files or any(kind_of(path) or path.suffix.lower() in _ANIMATED for path in others)):
+    for folder in (path for path in given if path.is_dir()):
+        files += [place / name for place, images, videos in _walk(folder) for name in (*images, *videos)]
+    if any(kind_of(path) == "video" for path in files):
         return True
-    return any(videos for folder in given if folder.is_dir() for _, _, videos in _walk(folder))
+    return bool(files) and all(not is_picture(path) or _moves(path) for path in files)
 
 
 def _fill_a_folder(pictures: list[Path]) -> bool:

@@ -1,9 +1,11 @@
 """Names of inputs and outputs: typed paths, patterns for frames, and names that fit and do not collide."""
 
+import contextlib
 import glob
 import hashlib
 import os
 import re
+import stat
 import unicodedata
 from collections.abc import Sequence
 from pathlib import Path
@@ -57,6 +59,8 @@ def output_path(text: str | Path) -> Path:
     """
     if not str(text):
         raise ValueError("output: expected a file or a folder, got an empty name.")
+    if is_pipe(text):
+        return Path(text)
     path = Path(text if os.path.lexists(text) else os.path.expanduser(text))
     if not os.path.lexists(path) and (hidden := _invisible(str(path)[0] + str(path)[-1], spaces=True)):
         raise ValueError(f"{str(text)!a}: expected a name without {hidden} at its ends. Type it instead of pasting it.")
@@ -110,6 +114,13 @@ def distinct(names: Sequence[str]) -> list[str]:
 def listed(names: Sequence[object]) -> str:
     """Return the first name and the number of the others, for a message."""
     return f"{names[0]} and {len(names) - 1} more" if len(names) > 1 else str(names[0])
+
+
+def is_pipe(name: str | Path) -> bool:
+    """Return whether a name means the standard input or output, or a named pipe."""
+    with contextlib.suppress(OSError):
+        return str(name) == "-" or stat.S_ISFIFO(os.stat(name).st_mode)
+    return False
 
 
 def is_pattern(path: Path) -> bool:

@@ -2,6 +2,7 @@
 
 import functools
 import hashlib
+import logging
 import os
 from collections.abc import Iterable
 from pathlib import Path
@@ -10,6 +11,9 @@ from typing import TypedDict
 from vsr.jobs.names import frame_names
 from vsr.utils.files import file_version, sha256, way_to
 
+log = logging.getLogger(__name__)
+
+LARGE = 2 * 10**9  # bytes, which take some seconds to read
 FileId = tuple[int, int] | str
 
 
@@ -61,6 +65,8 @@ class Origin:
 
     @functools.cached_property
     def _sha256(self) -> str:
+        if sum(file.stat().st_size for file in self._files) > LARGE:
+            log.info("%s: computing its SHA-256", self.path)
         return self._read_sha256()
 
     def _read_sha256(self) -> str:

@@ -19,6 +19,7 @@ from vsr.utils.files import atomic_write, file_version, sha256
 log = logging.getLogger(__name__)
 
 RECORD = ".vsr-results.jsonl"  # in the folder: one line per written file
+EXCERPT = "-excerpt"  # in made_by of a result that has only some seconds of its source
 LATE = 10  # seconds; a file without a digest has been changed if it is this much newer than the record
 
 # A line of the record: file, bytes, modified, sha256, made_by, from (a list of StoredOrigin). Lines of earlier versions
@@ -58,6 +59,7 @@ class ResultFolder:
         self, folder: str | Path, made_by: str, *, overwrite: bool = False, inputs: Collection[FileId] = ()
     ) -> None:
         self.folder, self.made_by, self.overwrite, self._inputs = Path(folder), made_by, overwrite, inputs
+        self.is_excerpt = EXCERPT in made_by
         self._known: dict[str, list[Entry]] = {}  # by file, newest last
         self._read = 0  # bytes of the record that are in _known
         self._reading = threading.Lock()
@@ -157,6 +159,8 @@ class ResultFolder:
         entry = self._entry(name, trust_date=False)
         if entry is None:
             return "one that vsr restore did not write" + (" like this: it was changed" if name in self._known else "")
+        if self.is_excerpt and EXCERPT not in entry["made_by"]:
+            return "the result of a whole input, not of an excerpt"
         if "from" not in entry:
             return "" if _has_old_dates(entry, origins) else "the result of another source, or of its earlier content"
         if _all_match(Origin.is_source, origins, entry):

@@ -1,11 +1,11 @@
 """Restore many photos or stereo pairs from files to files."""
 
 import errno
-import hashlib
 import itertools
-import json
 import logging
+import math
 import os
+import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
@@ -13,16 +13,17 @@ from pathlib import Path
 from typing import Unpack
 
 import torch
-from torch import nn
 
 from vsr.inference import AnyNetwork
-from vsr.interfaces import Network, with_defaults
+from vsr.jobs.forecast import Space, log_forecast
 from vsr.jobs.names import absolute, distinct, folded, lengthened, listed
+from vsr.jobs.options import fingerprint as fingerprint
 from vsr.jobs.origins import file_ids
 from vsr.jobs.output_folder import ResultFolder
-from vsr.jobs.photo_channels import PhotoOptions, check_options
+from vsr.jobs.photo_channels import PhotoOptions, PhotoRestorer, check_options
 from vsr.jobs.photo_channels import restore_pair as restore_pair
 from vsr.jobs.photo_channels import restore_photo as restore_photo
+from vsr.media.image_headers import Header
 from vsr.media.photo_files import (
     FORMATS,
     QUALITY,
@@ -35,12 +36,15 @@ from vsr.media.photo_files import (
     read_photo,
 )
 from vsr.processes import dist
+from vsr.utils.memory import free_memory
 from vsr.utils.parallel_map import map_ahead
 from vsr.utils.progress import Progress
 
 log = logging.getLogger(__name__)
 
 Files = tuple[Path, ...]  # a photo, or the left and right view of a pair
+SAMPLE = 256  # side in pixels of the part of a large photo on which time and size are measured
+IN_MEMORY = 4  # photos at a time with threads
 FATAL = (errno.ENOSPC, errno.EDQUOT, errno.EROFS)  # errors that would affect all other results
 
 
@@ -53,12 +57,16 @@ class PhotoTask:
         names: Of the results, relative to their folder.
         photos: The pictures: first as read, then as restored.
         error: The error, if any; further steps are then skipped.
+        headers: Of the sources.
+        memory: The bytes that it needs.
     """
 
     sources: Files
     names: tuple[str, ...]
-    photos: tuple[Photo, ...] = ()
+    photos: Sequence[Photo] = ()
     error: Exception | None = None
+    headers: tuple[Header, ...] = ()
+    memory: int = 0
 
     def is_done(self, results: ResultFolder) -> bool:
         try:
@@ -129,10 +137,9 @@ def restore_photos(
         log.info("%s: skipped %d of %d photos, which are already restored", target, len(tasks) - len(todo), len(tasks))
     if todo:
         results.create()
-    _report_losses(todo)
     unit = "photos" if len(tasks) != 1 else "photo"
     progress = Progress(str(target), len(tasks), unit=unit, done=len(tasks) - len(todo))
-    for task in _Steps(network, options, results, quality).run(todo):
+    for task in _Steps(PhotoRestorer(network, options), results, quality, str(target)).run(todo):
         if task.error is not None:
             _log_error(task)
         progress.step()
@@ -172,45 +179,75 @@ def _log_error(task: PhotoTask) -> None:
     log.error("%s", text if str(task.sources[0]) in text else f"{task.sources[0]}: {text}")
 
 
-@dataclass
 class _Steps:
     """Reads, restores and writes each photo or pair."""
 
-    network: AnyNetwork
-    options: PhotoOptions
-    results: ResultFolder
-    quality: int
+    def __init__(self, restorer: PhotoRestorer, results: ResultFolder, quality: int, name: str) -> None:
+        self.restorer, self.results, self.quality, self.name = restorer, results, quality, name
+        self._unmeasured: Sequence[PhotoTask] = ()  # all tasks, until the forecast is logged
 
-    def run(self, tasks: Iterable[PhotoTask]) -> Iterator[PhotoTask]:
-        """Yield the tasks when they are finished or have failed; threads read and write while the network runs.
+    def run(self, tasks: Sequence[PhotoTask]) -> Iterator[PhotoTask]:
+        """Yield the tasks when they are finished or have failed; first those that fail by their headers.
+
+        Threads read and write while the network runs, if the memory holds several photos.
 
         Raises:
             OSError: The disk is full or not writable.
         """
-        restored = map(_tried(self.restore), map_ahead(_tried(self.read), tasks))
-        for task in map_ahead(_tried(self.write), restored):
+        yield from (task for task in map(_tried(self.inspect), tasks) if task.error)
+        self._unmeasured = tasks = [task for task in tasks if task.error is None]
+        _report_losses(tasks)
+        roomy = IN_MEMORY * max((task.memory for task in tasks), default=0) < free_memory(torch.device("cpu"))
+        each: Callable[..., Iterator[PhotoTask]] = map_ahead if roomy else map
+        restored = map(_tried(self.restore), each(_tried(self.read), tasks))
+        for task in each(_tried(self.write), restored):
             if isinstance(task.error, OSError) and task.error.errno in FATAL:
                 raise task.error
             task.photos = ()
             yield task
 
+    def inspect(self, task: PhotoTask) -> None:
+        task.headers = tuple(map(photo_header, task.sources))
+        for name, header in zip(task.names, task.headers, strict=True):
+            check_room(name, *self.restorer.size(*header.size))
+        header = task.headers[0]
+        task.memory = self.restorer.memory(*header.size, len(task.headers), (3 + header.alpha) * -(-header.bits // 8))
+        self.restorer.check_memory(task.memory)
+
     def read(self, task: PhotoTask) -> None:
         task.photos = tuple(read_photo(path) for path in task.sources)
         for path in task.sources:
             self.results.origin(path).stored()  # now: the file may change while the network runs
-        scale = self.options.get("outscale") or with_defaults(self.network, Network, scale=1).scale
-        for name, photo in zip(task.names, task.photos, strict=True):
-            check_room(name, *(round(side * scale) for side in photo.pixels.shape[:2]))
 
     def restore(self, task: PhotoTask) -> None:
-        if len(task.photos) == 2:
-            task.photos = restore_pair(self.network, *task.photos, **self.options)
+        tasks = self._unmeasured
+        if tasks and math.prod(task.headers[0].size) > 16 * SAMPLE**2:  # too large to wait for
+            top, left = (max(0, side - SAMPLE) // 2 for side in task.headers[0].size)
+            middle = [Photo(photo.pixels[top : top + SAMPLE, left : left + SAMPLE]) for photo in task.photos]
+            self.restorer(middle)  # warms up
+            self._measured(middle, task.names[0])
+        if self._unmeasured and (task is not tasks[0] or len(tasks) == 1):  # the first one warms up
+            task.photos = self._measured(task.photos, task.names[0])
         else:
-            task.photos = (restore_photo(self.network, task.photos[0], **self.options),)
+            task.photos = self.restorer(task.photos)
 
     def write(self, task: PhotoTask) -> None:
         for name, photo in zip(task.names, task.photos, strict=True):
             self.results.write(name, encode_photo(name, photo, quality=self.quality), task.sources)
+
+    def _measured(self, photos: Sequence[Photo], name: str) -> list[Photo]:
+        """Restore a photo or pair, and log the time and disk space that all would take at this rate."""
+        start = time.perf_counter()
+        restored = self.restorer(photos)
+        pace = (time.perf_counter() - start) / sum(photo.pixels[..., 0].size for photo in photos)
+        density = len(encode_photo(name, restored[0], quality=self.quality)) / restored[0].pixels[..., 0].size
+        sizes, self._unmeasured = [header.size for task in self._unmeasured for header in task.headers], ()
+        results = [self.restorer.size(*size) for size in sizes]
+        height, width = max(results, key=math.prod)
+        what = f"{width}x{height}" if len(sizes) == 1 else f"{len(sizes)} photos of up to {width}x{height}"
+        space = round(density * sum(map(math.prod, results))) * dist.world_size()
+        log_forecast(self.name, what, pace * sum(map(math.prod, sizes)), Space(self.results.folder, space, space))
+        return restored
 
 
 def _tried(step: Callable[[PhotoTask], None]) -> Callable[[PhotoTask], PhotoTask]:
@@ -264,27 +301,11 @@ def result_names(
     return target, [tuple(by_path[absolute(path)] for path in files) for files in sources]
 
 
-def fingerprint(network: AnyNetwork, options: PhotoOptions | dict[str, object]) -> str:
-    """Return a hash of a network's weights and of the options that affect the results."""
-    digest = hashlib.blake2b(type(network).__name__.encode(), digest_size=16)
-    if isinstance(network, nn.Module):
-        for name, tensor in network.state_dict().items():
-            digest.update(f"{name} {tuple(tensor.shape)} {tensor.dtype}".encode())
-            digest.update(tensor.detach().cpu().contiguous().flatten().view(torch.uint8).numpy())
-    shown = {name: value for name, value in options.items() if name not in ("device", "tiling")}
-    digest.update(json.dumps(shown, sort_keys=True, default=str).encode())
-    return digest.hexdigest()
-
-
 def _report_losses(tasks: Sequence[PhotoTask]) -> None:
     """Log what the formats of the results cannot store: one line for each kind of loss, before the work starts."""
     lines: dict[str, list[str]] = {}
     for task in tasks:
-        for path, name in zip(task.sources, task.names, strict=True):
-            try:
-                header = photo_header(path)
-            except (OSError, ValueError):  # reported later, when the file is read
-                continue
+        for header, name in zip(task.headers, task.names, strict=False):
             if text := losses(name, bits=header.bits, alpha=header.alpha):
                 lines.setdefault(text.partition(": ")[2], []).append(name)
     for text, names in lines.items():

@@ -2,6 +2,7 @@
 
 import contextlib
 import logging
+import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from types import MappingProxyType
@@ -9,17 +10,18 @@ from typing import Any
 
 import av
 import av.error
-import torch
 
-from vsr.inference import AnyNetwork, frames_first
-from vsr.inference.calls import infer
-from vsr.interfaces import Network, temporal_of, with_defaults
-from vsr.jobs.clips import Picture, restore_clip
+from vsr.inference import AnyNetwork
+from vsr.interfaces import temporal_of
+from vsr.jobs.chain import scale_of as scale_of
+from vsr.jobs.clips import restore_clip, segments_of
+from vsr.jobs.forecast import Space
 from vsr.jobs.origins import Origin, short_hash
 from vsr.jobs.output_folder import OccupiedError, ResultFolder
 from vsr.jobs.work_folder import SOURCE, WorkFolder, folder_beside
 from vsr.media.encoding.plan import Plan
 from vsr.media.encoding.writer import join, plan_output, write_segment
+from vsr.media.pictures import Picture
 from vsr.media.reader import count_frames
 from vsr.media.source import VideoSource
 from vsr.processes.work_queue import SECONDS_BETWEEN_LOOKS as SECONDS_BETWEEN_LOOKS
@@ -41,10 +43,10 @@ class VideoJob:
         target: The output file.
         made_by: Identifies the weights and options.
         scale: Output size / input size.
-        encoding: See ``plan_output``: codec, crf, pix_fmt, lossless.
-        exact: See ``restore_part``; its folder is beside the segments.
+        encoding: Further arguments of ``plan_output``.
+        exact: See ``restore_clip``; its folder is beside the segments.
         results, wait: See ``Segments``.
-        how: See ``restore_part``.
+        how: See ``restore_clip``.
 
     Raises:
         ValueError: The options conflict with each other or with the source, or a track cannot be read.
@@ -57,7 +59,7 @@ class VideoJob:
         target: Path,
         *,
         made_by: str,
-        scale: float,
+        scale: float = 1,
         encoding: Mapping[str, Any] = MappingProxyType({}),
         exact: bool = False,
         results: ResultFolder | None = None,
@@ -69,7 +71,7 @@ class VideoJob:
         for note in self.plan.notes:
             log.info("%s: %s", target, note)
         self.segments = Segments(self.plan, made_by, results=results, wait=wait)
-        if temporal_of(network) != "clip" and not source.interlaced:  # others were restored differently
+        if temporal_of(network) != "clip" and not (source.interlaced or source.treatment):  # else frames differ now
             self.segments.take_over()
         self.segments.report_others()
         self.how = {**how, "exact": self.segments.folder / "features" if exact else None}
@@ -88,27 +90,16 @@ class VideoJob:
                 log.warning("%s; restoring these frames again", error)
                 done = self._restore()
         if done:
-            self.segments.work.remove()
+            self.segments.remove()
         return done
 
     def _restore(self) -> bool:
         deep = av.VideoFormat(self.plan.encoding.pix_fmt).components[0].bits > 8
         segments = restore_clip(
             self.network, self.source, self.segments, name=str(self.plan.target), bits=16 if deep else 8,
-            size=(self.plan.height, self.plan.width), **self.how,
+            size=(self.plan.height, self.plan.width), space=self.segments.space, **self.how,
         )  # fmt: skip
         return self.segments.finish(segments)
-
-
-def scale_of(network: AnyNetwork) -> int:
-    """Return the network's output size / input size, by a test run if it does not state it."""
-    scale: int | None = with_defaults(network, Network, scale=None).scale
-    if scale is None:
-        stated, side = with_defaults(frames_first(network), Network, num_frame=None), 64
-        count = stated.num_frame or (5 if temporal_of(network) == "clip" else None)
-        frames = torch.zeros(1, count, 3, side, side) if count else torch.zeros(1, 3, side, side)
-        scale = infer(network, frames).shape[-1] // side
-    return scale
 
 
 class DamagedSegmentError(ValueError):
@@ -149,8 +140,8 @@ class Segments:
         for other in self.work.others():
             if not any(other.glob(f"[0-9]*{self.plan.target.suffix}")):
                 continue
-            if not self.work.is_of_this_source(other):
-                log.info("%s: holds segments of another video, which are kept", other)
+            if self._results.is_excerpt or not self.work.is_of_this_source(other):
+                log.info("%s: holds segments of another job, which are kept", other)
                 continue
             changed = "weights, options or input" if (other / SOURCE).exists() else "weights, options, input or vsr"
             log.info(
@@ -168,6 +159,22 @@ class Segments:
     def free(self, segments: Sequence[range]) -> Iterator[range]:
         """Yield the segments to write, each locked for this process."""
         return claim_segments(segments, self.has, self.folder, wait=self._wait)
+
+    def space(self, sample: Sequence[Picture], left: int) -> Space:
+        """Return the disk space of the video, without sound, by encoding one frame and some consecutive ones."""
+        with tempfile.TemporaryDirectory(prefix=".vsr.", dir=self.plan.target.parent) as folder:
+            path, sizes = Path(folder, f"sample{self.plan.target.suffix}"), []
+            for frames in (sample[:1], sample):
+                write_segment(self.plan, frames, 0, path)
+                sizes.append(path.stat().st_size)
+        frames = self.plan.source.frames
+        keys, further = len(segments_of(frames)), max(0, sizes[1] - sizes[0]) / max(1, len(sample) - 1)
+        size = round(keys * sizes[0] + (frames - keys) * further)
+        return Space(self.plan.target.parent, size, size + size * left // frames)
+
+    def remove(self) -> None:
+        """Remove the segments of the joined video, and unless it is an excerpt those of stopped jobs for it."""
+        self.work.remove(others=not self._results.is_excerpt)
 
     def finish(self, segments: Sequence[range]) -> bool:
         """Join the segments to the target; return whether it is there. Without ``wait``, others may still work.

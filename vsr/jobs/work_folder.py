@@ -76,14 +76,15 @@ class WorkFolder:
             return True
         return self._origin is None or self._origin.is_source(stored)
 
-    def remove(self, finished: Path | None = None) -> None:
+    def remove(self, finished: Path | None = None, *, others: bool = True) -> None:
         """Remove the folder of this job, whose result is complete, and those of stopped jobs with the same source.
 
         Args:
             finished: The result; the work of jobs that are newer than it stays.
+            others: False: the work of all other jobs stays.
         """
         shutil.rmtree(self.path, ignore_errors=True)
-        for folder in self.others():
+        for folder in self.others() if others else ():
             with contextlib.suppress(OSError):  # another process is removing it
                 dates = [path.stat().st_mtime_ns for path in folder.rglob("*") if path.suffix != ".lock"]
                 later = finished is not None and max(dates, default=0) > finished.stat().st_mtime_ns

@@ -13,12 +13,12 @@ class Progress:
 
     Args:
         what: Name of the work, at the start of each line.
-        total: Number of steps.
+        total: Number of steps; None: unknown.
         unit: Name of a step, in the plural.
         done: Steps completed by an earlier run.
     """
 
-    def __init__(self, what: str, total: int, *, unit: str = "images", done: int = 0) -> None:
+    def __init__(self, what: str, total: int | None, *, unit: str = "images", done: int = 0) -> None:
         self._what, self._total, self._unit, self._done, self._new = what, total, unit, done, 0
         self._start = time.monotonic()
         self._logged_at = self._start - SECONDS_BETWEEN_LINES * 4 / 5  # the first line comes sooner
@@ -30,11 +30,10 @@ class Progress:
         if now - self._logged_at > SECONDS_BETWEEN_LINES:
             self._logged_at = now
             rate = self._new / (now - self._start)
-            left = max(0, self._total - self._done - self._new) / rate
-            log.info(
-                "%s: %d of %d %s, %s per second%s, %s left",
-                self._what, self._done + self._new, self._total, self._unit, _rate(rate), more, duration_text(left),
-            )  # fmt: skip
+            done, of, left = self._done + self._new, "", ""
+            if self._total is not None:
+                of, left = f" of {self._total}", f", {duration_text(max(0, self._total - done) / rate)} left"
+            log.info("%s: %d%s %s, %s per second%s%s", self._what, done, of, self._unit, _rate(rate), more, left)
 
     def others(self, all_done: int) -> None:
         """Include steps of other processes: ``all_done`` is the number of all completed steps so far."""

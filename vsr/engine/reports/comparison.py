@@ -1,14 +1,17 @@
-"""The page of ``vsr restore --compare``: restored photos or frames under a slider, against bicubic enlargement."""
+"""The pages of ``vsr restore --compare`` and ``--preview``: results under a slider, against plain enlargement."""
 
-from collections.abc import Iterable, Iterator, Sequence
+import os
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from html import escape
 from pathlib import Path
-from typing import Protocol
+from typing import NamedTuple, Protocol
+from urllib.parse import quote
 
 import cv2
 import numpy as np
 
 from vsr.engine.reports.report_page import END_OF_PAGE, HINT, Layer, figure, start_page
-from vsr.engine.reports.side_by_side import enlarge
+from vsr.engine.reports.side_by_side import PLAIN, enlarge
 from vsr.media.images import Frame
 from vsr.media.photo_files import Photo, Pixels, over_white, read_photo, to_8_bits
 from vsr.utils.files import atomic_write
@@ -39,7 +42,7 @@ def compare_photos(page: str | Path, photos: Sequence[tuple[Path, Path]]) -> Non
 def page_of_photos(photos: Sequence[tuple[Path, Path]]) -> bytes:
     """Return the page of ``compare_photos``."""
     chosen = [photos[number] for number in spread(len(photos))]
-    figures = (_figure(before.name, read_photo(before), read_photo(after)) for before, after in chosen)
+    figures = (_figure(before.name, read_photo(before), read_photo(after, limit=False)) for before, after in chosen)
     return _page(figures, len(photos), "photos")
 
 
@@ -63,6 +66,43 @@ def page_of_clips(name: str, before: Frames, after: Frames) -> bytes:
         for number in spread(min(before.frames, after.frames))
     )
     return _page(frames, before.frames, "frames")
+
+
+class Shot(NamedTuple):
+    """A frame or photo of a preview: its name, a text, and its pictures by their labels, with that of ``PLAIN``."""
+
+    name: str
+    text: str
+    panels: Mapping[str, Frame]
+
+
+def page_of_preview(
+    name: str, shots: Sequence[Shot], video: str = "", times: Mapping[str, tuple[str, str]] | None = None
+) -> bytes:
+    """Return a page with each result of each shot against Lanczos.
+
+    Args:
+        name: Of the input.
+        video: The name of a video beside the page.
+        times: By label: the time for one frame, and for the whole video.
+    """
+    style = "video { display: block; max-width: 100%; margin: 0 0 1rem; }"
+    parts = [start_page(f"Preview of {name}", style=style, media="'self' file:" if video else "")]
+    if video:
+        parts.append(f'<video src="{quote(os.fsencode(video))}" controls loop muted autoplay playsinline></video>\n')
+    if times:
+        rows = "".join(f"<tr><td>{escape(label)}<td>{one}<td>{whole}\n" for label, (one, whole) in times.items())
+        head = "<thead><tr><th>weights<th>one frame<th>whole video</thead>"
+        parts.append(f'<div class="wide"><table>{head}\n{rows}</table></div>\n')
+    parts += [f'<p class="faint">Left of each slider: the input, enlarged with {PLAIN}.</p>\n', HINT]
+    for shot in shots:
+        parts.append(f"<h2>{escape(shot.name)}</h2>\n")
+        plain = Layer("input", PLAIN, shot.panels[PLAIN])
+        restored = {label: picture for label, picture in shot.panels.items() if label != PLAIN}
+        parts += [
+            figure("", label, shot.text, [Layer("restored", label, restored[label]), plain]) for label in restored
+        ]
+    return "".join([*parts, END_OF_PAGE]).encode(errors="replace")
 
 
 def spread(count: int, most: int = MOST) -> list[int]:
@@ -104,11 +144,11 @@ def _colours(photo: Photo) -> Frame:
     return pixels if pixels.shape[2] == 3 else pixels.repeat(3, 2)
 
 
-def detailed_part(image: Frame, scale: float) -> tuple[slice, slice]:
-    """Return the rows and columns with the most detail that fit on the page when enlarged; all if they fit."""
+def detailed_part(image: Frame, scale: float, largest: tuple[int, int] = LARGEST) -> tuple[slice, slice]:
+    """Return the rows and columns with the most detail that fit into a width and height when enlarged."""
     height, width = image.shape[:2]
     columns, rows = (
-        min(side, max(1, round(most / scale))) for side, most in zip((width, height), LARGEST, strict=True)
+        min(side, max(1, round(most / scale))) for side, most in zip((width, height), largest, strict=True)
     )
     if (rows, columns) == (height, width):
         return slice(0, height), slice(0, width)

@@ -1,10 +1,12 @@
-"""Place restored pictures next to their bicubically enlarged input."""
+"""Place restored pictures next to their enlarged input."""
 
-from collections.abc import Iterable, Iterator
+import math
+from collections.abc import Iterable, Iterator, Mapping
 
 import cv2
 import numpy as np
 import torch
+from PIL import Image
 from torch.nn import functional as F
 
 from vsr.media.images import Frame
@@ -12,6 +14,8 @@ from vsr.media.photo_files import Pixels, to_8_bits
 
 WIDEST = 3840  # pixels; maximum width of a comparison, for players
 LINE = 2  # pixels; width of the line between the halves
+HIGHEST = 2160  # pixels of a preview
+PLAIN = "Lanczos"  # the label of the enlarged input in a preview
 NAMES = ("bicubic", "restored")
 
 
@@ -45,6 +49,35 @@ def side_by_side(before: Pixels, after: Pixels) -> Frame:
         result[:, left : left + shown] = picture[:, part]
         _label(result, name, left)
     return result
+
+
+def lanczos(picture: Pixels, height: int, width: int) -> Frame:
+    """Resize a picture (h, w, 3), uint8 or uint16, to uint8 of another size with the Lanczos kernel."""
+    return np.asarray(Image.fromarray(to_8_bits(picture)).resize((width, height), Image.Resampling.LANCZOS))
+
+
+def largest_panel(count: int) -> tuple[int, int]:
+    """Return the height and width up to which ``grid`` fits so many pictures into 3840x2160."""
+    rows, columns = _layout(count)
+    return (HIGHEST + LINE) // rows - LINE, (WIDEST + LINE) // columns - LINE
+
+
+def grid(panels: Mapping[str, Frame]) -> Frame:
+    """Return one frame with even sides, with pictures of one size in rows, each with its label."""
+    (rows, columns), (height, width) = _layout(len(panels)), next(iter(panels.values())).shape[:2]
+    sides = rows * (height + LINE) - LINE, columns * (width + LINE) - LINE
+    result = np.zeros((*(side + side % 2 for side in sides), 3), np.uint8)
+    for number, (name, picture) in enumerate(panels.items()):
+        top, left = number // columns * (height + LINE), number % columns * (width + LINE)
+        labelled = picture.copy()
+        _label(labelled, name.encode("ascii", "replace").decode(), 0)  # OpenCV's font has no other characters
+        result[top : top + height, left : left + width] = labelled
+    return result
+
+
+def _layout(count: int) -> tuple[int, int]:
+    columns = math.ceil(math.sqrt(count))
+    return math.ceil(count / columns), columns
 
 
 def _label(frame: Frame, text: str, left: int) -> None:
