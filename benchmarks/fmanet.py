@@ -39,10 +39,10 @@ sys.path[:0] = [str(ROOT), str(ROOT / "tests" / "support")]
 
 import naive_fmanet as plain  # noqa: E402
 
-from vsr.archs.blocks import checkpoint_activations  # noqa: E402
 from vsr.archs.fmanet import FMANet  # noqa: E402
 from vsr.ops import accelerate  # noqa: E402
 from vsr.ops.dynamic_filter import down_filter, up_filter  # noqa: E402
+from vsr.ops.recompute import checkpoint_activations  # noqa: E402
 
 Work = Callable[[], list[Tensor]]
 CONFIG = {"num_RDB": 12, "num_dense_layer": 4, "num_FRMA": 4, "num_transformer_block": 2, "num_heads": 6, "num_seq": 3}

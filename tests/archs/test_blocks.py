@@ -14,12 +14,12 @@ from vsr.archs.blocks import (
     check_channels,
     check_images,
     check_positive,
-    checkpoint_activations,
     pad_to_multiple,
     residual_blocks,
     scaled_kaiming_,
 )
 from vsr.ops import accelerate
+from vsr.ops.recompute import checkpoint_activations
 
 
 def test_scaled_kaiming_has_the_official_spread_and_no_bias() -> None:

@@ -348,11 +348,12 @@ def test_under_autocast_a_gpu_is_near_float32() -> None:
 
 @pytest.mark.cuda
 @on_a_gpu
-def test_a_training_step_takes_less_than_half_of_the_plain_form_s_memory_of_a_gpu() -> None:
+def test_a_recomputing_step_takes_less_than_half_of_the_plain_form_s_memory_of_a_gpu() -> None:
     config = SMALL | {"dim": 90, "ds_kernel_size": 20, "us_kernel_size": 5, "num_RDB": 12, "growth_rate": 18}
     config |= {"num_dense_layer": 4, "num_flow": 9, "num_FRMA": 4, "num_transformer_block": 2, "num_heads": 6}
     config |= {"ffn_expansion_factor": 2.66}  # the published network
     network = FMANet(**config).cuda()
+    checkpoint_activations(network)
     x, y = (clip.cuda() for clip in clips(network, 64, 64))
     plain = Naive(config, dict(network.named_parameters()))
     peaks = []

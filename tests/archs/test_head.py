@@ -2,7 +2,6 @@ import pytest
 import torch
 from torch import nn
 
-from vsr.archs import head
 from vsr.archs.basicvsr import BasicVSR
 from vsr.archs.fast import accelerate
 from vsr.archs.fast import head as fast
@@ -14,10 +13,10 @@ from vsr.models.weights.load import build_network
 @pytest.mark.parametrize("size", [(1, 9), (17, 8), (19, 23)])
 def test_tiles_give_what_the_whole_frame_gives(scale, size, monkeypatch):
     network, feature = accelerate(BasicVSR(num_feat=4, num_block=0, scale=scale)), torch.randn(2, 4, *size)
-    whole = head.enlarged_detail(network, feature)
+    whole = network.upsample(feature)
     monkeypatch.setattr(fast, "TILE", 8)
     with torch.no_grad():
-        tiled = head.enlarged_detail(network, feature)
+        tiled = network.upsample(feature)
     assert tiled.is_contiguous()
     torch.testing.assert_close(tiled, whole, atol=1e-6, rtol=0)
 
@@ -26,7 +25,7 @@ def test_tiles_give_what_the_whole_frame_gives(scale, size, monkeypatch):
 def test_inference_never_holds_the_features_of_the_whole_output(monkeypatch):
     monkeypatch.setattr(fast, "TILE", 8)
     network, feature = accelerate(BasicVSR(num_feat=4, num_block=0)), torch.randn(1, 4, 40, 40)
-    assert allocated_by(lambda: head.enlarged_detail(network, feature), feature.device) < 64 * 160 * 160 * 4 / 2
+    assert allocated_by(lambda: network.upsample(feature), feature.device) < 64 * 160 * 160 * 4 / 2
 
 
 @torch.no_grad()
@@ -34,7 +33,7 @@ def test_a_hook_gets_the_whole_output_of_its_layer(monkeypatch):
     monkeypatch.setattr(fast, "TILE", 8)
     network, shapes = accelerate(BasicVSR(num_feat=4, num_block=0)), []
     network.upconv1.register_forward_hook(lambda module, given, out: shapes.append(out.shape))
-    head.enlarged_detail(network, torch.randn(1, 4, 16, 20))
+    network.upsample(torch.randn(1, 4, 16, 20))
     assert shapes == [(1, 16, 16, 20)]
 
 

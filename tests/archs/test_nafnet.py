@@ -8,7 +8,6 @@ import torch.nn.functional as F
 from golden.verify import build, check_outputs, manifest, model_ids, state_of
 from torch import Tensor, nn
 
-from vsr.archs.blocks import checkpoint_activations
 from vsr.archs.nafnet import (
     DepthwiseOverConv2d,
     EfficientChannelAttention,
@@ -20,6 +19,7 @@ from vsr.archs.nafnet import (
     simple_gate,
 )
 from vsr.ops import accelerate, naf_block
+from vsr.ops.recompute import checkpoint_activations
 
 SMALL: dict[str, Any] = {"width": 8, "enc_blk_nums": [1, 1], "dec_blk_nums": [1, 1]}
 LARGE = ["nafnet_gopro_w32", "nafnet_sidd_w32", "nafnetlocal_gopro_w32"]

@@ -6,9 +6,6 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr.ops.recompute import checkpoint_activations as checkpoint_activations
-from vsr.ops.recompute import recomputed as recomputed
-
 
 @torch.no_grad()
 def scaled_kaiming_(layers: Iterable[nn.Module], scale: float) -> None:

@@ -14,7 +14,8 @@ from vsr.ops.dynamic_filter import multi_flow_warp
 
 
 def lrelu(x: Tensor) -> Tensor:
-    return F.leaky_relu(x, 0.2)
+    """LeakyReLU in place, for convolution outputs that are not used elsewhere."""
+    return F.leaky_relu_(x, 0.2)
 
 
 class FrameConv(nn.Conv3d):
@@ -153,9 +154,10 @@ class CrossAttention(nn.Module):
         def heads(part: Tensor) -> Tensor:
             return part.unflatten(1, (self.num_heads, -1)).flatten(3)  # (b, heads, c / heads, h * w)
 
-        query = F.normalize(heads(self.q_dwconv(self.q(guide))), dim=-1)
+        query = heads(self.q_dwconv(self.q(guide)))
         key, value = map(heads, self.kv_dwconv(self.kv_conv(x)).chunk(2, 1))
-        scores = query @ F.normalize(key, dim=-1).mT * self.temperature
+        query, key = F.normalize(torch.stack((query, key)), dim=-1)
+        scores = query @ key.mT * self.temperature
         out: Tensor = self.project_out((scores.softmax(-1) @ value).reshape(x.shape))
         return out
 

@@ -175,7 +175,10 @@ def _windows(clip: Tensor, kernel_size: int, stride: int) -> Tensor:
 
 def _overlaid(windows: Tensor, clip: Tensor, kernel_size: int, stride: int) -> Tensor:
     """Add up windows (b, n, k, k, h, w) to images with the size of a padded clip: the gradient of ``_windows``."""
-    return F.fold(windows.flatten(1, 3).flatten(2), list(clip.shape[3:]), kernel_size, stride=stride)
+    out = windows.new_empty(*windows.shape[:2], *clip.shape[3:])  # F.fold's would have the storage of the windows
+    settings = [kernel_size] * 2, [1, 1], [0, 0], [stride] * 2
+    torch.ops.aten.col2im.out(windows.flatten(1, 3).flatten(2), clip.shape[3:], *settings, out=out)
+    return out
 
 
 def _by_frames(kernels: Tensor, kernel_size: int) -> Tensor:

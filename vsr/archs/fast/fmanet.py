@@ -13,7 +13,7 @@ from vsr.ops.fusion import Source, is_conv, is_plain, replaces
 
 FILTERED = Source(fmanet, "NetR.filtered", "NetR.regrouped", "to_clip", "up_filter", digest="d4d3f110")
 DETAIL = Source(fmanet, "NetR.detail", "Upsampler.forward", digest="36bf6774")
-ACTIVATION = Source(fmanet_blocks, "lrelu", digest="70d3f26b")
+ACTIVATION = Source(fmanet_blocks, "lrelu", digest="a023bc17")
 
 
 @replaces(fmanet.NetR, "filtered")

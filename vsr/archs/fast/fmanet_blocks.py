@@ -18,7 +18,7 @@ FRAME = Source(fmanet_blocks, "FrameConv.forward", digest="f66de885")
 CLIP = Source(fmanet_blocks, "ClipConv.forward", digest="6b89b17d")
 FEED = Source(fmanet_blocks, "FeedForward.forward", digest="2cfe5078")
 DENSE = Source(
-    fmanet_blocks, "RRDB.forward", "RDB.forward", "DenseLayer.forward", "FrameConv.forward", "lrelu", digest="070f3db2"
+    fmanet_blocks, "RRDB.forward", "RDB.forward", "DenseLayer.forward", "FrameConv.forward", "lrelu", digest="8d3ad807"
 )
 
 
