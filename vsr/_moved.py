@@ -226,7 +226,9 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
         "parts_of": ":segments_of",
     },
     "vsr.jobs.photos": {"Job": ":PhotoTask"},
+    "vsr.jobs.run": {"RATE": "vsr.jobs.clip_files:RATE"},
     "vsr.jobs.video": {"compare_videos": "vsr.jobs.extras:compare_videos"},
+    "vsr.media.encoding.segments": {"appearing": "vsr.utils.files:replacing"},
     "vsr.ops.deform_conv": {
         "ARGUMENTS": "vsr.ops.deform_definition:ARGUMENTS",
         "BLOCK_BYTES": "vsr.ops.deform_definition:BLOCK_BYTES",

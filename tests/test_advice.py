@@ -1,0 +1,32 @@
+"""The name vsr on the package index belongs to another project: nothing may advise to install it."""
+
+import re
+
+import pytest
+from kit import ROOT
+
+_INSTALLS_VSR = re.compile(
+    r"""(\b(pip[3x]?|uv|conda|poetry)\b[\w -]*?\b(install|add|run)|\buvx)"""
+    r"""( +[\w'"<>=.\[\]-]+)*? +['"]?vsr(?![\w./-]| @)"""
+    r"""|['"`]vsr\[\w"""
+)
+
+
+@pytest.mark.parametrize(
+    "line", ["pip install vsr", "pip install -U 'vsr[onnx]'", "uv add torch vsr", "or `vsr[wandb]`"]
+)
+def test_such_advice_is_found(line: str) -> None:
+    assert _INSTALLS_VSR.search(line)
+
+
+def test_no_message_and_no_page_installs_vsr_by_its_name() -> None:
+    places = [ROOT / name for name in ("vsr", "docs", "scripts", "options", "examples", "benchmarks")]
+    files = [*ROOT.glob("*"), *(file for place in places for file in place.rglob("*"))]
+    found = [
+        f"{file.relative_to(ROOT)}: {line}"
+        for file in files
+        if file.suffix in (".py", ".md", ".yml", ".toml", ".json", ".ipynb")
+        for line in file.read_text(encoding="utf-8").splitlines()
+        if "vsr" in line and _INSTALLS_VSR.search(line)
+    ]
+    assert not found
