@@ -214,7 +214,7 @@ def test_integer_flows_shift_frames_and_each_group_of_features_separately() -> N
     occlusion, moved = image_warp(frames, flow, 4)
     torch.testing.assert_close(moved[..., 1:, :-2], frames[..., :-1, 2:], rtol=1e-7, atol=1e-8)
     assert not moved[..., 0, :].any()
-    assert not occlusion[..., -2:].any()
+    assert occlusion[..., -2:].max() < 1e-12  # positions are rounded
     features = clip(1, 4, 6, 7)
     flows = torch.zeros(1, 6, 6, 7, dtype=torch.float64)
     flows[:, 0], flows[:, 4], flows[:, 2::3] = 1, 2, 20

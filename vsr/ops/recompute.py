@@ -17,9 +17,9 @@ def checkpoint_activations(network: nn.Module) -> None:
     """
     kinds: tuple[type[nn.Module], ...] = network.checkpointed  # type: ignore[assignment]
     for module in network.modules():
+        if type(module) in _COUNTING_ONCE:
+            module.__class__ = _COUNTING_ONCE[type(module)]
         if isinstance(module, kinds) and not isinstance(module.forward, partial):
-            for layer in module.modules():
-                layer.__class__ = _COUNTING_ONCE.get(type(layer), type(layer))
             module.forward = partial(recomputed, module.forward)
 
 
