@@ -8,7 +8,7 @@ import warnings
 
 import pytest
 
-from vsr._moved import MOVED
+from vsr._moved import MOVED, RENAMED
 
 
 @pytest.mark.parametrize("old", MOVED)
@@ -48,3 +48,9 @@ def test_renamed_functions_keep_their_names_in_old_modules() -> None:
     grid_arguments(parser, Grid(crop_size=64, step=32, thresh_size=8))
     given = parser.parse_args(["--workers", "3"])
     assert vars(given) == {"workers": 3, "dry_run": False, "crop_size": 64, "step": 32, "thresh_size": 8}
+
+
+@pytest.mark.parametrize("module", RENAMED)
+def test_old_names_inside_a_module_lead_to_something(module: str) -> None:
+    for name in RENAMED[module]:
+        assert getattr(importlib.import_module(module), name) is not None

@@ -183,6 +183,19 @@ _ROOMS = {  # new package: {old name: new name in that package}
 }
 MOVED = {old: f"{package}.{new}" for package, names in _ROOMS.items() for old, new in names.items()}
 RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or ':name' in the same module}
+    "vsr.archs.basicvsr": {
+        "FADE": "vsr.propagation:FADE",
+        "STILL": "vsr.archs.recurrent_compat:STILL",
+        "State": "vsr.archs.recurrent_compat:State",
+        "Step": "vsr.propagation:Step",
+        "Upsampler": "vsr.archs.recurrent:FlowGuidedNetwork",
+        "check_clip": "vsr.archs.recurrent:check_clip",
+        "collected": "vsr.archs.recurrent_compat:collected",
+        "lrelu": "vsr.archs.recurrent_compat:lrelu",
+        "thrifty": "vsr.archs.recurrent_compat:thrifty",
+        "thrifty_block": "vsr.archs.recurrent_compat:thrifty_block",
+    },
+    "vsr.archs.basicvsrpp": {"State": "vsr.archs.recurrent:SecondOrder"},
     "vsr.archs.blocks": {
         "BatchNorm2d": "vsr.ops.recompute:BatchNorm2d",
         "BatchNorm3d": "vsr.ops.recompute:BatchNorm3d",
@@ -196,7 +209,10 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
         "recomputed": "vsr.ops.recompute:recomputed",
     },
     "vsr.archs.head": {"TILE": "vsr.archs.fast.head:TILE"},
+    "vsr.archs.iart": {"State": "vsr.archs.recurrent:SecondOrder"},
     "vsr.archs.nafnet": {"laid_out": "vsr.archs.fast.nafnet:laid_out"},
+    "vsr.archs.realviformer": {"KeptStep": "vsr.propagation:Step"},
+    "vsr.archs.spynet": {"PAIR_PIXELS": "vsr.ops.warp:PAIR_PIXELS"},
     "vsr.archs.stereo_fusion": {"rows_at_once": "vsr.archs.fast.stereo_fusion:rows_at_once"},
     "vsr.archs.swinir": {"MLP_PIXELS": "vsr.archs.fast.swinir:MLP_PIXELS"},
     "vsr.config": {"FMANET_LOSSES": "vsr.models.fmanet_options:FMANET_LOSSES"},
