@@ -94,6 +94,7 @@ class RecurrentNetwork(Network):
     coupled: bool = True  # False: forward branches read nothing that backward branches return, which saves work
     context: int = 0  # frames that ``encode_clip`` needs before and after a frame
     cpu_cache_length: int | None = None  # longer clips keep features and output in CPU memory; None: no limit
+    fade: float = propagation.FADE  # share of its state that the ``stabilized`` network loses in each frame
     fades: bool = False  # set by ``stabilized``
 
     def __init__(self) -> None:
@@ -147,7 +148,7 @@ class RecurrentNetwork(Network):
         """Return a network with the same weights for videos that are much longer than its training clips.
 
         Errors in propagated features can grow from frame to frame until they fill the picture (Chiche et al., CVPR
-        2022, arXiv:2112.08950). In the returned network the features fade.
+        2022, arXiv:2112.08950). In the returned network the features fade, by ``fade`` in each frame.
         """
         network = copy.copy(self)
         network._modules = {

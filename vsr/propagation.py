@@ -3,15 +3,17 @@
 Training, whole clips, chunks and ``exact`` differ only in the ``Chunk`` that the loop gets. Shapes: b batch, t frames.
 """
 
+import contextlib
 import dataclasses
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Protocol
 
 import torch
 from torch import Tensor, nn
+from torch.utils._pytree import tree_flatten, tree_unflatten
 
 Features = dict[str, Tensor]  # of one frame, by name; 'frame' is the frame itself
-FADE = 0.2  # share of the propagated features that a stabilized network loses in each frame
+FADE = 0.2  # share of its state that a stabilized network loses in each frame; see benchmarks/footage.py
 BATCH_PIXELS = 2**18  # a GPU trains ``encode`` and ``decode`` on as many frames at once as have so many pixels
 
 
@@ -29,9 +31,9 @@ class Chunk:
         depth: Run only so many branches; frames are restored only if none is missing. None: all.
         exact: The states must reproduce the whole clip, however large they are.
         offload: Features wait in CPU memory.
-        report: Called after each update, with the branch, the index of the frame, and the state; see ``updates``.
-        left: Filled by the loop: the state of each forward branch after frame ``keep.stop - 1``, and of each backward
-            branch after frame ``frames.start``. Plain containers of tensors, which ``torch.save`` can store.
+        report: Called after each update, with the branch, the index, and (frame, state); see ``updates``.
+        left: Filled by the loop: (frame, state) of each forward branch at ``keep.stop - 1``, and of each backward
+            branch at ``frames.start``. Plain containers of tensors, which ``torch.save`` can store.
     """
 
     frames: range
@@ -56,7 +58,7 @@ class Chunk:
         return {branch: routes[branch] for branch in branches[: self.depth]}
 
     def updates(self, branches: Sequence[str]) -> int:
-        """Return how often the loop calls ``report``."""
+        """Return how often the loop calls ``report`` at most."""
         return sum(len(route) for route in self.routes(branches).values())
 
 
@@ -71,7 +73,9 @@ class Recurrent(Protocol):
     """What the loop uses of a network; ``vsr.interfaces.RecurrentNetwork`` explains it."""
 
     branches: Sequence[str]
+    coupled: bool
     cpu_cache_length: int | None
+    fade: float
     fades: bool
     run_step: Step
 
@@ -90,15 +94,21 @@ def is_backward(branch: str) -> bool:
 
 def propagate(network: Recurrent, x: Tensor, chunk: Chunk | None) -> Iterator[Tensor]:
     """Run the branches of a network over a chunk of x, or over all of x; yield the restored frames in order."""
-    continues = chunk is not None
-    chunk = chunk or Chunk(range(x.shape[1]), range(x.shape[1]))
-    routes, frames = chunk.routes(network.branches), x.unbind(1)
+    if chunk is not None and not (network.coupled or chunk.keep or chunk.exact):  # only the forward states are needed
+        with contextlib.suppress(KeyError):  # an edit of ``update`` has coupled the branches after all
+            return iter(list(_loop(network, x, chunk, [name for name in network.branches if not is_backward(name)])))
+    return _loop(network, x, chunk, network.branches)
+
+
+def _loop(network: Recurrent, x: Tensor, given: Chunk | None, branches: Sequence[str]) -> Iterator[Tensor]:
+    chunk = given or Chunk(range(x.shape[1]), range(x.shape[1]))
+    routes, frames = chunk.routes(branches), x.unbind(1)
     seen = range(chunk.frames.start, chunk.frames.start + max(len(route) for route in routes.values()))
-    home = torch.device("cpu") if chunk.offload or offloads(network, len(seen)) else x.device
     last_visit = {i: branch for branch, route in routes.items() for i in route}
     wanted = chunk.keep if len(routes) == len(network.branches) else range(0)
+    home = torch.device("cpu") if chunk.offload or offloads(network, len(seen)) else x.device
     flows = _flows(network, x, seen, {branch: chunk.states[branch][0] for branch in routes if branch in chunk.states})
-    features = {
+    waiting = {
         i: {**_moved(own, home), "frame": frames[i]}
         for i, own in zip(seen, network.encode_clip(x, seen, chunk.start), strict=True)
     }
@@ -107,26 +117,25 @@ def propagate(network: Recurrent, x: Tensor, chunk: Chunk | None) -> Iterator[Te
         backward = is_backward(branch)
         state = chunk.states[branch][1] if branch in chunk.states else None
         for i in route:
+            features = _moved(waiting[i], x.device)
             flow = None if state is None else flows[backward].get(i)
-            if network.fades and state is not None:
-                state = _faded(state, 1 - FADE)
-            own = _moved(features[i], x.device)
-            found, state = network.run_step(network.update, branch, own, state, flow)
-            if continues and i == (route[-1] if backward else chunk.keep.stop - 1):
+            if network.fades:
+                state = _faded(state, network.fade)
+            found, state = network.run_step(network.update, branch, features, state, flow)
+            if branch != last_visit[i] or (backward and i in wanted):
+                waiting[i] = {**waiting[i], **_moved(found, home)}
+            else:
+                del waiting[i]
+                finished += [{**features, **found}] if i in wanted else []
+            if given is not None and i == (route[-1] if backward else chunk.keep.stop - 1):
                 chunk.left[branch] = (frames[i].clone(), state if chunk.exact else network.light(state))
             if chunk.report is not None:
-                chunk.report(branch, i, state)
-            if branch != last_visit[i] or (backward and i in wanted):
-                features[i] = {**features[i], **_moved(found, home)}
-                continue
-            del features[i]
-            if i in wanted:
-                finished.append({**own, **found})
+                chunk.report(branch, i, (frames[i], state))
             if finished and (len(finished) == frames_at_once(x) or i == route[-1]):
                 yield from _decoded(network, finished)
                 finished = []
-    for i in sorted(features):  # the last branch ran backward
-        yield from _decoded(network, [_moved(features.pop(i), x.device)])
+    for i in sorted(waiting):  # the last branch ran backward
+        yield from _decoded(network, [_moved(waiting.pop(i), x.device)])
 
 
 def stacked(frames: Iterator[Tensor], *, on_cpu: bool) -> Tensor:
@@ -186,8 +195,12 @@ def _flows(
     )
 
 
-def _faded(state: Any, factor: float) -> Any:
-    return state * factor if isinstance(state, Tensor) else (state[0] * factor, *state[1:])
+def _faded(state: Any, fade: float) -> Any:
+    """Return a state whose first tensor, the propagated features, has lost this share."""
+    leaves, layout = tree_flatten(state)
+    if not leaves or not isinstance(leaves[0], Tensor):
+        return state
+    return tree_unflatten([leaves[0] * (1 - fade), *leaves[1:]], layout)
 
 
 def _moved(features: Features, device: torch.device) -> Features:

@@ -106,6 +106,8 @@ class TransformerBlock(nn.Module):
     """Channel attention, with ``squeeze`` times fewer channels, and a feed-forward network, with residual
     connections."""
 
+    channels_last = True
+
     def __init__(
         self, dim: int, num_heads: int, *, expansion: float, bias: bool, norm: NormType, masked: bool, squeeze: int
     ) -> None:
@@ -150,6 +152,8 @@ class Merge(nn.Module):
 
     The normalised features are concatenated; with ``squeeze`` the original ones.
     """
+
+    channels_last = True
 
     def __init__(self, dim: int, num_heads: int, squeeze: int) -> None:
         super().__init__()

@@ -6,8 +6,8 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from vsr.archs.blocks import recomputed
 from vsr.interfaces import Chunk, RecurrentNetwork
+from vsr.ops.recompute import recomputed
 from vsr.propagation import is_backward
 
 State = dict[str, Any]  # programs only pass it on
@@ -53,9 +53,9 @@ class WithChunkMethods(RecurrentNetwork):
         first, x = before.shape[1], torch.cat((before, x), 1)
         reached: dict[int, State] = {i: {} for i in range(first + skip, first + keep)}
 
-        def note(branch: str, i: int, state: Any) -> None:
+        def note(branch: str, i: int, found: tuple[Tensor, Any]) -> None:
             if i in reached and not is_backward(branch):
-                reached[i][branch] = (x[:, i].clone(), self.light(state))
+                reached[i][branch] = (found[0].clone(), self.light(found[1]))
 
         states = {**(state or {}), **(after or {})}
         chunk = Chunk(range(first, x.shape[1]), range(first + skip, first + keep), states, start, report=note)
