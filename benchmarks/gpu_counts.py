@@ -3,6 +3,7 @@
     python benchmarks/gpu_counts.py recipes                        networks of recipes at their real sizes
     python benchmarks/gpu_counts.py published --official FOLDER    the networks of published.py, size "tiny"
     python benchmarks/gpu_counts.py restore                        HD video on small cards
+    python benchmarks/gpu_counts.py exact                          the same with --exact
 
 Names after the part select rows. For FOLDER see published.py; torchvision is not needed. Tensors have shapes and no
 values. A launch is an operator that is no view; bytes are its arguments and results; the deformable convolution and
@@ -13,13 +14,16 @@ import argparse
 import gc
 import logging
 import sys
-from collections.abc import Iterator
+import tempfile
+from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any
 from unittest import mock
 
 import torch
 from torch import Tensor, nn
+from torch.utils._pytree import tree_map_only
 from torch.utils.flop_counter import flop_registry
 
 ROOT = Path(__file__).parent.parent
@@ -29,7 +33,7 @@ import published  # noqa: E402
 import second_device  # noqa: E402
 
 import vsr  # noqa: E402
-from vsr.inference import restore_part  # noqa: E402
+from vsr.inference import restore_segment  # noqa: E402
 from vsr.ops import modulated_deform_conv2d  # noqa: E402
 
 Rows = Iterator[tuple[str, bool]]  # a line, and whether it is within its limit
@@ -53,7 +57,7 @@ VIDEO_NETWORKS: dict[str, dict[str, int]] = {
     "EDVR": {"num_extract_block": 1, "num_reconstruct_block": 1},
 }
 FRAMES = 60
-MOST_WORK, MOST_LAUNCHES = 1.6, 8  # times those of whole frames in one piece
+MOST_WORK, MOST_LAUNCHES = 1.6, 8  # times those of whole frames in one chunk
 
 
 class TooMuch(BaseException):
@@ -188,29 +192,52 @@ class Video:
         return (torch.empty(self.size, dtype=torch.uint8, device="cuda") for _ in range(first, stop))
 
 
-def restore(shapes: Shapes, names: list[str]) -> Rows:
-    for name in names or VIDEO_NETWORKS:
+def restore(shapes: Shapes, names: list[str], *, exact: bool = False) -> Rows:
+    for name in names or [name for name in VIDEO_NETWORKS if name != "EDVR" or not exact]:
         network = vsr.build_network({"type": name, **VIDEO_NETWORKS[name]}).cuda().eval()
         for card in CARDS:
-            yield restored(shapes, name, network, *card)
+            yield restored(shapes, name, network, *card, exact=exact)
     shapes.device.capacity, shapes.most = 2**50, float("inf")
 
 
-def restored(shapes: Shapes, name: str, network: nn.Module, memory: int, height: int, width: int) -> tuple[str, bool]:
+def restore_all(network: nn.Module, video: Video, *, exact: bool) -> None:
+    """Restore a video. The states of ``exact`` have no values, so only their shapes are stored."""
+    save, load = torch.save, torch.load
+
+    def save_shapes(state: Any, file: Any) -> None:
+        save(tree_map_only(Tensor, lambda x: torch.empty(x.shape, dtype=x.dtype, device="meta"), state), file)
+
+    def load_shapes(file: Path, **_: Any) -> Any:
+        return tree_map_only(Tensor, lambda x: torch.empty(x.shape, dtype=x.dtype, device="cuda"), load(file))
+
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        mock.patch.multiple(torch, save=save_shapes, load=load_shapes),
+        mock.patch("shutil.disk_usage", return_value=mock.Mock(free=2**50)),
+    ):
+        frames = restore_segment(network, video, 0, FRAMES, precision="auto", exact=folder if exact else None)
+        assert sum(1 for _ in frames) == FRAMES
+
+
+def restored(
+    shapes: Shapes, name: str, network: nn.Module, memory: int, height: int, width: int, *, exact: bool
+) -> tuple[str, bool]:
     """Compare restoring a video in ``memory`` GiB with the same in unlimited memory, of whole frames."""
     device, window = shapes.device, network.temporal == "window"
     device.capacity, shapes.flops, shapes.most = 2**50, 0, float("inf")
     with device.counting() as counts, torch.no_grad():
-        network(torch.empty(1, 5 if window else 10, 3, height, width, device="cuda"))
-    repeats = FRAMES if window else FRAMES / 10
+        if exact:  # which repeats the earlier branches for each branch, however large the memory is
+            restore_all(network, Video(height, width), exact=True)
+        else:
+            network(torch.empty(1, 5 if window else 10, 3, height, width, device="cuda"))
+    repeats = 1 if exact else FRAMES if window else FRAMES / 10
     flops, launches = shapes.flops * repeats, counts.launches.total() * repeats
     gc.collect()
     device.capacity, shapes.flops, shapes.most = memory * 2**30, 0, 2 * MOST_LAUNCHES * launches
     row = f"{name}, {width}x{height} on {memory} GiB"
     try:
         with device.counting() as counts:
-            frames = restore_part(network, Video(height, width), 0, FRAMES, precision="auto")
-            assert sum(1 for _ in frames) == FRAMES
+            restore_all(network, Video(height, width), exact=exact)
     except TooMuch:
         return f"{row}: over {2 * MOST_LAUNCHES} times the launches", False
     except (RuntimeError, ValueError) as error:
@@ -223,7 +250,12 @@ def restored(shapes: Shapes, name: str, network: nn.Module, memory: int, height:
 
 
 def main() -> int:
-    parts = {"recipes": recipes, "published": peers, "restore": restore}
+    parts: dict[str, Callable[..., Rows]] = {
+        "recipes": recipes,
+        "published": peers,
+        "restore": restore,
+        "exact": partial(restore, exact=True),
+    }
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("part", choices=parts)
     parser.add_argument("names", nargs="*")

@@ -88,3 +88,8 @@ def windows(frames: Iterable[T], num_frame: int, padding: str, *, first: int = 0
             )
             padding = "replicate"
         yield [held[i] for i in generate_frame_indices(index, read, num_frame, padding)]
+
+
+def separately(frames: Tensor) -> Iterator[Tensor]:
+    """Yield copies of frames (t, c, h, w), so that keeping one frame does not keep all in memory."""
+    return (frames[i].clone() for i in range(len(frames)))

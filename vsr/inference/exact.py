@@ -19,6 +19,7 @@ from vsr.inference.recurrent import Loop, OldMethods, OnFrames, Share
 from vsr.interfaces import Chunk
 from vsr.propagation import is_backward
 from vsr.utils.files import atomic_write
+from vsr.utils.memory import out_of_memory
 from vsr.utils.progress import Progress
 
 log = logging.getLogger(__name__)
@@ -110,7 +111,15 @@ class Borders:
         keep = range(min(frames.start + skipped, frames.stop), frames.stop)
         chunk = Chunk(frames, keep, states, start, depth=number + 1, exact=True, report=share.update)
         share.expect(chunk.updates(branches))
-        yield from self.propagate(x, chunk)
+        try:
+            yield from self.propagate(x, chunk)
+        except (RuntimeError, MemoryError) as error:
+            if not out_of_memory(error):
+                raise
+            raise RuntimeError(
+                f"exact: expected memory for whole frames of {x.shape[-1]}x{x.shape[-2]}, but it ran out. Remove the "
+                "option, which allows tiles, or use a device with more memory."
+            ) from error
         following = index + (-1 if is_backward(branches[number]) else 1)
         if following in self._entered(number):
             with atomic_write(self._file(number, following)) as file:

@@ -52,7 +52,8 @@ class Planner:
     def __init__(self, stated: Network, tiling: Tiling, trial: Trial, copies: int) -> None:
         self.stated, self.tiling, self._trial, self._copies = stated, tiling, trial, copies
         self.offload = False
-        self._planned: dict[tuple[int, ...], int] = {}  # frames of a chunk, by the shape of a frame
+        self.verbose = False  # also log a plan that changes nothing
+        self._planned: dict[tuple[int, ...], tuple[int, int]] = {}  # by the shape of a frame: frames asked for, given
 
     def fit(
         self, x: Tensor, lengths: Sequence[int], context: int = 0, *, loops: bool = False, cuts: bool = True
@@ -66,39 +67,30 @@ class Planner:
             loops: The network runs as a ``Loop``.
             cuts: Tiles are allowed.
         """
-        key, fixed = (len(x), *x.shape[-3:]), self.stated.input_size or any(self.stated.fixed_size)
-        if key in self._planned and (len(lengths) > 1 or lengths[0] <= self._planned[key]):
-            return min(self._planned[key], lengths[0])
-        self._planned[key] = lengths[0]
-        if fixed or not (self.tiling.shrink or len(lengths) > 1):
-            return lengths[0]
-        free, first = free_memory(x.device), Plan(self.tiling.tile, lengths[0], self.offload)
+        key = (len(x), *x.shape[-3:])
+        asked, given = self._planned.get(key, (0, 0))
+        if lengths[0] <= given or (given < asked and given in lengths):
+            return min(given, lengths[0])
+        plan = first = Plan(self.tiling.tile, lengths[0], self.offload)
+        cuts = cuts and self.tiling.shrink and not (self.stated.input_size or any(self.stated.fixed_size))
+        free, memory = free_memory(x.device) if cuts or len(lengths) > 1 else math.inf, ""
         room = free * (GPU_SHARE if x.is_cuda else SHARE)
-        if len(x) * x.shape[-2] * x.shape[-1] * (AT_MOST[0] + AT_MOST[1] * (lengths[0] - 1)) <= room:
-            return lengths[0]
-        need = _Need(self, x, context, loops)
-        tiles = [first.tile, *(self._smaller_tiles(x) if cuts and self.tiling.shrink else ())]
-        plans = itertools.product(tiles, lengths, (self.offload,) if x.is_cpu else (self.offload, True))
-        by_work = sorted(map(Plan._make, plans), key=need.work)
-        host = SHARE * free_memory(CPU)
-        plan = next((plan for plan in by_work if need.fits(plan, room, host)), None)
-        if plan is None:  # the least memory, within a tenth, and then the least work
-            least = min(need.of(plan)[0] for plan in by_work)
-            plan = next(plan for plan in by_work if need.of(plan)[0] <= 1.1 * least)
-        self.tiling.tile, self._planned[key], self.offload = plan
-        if plan != first:
+        if len(x) * x.shape[-2] * x.shape[-1] * (AT_MOST[0] + AT_MOST[1] * (lengths[0] - 1)) > room:
+            need = _Need(self, x, context, loops)
+            tiles = [first.tile, *(self._smaller_tiles(x) if cuts else ())]
+            plans = itertools.product(tiles, lengths, (self.offload,) if x.is_cpu else (self.offload, True))
+            plan = need.choose(sorted(map(Plan._make, plans), key=need.work), room)
+            memory = f": about {need.of(plan)[0] / 1e9:.1f} GB of {free / 1e9:.1f} GB free"
+        self.tiling.tile, self.offload, self._planned[key] = plan.tile, plan.offload, (lengths[0], plan.frames)
+        if self.verbose or plan != first:
+            way = f"in tiles of {plan.tile} pixels" if 0 < plan.tile < max(x.shape[-2:]) else "whole"
+            way += f", up to {plan.frames} at a time" if self.stated.temporal == "clip" else ""
+            way += f", {context} of them as context" if context else ""
+            way += "; what is not in use waits in CPU memory" if plan.offload and not x.is_cpu else ""
             advice = f". Set {self.tiling.option} to choose the tiles" if plan.tile != first.tile else ""
-            text = f"{self.describe(x, plan.frames, context)}: about {need.of(plan)[0] / 1e9:.1f} GB"
-            log.log(logging.WARNING if advice else logging.INFO, "%s of %.1f GB free%s", text, free / 1e9, advice)
+            level = logging.WARNING if advice else logging.INFO
+            log.log(level, "frames of %dx%d: restoring them %s%s%s", x.shape[-1], x.shape[-2], way, memory, advice)
         return plan.frames
-
-    def describe(self, x: Tensor, frames: int, context: int) -> str:
-        """Return the plan in words."""
-        tiles = f"in tiles of {self.tiling.tile} pixels" if self.tiling.tile else "whole"
-        chunks = f", up to {frames} at a time" if self.stated.temporal == "clip" else ""
-        chunks += f", {context} of them as context" if chunks and context else ""
-        waiting = "; what is not in use waits in CPU memory" if self.offload and not x.is_cpu else ""
-        return f"frames of {x.shape[-1]}x{x.shape[-2]}: restoring them {tiles}{chunks}{waiting}"
 
     def retreat(self, error: BaseException, x: Tensor, *, loops: bool = False) -> None:
         """Choose a plan that needs less after ``error``: first offloading for a loop, then tiles of half the side.
@@ -167,6 +159,13 @@ class _Need:
             self.seen = growth(2, False)
         if loops and not x.is_cpu:
             self.staying = growth(4, True) + max(0, base - self._trial(side, side, offload=True)) / (2 * side**2)
+
+    def choose(self, plans: Sequence[Plan], room: float) -> Plan:
+        """Return the first plan that fits; else the first that needs the least memory, within a tenth."""
+        host = SHARE * free_memory(CPU)
+        fitting = next((plan for plan in plans if self.fits(plan, room, host)), None)
+        least = 0 if fitting else min(self.of(plan)[0] for plan in plans)
+        return fitting or next(plan for plan in plans if self.of(plan)[0] <= 1.1 * least)
 
     def work(self, plan: Plan) -> float:
         """Return a number in proportion to the time per restored frame."""

@@ -7,6 +7,7 @@ from typing import Any, Protocol
 import torch
 from torch import Tensor, nn
 
+from vsr.inference.chunks import separately
 from vsr.inference.inputs import agrees_with_forward
 from vsr.inference.settings import AnyNetwork
 from vsr.interfaces import Chunk, RecurrentNetwork, is_called_plainly, streams
@@ -136,7 +137,7 @@ class OldMethods:
         else:
             restored = self._in_passes(x, chunk)
         if restored is not None:
-            yield from (frame.clone() for frame in restored[:, chunk.keep.start - first :].unbind(1))
+            yield from separately(restored[:, chunk.keep.start - first :].transpose(0, 1))
 
     def _in_passes(self, x: Tensor, chunk: Chunk) -> Tensor | None:
         """Each backward pass first runs through the frames after the kept ones; the clip seems to end with x."""

@@ -14,7 +14,7 @@ import torch
 from torch import Tensor, nn
 
 from vsr.inference import exact
-from vsr.inference.chunks import chunks, even_borders, windows
+from vsr.inference.chunks import chunks, even_borders, separately, windows
 from vsr.inference.features import FeatureCache, extracts_once
 from vsr.inference.inputs import Moved, check_restores, device_of, evaluating, explain_channels, frames_first
 from vsr.inference.plan import CPU, Planner
@@ -135,6 +135,7 @@ class Runner:
         total, settings = len(clip), self.settings
         if not 0 <= first <= stop <= total:
             raise ValueError(f"first, stop: expected a segment of the clip's {total} frames, got {first} and {stop}.")
+        self._planner.verbose = True
         fades = self.temporal == "clip" and total > SHORT and not settings.exact
         self._start(stabilized(self._given) if fades else self._given)
         if self.temporal == "clip" and settings.exact:
@@ -175,11 +176,12 @@ class Runner:
         settings, loop, source = self.settings, self._loop, iter(moved)
         start, frame = max(0, first - settings.behind), next(source)
         longest = settings.chunk or max(CHUNK, 2 * context)
-        if loop and not settings.chunk and stop - start > longest - settings.ahead:
-            longest -= settings.ahead // 5  # context frames need memory that a clip in one chunk does not need
         most = min(longest, total + context)
         lengths = [most] if settings.chunk else range(most, min(most, context + FEWEST) - 1, -1)
-        length = self._planner.fit(frame[None, None], lengths, context, loops=loop is not None) - context
+        if loop and not settings.chunk and stop - start > longest - settings.ahead:
+            longest -= settings.ahead // 5  # context frames need memory that a clip in one chunk does not need
+        fitting = self._planner.fit(frame[None, None], lengths, context, loops=loop is not None)
+        length = min(longest, fitting) - context
         frames = itertools.chain([frame], source)
         if loop is None:
             yield from chunks(frames, even_borders(first, stop, length), ahead=settings.ahead, behind=settings.behind,
@@ -206,7 +208,7 @@ class Runner:
                 chunk = Chunk(frames, keep, start=seen.start - origin, report=share.update)
                 yield from self._continued(x[None], chunk, states, share)
             else:
-                yield from _separately(self._checked(self.run(x[None]), x[None])[0, keep.start : keep.stop])
+                yield from separately(self._checked(self.run(x[None]), x[None])[0, keep.start : keep.stop])
             share.end()
 
     def _continued(self, x: Tensor, chunk: Chunk, states: States, share: Share) -> Iterator[Tensor]:
@@ -229,7 +231,7 @@ class Runner:
                     frames = self._propagate(x, states.entering(chunk, x))
                 else:
                     with self._computing(x):
-                        frames = _separately(run_tiles(call, x, self.stated, self.tiling, **self._joining(x))[0])
+                        frames = separately(run_tiles(call, x, self.stated, self.tiling, **self._joining(x))[0])
                 for frame in itertools.islice(frames, done, None):
                     done += 1
                     yield frame
@@ -344,9 +346,3 @@ def _at_home(restored: Iterator[Tensor], moved: Moved, report: OnFrames | None =
         return frame.to(moved.home)
 
     return map(deliver, restored)  # a generator would hold the last frame
-
-
-def _separately(frames: Tensor) -> Iterator[Tensor]:
-    """Yield copies of frames (t, c, h, w), so that keeping one frame does not keep all in memory."""
-    for i in range(len(frames)):
-        yield frames[i].clone()

@@ -7,7 +7,6 @@ from collections.abc import Iterator
 import torch
 from torch import Tensor
 
-from vsr.inference.inputs import frames_first as frames_first
 from vsr.inference.inputs import upload, valid_side
 from vsr.inference.settings import AnyNetwork, Tiling
 from vsr.interfaces import Network, with_defaults
@@ -15,7 +14,6 @@ from vsr.interfaces import Network, with_defaults
 # This share of the overlap is discarded at each tile's edge, because the network saw padding instead of neighbours
 # there; over the rest the tiles are blended.
 TRIM = 3 / 8
-Restorer = AnyNetwork
 
 
 def run_tiles(
@@ -32,7 +30,7 @@ def run_tiles(
 
     The result equals that of the whole frame, up to rounding, if the network's receptive field extends at most 3/8 of
     the overlap; for others the seams are blended. Besides one tile, only the result is in memory; with the
-    self-ensemble, twice.
+    self-ensemble, three times.
 
     Args:
         call: Maps (..., h, w) to (..., s*h, s*w); it gets the tiles and views in a fixed order.
@@ -43,8 +41,9 @@ def run_tiles(
         dtype, home: Type and device of the result; None: those that the network returns.
     """
     total, views = None, views_of(stated, self_ensemble)
-    for view in views:
-        seen = _turned(x, stated, *view)
+    for horizontal, vertical, transposed in views:
+        seen = _flipped(x, stated, horizontal, vertical)
+        seen = seen.mT.contiguous() if transposed else seen
         canvas = _Canvas(pad_frames(seen, stated), stated, tiling, home)
         for tile in canvas.tiles():
             canvas.add(call(tile))
@@ -52,28 +51,24 @@ def run_tiles(
         del canvas
         if not self_ensemble:
             return result.to(dtype or returned)
-        result = _turned(result, stated, *view, back=True).to(torch.promote_types(result.dtype, torch.float32))
+        result = _flipped(result.mT if transposed else result, stated, horizontal, vertical)
+        result = result.to(torch.promote_types(result.dtype, torch.float32))
         total = result.clone() if total is None else total.add_(result)
         del result
     assert total is not None
     return total.div_(len(views)).to(dtype or returned)
 
 
-def views_of(stated: Network, self_ensemble: bool) -> list[tuple[int, bool]]:
-    """Return the quarter turns of each view, and whether it is mirrored."""
-    if not self_ensemble:
-        return [(0, False)]
-    return list(itertools.product(range(0, 4, 2 if stated.kind == "stereo" else 1), (False, True)))
+def views_of(stated: Network, self_ensemble: bool) -> list[tuple[bool, bool, bool]]:
+    """Return for each view whether it is flipped horizontally, flipped vertically, and then transposed."""
+    both = (False, True) if self_ensemble else (False,)
+    return list(itertools.product(both, both, (False,) if stated.kind == "stereo" else both))
 
 
-def _turned(x: Tensor, stated: Network, turns: int, mirrored: bool, *, back: bool = False) -> Tensor:
+def _flipped(x: Tensor, stated: Network, horizontal: bool, vertical: bool) -> Tensor:
     if stated.kind == "stereo":
-        return flip_pairs(x, mirrored != (turns == 2), turns == 2)
-    if back:
-        x = torch.rot90(x, -turns, (-2, -1)) if turns else x
-        return x.flip(-1) if mirrored else x
-    x = x.flip(-1) if mirrored else x
-    return torch.rot90(x, turns, (-2, -1)).contiguous() if turns else x
+        return flip_pairs(x, horizontal, vertical)
+    return x.flip([-1] * horizontal + [-2] * vertical) if horizontal or vertical else x
 
 
 def flip_pairs(pairs: Tensor, horizontal: bool, vertical: bool) -> Tensor:
