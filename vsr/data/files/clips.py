@@ -4,7 +4,7 @@ import logging
 import os
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, Literal
 
 import numpy as np
 
@@ -26,6 +26,8 @@ from vsr.data.files.video_cache import frames_of_video, list_frames, reserve_vid
 from vsr.utils.text import and_more
 
 log = logging.getLogger(__name__)
+
+Deinterlace = Literal["auto", "off", "frames", "fields", "film"]  # see vsr.media.interlacing
 
 
 @dataclass(frozen=True)
@@ -108,12 +110,13 @@ class ClipSet:
         partition: Callable[[str], bool] | None = None,
         allow_gaps: bool = False,
         most: int | None = None,
+        deinterlace: Deinterlace | None = None,
     ) -> None:
         check_roots(dataroot_gt, dataroot_lq, scale)
         self.storage, self.depth = open_storage(io_backend), depth
         self.reader = PairReader(storage=self.storage, scale=scale, gt_downscale=gt_downscale, exact=exact, keep=keep)
         self._tmpl, self._single_gt, self._allow_gaps = check_template(filename_tmpl), single_gt, allow_gaps
-        self._most = most
+        self._most, self._deinterlace = most, deinterlace
         gt: dict[str, Clip] = {}
         lq: dict[str, Clip] = {}
         self.roots = pair_roots(dataroot_gt, dataroot_lq)
@@ -155,7 +158,9 @@ class ClipSet:
     ) -> None:
         """Check the lengths of all clips and reserve cache for all videos, before any of them is decoded."""
         videos = [clips[name].folder for clips in (gt, lq) for name in names if name in clips and clips[name].is_video]
-        reserve_videos(videos, whole=not counts and frames is None and self._most is None)
+        reserve_videos(
+            videos, whole=not counts and frames is None and self._most is None, deinterlace=self._deinterlace
+        )
         counted = (lq, gt) if self._single_gt is not None else (gt, lq)  # GT may have one frame per clip
         found = {name: next(clips[name] for clips in counted if name in clips) for name in names}
         require_used({name: len(clip.files) for name, clip in found.items() if not clip.is_video}, counts, frames)
@@ -280,7 +285,7 @@ class ClipSet:
         """Return a clip with the names of its frames; a video is decoded for this unless only a part is used."""
         if not clip.is_video:
             return clip
-        folder, files = (list_frames if part else frames_of_video)(clip.folder)
+        folder, files = (list_frames if part else frames_of_video)(clip.folder, deinterlace=self._deinterlace)
         self.videos[folder] = clip.folder
         return Clip(clip.name, folder, files, numbered=True)
 
@@ -289,7 +294,7 @@ class ClipSet:
         for clip in (pair.gt, pair.lq):
             if clip is not None and clip.folder in self.videos:
                 first, last = (int(stem(files(clip.files))) for files in (min, max))
-                frames_of_video(self.videos[clip.folder], first, last)
+                frames_of_video(self.videos[clip.folder], first, last, deinterlace=self._deinterlace)
 
     def _spread(self, name: str, gt: Clip, lq: Clip) -> Clip:
         """Expand a GT clip of one frame to the length of LQ; only the frame's own position is ever read."""

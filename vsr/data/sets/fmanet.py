@@ -9,7 +9,7 @@ import torch
 from torch import Tensor
 
 from vsr.data.augment import Flips, Planes, Region, draw_flips
-from vsr.data.files.clips import ClipPair, ClipSet
+from vsr.data.files.clips import ClipPair, ClipSet, Deinterlace
 from vsr.data.files.flow import dis_flow
 from vsr.data.files.pairs import Pair
 from vsr.data.sample import Sample, prefixed, stacked
@@ -78,6 +78,7 @@ class FMANetDataset(TrainClips):
         cache_data: bool = False,
         io_backend: Mapping[str, Any] | None = None,
         allow_gaps: bool = False,
+        deinterlace: Deinterlace | None = None,
         degradations: Sequence[Mapping[str, Any]] = (),
         seed: int = 0,
     ) -> None:
@@ -97,6 +98,7 @@ class FMANetDataset(TrainClips):
             filename_tmpl=filename_tmpl, meta_info_file=meta_info_file, clips=clips, exclude_clips=exclude_clips,
             frames=frames, cache_data=cache_data, io_backend=io_backend, allow_gaps=allow_gaps,
             degradations=degradations, seed=seed,
+            deinterlace=deinterlace,
         )  # fmt: skip
         self.use_vflip, self.find_flow = use_vflip, find_flow
         self.sharp: ClipSet | None = None
@@ -107,6 +109,7 @@ class FMANetDataset(TrainClips):
                     filename_tmpl=filename_tmpl, meta_info_file=meta_info_file, clips=clips,
                     exclude_clips=exclude_clips, frames=frames, io_backend=io_backend, exact=True,
                     allow_gaps=allow_gaps,
+                    deinterlace=deinterlace,
                 )  # fmt: skip
             if cache_data:
                 self.sharp.preload(with_gt=False)
@@ -180,6 +183,7 @@ class FMANetTestDataset(VideoTestDataset):
         cache_data: bool = False,
         io_backend: Mapping[str, Any] | None = None,
         allow_gaps: bool = False,
+        deinterlace: Deinterlace | None = None,
         degradations: Sequence[Mapping[str, Any]] = (),
     ) -> None:
         self._kept = partition(val_partition, take=True)
@@ -189,6 +193,7 @@ class FMANetTestDataset(VideoTestDataset):
             padding="reflection_circle" if drop else padding, gt_downscale=gt_downscale, filename_tmpl=filename_tmpl,
             meta_info_file=meta_info_file, clips=clips, exclude_clips=exclude_clips, frames=frames,
             cache_data=cache_data, io_backend=io_backend, allow_gaps=allow_gaps, degradations=degradations,
+            deinterlace=deinterlace,
         )  # fmt: skip
         if gt_frames not in ("centre", "all"):
             raise ValueError(f"gt_frames: expected 'centre' or 'all', got {gt_frames!r}.")

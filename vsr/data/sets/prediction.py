@@ -14,7 +14,7 @@ import numpy as np
 import torch
 from torch.utils.data import Dataset
 
-from vsr.data.files.clips import check_seed, used_range
+from vsr.data.files.clips import Deinterlace, check_seed, used_range
 from vsr.data.files.flow import dis_flow
 from vsr.data.files.images import Clip, existing, open_storage, stem
 from vsr.data.files.names import first_duplicate, gaps, log_left_out
@@ -73,6 +73,8 @@ class _NextFrames(Dataset[Sample]):
         samples_per_clip: Samples of each clip, spread evenly over it; None: all. A clip has hundreds of similar ones:
             for validation a few are enough.
         allow_gaps: Accept clips with missing frames: names 7, 8, 10.
+        deinterlace: For video files: auto, off, frames, fields or film, as in `vsr restore`; None: those that are
+            marked as interlaced get one picture per frame.
         meta_info_file: csv list of the partition's clips, one a line in the first column; None:
             <partition>_list.csv in dataroot.
         cache_data: Keep the reduced frames in memory.
@@ -101,6 +103,7 @@ class _NextFrames(Dataset[Sample]):
         frames: Sequence[int] | None = None,
         samples_per_clip: int | None = None,
         allow_gaps: bool = False,
+        deinterlace: Deinterlace | None = None,
         meta_info_file: str | None = None,
         cache_data: bool = False,
         io_backend: Mapping[str, Any] | None = None,
@@ -126,7 +129,7 @@ class _NextFrames(Dataset[Sample]):
         self._recent: OrderedDict[str, Frame] = OrderedDict()
         self._keep = min((input_size + 1) * frame_interval, RECENT_BYTES // (3 * W * H))  # for d consecutive samples
         self._cached: dict[str, Frame] = {}
-        self._allow_gaps, self._frames = allow_gaps, frames
+        self._allow_gaps, self._frames, self._deinterlace = allow_gaps, frames, deinterlace
         self.clips = self._long_enough(self._chosen(dataroot, meta_info_file, io_backend))
         self._items = [self._queries(len(clip.files), samples_per_clip) for clip in self.clips]
         self._ends = np.cumsum([len(queries) for queries in self._items])
@@ -218,7 +221,11 @@ class _NextFrames(Dataset[Sample]):
             )  # fmt: skip
         lengths = {name: len(clip.files) for name, clip in chosen.items() if not clip.is_video}
         require_used(lengths, {}, self._frames, omit=f"remove them from {list_name(self.partition)} or meta_info_file")
-        reserve_videos([clip.folder for clip in chosen.values() if clip.is_video], whole=self._frames is None)
+        reserve_videos(
+            [clip.folder for clip in chosen.values() if clip.is_video],
+            whole=self._frames is None,
+            deinterlace=self._deinterlace,
+        )
         return [self._opened(name, clip) for name, clip in chosen.items()]
 
     def _names(self, known: list[str], home: Path, meta_info_file: str | None, place: Path) -> list[str]:
@@ -242,12 +249,13 @@ class _NextFrames(Dataset[Sample]):
     def _opened(self, name: str, clip: Clip) -> Clip:
         folder, files = clip.folder, clip.files
         if clip.is_video:  # with ``frames`` only these are decoded
-            folder, files = (frames_of_video if self._frames is None else list_frames)(clip.folder)
+            find = frames_of_video if self._frames is None else list_frames
+            folder, files = find(clip.folder, deinterlace=self._deinterlace)
         if twice := first_duplicate(files):
             raise ValueError(f"{folder}: expected one image for each name, got {twice}. Remove one of them.")
         files = files[used_range(name, len(files), None, self._frames)]
         if clip.is_video and self._frames is not None:
-            frames_of_video(clip.folder, int(stem(files[0])), int(stem(files[-1])))
+            frames_of_video(clip.folder, int(stem(files[0])), int(stem(files[-1])), deinterlace=self._deinterlace)
         if not self._allow_gaps and not clip.is_video and (missing := gaps(files)):
             before, after, lost = missing[0]
             raise ValueError(

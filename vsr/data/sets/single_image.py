@@ -7,6 +7,7 @@ from typing import Any
 
 from torch.utils.data import Dataset
 
+from vsr.data.files.clips import Deinterlace
 from vsr.data.files.folders import Skipped, kind_of, walk
 from vsr.data.files.images import existing, in_order, open_storage, stem
 from vsr.data.files.names import first_duplicate, log_left_out, pick, read_image_list
@@ -29,6 +30,8 @@ class SingleImageDataset(Dataset[Sample]):
         meta_info_file: List of the images to use, lines ``name (h,w,c)``; a video's frames are
             ``video/00000000.png`` and so on.
         io_backend: Where the images are: {type: disk} in files, {type: lmdb} in an LMDB.
+        deinterlace: For video files: auto, off, frames, fields or film, as in `vsr restore`; None: those that are
+            marked as interlaced get one picture per frame.
 
     Raises:
         FileNotFoundError: the root or the list is missing.
@@ -38,13 +41,18 @@ class SingleImageDataset(Dataset[Sample]):
     is_train = False
 
     def __init__(
-        self, *, dataroot_lq: str, meta_info_file: str | None = None, io_backend: Mapping[str, Any] | None = None
+        self,
+        *,
+        dataroot_lq: str,
+        meta_info_file: str | None = None,
+        io_backend: Mapping[str, Any] | None = None,
+        deinterlace: Deinterlace | None = None,
     ) -> None:
         storage = open_storage(io_backend)
         self.reader = PairReader(storage=storage, scale=1)
         root = existing(dataroot_lq, "dataroot_lq")
         if not storage.is_lmdb(dataroot_lq):
-            self._files = _files(root)
+            self._files = _files(root, deinterlace)
         else:
             self._files = {name: os.path.join(root, name) for name in storage.images(dataroot_lq, "dataroot_lq")}
         if twice := first_duplicate(list(self._files)):
@@ -85,21 +93,21 @@ class SingleImageDataset(Dataset[Sample]):
             return Sample(lq=stacked([lq])[0], key=stem(name))
 
 
-def _files(root: Path) -> dict[str, str]:
+def _files(root: Path, deinterlace: Deinterlace | None) -> dict[str, str]:
     """Return the images below a root, or the root itself, by relative path, including frames of videos."""
     if root.is_file():
         kind = kind_of(root)
         if not kind:
             raise ValueError(f"dataroot_lq: expected a folder, an image or a video, got the file '{root}'.")
-        return _frames(root, root.parent) if kind == "video" else {root.name: str(root)}
+        return _frames(root, root.parent, deinterlace) if kind == "video" else {root.name: str(root)}
     found: dict[str, str] = {}
     skipped, clips = Skipped(root), list[Path]()
     for folder, images, videos in walk(root, every_kind=True, skipped=skipped):
         found |= {(folder / name).relative_to(root).as_posix(): str(folder / name) for name in images}
         clips += [folder / name for name in videos]
-    reserve_videos(clips)
+    reserve_videos(clips, deinterlace=deinterlace)
     for video in clips:
-        found |= _frames(video, root)
+        found |= _frames(video, root, deinterlace)
     if not found:
         raise ValueError(
             f"dataroot_lq: expected images ({' '.join(IMAGE_SUFFIXES)}) or videos ({' '.join(VIDEO_SUFFIXES)}) in "
@@ -108,7 +116,7 @@ def _files(root: Path) -> dict[str, str]:
     return {name: found[name] for name in in_order(list(found))}
 
 
-def _frames(video: Path, root: Path) -> dict[str, str]:
-    folder, names = frames_of_video(video)
+def _frames(video: Path, root: Path, deinterlace: Deinterlace | None) -> dict[str, str]:
+    folder, names = frames_of_video(video, deinterlace=deinterlace)
     clip = video.relative_to(root).with_suffix("").as_posix()
     return {f"{clip}/{name}": str(folder / name) for name in names}

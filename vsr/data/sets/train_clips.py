@@ -11,7 +11,7 @@ from torch.utils.data import Dataset
 from vsr.data.augment import Flips, Planes, Region, draw_flips, draw_region
 from vsr.data.degradations.pipeline import Degradations, build_degradations, neighbours_of
 from vsr.data.files.clip_flows import ClipFlows
-from vsr.data.files.clips import ClipPair, ClipSet, check_crop, check_seed
+from vsr.data.files.clips import ClipPair, ClipSet, Deinterlace, check_crop, check_seed
 from vsr.data.files.pairs import Pair
 from vsr.data.files.short_clips import require_frames
 from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked
@@ -49,6 +49,8 @@ class TrainClips(Dataset[Sample]):
         cache_data: Keep the decoded frames in memory.
         io_backend: Where the frames are: {type: disk} in files, {type: lmdb} in LMDBs at the dataroots.
         allow_gaps: Accept clips with missing frames: names 7, 8, 10.
+        deinterlace: For video files: auto, off, frames, fields or film, as in `vsr restore`; None: those that are
+            marked as interlaced get one picture per frame.
         degradations: Degradations that make LQ from GT, instead of bicubic downscaling.
         seed: Random seed of the run.
 
@@ -87,6 +89,7 @@ class TrainClips(Dataset[Sample]):
         cache_data: bool = False,
         io_backend: Mapping[str, Any] | None = None,
         allow_gaps: bool = False,
+        deinterlace: Deinterlace | None = None,
         degradations: Sequence[Mapping[str, Any]] = (),
         seed: int = 0,
     ) -> None:
@@ -114,6 +117,7 @@ class TrainClips(Dataset[Sample]):
             dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq, scale=scale, gt_downscale=gt_downscale,
             filename_tmpl=filename_tmpl, meta_info_file=meta_info_file, clips=clips, exclude_clips=exclude_clips,
             frames=frames, io_backend=io_backend, exact=True, allow_gaps=allow_gaps,
+            deinterlace=deinterlace,
         )  # fmt: skip
         lengths = {clip.name: len(clip) for clip in self.clips.clips}
         require_frames(lengths, *self.frames_needed({"num_frame": num_frame, "interval_list": interval_list}))

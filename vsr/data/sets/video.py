@@ -8,7 +8,7 @@ from torch.utils.data import Dataset
 
 from vsr.data.augment import Planes
 from vsr.data.degradations.pipeline import Degradations, build_degradations
-from vsr.data.files.clips import ClipPair, ClipSet
+from vsr.data.files.clips import ClipPair, ClipSet, Deinterlace
 from vsr.data.files.pairs import Pair
 from vsr.data.files.short_clips import require_frames
 from vsr.data.sample import Sample, naming, stacked
@@ -98,6 +98,7 @@ class VideoTestDataset(TestClips):
         cache_data: bool = False,
         io_backend: Mapping[str, Any] | None = None,
         allow_gaps: bool = False,
+        deinterlace: Deinterlace | None = None,
         degradations: Sequence[Mapping[str, Any]] = (),
     ) -> None:
         check_window(num_frame)
@@ -109,6 +110,7 @@ class VideoTestDataset(TestClips):
             dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq, scale=scale, gt_downscale=gt_downscale,
             filename_tmpl=filename_tmpl, meta_info_file=meta_info_file, clips=clips, exclude_clips=exclude_clips,
             frames=frames, io_backend=io_backend, exact=False, keep=num_frame + 1, allow_gaps=allow_gaps,
+            deinterlace=deinterlace,
         )  # fmt: skip
         require_frames({clip.name: len(clip) for clip in found.clips}, *needed)
         super().__init__(found, made, cache_data=cache_data)
@@ -176,6 +178,7 @@ class VideoRecurrentTestDataset(TestClips):
         cache_data: bool = False,
         io_backend: Mapping[str, Any] | None = None,
         allow_gaps: bool = False,
+        deinterlace: Deinterlace | None = None,
         degradations: Sequence[Mapping[str, Any]] = (),
     ) -> None:
         if num_frame != -1 and num_frame < 1:
@@ -188,6 +191,7 @@ class VideoRecurrentTestDataset(TestClips):
             filename_tmpl=filename_tmpl, meta_info_file=meta_info_file, clips=clips, exclude_clips=exclude_clips,
             frames=frames, io_backend=io_backend, exact=False, allow_gaps=allow_gaps,
             most=num_frame if num_frame > 0 else None,
+            deinterlace=deinterlace,
         )  # fmt: skip
         require_frames({clip.name: len(clip) for clip in found.clips}, *self.frames_needed({"num_frame": num_frame}))
         super().__init__(found, made, cache_data=cache_data)
