@@ -9,7 +9,6 @@ two frames, enlarged three times. `vsr options degradation` lists the stages.
 """
 
 import argparse
-import sys
 from pathlib import Path
 
 from vsr.cli.arguments import add_option_file
@@ -37,8 +36,6 @@ def run(given: argparse.Namespace) -> int:
         raise argparse.ArgumentError(None, "expected --stages or -opt, and not both")
     if given.overrides and not given.opt:
         raise argparse.ArgumentError(None, "--set changes the file of -opt; write the arguments into --stages")
-    if given.together and given.opt:
-        print("--together has no effect: the stages of an option file are always applied together", file=sys.stderr)
     check_sheet_file(Path(given.output), given.clip)
     rows: dict[str, Stages] = {}
     scale = given.scale or 1

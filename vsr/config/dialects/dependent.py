@@ -11,41 +11,21 @@ from vsr.config.dialects.realesrgan import DEGRADATION_KEYS, SHARPENING_KEYS
 from vsr.config.dialects.renames import find_paths
 from vsr.config.reader import Mark, Node
 
-
-def _below(section: str, *keys: str) -> tuple[str, ...]:
-    return tuple(f"{section}.{key}" for key in keys)
-
-
 # Each group is translated as a whole. '*' matches every key of a level.
+_OF_NETWORKS = ("mode", "group", "act_type", "norm_type", "scale", "upscale")
+_OF_REALESRGAN = [f"{key}{order}" for key in DEGRADATION_KEYS for order in ("", "2")]
 _GROUPS = (
-    _below("tile", "tile_size", "tile_pad"),
-    _below("val", "grids", "crop_size_h", "crop_size_w", "crop_size_h_ratio", "crop_size_w_ratio"),
-    _below("train.mixing_augs", "mixup", "mixup_beta", "use_identity"),
-    ("train.mixup",),
-    _below("train", "beta1", "beta2", "beta1_G", "beta2_G", "beta1_D", "beta2_D"),
-    _below("train", "lr_scheme", "T_period", "restarts", "restart_weights"),
-    ("train.pixel_criterion",),
-    ("train.gan_type",),
-    ("network_g.predeblur",),
-    ("network_g.ema_decay",),
-    *(
-        (f"network_{which}.{key}",)
-        for which in "GD"
-        for key in (f"which_model_{which}", "mode", "group", "act_type", "norm_type", "scale", "upscale")
-    ),
-    ("datasets.*.meta_info_file",),  # a list of BasicSR's that is missing becomes `clips`
-    ("datasets.*.use_duf_downsampling",),
-    (
-        "gt_size",
-        "high_order_degradation",
-        *SHARPENING_KEYS,
-        *(
-            f"{above}{key}{order}"
-            for above in ("", "datasets.train.")
-            for key in DEGRADATION_KEYS
-            for order in ("", "2")
-        ),
-    ),
+    ["tile.tile_size", "tile.tile_pad"],
+    ["val.grids", "val.crop_size_h", "val.crop_size_w", "val.crop_size_h_ratio", "val.crop_size_w_ratio"],
+    ["train.mixing_augs.mixup", "train.mixing_augs.mixup_beta", "train.mixing_augs.use_identity"],
+    [f"train.beta{number}{which}" for number in "12" for which in ("", "_G", "_D")],
+    ["train.lr_scheme", "train.T_period", "train.restarts", "train.restart_weights"],
+    ["gt_size", "high_order_degradation", *SHARPENING_KEYS, *_OF_REALESRGAN]
+    + [f"datasets.train.{key}" for key in _OF_REALESRGAN],
+    *([f"train.{key}"] for key in ("mixup", "pixel_criterion", "gan_type")),
+    *([f"network_g.{key}"] for key in ("predeblur", "ema_decay")),
+    *([f"network_{which}.{key}"] for which in "GD" for key in (f"which_model_{which}", *_OF_NETWORKS)),
+    *([f"datasets.*.{key}"] for key in ("meta_info_file", "use_duf_downsampling")),  # a missing list becomes `clips`
 )
 
 KeyPath = tuple[str, ...]

@@ -104,8 +104,7 @@ def put(root: Node, keys: Sequence[str], value: Any, mark: Mark, problems: list[
 def overrule(root: Node, keys: Sequence[str], value: Any, mark: Mark) -> None:
     """Set a value like ``put``, but replace one that is there, and log that."""
     for path in find_paths(root, keys):
-        node = functools.reduce(Node.__getitem__, path[:-1], root)
-        old, there = node.take(path[-1])
+        old, there = functools.reduce(Node.__getitem__, path[:-1], root).take(path[-1])
         if old != value:
             log.warning("%s: overruled by %s", there, mark)
     put(root, keys, value, mark, [])
