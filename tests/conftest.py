@@ -64,6 +64,8 @@ def pytest_sessionfinish(session: pytest.Session, exitstatus: int) -> None:
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
+        if sys.platform == "win32" and item.get_closest_marker("posix"):
+            item.add_marker(pytest.mark.skip("needs POSIX"))
         for marker in item.iter_markers("long_cases"):
             if any(fnmatchcase(item.callspec.id, pattern) for pattern in marker.args):
                 item.add_marker("long")

@@ -224,7 +224,12 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
     "vsr.inference.exact": {"PassingNetwork": ":Loop"},
     "vsr.inference.export": {"Report": ":Exported"},
     "vsr.inference.features": {"FeatureNetwork": ":WindowNetwork"},
-    "vsr.inference.recurrent": {"CarryingNetwork": ":Loop", "PassingNetwork": ":Loop", "Report": ":OnFrames"},
+    "vsr.inference.recurrent": {
+        "CarryingNetwork": ":Loop",
+        "PassingNetwork": ":Loop",
+        "Report": ":OnFrames",
+        "carries": ":loop_of",
+    },
     "vsr.inference.runner": {
         "AHEAD": "vsr.inference:AHEAD",
         "BEHIND": "vsr.inference:BEHIND",

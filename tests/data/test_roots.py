@@ -67,6 +67,7 @@ def test_the_set_of_two_roots_is_the_one_behind_the_other(folder: Path, kind: st
     assert len(set(both.gt_files)) == 20
 
 
+@pytest.mark.posix
 def test_roots_of_equal_name_are_numbered(folder: Path, tmp_path: Path) -> None:
     for name in ("a", "b"):
         (tmp_path / name).mkdir()

@@ -54,6 +54,7 @@ def test_a_killed_worker_is_reported() -> None:
         run_jobs(square, [1, 8, 2], workers=2, what="squares")
 
 
+@pytest.mark.posix  # the clock of Windows does not advance between these jobs
 def test_progress_is_logged(caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("vsr.utils.progress.SECONDS_BETWEEN_LINES", 0.0)
     with caplog.at_level("INFO", "vsr"):
@@ -195,7 +196,7 @@ def test_a_dry_run_writes_nothing(tmp_path: Path) -> None:
 def test_a_place_that_cannot_be_written_to_is_named(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
     with (
-        pytest.raises(OSError, match=r"file/out: not writable: .*Choose another folder"),
+        pytest.raises(OSError, match=r"file.out: not writable: .*Choose another folder"),
         target_folder(tmp_path / "file" / "out", {}),
     ):
         pass

@@ -196,6 +196,7 @@ def killed(clips: Path, point: str, after: int, *, resume: bool = False) -> int:
 
 @pytest.mark.fault
 @pytest.mark.parametrize(("point", "after"), [("put", 1), ("put", 5), ("_write", 3), ("__exit__", 1)])
+@pytest.mark.posix
 def test_a_killed_build_resumes_to_the_same_result(clips: Path, point: str, after: int) -> None:
     whole = content(make_lmdb(recipe(clips, target=str(clips.parent / "whole.lmdb"), encoding="raw")))
     assert killed(clips, point, after) == -9
@@ -208,6 +209,7 @@ def test_a_killed_build_resumes_to_the_same_result(clips: Path, point: str, afte
 
 
 @pytest.mark.fault
+@pytest.mark.posix
 def test_a_build_killed_at_any_moment_resumes(clips: Path) -> None:
     whole = content(make_lmdb(recipe(clips, target=str(clips.parent / "whole.lmdb"), encoding="raw")))
     child = multiprocessing.get_context("fork").Process(
@@ -236,10 +238,10 @@ def test_only_missing_or_changed_images_are_written_again(clips: Path, monkeypat
     broken = clips / "10" / "im1.bmp"
     good = broken.read_bytes()
     broken.write_bytes(good[:100])
-    with pytest.raises(ValueError, match=r"10/im1.bmp: expected"):  # the sample of the estimate finds it: 8 images
+    with pytest.raises(ValueError, match=r"10.im1.bmp: expected"):  # the sample of the estimate finds it: 8 images
         make_lmdb(recipe(clips))
     monkeypatch.setattr(lmdb_writer, "estimated_bytes", lambda *a, **k: 0)
-    with pytest.raises(ValueError, match=r"10/im1.bmp: expected"):
+    with pytest.raises(ValueError, match=r"10.im1.bmp: expected"):
         make_lmdb(recipe(clips), workers=1)
     broken.write_bytes(good)
     write_image(clips / "2" / "im0.png", np.zeros((8, 9, 3), np.uint8))  # changed
@@ -254,6 +256,7 @@ def test_only_missing_or_changed_images_are_written_again(clips: Path, monkeypat
 
 
 @pytest.mark.fault
+@pytest.mark.posix
 def test_a_truncated_journal_loses_one_image(clips: Path) -> None:
     assert killed(clips, "put", 5) == -9
     journal = Path(f"{clips}.lmdb.partial") / "journal.jsonl"
@@ -263,6 +266,7 @@ def test_a_truncated_journal_loses_one_image(clips: Path) -> None:
 
 
 @pytest.mark.fault
+@pytest.mark.posix
 def test_a_build_resumes_with_the_same_arguments_or_starts_over(clips: Path) -> None:
     assert killed(clips, "put", 5) == -9
     with pytest.raises(ValueError, match=r"it was started with encoding: raw. Use these, or start over with --fresh"):
@@ -301,6 +305,7 @@ def test_two_processes_do_not_make_one_lmdb(clips: Path) -> None:
 # --- refused -------------------------------------------------------------------------------------
 
 
+@pytest.mark.posix
 def test_existing_files_are_not_changed(clips: Path) -> None:
     target = Path(f"{clips}.lmdb")
     target.mkdir()
@@ -426,7 +431,7 @@ def test_pixels_that_differ_from_their_file_are_found(clips: Path, monkeypatch: 
     monkeypatch.setattr(
         lmdb_writer, "encode", lambda image, *a, **k: encode(image ^ np.uint8(image.shape[1] == 20), *a, **k)
     )
-    with pytest.raises(ValueError, match=r"expected the pixels of .*/gt/10/im0.bmp, got others"):
+    with pytest.raises(ValueError, match=r"expected the pixels of .*gt.10.im0.bmp, got others"):
         make_lmdb(recipe(clips), verify="all")
     assert not Path(f"{clips}.lmdb").exists()
     make_lmdb(recipe(clips), resume=True, verify="none")
@@ -434,7 +439,7 @@ def test_pixels_that_differ_from_their_file_are_found(clips: Path, monkeypatch: 
 
 def test_images_that_disk_would_refuse_are_refused_by_name(clips: Path) -> None:
     cv2.imwrite(str(clips / "2" / "im2.png"), np.zeros((4, 4, 4), np.uint8))
-    with pytest.raises(ValueError, match=r"2/im2.png: expected 8 or 16 bits.*, got an alpha channel"):
+    with pytest.raises(ValueError, match=r"2.im2.png: expected 8 or 16 bits.*, got an alpha channel"):
         make_lmdb(recipe(clips))
 
 

@@ -1,5 +1,6 @@
 import io
 import os
+import re
 import stat
 import struct
 import tarfile
@@ -151,7 +152,7 @@ def test_a_hostile_archive_is_refused_before_anything_is_written(tmp_path: Path,
     make, message = HOSTILE[case]
     archive = tmp_path / "evil"
     make(archive)
-    with pytest.raises(ValueError, match=f"^{archive}: expected ") as caught:
+    with pytest.raises(ValueError, match=f"^{re.escape(str(archive))}: expected ") as caught:
         safe_unpack(archive, tmp_path / "a" / "out")
     assert message in str(caught.value)
     assert os.listdir(tmp_path) == ["evil"]
@@ -172,7 +173,9 @@ def test_a_truncated_archive_is_refused(tmp_path: Path, name: str, part: float) 
     archive = made(tmp_path / name, FILES)
     length = archive.stat().st_size - (10240 if name == "a.tar" else 0)  # tar pads with zeros, which may be cut
     os.truncate(archive, int(part * length))
-    with pytest.raises(ValueError, match=f"^{archive}: expected a complete zip or tar archive, got a damaged one"):
+    with pytest.raises(
+        ValueError, match=f"^{re.escape(str(archive))}: expected a complete zip or tar archive, got a damaged one"
+    ):
         safe_unpack(archive, tmp_path / "out")
     assert os.listdir(tmp_path) == [name]
 
@@ -197,7 +200,7 @@ def test_another_file_of_that_name_is_left_alone(tmp_path: Path, name: str) -> N
     mine.parent.mkdir(parents=True)
     for content in (b"x" * 500, b"shorter"):
         mine.write_bytes(content)
-        with pytest.raises(ValueError, match=f"^{mine}: expected no file, or the same as in {name}"):
+        with pytest.raises(ValueError, match=f"^{re.escape(str(mine))}: expected no file, or the same as in {name}"):
             safe_unpack(archive, tmp_path / "out")
         assert mine.read_bytes() == content
 

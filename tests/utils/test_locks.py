@@ -48,7 +48,7 @@ def test_a_second_process_is_refused_with_the_name_of_the_first_until_that_is_ki
     locks.lock_file(path).close()
 
 
-@pytest.mark.skipif(sys.platform == "win32", reason="Windows does not fork")
+@pytest.mark.posix
 def test_a_fork_that_outlives_the_holder_does_not_keep_the_lock(tmp_path: Path) -> None:
     """Only Linux ends the workers of a killed run at once."""
     command = [sys.executable, "-c", PARENT, tmp_path / ".lock"]

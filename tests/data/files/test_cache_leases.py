@@ -68,6 +68,7 @@ def test_a_set_larger_than_the_limit_is_named_and_stays_whole(
     assert not set(kept(root)) & set("abc") - set("".join(folder.name for folder in folders))
 
 
+@pytest.mark.posix
 def test_the_limit_is_half_of_the_disk_or_what_the_variable_says(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -97,6 +97,7 @@ def test_a_mask_beside_its_picture_is_no_second_one(tmp_path: Path) -> None:
     assert images(make(tmp_path, "a.jpg", "a.pgm", "b.pgm"), every_kind=True) == ["a.jpg", "b.pgm"]
 
 
+@pytest.mark.posix
 def test_a_folder_that_cannot_be_read_is_named_and_skipped(
     tmp_path: Path, forbid: Any, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -131,6 +132,7 @@ def test_notes_about_skipped_files_are_collected_on_request(tmp_path: Path, capl
     assert not caplog.messages
 
 
+@pytest.mark.posix
 def test_names_of_all_sorts_are_found(tmp_path: Path) -> None:
     names = [
         "with space/0 1.png",
@@ -161,6 +163,7 @@ def test_folders_of_any_depth_are_read(tmp_path: Path) -> None:
     assert found == [name]
 
 
+@pytest.mark.posix
 def test_links_in_a_circle_are_followed_once(tmp_path: Path) -> None:
     make(tmp_path, "a/0.png", "b/1.png")
     (tmp_path / "a/b").symlink_to(tmp_path / "b")

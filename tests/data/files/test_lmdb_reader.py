@@ -202,6 +202,7 @@ def test_a_missing_key_is_named_with_its_database_and_the_three_nearest(tmp_path
 
 @pytest.mark.fault
 @pytest.mark.parametrize("share", [0, 0.001, 0.3, 0.99, 1])
+@pytest.mark.posix
 def test_a_truncated_file_is_refused_before_it_can_kill_the_process(tmp_path: Path, share: float) -> None:
     root = basicsr(tmp_path / "gt.lmdb", images(size=(60, 80)))
     size = (root / "data.mdb").stat().st_size
@@ -325,6 +326,7 @@ def test_a_database_that_another_process_writes_to_is_read_without_a_lock_in_a_f
         writer.communicate(b"\n")
 
 
+@pytest.mark.posix
 def test_two_sets_in_one_process_share_a_database(tmp_path: Path) -> None:
     root = basicsr(tmp_path / "gt.lmdb", images())
     (tmp_path / "link.lmdb").symlink_to(root)
@@ -337,6 +339,7 @@ def test_two_sets_in_one_process_share_a_database(tmp_path: Path) -> None:
         )
 
 
+@pytest.mark.posix
 def test_images_stay_valid_after_the_database_is_closed(tmp_path: Path) -> None:
     frames = images(clips=1, frames=1)
     root, storage = edvr_2019(tmp_path / "x.lmdb", frames), LmdbStorage()
@@ -357,7 +360,11 @@ def read_in_child(storage: LmdbStorage, paths: list[str], connection: Any) -> No
 @pytest.mark.fault
 @pytest.mark.parametrize(
     ("make", "method"),
-    [(basicsr, "fork"), (edvr_2019, "fork"), pytest.param(edvr_2019, "spawn", marks=pytest.mark.slow)],
+    [
+        pytest.param(basicsr, "fork", marks=pytest.mark.posix),
+        pytest.param(edvr_2019, "fork", marks=pytest.mark.posix),
+        pytest.param(edvr_2019, "spawn", marks=pytest.mark.slow),
+    ],
 )
 def test_workers_read_what_the_main_process_has_open(tmp_path: Path, make: Any, method: str) -> None:
     frames = images()
@@ -379,6 +386,7 @@ def test_workers_read_what_the_main_process_has_open(tmp_path: Path, make: Any, 
     np.testing.assert_array_equal(held[1], frames["000/00000001"])
 
 
+@pytest.mark.posix
 def test_a_closed_database_frees_its_file(tmp_path: Path) -> None:
     root, storage = basicsr(tmp_path / "gt.lmdb", images()), LmdbStorage()
     for _ in range(3):
