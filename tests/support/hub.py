@@ -12,6 +12,8 @@ from typing import Any
 import pytest
 from servers import serving, without_proxy
 
+from vsr.models.weights import zoo
+
 COMMIT = "c" * 40
 
 
@@ -95,6 +97,6 @@ def hub(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Hub]:
     for name, value in settings.items():
         monkeypatch.setattr(constants, name, value)
     monkeypatch.setenv("HF_TOKEN", "right")
-    monkeypatch.setenv("VSR_CACHE", str(tmp_path / "cache"))
+    monkeypatch.setattr(zoo, "cache_root", lambda: tmp_path / "cache")  # with VSR_CACHE the kernels would be rebuilt
     with serving(server):
         yield server
