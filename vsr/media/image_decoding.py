@@ -17,11 +17,6 @@ Array = npt.NDArray[Any]
 def decode_pixels(data: bytes, name: str | Path, header: Header) -> Array:
     """Return the upright picture (h, w, c), uint8 or uint16: grey, grey and alpha, RGB, or RGB and alpha.
 
-    Args:
-        data: The file's bytes.
-        name: File name for error messages.
-        header: Of ``data``, without trouble.
-
     Raises:
         ValueError: The file is damaged, or has a form that vsr does not read.
     """

@@ -12,7 +12,6 @@ import urllib.request
 from collections.abc import Callable, Iterator
 from email.message import Message
 from pathlib import Path
-from typing import Any
 
 from vsr.utils.files import DISK_FULL, cache_root, sha256, take_place
 from vsr.utils.locks import NoLocksError, lock_file
@@ -66,7 +65,14 @@ def download(url: str, target: Path, *, digest: str = "", report: Callable[[int,
                 raise
             raise OSError(error.errno, f"{target}: no space left. Free some; the same command continues") from error
         tag.unlink(missing_ok=True)
-        _refuse_web_page(part, url, target)
+        with part.open("rb") as file:
+            start = file.read(512)
+        if _WEB_PAGE.match(start):
+            part.unlink()
+            raise ValueError(
+                f"{url}: expected a file, got a web page, which may ask for a login or report a limit. Use the "
+                f"direct address of the file, or download it in a browser and save it as {target.absolute()}"
+            )
         if digest:
             check(part, digest)
         take_place(part, target)
@@ -128,11 +134,9 @@ def digest_in(file: str) -> str:
     return file.removesuffix(".pth").rpartition("-")[2]
 
 
-def one_at_a_time(name: str) -> contextlib.AbstractContextManager[Any]:
+def one_at_a_time(name: str) -> contextlib.AbstractContextManager[None]:
     """Let one process of this machine at a time enter the block, in which a library downloads files."""
-    path = cache_root() / f".{name}.lock"
-    path.parent.mkdir(parents=True, exist_ok=True)
-    return lock_file(path, wait=True)
+    return locked(cache_root() / f"{name}-downloads")
 
 
 def is_there(target: Path, digest: str) -> bool:
@@ -155,17 +159,6 @@ def check(file: Path, digest: str) -> None:
         raise ValueError(
             f"{file}: expected a file whose SHA-256 begins with {digest}, got {found}. "
             "It was deleted. Download it again; if the error persists, the source or a proxy has changed the file."
-        )
-
-
-def _refuse_web_page(part: Path, url: str, target: Path) -> None:
-    with part.open("rb") as file:
-        start = file.read(512)
-    if _WEB_PAGE.match(start):
-        part.unlink()
-        raise ValueError(
-            f"{url}: expected a file, got a web page, which may ask for a login or report a limit. Use the direct "
-            f"address of the file, or download it in a browser and save it as {target.absolute()}"
         )
 
 

@@ -16,15 +16,7 @@ _REPOSITORY = r"[\w.-]+/[\w.-]+"
 
 
 def fetch_from_hub(address: str) -> Path:
-    """Download hf://owner/repo/file into the Hub's cache, unless it is there, and return its path.
-
-    'repo@revision' selects a branch, tag or commit. Without a file, the repository is a folder of `vsr publish`.
-
-    Raises:
-        ValueError: The address has another form.
-        ImportError: huggingface_hub is missing.
-        RuntimeError: The download failed.
-    """
+    """Return the cached file of hf://owner/repo[@revision]/file; without a file, the weights of `vsr publish`."""
     found = re.fullmatch(rf"hf://({_REPOSITORY})(?:@([^/]+))?(?:/(.*))?", address)
     if not found:
         raise ValueError(f"{address}: expected hf://owner/repo/file, or hf://owner/repo for a folder of `vsr publish`.")
@@ -52,17 +44,7 @@ def check_push(repository: str) -> None:
 
 
 def push(folder: Path, repository: str, *, private: bool = False) -> str:
-    """Upload a folder as one commit, and return the address of its weights.
-
-    Args:
-        folder: Written by `vsr publish`.
-        repository: OWNER/REPO; created if necessary. Earlier files stay in its history.
-        private: Create it as private.
-
-    Raises:
-        ValueError: As in ``check_push``, or the repository should be private but is public.
-        RuntimeError: The upload failed.
-    """
+    """Upload a folder as one commit to OWNER/REPO, which is created if necessary; return its hf:// address."""
     check_push(repository)
     repository = repository.removeprefix("hf://")
     api = _library("--push").HfApi()

@@ -22,12 +22,7 @@ _NEEDS = {  # the bits of a codec for the same quality, relative to HEVC; codecs
 
 
 def better_weights(video: Path, weights: str | Path) -> str | None:
-    """Return a line for the log if ``weights`` are published ones for clean input and the video is strongly compressed.
-
-    Args:
-        video: A video file.
-        weights: A published name, or the path of its file.
-    """
+    """Return a line for the log if the video is strongly compressed, but published ``weights`` expect clean input."""
     used = (entry for name, entry in TABLE.items() if str(weights) == name or Path(weights).name == entry.file)
     if not any(entry.purpose.startswith("clean") for entry in used) or not (sign := _strong_compression(video)):
         return None
@@ -48,18 +43,14 @@ def _strong_compression(video: Path) -> str:
                 frames = islice(container.decode(stream), _PACKETS)
                 found: list[Any] = [frame.side_data.get("VIDEO_ENC_PARAMS") for frame in frames]
                 means = [float(parameters.qp_map().mean()) for parameters in found if parameters is not None]
-                quantiser = sum(means) / max(len(means), 1) - 6 * _extra_bits(context.format)
+                bits = context.format.components[0].bits if context.format else 8
+                quantiser = sum(means) / max(len(means), 1) - 6 * (bits - 8)  # each further bit raises it by 6
                 return f"quantiser {quantiser:.0f}" if quantiser >= _QUANTISER else ""
             sizes = [packet.size for packet in islice(container.demux(stream), 10 * _PACKETS) if packet.size]
         except av.error.FFmpegError:  # the job reports damage
             return ""
     if not sizes or not pixels or codec not in _NEEDS:
         return ""
-    bits = 8 * sum(sizes) / len(sizes) / pixels
+    rate = 8 * sum(sizes) / len(sizes) / pixels
     least = _BITS * (_PIXELS / pixels) ** 0.25 * _NEEDS[codec]
-    return f"{bits:.2g} bits per pixel" if bits < least else ""
-
-
-def _extra_bits(stored: av.VideoFormat | None) -> int:
-    """Return the bits of a value beyond 8, each of which raises H.264's quantisers by 6."""
-    return stored.components[0].bits - 8 if stored else 0
+    return f"{rate:.2g} bits per pixel" if rate < least else ""

@@ -76,16 +76,7 @@ def fetch(name: str, folder: str | Path = FOLDER, *, report: Report | None = Non
 
 
 def fetch_url(url: str, *, report: Report | None = None) -> Path:
-    """Download a file into the cache, unless it is there, and return its path.
-
-    Args:
-        url: http or https. The ending '#sha256=DIGITS' has the file verified.
-        report: See ``vsr.utils.download.download``.
-
-    Raises:
-        ValueError: The address leads to a web page, or the file does not match the digest.
-        RuntimeError: The download failed.
-    """
+    """Download a URL into the cache, as ``fetch`` does a name; the ending '#sha256=DIGITS' has it verified."""
     address, _, fragment = url.partition("#")
     if fragment and not re.fullmatch(r"sha256=[0-9a-fA-F]{8,64}", fragment):
         raise ValueError(f"{url}: expected #sha256= and 8 to 64 hexadecimal digits at the end, got #{fragment}.")
@@ -137,12 +128,7 @@ def _by_hand(entry: Weights) -> str:
 
 
 def listing(words: Collection[str] = (), *, short: bool = False) -> str:
-    """Return the entries of the table that have all of these words, as text.
-
-    Args:
-        words: In any case.
-        short: One line an entry, without its file and source.
-    """
+    """Return the entries of the table that have all of these words, in any case; ``short``: one line each."""
     found = {
         name: entry
         for name, entry in TABLE.items()
