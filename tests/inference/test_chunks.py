@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from torch import Tensor
 
 from vsr.inference import Runner, Settings, restore
-from vsr.inference.chunks import chunks, even_borders
+from vsr.inference.chunks import cut_clip, even_borders
 from vsr.interfaces import RecurrentNetwork
 
 
@@ -53,7 +53,7 @@ def numbers(frames: Any) -> list[int]:
 @given(st.integers(0, 40), st.integers(1, 9), st.integers(0, 5), st.integers(0, 5), st.sampled_from([0, 1, math.inf]))
 def test_chunks_keep_each_frame_once_and_have_their_context(total, step, ahead, behind, ending):
     clip, restored = Numbers(total), []
-    cut = chunks(clip.read(0, total), itertools.count(0, step), ahead=ahead, behind=behind, ending=ending)
+    cut = cut_clip(clip.read(0, total), itertools.count(0, step), ahead=ahead, behind=behind, ending=ending)
     for x, seen, kept in cut:
         assert numbers(x) == list(seen)
         assert seen == range(max(0, kept.start - behind), min(total, kept.stop + ahead))

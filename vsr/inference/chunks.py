@@ -3,6 +3,7 @@
 import itertools
 import logging
 import math
+import sys
 from collections.abc import Iterable, Iterator
 from typing import TypeVar
 
@@ -14,11 +15,14 @@ from vsr.utils.frame_indices import generate_frame_indices, shortest_clip
 log = logging.getLogger(__name__)
 
 T = TypeVar("T")
+Chunks = Iterator[
+    tuple[Tensor, range, range]
+]  # frames (n, c, h, w), their numbers, and the numbers of those to restore
 
 
-def chunks(
+def cut_clip(
     frames: Iterable[Tensor], borders: Iterable[int], *, ahead: int, behind: int, start: int = 0, ending: float = 0
-) -> Iterator[tuple[Tensor, range, range]]:
+) -> Chunks:
     """Cut a clip at the given frame numbers, and read no more of it than the next chunk needs.
 
     Args:
@@ -27,9 +31,6 @@ def chunks(
         ahead, behind: Context frames after and before those, as far as the clip has them.
         start: Number of the first of ``frames``.
         ending: So many of the first chunks restore their context frames, too, if the clip ends with these.
-
-    Yields:
-        The frames (n, c, h, w), their numbers, and the numbers of those to restore.
     """
     source, held = iter(frames), list[Tensor]()
     for number, (first, stop) in enumerate(itertools.pairwise(borders)):
@@ -46,6 +47,13 @@ def chunks(
         yield x, seen, range(first, end if ends else min(stop, end))
         if ends:
             return
+
+
+def overlapping(frames: Iterable[Tensor], chunk: int, overlap: int) -> Chunks:
+    """Cut a clip into chunks, one for 0; a shared frame is taken from the one in which it is farther from the end."""
+    ahead, behind = overlap - overlap // 2, overlap // 2
+    later = itertools.count(chunk - ahead, chunk - overlap) if chunk else [sys.maxsize // 2]
+    return cut_clip(frames, itertools.chain([0], later), ahead=ahead, behind=behind, ending=math.inf)
 
 
 def even_borders(first: int, stop: int, longest: int) -> list[int]:

@@ -8,6 +8,7 @@ import logging
 import shutil
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
 from pathlib import Path
 
 import torch
@@ -45,31 +46,20 @@ def chunk_lengths(folder: Path) -> list[int]:
     return [length for length in LENGTHS if length <= min(stored, default=length)]
 
 
+@dataclass
 class Borders:
-    """Stores the states of a network at the borders between a clip's chunks.
+    """Stores the states of a network at the borders between a clip's chunks."""
 
-    Args:
-        loop: Of the network.
-        propagate: Runs it on frames (1, n, c, h, w) of any size; yields the restored frames (c, s*h, s*w).
-        read: Returns the frames from one number to another, on the network's device.
-        total: Number of frames in the clip.
-        length: Number of frames between borders.
-        folder: Created if necessary; existing states in it are used.
-    """
+    loop: Loop
+    propagate: Callable[[Tensor, Chunk], Iterator[Tensor]]  # runs it on frames (1, n, c, h, w) of any size
+    read: Callable[[int, int], Iterable[Tensor]]  # the frames from one number to another, on the network's device
+    total: int  # frames of the clip
+    length: int  # frames between borders
+    folder: Path  # created if necessary; existing states in it are used
 
-    def __init__(
-        self,
-        loop: Loop,
-        propagate: Callable[[Tensor, Chunk], Iterator[Tensor]],
-        read: Callable[[int, int], Iterable[Tensor]],
-        total: int,
-        length: int,
-        folder: Path,
-    ) -> None:
-        self.loop, self.propagate, self.read = loop, propagate, read
-        self.total, self.length, self.folder = total, length, folder
-        self.count = -(-total // length)
-        self.last = len(loop.branches) - 1  # the pass that restores
+    def __post_init__(self) -> None:
+        self.count = -(-self.total // self.length)
+        self.last = len(self.loop.branches) - 1  # the pass that restores
 
     def restore(self, first: int, stop: int, report: OnFrames | None, like: Tensor) -> Iterator[Tensor]:
         """Yield the restored frames ``first`` to ``stop - 1``; ``like`` is any frame of the clip."""

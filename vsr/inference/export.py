@@ -88,9 +88,10 @@ def export_program(
     """
     network = frames_first(folded(network))
     with evaluating(network), torch.no_grad(), full_float32():
-        program, form = _trace(network, size, batch, num_frame, channels, dynamic)
+        form = _Form(network, size, batch, num_frame, channels, dynamic)
+        program = _trace(network, form)
         try:
-            difference = _compare(network, program.module(), form.checks(), tolerance, "the program")
+            difference = _compare(network, program.module(), form, tolerance, "the program")
         except AssertionError as error:  # a condition on sizes that only fails at run time
             raise _untraceable(network, form, error) from error
     return program, Exported(form.names(), form.step, 0, "torch", difference)
@@ -104,9 +105,13 @@ def save_program(program: ExportedProgram, path: str | Path) -> None:
     content = io.BytesIO()
     with _quiet():
         torch.export.save(program, content)
+    _write(path, content.getvalue())
+
+
+def _write(path: str | Path, content: bytes) -> None:
     Path(path).parent.mkdir(parents=True, exist_ok=True)
     with atomic_write(Path(path)) as file:
-        file.write(content.getbuffer())
+        file.write(content)
 
 
 def export_onnx(
@@ -140,7 +145,8 @@ def export_onnx(
         raise ValueError(f"opset: expected {LEAST_OPSET} or more, got {opset}.")
     network = frames_first(folded(network))
     with evaluating(network), torch.no_grad(), full_float32():
-        program, form = _trace(network, size, batch, num_frame, channels, dynamic)
+        form = _Form(network, size, batch, num_frame, channels, dynamic)
+        program = _trace(network, form)
         used = {node.target for node in program.graph.nodes}
         if opset < DEFORM_CONV_OPSET and used & translations.keys():
             raise ValueError(f"opset: expected {DEFORM_CONV_OPSET} or more, the first with DeformConv, got {opset}.")
@@ -148,10 +154,8 @@ def export_onnx(
         form.name_axes(model)
         content = model.SerializeToString()
         run, runner = _onnx_runner(content)
-        difference = _compare(network, run, form.checks(), tolerance, f"the ONNX model in {runner}")
-    Path(path).parent.mkdir(parents=True, exist_ok=True)
-    with atomic_write(Path(path)) as file:
-        file.write(content)
+        difference = _compare(network, run, form, tolerance, f"the ONNX model in {runner}")
+    _write(path, content)
     return Exported(form.names(), form.step, opset, runner, difference)
 
 
@@ -285,17 +289,8 @@ class _Form:
         del model.graph.value_info[:]
 
 
-def _trace(
-    network: nn.Module,
-    size: Sequence[int],
-    batch: int,
-    num_frame: int | None,
-    channels: int | None,
-    dynamic: Sequence[str],
-) -> tuple[ExportedProgram, _Form]:
-    """Return the program and the shapes of its inputs."""
+def _trace(network: nn.Module, form: _Form) -> ExportedProgram:
     name = type(network).__name__
-    form = _Form(network, size, batch, num_frame, channels, dynamic)
     inputs = form.tensors()
     try:
         network(*inputs)
@@ -305,7 +300,7 @@ def _trace(
     form.find_step(inputs)
     try:
         with _quiet():
-            return torch.export.export(network, inputs, dynamic_shapes=form.shapes()), form
+            return torch.export.export(network, inputs, dynamic_shapes=form.shapes())
     except Exception as error:  # torch raises many types, few of which are public
         raise _untraceable(network, form, error) from error
 
@@ -373,9 +368,8 @@ def _onnx_runner(content: bytes) -> tuple[Callable[..., list[Tensor]], str]:
             options = onnxruntime.SessionOptions()
             options.log_severity_level = 3
             session: Any = onnxruntime.InferenceSession(content, options, providers=["CPUExecutionProvider"])
-            return _by_name(
-                session, [value.name for value in session.get_inputs()]
-            ), f"onnxruntime {onnxruntime.__version__}"
+            names = [value.name for value in session.get_inputs()]
+            return _by_name(session, names), f"onnxruntime {onnxruntime.__version__}"
         except Exception as error:  # pybind types, for an operator that this version lacks
             log.warning("onnxruntime cannot run the model; using the slow reference evaluator: %s", _first_words(error))
     from onnx.reference import ReferenceEvaluator
@@ -393,16 +387,10 @@ def _by_name(session: Any, names: list[str]) -> Callable[..., list[Tensor]]:
     return run
 
 
-def _compare(
-    network: nn.Module,
-    run: Callable[..., Any],
-    inputs: list[tuple[Tensor, ...]],
-    tolerance: float,
-    what: str,
-) -> float:
+def _compare(network: nn.Module, run: Callable[..., Any], form: _Form, tolerance: float, what: str) -> float:
     """Return the largest relative difference; raise RuntimeError if it is above ``tolerance``."""
     largest = 0.0
-    for given in inputs:
+    for given in form.checks():
         for got, wanted in zip(_tensors(run(*given)), _tensors(network(*given)), strict=True):
             got, wanted = got.double().cpu(), wanted.double().cpu()
             if got.shape != wanted.shape:

@@ -111,14 +111,7 @@ def _first_parameter(network: AnyNetwork) -> Tensor | None:
 
 
 class Moved:
-    """Checks each frame, moves it to the network's device, and converts it to floating point there.
-
-    Args:
-        frames: (3, h, w) each.
-        network: Its first parameter determines device and precision.
-        device: To compute on; None: that of the frames.
-        one_size: Raise an error if the frames' size changes.
-    """
+    """Checks each frame, moves it to ``device`` (None: its own), and converts it to the network's type there."""
 
     home: torch.device  # device of the frames, set by the first one
 

@@ -143,23 +143,14 @@ def restore_segment(
     ``stabilized`` form if the clip has more than 15 frames.
 
     Args:
-        network, padding, self_ensemble, device, precision: See ``restore``.
+        network, padding, self_ensemble, device, precision: See ``restore``, also for the results and the errors.
         clip: The whole clip; only the frames needed for the segment are read, once and in order.
-        first, stop: The segment; 0 <= first <= stop <= len(clip).
-        chunk: Frames that a clip network gets at a time; 0: 60, or 80 if it carries no state to the next chunk;
-            fewer if memory is short. That usually changes a recurrent network's PSNR by under 0.01 dB.
-        ahead: Context frames after each chunk for a clip network, which are not restored.
-        behind: Context frames before each chunk; if the network carries its state, only before the segment.
+        chunk: Frames that a clip network gets at a time; 0: 60, or 80 if it is not recurrent; fewer if memory is short.
+        ahead, behind: Context frames after and before each chunk; for a recurrent network only before the segment.
         tiling: Size of the tiles; None: whole frames, or tiles if memory is short.
         exact: A folder for the states of a recurrent network at the chunks' borders, used only for this clip and these
             weights: the result equals that of the whole clip, up to rounding. The first segment reads all of it.
         report: Called with the number of newly restored frames; within a chunk, in proportion to the work done.
-
-    Yields:
-        Frames (3, s*h, s*w), floating point, not clamped, on the frames' device.
-
-    Raises:
-        ValueError: As in ``restore``; or the segment is not within the clip.
     """
     settings = Settings(
         padding=padding, chunk=chunk, ahead=ahead, behind=behind, tiling=tiling or Tiling(shrink=True),

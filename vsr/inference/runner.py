@@ -3,7 +3,6 @@
 import contextlib
 import functools
 import itertools
-import math
 import sys
 from collections import deque
 from collections.abc import Hashable, Iterable, Iterator, Sequence
@@ -14,24 +13,17 @@ import torch
 from torch import Tensor, nn
 
 from vsr.inference import exact
-from vsr.inference.chunks import chunks, even_borders, separately, windows
+from vsr.inference.chunks import Chunks, cut_clip, even_borders, overlapping, separately, windows
 from vsr.inference.features import FeatureCache, extracts_once
 from vsr.inference.inputs import Moved, check_restores, device_of, evaluating, explain_channels, frames_first
 from vsr.inference.plan import CPU, Planner
 from vsr.inference.recurrent import Loop, OnFrames, Share, States, loop_of, stabilized
 from vsr.inference.settings import AnyNetwork, Settings, Tiling, computing, fast_precision
-from vsr.inference.tiles import grid, output_scale, pad_frames, run_tiles, views_of
-from vsr.interfaces import (
-    Chunk,
-    Network,
-    RecurrentNetwork,
-    WindowNetwork,
-    is_called_plainly,
-    temporal_of,
-    with_defaults,
-)
+from vsr.inference.tiles import grid, output_scale, pad_for, run_tiles, views_of
+from vsr.interfaces import Chunk, Network, RecurrentNetwork, WindowNetwork, temporal_of, with_defaults
 from vsr.ops import accelerate
 from vsr.ops.folding import folded
+from vsr.ops.fusion import is_hooked
 from vsr.utils.frame_indices import shortest_clip
 from vsr.utils.memory import give_back
 
@@ -53,13 +45,10 @@ class Runner:
     """Restores batches, streams and segments with one network, whose weights must not change meanwhile.
 
     The network runs in eval mode, on ``settings.device``. A runner keeps its plan for the memory from call to call.
-
-    Raises:
-        ValueError: An attribute of the network is invalid.
     """
 
     def __init__(self, network: AnyNetwork, settings: Settings) -> None:
-        if type(network) in (nn.DataParallel, nn.parallel.DistributedDataParallel) and is_called_plainly(network):
+        if type(network) in (nn.DataParallel, nn.parallel.DistributedDataParallel) and not is_hooked(network):
             network = network.module  # it has the attributes, and a single sample cannot be shared
         if isinstance(network, nn.Module) and settings.device is not None:
             network.to(settings.device)
@@ -84,12 +73,7 @@ class Runner:
             _compile(network)
 
     def run(self, x: Tensor, keys: Sequence[Hashable] | None = None) -> Tensor:
-        """Restore a batch of images, windows or whole clips, floating point and on the device, by ``forward``.
-
-        Args:
-            x: (b, c, h, w) or (b, t, c, h, w).
-            keys: Of the frames of a single window; see ``FeatureCache``.
-        """
+        """Restore a batch of images, windows or whole clips on the device; for ``keys`` see ``FeatureCache``."""
         self._planner.fit(x, [x.shape[1] if self.temporal == "clip" else 1])
         while True:
             call = functools.partial(self._cache, keys=keys) if self._cache and self._whole else self.network
@@ -114,24 +98,16 @@ class Runner:
         moved = self._moved(frames)
         if self.temporal != "clip":
             return _at_home(self._each(moved), moved)
-        if not chunk:
-            cut = chunks(moved, (0, sys.maxsize), ahead=0, behind=0)
-        elif self._loop:  # only a clip in one chunk restores its last frames with it: they would need more memory
-            cut = chunks(moved, itertools.count(0, chunk - overlap), ahead=overlap, behind=self._loop.context, ending=1)
-        else:  # each shared frame is taken from the chunk in which it is farther from the end
-            ahead, behind = overlap - overlap // 2, overlap // 2
-            borders = itertools.chain([0], itertools.count(chunk - ahead, chunk - overlap))
-            cut = chunks(moved, borders, ahead=ahead, behind=behind, ending=math.inf)
+        cut = overlapping(moved, chunk, overlap)
+        if self._loop and chunk:  # only a clip in one chunk restores its last frames with it: they need more memory
+            borders = itertools.count(0, chunk - overlap)
+            cut = cut_clip(moved, borders, ahead=overlap, behind=self._loop.context, ending=1)
         return _at_home(self._chunks(cut), moved)
 
     def segment(
         self, clip: Clip, first: int, stop: int, *, states: str | Path | None = None, report: OnFrames | None = None
     ) -> Iterator[Tensor]:
-        """Restore the frames ``first`` to ``stop - 1`` of a clip; see ``restore_segment``.
-
-        Args:
-            states: The folder for ``settings.exact``.
-        """
+        """Restore frames of a clip as ``restore_segment`` does; ``states`` is the folder for ``settings.exact``."""
         total, settings = len(clip), self.settings
         if not 0 <= first <= stop <= total:
             raise ValueError(f"first, stop: expected a segment of the clip's {total} frames, got {first} and {stop}.")
@@ -151,7 +127,9 @@ class Runner:
             return iter(())
         if self.temporal == "clip":
             moved = self._moved(clip.read(max(0, first - settings.behind), min(total, stop + settings.ahead)))
-            return _at_home(self._chunks(self._cut(moved, first, stop, total, context), first, report), moved)
+            return _at_home(
+                self._chunks(self._planned_chunks(moved, first, stop, total, context), first, report), moved
+            )
         half = self.num_frame // 2
         start = max(0, min(first - half, total - self.num_frame))  # windows at the clip's ends need all frames there
         moved = self._moved(clip.read(start, min(total, max(stop + half, self.num_frame))))
@@ -169,9 +147,7 @@ class Runner:
 
     # ---------------------------------------------------------------- clips
 
-    def _cut(
-        self, moved: Moved, first: int, stop: int, total: int, context: int
-    ) -> Iterator[tuple[Tensor, range, range]]:
+    def _planned_chunks(self, moved: Moved, first: int, stop: int, total: int, context: int) -> Chunks:
         """Cut a segment into chunks as long as the memory allows; ``moved`` begins ``behind`` frames before it."""
         settings, loop, source = self.settings, self._loop, iter(moved)
         start, frame = max(0, first - settings.behind), next(source)
@@ -183,20 +159,17 @@ class Runner:
         fitting = self._planner.fit(frame[None, None], lengths, context, loops=loop is not None)
         length = min(longest, fitting) - context
         frames = itertools.chain([frame], source)
-        if loop is None:
-            yield from chunks(frames, even_borders(first, stop, length), ahead=settings.ahead, behind=settings.behind,
-                              start=start)  # fmt: skip
-            return
-        if not loop.coupled:  # warming up needs no later frames, and leaves shorter chunks
+        if loop and not loop.coupled:  # warming up needs no later frames, and leaves shorter chunks
             warming = itertools.islice(frames, first - start)
-            yield from chunks(warming, even_borders(start, first, length), ahead=0, behind=0, start=start)
+            yield from cut_clip(warming, even_borders(start, first, length), ahead=0, behind=0, start=start)
             start = first
-        borders = even_borders(start, stop, length)
-        yield from chunks(frames, borders, ahead=settings.ahead, behind=loop.context, start=start)
+        borders, behind = (
+            even_borders(start if loop else first, stop, length),
+            loop.context if loop else settings.behind,
+        )
+        yield from cut_clip(frames, borders, ahead=settings.ahead, behind=behind, start=start)
 
-    def _chunks(
-        self, cut: Iterable[tuple[Tensor, range, range]], first: int = 0, report: OnFrames | None = None
-    ) -> Iterator[Tensor]:
+    def _chunks(self, cut: Chunks, first: int = 0, report: OnFrames | None = None) -> Iterator[Tensor]:
         """Restore consecutive chunks; frames before ``first`` only warm up the states."""
         states, origin = States(), sys.maxsize
         for x, seen, kept in cut:
@@ -218,14 +191,15 @@ class Runner:
         self._planner.fit(x, [len(chunk.frames)], chunk.frames.stop - chunk.keep.stop, loops=True)
 
         def call(tile: Tensor) -> Tensor:
-            home = CPU if self._planner.offload else tile.device
-            frames = [frame.to(home) for frame in loop.propagate(tile, self._placed(states.entering(chunk, tile)))]
+            home = CPU if chunk.offload else tile.device
+            frames = [frame.to(home) for frame in loop.propagate(tile, states.entering(chunk, tile))]
             return torch.stack(frames, 1) if frames else tile[:, :0]
 
         while True:
             (tops, _), (lefts, _) = grid(x.shape[-2:], self.stated, self.tiling.tile, self.tiling.overlap)
             calls = len(tops) * len(lefts) * len(views_of(self.stated, self.settings.self_ensemble))
             share.expect(calls * chunk.updates(loop.branches))
+            chunk.offload = self._planner.offload
             try:
                 if self._whole:
                     frames = self._propagate(x, states.entering(chunk, x))
@@ -244,9 +218,10 @@ class Runner:
     def _propagate(self, x: Tensor, chunk: Chunk) -> Iterator[Tensor]:
         """Run the loop on whole frames; its modes and precision must not apply to the caller between two frames."""
         assert self._loop is not None
-        padded, dtype = pad_frames(x, self.stated), self._joining(x)["dtype"]
+        padded, dtype = pad_for(x, self.stated), self._joining(x)["dtype"]
+        chunk.offload = self._planner.offload
         with self._computing(x):
-            frames = self._loop.propagate(padded, self._placed(chunk))
+            frames = self._loop.propagate(padded, chunk)
         while True:
             with self._computing(x):
                 frame = next(frames, None)
@@ -256,7 +231,7 @@ class Runner:
             yield frame[0, :, : x.shape[-2] * scale, : x.shape[-1] * scale].to(dtype or frame.dtype)
 
     def _exactly(self, clip: Clip, first: int, stop: int, folder: Path, report: OnFrames | None) -> Iterator[Tensor]:
-        loop = exact.exact_loop(self._loop, self.network)
+        loop, total = exact.exact_loop(self._loop, self.network), len(clip)
         if not self._whole or self.settings.chunk < 0:
             raise ValueError("exact: expected whole frames without self_ensemble. Remove one of these options.")
         if first == stop:
@@ -265,9 +240,7 @@ class Runner:
         [frame] = moved
         lengths = [self.settings.chunk] if self.settings.chunk else exact.chunk_lengths(folder)
         length = self._planner.fit(frame[None, None], lengths, loops=True, cuts=False)
-        borders = exact.Borders(
-            loop, self._propagate, lambda *span: self._moved(clip.read(*span)), len(clip), length, folder
-        )
+        borders = exact.Borders(loop, self._propagate, lambda a, b: self._moved(clip.read(a, b)), total, length, folder)
         return _at_home(borders.restore(first, stop, report, frame), moved)
 
     # ---------------------------------------------------------------- shared
@@ -285,18 +258,11 @@ class Runner:
         """Whether the network gets each frame once. Only then features are cached: tiles are for little memory."""
         return not (self.tiling.tile or self.settings.self_ensemble)
 
-    def _placed(self, chunk: Chunk) -> Chunk:
-        chunk.offload = self._planner.offload
-        return chunk
-
     def _joining(self, x: Tensor) -> dict[str, Any]:
         """Return the arguments of ``run_tiles``; in another precision the result has the type of the input."""
         dtype = None if self.settings.precision == "float32" else x.dtype
-        return {
-            "self_ensemble": self.settings.self_ensemble,
-            "dtype": dtype,
-            "home": CPU if self._planner.offload else None,
-        }
+        home = CPU if self._planner.offload else None
+        return {"self_ensemble": self.settings.self_ensemble, "dtype": dtype, "home": home}
 
     def _checked(self, y: Tensor, x: Tensor) -> Tensor:
         of_clip = self.temporal == "clip"

@@ -45,9 +45,6 @@ class Settings:
         chunk_overlap: Only for streams, whose length is unknown.
         ahead, behind, exact: Only for segments.
         compile: Compile the network in place with torch.compile; for recurrent and window networks, their blocks.
-
-    Raises:
-        ValueError: A value is invalid.
     """
 
     padding: str = "reflection_circle"

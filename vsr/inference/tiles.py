@@ -9,7 +9,7 @@ from torch import Tensor
 
 from vsr.inference.inputs import upload, valid_side
 from vsr.inference.settings import AnyNetwork, Tiling
-from vsr.interfaces import Network, with_defaults
+from vsr.interfaces import Network
 
 # This share of the overlap is discarded at each tile's edge, because the network saw padding instead of neighbours
 # there; over the rest the tiles are blended.
@@ -44,7 +44,7 @@ def run_tiles(
     for horizontal, vertical, transposed in views:
         seen = _flipped(x, stated, horizontal, vertical)
         seen = seen.mT.contiguous() if transposed else seen
-        canvas = _Canvas(pad_frames(seen, stated), stated, tiling, home)
+        canvas = _Canvas(pad_for(seen, stated), stated, tiling, home)
         for tile in canvas.tiles():
             canvas.add(call(tile))
         result, returned = canvas.result(*seen.shape[-2:]), canvas.dtype
@@ -78,7 +78,7 @@ def flip_pairs(pairs: Tensor, horizontal: bool, vertical: bool) -> Tensor:
     return pairs.flip(-2) if vertical else pairs
 
 
-def pad_frames(x: Tensor, stated: Network) -> Tensor:
+def pad_for(x: Tensor, stated: Network) -> Tensor:
     """Pad (..., h, w) at the right and at the bottom to a size that the network accepts.
 
     The padding mirrors the image; if the image is smaller than the padding, the edge is repeated.
@@ -191,8 +191,3 @@ def output_scale(result: Tensor, size: tuple[int, ...]) -> int:
             "Does it restore images? Then check its size_multiple and min_size."
         )
     return scale
-
-
-def average_flips(restore: AnyNetwork, pairs: Tensor) -> Tensor:
-    """Return the mean of ``restore`` over the four flips of stereo pairs (b, 2c, h, w), left view first."""
-    return run_tiles(restore, pairs, with_defaults(None, Network, kind="stereo"), Tiling(), self_ensemble=True)

@@ -1,0 +1,56 @@
+"""Functions that ``vsr.inference`` had, with their old arguments; ``vsr._moved`` leads to them."""
+
+import itertools
+from collections.abc import Iterable, Iterator
+
+from torch import Tensor
+
+from vsr.inference.chunks import even_borders, overlapping
+from vsr.inference.features import FeatureCache, extracts_once
+from vsr.inference.recurrent import loop_of
+from vsr.inference.settings import AnyNetwork, Tiling
+from vsr.inference.tiles import pad_for, run_tiles
+from vsr.interfaces import Network, with_defaults
+
+
+def padded(
+    network: AnyNetwork, x: Tensor, *, multiple: int, smallest: int, tile: int, overlap: int, whole_rows: bool = False
+) -> Tensor:
+    stated = with_defaults(None, Network, size_multiple=multiple, min_size=smallest, kind="stereo" * whole_rows)
+    return run_tiles(network, x, stated, Tiling(tile, overlap))
+
+
+def tiled(
+    network: AnyNetwork, x: Tensor, *, tile: int, overlap: int, multiple: int, whole_rows: bool = False
+) -> Tensor:
+    return padded(network, x, multiple=multiple, smallest=1, tile=tile, overlap=overlap, whole_rows=whole_rows)
+
+
+def pad_frames(x: Tensor, *, multiple: int, smallest: int) -> Tensor:
+    return pad_for(x, with_defaults(None, Network, size_multiple=multiple, min_size=smallest))
+
+
+def average_flips(restore: AnyNetwork, pairs: Tensor) -> Tensor:
+    return run_tiles(restore, pairs, with_defaults(None, Network, kind="stereo"), Tiling(), self_ensemble=True)
+
+
+def chunks(frames: Iterable[Tensor], chunk: int, overlap: int) -> Iterator[tuple[Tensor, slice]]:
+    for x, seen, kept in overlapping(frames, chunk, overlap):
+        yield x, slice(kept.start - seen.start, kept.stop - seen.start)
+
+
+def pieces(first: int, stop: int, total: int, chunk: int, *, ahead: int, behind: int) -> Iterator[tuple[range, range]]:
+    for start, end in itertools.pairwise(even_borders(first, stop, chunk - ahead - behind)):
+        yield range(max(0, start - behind), min(total, end + ahead)), range(start, end)
+
+
+def carries(network: AnyNetwork) -> bool:
+    return loop_of(network) is not None
+
+
+def with_kept_features(network: AnyNetwork) -> AnyNetwork:
+    if not extracts_once(network):
+        return network
+    cache = FeatureCache(network)
+    vars(cache).update(size_multiple=network.size_multiple, min_size=network.min_size)  # for ``infer``
+    return cache
