@@ -194,23 +194,15 @@ class ImplicitWarp(nn.Module):
         heads = (self.num_heads, c // self.num_heads)
         query = self.q(present.permute(0, 2, 3, 1).reshape(-1, c) + rest).unflatten(1, heads)
         pixels = feature.permute(0, 2, 3, 1).reshape(-1, c)
-        first = torch.arange(b, device=flow.device).repeat_interleave(h * w) * (h * w)  # first pixel of each clip
-        near = []  # the four pixels around each position
-        for offset in self.window_idx_offset:
-            y, x = (corner + offset).to(torch.int64).unbind(1)
-            near.append(first + y.clamp(0, h - 1) * w + x.clamp(0, w - 1))
-        # Apply linear layers before sampling: once per pixel instead of once per sample.
-        table = self.position_bias[0].to(present.dtype)
-        keys, of_table = F.linear(pixels, self.k.weight), self.k(table)
-        logits = [
-            (query * (F.embedding(index, keys) + part).unflatten(1, heads)).sum(2)
-            for index, part in zip(near, of_table, strict=True)
-        ]
-        weights = (torch.stack(logits, 2) * heads[1] ** -0.5).softmax(2)  # (b * h * w, heads, 4)
-        values, of_table = F.linear(pixels, self.v.weight), self.v(table)
-        out = torch.zeros_like(query)
-        for number, (index, part) in enumerate(zip(near, of_table, strict=True)):
-            out = out + weights[:, :, number, None] * (F.embedding(index, values) + part).unflatten(1, heads)
+        y, x = (corner[:, None] + self.window_idx_offset).long().unbind(2)  # the four pixels around each position
+        first = torch.arange(b * h * w, device=flow.device)[:, None] // (h * w) * (h * w)  # first pixel of each clip
+        near, table = first + y.clamp(0, h - 1) * w + x.clamp(0, w - 1), self.position_bias.to(present.dtype)
+
+        def sampled(layer: nn.Linear) -> Tensor:  # linear, so it runs once per pixel instead of once per sample
+            return (F.embedding(near, layer(pixels)) + F.linear(table, layer.weight)).unflatten(2, heads)
+
+        logits = (query[:, None] * sampled(self.k)).sum(3, keepdim=True) * heads[1] ** -0.5  # (b * h * w, 4, heads, 1)
+        out = (logits.softmax(1) * sampled(self.v)).sum(1)
         return out.reshape(b, h, w, c).permute(0, 3, 1, 2)
 
 

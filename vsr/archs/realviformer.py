@@ -39,10 +39,8 @@ class ChannelNorm(nn.Module):
         if "bias" in self.body:
             out = F.layer_norm(x.permute(0, 2, 3, 1), weight.shape, weight, self.body["bias"], eps)
             return out.permute(0, 3, 1, 2)
-        wide = x.float() if x.dtype in (torch.bfloat16, torch.float16) else x
-        centred = wide - wide.mean(1, keepdim=True)  # var() takes ten times as long over this dimension
-        deviation = centred.square().mean(1, keepdim=True).add(eps).sqrt()
-        return (wide / deviation).to(x.dtype) * weight[:, None, None]
+        variance = x.to(torch.promote_types(x.dtype, torch.float32)).var(1, correction=0, keepdim=True)
+        return (x * (variance + eps).rsqrt()).to(x.dtype) * weight[:, None, None]
 
 
 def between_channels(q: Tensor, k: Tensor, temperature: Tensor) -> Tensor:

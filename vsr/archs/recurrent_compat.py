@@ -115,5 +115,8 @@ def thrifty(forward: Callable[..., Any], *args: Any) -> Any:
     return recomputed(forward, *args) if on_cpu else forward(*args)
 
 
-thrifty_block = thrifty
+def thrifty_block(block: nn.Module, x: Tensor) -> Any:
+    return thrifty(block, x)
+
+
 STILL = 0.2  # pixels per frame
