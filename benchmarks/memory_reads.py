@@ -37,7 +37,7 @@ from torch import Tensor
 ROOT = Path(__file__).parent.parent
 sys.path.insert(0, str(ROOT))
 
-from vsr.archs.memory import read_everywhere, read_neighbourhood, read_similarity  # noqa: E402
+from vsr.ops.memory_reads import read_everywhere, read_neighbourhood, read_similarity  # noqa: E402
 
 FRAMES = 5
 Read = Callable[[Tensor, Tensor, Tensor], Tensor]

@@ -33,13 +33,8 @@ SHAPES = {"FMANet": (1, 3, 3, 16, 16), "NAFSSR": (1, 6, 16, 16), "BiPAM": (1, 6,
 
 @pytest.fixture(autouse=True)
 def small_parts(monkeypatch: pytest.MonkeyPatch) -> None:
-    for name, size in {
-        "fmanet.TILE": 8,
-        "fmanet_blocks.TILE": 8,
-        "swinir.MLP_PIXELS": 99,
-        "stereo_fusion.WEIGHTS": 999,
-    }.items():
-        monkeypatch.setattr(f"vsr.archs.fast.{name}", size)
+    monkeypatch.setattr("vsr.archs.fast.fmanet.TILE", 8)
+    monkeypatch.setattr("vsr.archs.fast.stereo_fusion.WEIGHTS", 999)
 
 
 def written(name: str) -> tuple[Any, Tensor]:
@@ -187,6 +182,10 @@ def test_an_edited_file_turns_the_fusion_off_with_one_line(
         accelerate(network)(x)
     assert bool(calls) == fused
     assert caplog.text.count("run as written") == (not fused)
+
+
+def test_a_function_that_an_edit_has_removed_counts_as_a_change() -> None:
+    assert not fusion.Source(nafnet, "NAFBlock.forward", "gone", digest="").unchanged()
 
 
 @pytest.mark.parametrize("name", ["SPAN", "DO-Conv"])

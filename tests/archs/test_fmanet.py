@@ -240,8 +240,7 @@ def test_tiles_restore_what_the_whole_frame_does(scale: int, tile: int, monkeypa
     x, _ = clips(network, 19, 7)
     expected = network(x)["output"]  # with gradients: whole
     accelerate(network)
-    for module in ("fmanet", "fmanet_blocks"):
-        monkeypatch.setattr(f"vsr.archs.fast.{module}.TILE", tile)
+    monkeypatch.setattr("vsr.archs.fast.fmanet.TILE", tile)
     with torch.no_grad():
         torch.testing.assert_close(network(x)["output"], expected, rtol=1e-5, atol=1e-6)
 

@@ -11,7 +11,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor
 
-from vsr.archs.memory import read_everywhere, read_neighbourhood, read_similarity
+from vsr.ops.memory_reads import read_everywhere, read_neighbourhood, read_similarity
 
 Read = Callable[..., tuple[Tensor, Tensor]]
 READS: dict[str, Read] = {

@@ -9,8 +9,7 @@ import torch
 import torch.nn.functional as F
 from golden.verify import build, check_outputs, manifest, model_ids, state_of
 
-from vsr.archs.swinir import DropPath, Mlp, SwinIR, SwinTransformerBlock, shifted_window_mask, to_windows
-from vsr.ops import accelerate
+from vsr.archs.swinir import DropPath, SwinIR, SwinTransformerBlock, shifted_window_mask, to_windows
 
 
 @pytest.mark.parametrize("model_id", model_ids("swinir"))
@@ -173,13 +172,3 @@ def test_a_copy_of_a_network_with_checkpointing_is_independent() -> None:
 def test_invalid_arguments_are_reported_by_name(arguments: dict[str, Any], message: str) -> None:
     with pytest.raises(ValueError, match=message):
         SwinIR(**SMALL | arguments)
-
-
-def test_the_mlp_gives_the_same_features_in_parts_and_hooks_see_all_pixels():
-    mlp, x = accelerate(Mlp(6, 12, 0.0)).eval(), torch.randn(2, 30, 40, 6)
-    whole, seen = mlp(x), []
-    with torch.no_grad():
-        torch.testing.assert_close(mlp(x), whole)
-        mlp.fc1.register_forward_hook(lambda _layer, _inputs, out: seen.append(out.shape))
-        mlp(x)
-    assert seen == [(2, 30, 40, 12)]

@@ -1,8 +1,8 @@
 """A memory module for networks: embeddings, one or more reads (hops), and fusion with the features.
 
-The types ``pixsim``, ``pixwise`` and ``pixsentence`` differ in their read (``vsr.archs.memory``). They are registered
-in ``vsr.registry.MEMORIES``: an option file names one with its arguments. The network adds the arguments that it knows:
-channels, slots and the slot of the centre.
+The types ``pixsim``, ``pixwise`` and ``pixsentence`` differ in their read (``vsr.ops.memory_reads``). They are
+registered in ``vsr.registry.MEMORIES``: an option file names one with its arguments. The network adds the arguments
+that it knows: channels, slots and the slot of the centre.
 """
 
 import math
@@ -15,7 +15,7 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from vsr.archs.blocks import check_positive
-from vsr.archs.memory import check_crop, read_everywhere, read_neighbourhood, read_similarity
+from vsr.ops.memory_reads import check_crop, read_everywhere, read_neighbourhood, read_similarity
 from vsr.registry import MEMORIES
 
 Read = Callable[..., tuple[Tensor, Tensor]]  # (q, k, v, scale=) -> (o, weights)

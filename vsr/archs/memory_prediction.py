@@ -22,8 +22,8 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from vsr.archs.blocks import ResidualBlockNoBN, check_counts, check_positive
-from vsr.archs.memory import read_everywhere, read_neighbourhood, read_similarity
 from vsr.interfaces import Network
+from vsr.ops.memory_reads import read_everywhere, read_neighbourhood, read_similarity
 from vsr.registry import NETWORKS
 
 RESIDUAL_BLOCKS = 2  # per level of the ResNet, in encoder and decoder
@@ -139,7 +139,7 @@ class StaticMemory(nn.Module):
         embed_size: Channels of queries, keys and values.
         memory_size: Number of slots. If there are more sentences, the last ones are used; empty slots get no weight.
         hops: Number of reads; 0: no memory.
-        read: 'pixsim', 'pixwise' or 'pixsentence', see ``vsr.archs.memory``.
+        read: 'pixsim', 'pixwise' or 'pixsentence', see ``vsr.ops.memory_reads``.
         embedding: 'sep1by1': a 1x1 convolution each for query, key and value; 'Conv': 3x3 ones; 'FC': linear layers
             over all channels and positions, which give one vector per slot, and one back.
         pad: Radius of pixwise's search.

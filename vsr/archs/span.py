@@ -66,14 +66,13 @@ class Conv3XC(Reparameterized):
 
     def fused(self, least: torch.dtype = torch.float32) -> tuple[Tensor, Tensor]:
         """Return the weight and the bias of the equivalent convolution, computed in ``least`` or more bits."""
-        dtype, device = self.sk.weight.dtype, self.sk.weight.device.type
+        dtype = self.sk.weight.dtype
         layers: Any = (*self.conv, self.sk)
         exact = torch.promote_types(dtype, least)
         (w1, b1), (w2, b2), (w3, b3), (skip, b4) = ((part.weight.to(exact), part.bias.to(exact)) for part in layers)
         narrow, widen = w3[:, :, 0, 0], w1[:, :, 0, 0]
-        with torch.autocast("cpu" if device == "meta" else device, enabled=False):
-            weight = torch.einsum("onyx,ni->oiyx", torch.einsum("om,mnyx->onyx", narrow, w2), widen)
-            bias = narrow @ (w2.sum((2, 3)) @ b1 + b2) + b3 + b4
+        weight = torch.einsum("onyx,ni->oiyx", torch.einsum("om,mnyx->onyx", narrow, w2), widen)
+        bias = narrow @ (w2.sum((2, 3)) @ b1 + b2) + b3 + b4
         return (weight + F.pad(skip, (1, 1, 1, 1))).to(dtype), bias.to(dtype)
 
     def train(self, mode: bool = True) -> "Conv3XC":
@@ -87,7 +86,7 @@ def _fuse(conv: Any, *_: Any) -> None:
     """Compute ``eval_conv`` of a Conv3XC."""
     if torch.compiler.is_compiling() or not conv.can_fuse():  # a traced program keeps the earlier values
         return
-    weight, bias = conv.fused()
+    weight, bias = conv.exact_weights()
     conv.eval_conv.weight.copy_(weight)
     conv.eval_conv.bias.copy_(bias)
 
@@ -101,9 +100,7 @@ def with_branches(weights: Mapping[str, Tensor]) -> dict[str, Tensor]:
     for name, weight in weights.items():
         prefix = name.removesuffix("eval_conv.weight")
         bias = weights.get(f"{prefix}eval_conv.bias")
-        if prefix == name or bias is None or weight.dim() != 4:
-            continue
-        if any(key.startswith((f"{prefix}conv.", f"{prefix}sk.")) for key in weights):
+        if prefix == name or bias is None or any(key.startswith((f"{prefix}conv.", f"{prefix}sk.")) for key in weights):
             continue
         outputs, inputs = weight.shape[:2]
         branches = {

@@ -35,10 +35,15 @@ class Reparameterized(nn.Module):
     def forward(self, x: Tensor) -> Tensor:
         if not self.can_fuse():
             return self.branches(x)
-        weight, bias = self.fused()
+        weight, bias = self.exact_weights()
         if self.groups == 1 and winograd.usable(x, weight) and "_accelerated" in vars(self):
             return winograd.conv2d(x, weight, bias)
         return F.conv2d(x, weight, bias, padding=1, groups=self.groups)
+
+    def exact_weights(self) -> tuple[Tensor, Tensor]:
+        """Return ``fused()``, computed without autocast."""
+        with torch.autocast("cpu", enabled=False), torch.autocast("cuda", enabled=False):
+            return self.fused()
 
     def runs_as_one(self) -> bool:
         """Whether a call does nothing but the convolution with the weights of ``fused``."""
@@ -48,7 +53,7 @@ class Reparameterized(nn.Module):
     @torch.no_grad()
     def folded(self) -> nn.Conv2d:
         """Return an equivalent nn.Conv2d."""
-        weight, bias = self.fused()
+        weight, bias = self.exact_weights()
         conv = nn.Conv2d(weight.shape[1] * self.groups, len(weight), 3, padding=1, groups=self.groups, device="meta")
         learns = any(parameter.requires_grad for parameter in self.parameters())
         conv.weight, conv.bias = (nn.Parameter(x.contiguous().clone(), learns) for x in (weight, bias))

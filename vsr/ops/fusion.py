@@ -75,10 +75,11 @@ def _in_channels_last(written: Callable[..., Any], network: nn.Module, x: Any) -
     return winograd.in_layout_of(x, out) if isinstance(out, Tensor) else out
 
 
-def replaces(kind: type, name: str) -> Callable[[Fast], Fast]:
+def replaces(kind: type, name: str, *sources: "Source") -> Callable[[Fast], Fast]:
     """Decorate ``fast(written, module, *args)``, which accelerated modules of a class then run for a method.
 
-    ``written`` is the method as the class has it. Other modules run that, and so does all that is compiled or traced.
+    ``written`` is the method as the class has it. Other modules run that, and so does all that is compiled or traced,
+    or if one of ``sources`` has changed.
     """
 
     def install(fast: Fast) -> Fast:
@@ -89,7 +90,8 @@ def replaces(kind: type, name: str) -> Callable[[Fast], Fast]:
             if torch.compiler.is_compiling() or torch.jit.is_tracing() or "_accelerated" not in vars(module):  # type: ignore[attr-defined]
                 return written(module, *args, **kwargs)
             given = signature.bind(module, *args, **kwargs).args[1:] if kwargs else args
-            if not len(given) == len(args) + len(kwargs) == count:  # other arguments than the fast path knows
+            known = len(given) == len(args) + len(kwargs) == count  # the arguments that the fast path takes
+            if not (known and all(source.unchanged() for source in sources)):
                 return written(module, *args, **kwargs)
             return fast(written, module, *given)
 
@@ -112,7 +114,6 @@ class Source:
 
     def __init__(self, module: ModuleType, *names: str, digest: str) -> None:
         self.module, self.names, self.expected = module, names, digest
-        self._getters = [operator.attrgetter(name) for name in names]
         self._verdicts: dict[tuple[CodeType | None, ...], bool] = {}
 
     def unchanged(self) -> bool:
@@ -129,7 +130,10 @@ class Source:
         return hashlib.sha256("\n".join(map(_text, self._codes())).encode()).hexdigest()[:8]
 
     def _codes(self) -> tuple[CodeType | None, ...]:
-        found = [get(self.module) for get in self._getters]
+        try:
+            found = [operator.attrgetter(name)(self.module) for name in self.names]
+        except AttributeError:  # an edit has removed one
+            return ()
         found = [_written.get(function, function) for function in found]
         return tuple(function.__code__ if isinstance(function, FunctionType) else None for function in found)
 
@@ -150,16 +154,10 @@ def is_plain(layer: object, *kinds: type) -> bool:
 
     Hooks, parametrizations, and a ``forward`` that was set on the layer or on one of torch's classes would.
     """
-    if type(layer) not in kinds:
+    if not isinstance(layer, nn.Module) or type(layer) not in kinds or is_hooked(layer) or "forward" in vars(layer):
         return False
-    assert isinstance(layer, nn.Module)
     forward = type(layer).forward
-    return (
-        not is_hooked(layer)
-        and "forward" not in vars(layer)
-        and isinstance(forward, FunctionType)
-        and forward.__globals__["__name__"].startswith(("torch.nn.", "vsr."))
-    )
+    return isinstance(forward, FunctionType) and forward.__globals__["__name__"].startswith(("torch.nn.", "vsr."))
 
 
 def is_hooked(layer: nn.Module) -> bool:

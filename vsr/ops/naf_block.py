@@ -8,6 +8,7 @@ stays in the cache, which makes them fast. ``usable`` returns whether they are w
 """
 
 import functools
+from collections.abc import Callable
 from typing import Any
 
 import torch
@@ -119,39 +120,18 @@ def _gate(x: Tensor) -> Tensor:
     return first * second
 
 
-def _gate_gradient(grad: Tensor, x: Tensor) -> Tensor:
-    first, second = x.chunk(2, 1)
-    return torch.cat((grad * second, grad * first), 1)
+def _pulled_back(function: Callable[..., Tensor], grad: Tensor, *inputs: Tensor) -> list[Tensor]:
+    """Return the gradients of a function's inputs for that of its output."""
+    return [x.clone(memory_format=torch.contiguous_format) for x in torch.func.vjp(function, *inputs)[1](grad)]
 
 
-def _through(weight: Tensor, grad: Tensor) -> Tensor:
-    """Return the gradient of a 1x1 convolution's input from that of its output."""
-    return F.conv2d(grad, weight.transpose(0, 1))
+def _widened_gradients(grad: Tensor, x: Tensor, norm: Norm, weight: Tensor) -> list[Tensor]:
+    """Return the gradients of x, of a norm's weight and bias, (2, c), and of those of a 1x1 convolution after it."""
 
+    def widened(x: Tensor, both: Tensor, weight: Tensor, bias: Tensor) -> Tensor:
+        return F.conv2d(_norm(x, both[0], both[1], norm[2]), weight, bias)
 
-def _outer(grad: Tensor, x: Tensor) -> Tensor:
-    """Return the gradient (o, i, 1, 1) of a 1x1 convolution's weights from its output's gradient and its input."""
-    return torch.bmm(grad.flatten(2), x.flatten(2).mT).sum(0)[..., None, None]
-
-
-def _sums(grad: Tensor) -> Tensor:
-    return grad.sum((0, 2, 3))
-
-
-def _scaled(outer: Tensor, sums: Tensor, weight: Tensor, bias: Tensor, factor: Tensor) -> tuple[Tensor, Tensor, Tensor]:
-    """Return the gradients of weight, bias and factor if a 1x1 convolution's output is multiplied by (1, o, 1, 1)."""
-    grad_factor = (outer * weight).sum((1, 2, 3)) + sums * bias
-    return outer * factor.view(-1, 1, 1, 1), sums * factor.flatten(), grad_factor.view(factor.shape)
-
-
-def _norm_gradient(grad: Tensor, x: Tensor, weight: Tensor, bias: Tensor, eps: float) -> tuple[Tensor, Tensor, Tensor]:
-    """Return the gradients of x and of weight and bias, (2, c); and the norm's output."""
-    centred = x - x.mean(1, keepdim=True)
-    root = (centred.square().mean(1, keepdim=True) + eps).rsqrt()
-    normal, factor = centred * root, weight.view(-1, 1, 1)
-    steep = grad * factor
-    grad_x = root * (steep - steep.mean(1, keepdim=True) - normal * (steep * normal).mean(1, keepdim=True))
-    return grad_x, torch.stack((_sums(grad * normal), _sums(grad))), normal * factor + bias.view(-1, 1, 1)
+    return _pulled_back(widened, grad, x, torch.stack(norm[:2]), weight, weight.new_zeros(len(weight)))
 
 
 def _kept(between: Tensor, keep: bool) -> Tensor:
@@ -214,8 +194,8 @@ def up_op(x: Tensor, weight: Tensor, skip: Tensor) -> Tensor:
 )
 def up_backward_op(grad: Tensor, x: Tensor, weight: Tensor) -> tuple[Tensor, Tensor]:
     """Return the gradients of x and weight."""
-    wide = F.pixel_unshuffle(grad, 2)
-    return _through(weight, wide), _outer(wide, x)
+    grad_x, grad_weight = _pulled_back(lambda *given: F.pixel_shuffle(F.conv2d(*given), 2), grad, x, weight)
+    return grad_x, grad_weight
 
 
 @torch.library.custom_op(
@@ -235,26 +215,14 @@ def mix_backward_op(
     weight: Tensor,
     kernel: Tensor,
     offset: Tensor,
-) -> tuple[Tensor, Tensor, Tensor, Tensor, Tensor, Tensor]:
+) -> tuple[Tensor, ...]:
     """Return the gradients of x, of the norm's weight and bias, (2, c), of weight, bias, kernel and offset."""
     if grad_means is not None:
         grad = grad + grad_means / (x.shape[2] * x.shape[3])
-    wide = F.conv2d(between, kernel, offset, padding=1, groups=len(kernel))
-    grad_between, grad_kernel, grad_offset = torch.ops.aten.convolution_backward(
-        _gate_gradient(grad, wide),
-        between,
-        kernel,
-        [len(kernel)],
-        [1, 1],
-        [1, 1],
-        [1, 1],
-        False,
-        [0, 0],
-        len(kernel),
-        [True] * 3,
+    grad_between, *depthwise = _pulled_back(
+        lambda *given: _gate(F.conv2d(*given, padding=1, groups=len(kernel))), grad, between, kernel, offset
     )
-    grad_x, grad_norm, normal = _norm_gradient(_through(weight, grad_between), x, norm_weight, norm_bias, eps)
-    return grad_x, grad_norm, _outer(grad_between, normal), _sums(grad_between), grad_kernel, grad_offset
+    return *_widened_gradients(grad_between, x, (norm_weight, norm_bias, eps), weight), *depthwise
 
 
 @torch.library.custom_op(
@@ -285,20 +253,15 @@ def feed_backward_op(
 
     Those of the norm's weight and bias are one tensor, (2, c).
     """
-    # The residual's factor is multiplied into the matrix, which saves a pass over the image.
-    grad_between = _gate_gradient(_through(last_weight * gamma.view(-1, 1, 1, 1), grad), between)
-    lasts = _scaled(_outer(grad, _gate(between)), _sums(grad), last_weight, last_bias, gamma)
-    grad_normal = _through(wide_weight, grad_between)
-    grad_norm_x, grad_norm, normal = _norm_gradient(grad_normal, total, norm_weight, norm_bias, eps)
-    grad_total = grad + grad_norm_x
-    wides = _outer(grad_between, normal), _sums(grad_between)
-    grad_scaled = _through(narrow_weight * beta.view(-1, 1, 1, 1), grad_total)
-    scaled = mixed if scale is None else mixed * scale
-    narrows = _scaled(_outer(grad_total, scaled), _sums(grad_total), narrow_weight, narrow_bias, beta)
-    if scale is None:
-        return grad_total, grad_scaled, grad.new_empty(0), *narrows, grad_norm, *wides, *lasts
-    grad_scale = (grad_scaled * mixed).sum((2, 3), keepdim=True)
-    return grad_total, grad_scaled * scale, grad_scale, *narrows, grad_norm, *wides, *lasts
+    grad_between, *lasts = _pulled_back(
+        lambda x, w, b, factor: F.conv2d(_gate(x), w, b) * factor, grad, between, last_weight, last_bias, gamma
+    )
+    grad_total, *wides = _widened_gradients(grad_between, total, (norm_weight, norm_bias, eps), wide_weight)
+    inputs = mixed, mixed.new_ones(1) if scale is None else scale, narrow_weight, narrow_bias, beta
+    grad_mixed, grad_scale, *narrows = _pulled_back(
+        lambda x, s, w, b, factor: F.conv2d(x * s, w, b) * factor, grad_total.add_(grad), *inputs
+    )
+    return grad_total, grad_mixed, _kept(grad_scale, scale is not None), *narrows, *wides, *lasts
 
 
 @mix_op.register_fake

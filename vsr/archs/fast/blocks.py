@@ -12,10 +12,9 @@ from vsr.ops.winograd import Conv2d
 RESIDUAL = Source(blocks, "ResidualBlockNoBN.forward", digest="879e36e0")
 
 
-@replaces(blocks.ResidualBlockNoBN, "forward")
+@replaces(blocks.ResidualBlockNoBN, "forward", RESIDUAL)
 def _residual_block(written: Callable[..., Tensor], block: Any, x: Tensor) -> Tensor:
-    plain = is_plain(block.conv1, Conv2d) and is_plain(block.conv2, Conv2d) and RESIDUAL.unchanged()
-    if not plain or block.res_scale != 1:
+    if not (is_plain(block.conv1, Conv2d) and is_plain(block.conv2, Conv2d)) or block.res_scale != 1:
         return written(block, x)
     return block.conv2(block.conv1(x, slope=0.0), add=x)  # type: ignore[no-any-return]
 

@@ -6,12 +6,12 @@ from typing import Any
 from torch import Tensor
 
 from vsr.archs.miavsr import MaskSwinBlock
-from vsr.ops.fusion import replaces
+from vsr.ops.fusion import is_hooked, replaces
 from vsr.ops.recompute import recomputed
 
 
 @replaces(MaskSwinBlock, "forward")
-def _block(written: Callable[..., Any], block: MaskSwinBlock, x: Tensor, *args: Any, **kwargs: Any) -> Any:
-    if x.device.type != "cpu" or "forward" in vars(block):  # train.checkpoint_activations already recomputes it
-        return written(block, x, *args, **kwargs)
-    return recomputed(written, block, x, *args, **kwargs)
+def _block(written: Callable[..., Any], block: MaskSwinBlock, x: Tensor, others: Tensor, before: Any) -> Any:
+    if x.device.type != "cpu" or "forward" in vars(block) or any(map(is_hooked, block.modules())):
+        return written(block, x, others, before)  # train.checkpoint_activations sets forward; hooks would fire twice
+    return recomputed(written, block, x, others, before)

@@ -18,9 +18,9 @@ BLOCK = Source(nafnet, "NAFBlock.forward", "LayerNorm2d.forward", "simple_gate",
 ENLARGE = Source(nafnet, "UNet.enlarge", digest="5e34bce6")
 
 
-@replaces(nafnet.NAFBlock, "forward")
+@replaces(nafnet.NAFBlock, "forward", BLOCK)
 def _block(written: Callable[..., Tensor], block: Any, x: Tensor) -> Tensor:
-    if not (naf_block.usable(x) and BLOCK.unchanged() and _has_its_layers(block, x.shape[1])):
+    if not (naf_block.usable(x) and _has_its_layers(block, x.shape[1])):
         return written(block, x)
     depthwise = _pair(block.conv2) if isinstance(block.conv2, nn.Conv2d) else block.conv2.fused()
     mixed, means = naf_block.mix(x, _norm(block.norm1), _pair(block.conv1), depthwise)
@@ -80,9 +80,9 @@ def _norm(norm: Any) -> naf_block.Norm:
     return norm.weight, norm.bias, norm.eps
 
 
-@replaces(nafnet.UNet, "enlarge")
+@replaces(nafnet.UNet, "enlarge", ENLARGE)
 def _enlarge(written: Callable[..., Tensor], network: nn.Module, up: Any, features: Tensor, skipped: Tensor) -> Tensor:
-    if naf_block.usable(features) and ENLARGE.unchanged() and is_plain(up, nn.Sequential) and len(up) == 2:
+    if naf_block.usable(features) and is_plain(up, nn.Sequential) and len(up) == 2:
         (conv, shuffle), (b, c, h, w) = up, features.shape
         plain = is_conv(conv, 1) and conv.bias is None and is_plain(shuffle, nn.PixelShuffle)
         if plain and shuffle.upscale_factor == 2:

@@ -17,8 +17,8 @@ SCAM = Source(nafssr, "SCAM.exchange", "LayerNorm2d.forward", digest="c2a7e33a")
 replaces(nafssr.NAFNetSR, "forward")(on_a_cpu)
 
 
-@replaces(nafssr.SCAM, "exchange")
+@replaces(nafssr.SCAM, "exchange", SCAM)
 def _exchange(written: Callable[..., Views], fusion: Any, left: Tensor, right: Tensor) -> Views:
-    if left.is_cuda or fusion.rows or not (SCAM.unchanged() and is_pointwise(fusion)):
+    if left.is_cuda or fusion.rows or not is_pointwise(fusion):
         return written(fusion, left, right)
     return in_rows(partial(written, fusion), left, right, rows_at_once(left))

@@ -17,12 +17,7 @@ BIPAM = Source(stereo_fusion, "BiPAM.forward", "LayerNorm2d.forward", digest="4e
 
 
 def rows_at_once(view: Tensor, *, copies: int = 1) -> int:
-    """Return how many rows of a view (b, c, h, w) to process at a time; all, if gradients keep the weights anyway.
-
-    Args:
-        view: One of the views.
-        copies: Number of simultaneous tensors with the weights' size (b, rows, w, w).
-    """
+    """Return the rows of a view (b, c, h, w) whose weights fit ``copies`` times; all, if gradients keep them anyway."""
     b, _, h, w = view.shape
     most = WEIGHTS if view.device.type == "cpu" else GPU_WEIGHTS
     return h if torch.is_grad_enabled() or view.is_meta else min(h, max(1, most // max(1, copies * b * w * w)))
@@ -33,9 +28,9 @@ def is_pointwise(fusion: torch.nn.Module) -> bool:
     return all(is_conv(layer, 1) or is_plain(layer, LayerNorm2d) for layer in fusion.children())
 
 
-@replaces(stereo_fusion.BiPAM, "forward")
+@replaces(stereo_fusion.BiPAM, "forward", BIPAM)
 def _bipam(written: Callable[..., Views], fusion: Any, left: Tensor, right: Tensor) -> Views:
-    if not (BIPAM.unchanged() and is_pointwise(fusion)):
+    if not is_pointwise(fusion):
         return written(fusion, left, right)
     rows = rows_at_once(left, copies=6)  # at the memory peak: scores, weights both ways, derived tensors
     return in_rows(partial(written, fusion), left, right, rows)
