@@ -1,7 +1,10 @@
 """The examples from docs/extending.md, run unchanged, and classes that do not inherit from vsr.interfaces."""
 
+import importlib
+import itertools
 import re
 import sys
+import weakref
 from pathlib import Path
 
 import numpy as np
@@ -13,6 +16,7 @@ import vsr.registry
 from vsr.config import OptionError, load_options
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
+from vsr.inference import restore_part
 
 PAGE = (Path(__file__).parents[1] / "docs" / "extending.md").read_text(encoding="utf-8")
 
@@ -53,6 +57,41 @@ def test_the_examples_of_the_manual_train_and_test_together(my_lab: Path) -> Non
     results = run_test(options)
     assert [record.key for record in results["val_2"]] == ["a", "b"]
     assert all(0 < record.metrics["rmse"] < 255 for records in results.values() for record in records)
+
+
+def test_the_recurrent_example_streams_an_endless_video_with_flat_memory(my_lab: Path) -> None:
+    network = importlib.import_module("my_lab.recurrent").TwoWaySR(num_feat=4)
+    alive: weakref.WeakSet[torch.Tensor] = weakref.WeakSet()
+    update = network.update
+
+    def watched(*args):
+        found, state = update(*args)
+        alive.add(state)
+        return found, state
+
+    network.update = watched
+    endless = (torch.rand(3, 4, 6) for _ in itertools.count())
+    counts = [len(alive) for _ in itertools.islice(vsr.restore(network, endless, chunk=8, chunk_overlap=2), 60)]
+    assert 0 < max(counts[30:]) <= max(counts[:30]) <= 8 + 2
+
+
+def test_the_recurrent_example_runs_exactly_in_chunks(my_lab: Path) -> None:
+    class Frames(list):
+        def read(self, first: int, stop: int):
+            return iter(self[first:stop])
+
+    network, clip = importlib.import_module("my_lab.recurrent").TwoWaySR(), torch.rand(20, 3, 4, 6)
+    parts = [restore_part(network, Frames(clip), i, i + 10, chunk=3, exact=my_lab / "states") for i in (10, 0)]
+    later, earlier = (torch.stack(list(part)) for part in parts)
+    torch.testing.assert_close(torch.cat((earlier, later)), network(clip[None])[0])
+
+
+def test_the_window_example_extracts_each_frame_once(my_lab: Path) -> None:
+    network, clip = importlib.import_module("my_lab.window").WindowDenoiser(), torch.rand(40, 3, 4, 6)
+    expected, extracted, extract = network(clip[None, 1:4])[0], [], network.extract
+    network.extract = lambda frames: extracted.append(len(frames)) or extract(frames)
+    torch.testing.assert_close(vsr.restore(network, clip)[2], expected)
+    assert sum(extracted) < 2 * len(clip)  # every window through forward: three times
 
 
 def test_the_examples_check_options_and_define_metrics(my_lab: Path) -> None:

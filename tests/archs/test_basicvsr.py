@@ -123,6 +123,7 @@ def test_a_long_clip_on_a_gpu_comes_back_on_the_cpu(name: str) -> None:
         on_gpu, on_cpu = plain(clip), cached(clip)
     assert (on_gpu.device.type, on_cpu.device.type) == ("cuda", "cpu")
     torch.testing.assert_close(on_gpu.cpu(), on_cpu, rtol=1e-3, atol=1e-4)
+    assert cached.train()(clip).is_cuda  # where the GT of a training step is
 
 
 def test_recomputed_trunks_keep_a_small_part_of_the_features() -> None:
