@@ -108,7 +108,7 @@ def test_a_damaged_record_of_best_values_is_reported_and_recreated(
     file.parent.mkdir(parents=True)
     file.write_text(content)
     train(options_of(tiny, *SHORT, "train.total_iter=2"))
-    assert "validation.json: could not be read, starting without a best checkpoint" in caplog.text
+    assert "validation.json: ignored, as it could not be read" in caplog.text
     assert remembered(tmp_path)["best"]["step"] == 2
 
 
@@ -278,7 +278,7 @@ def test_frames_that_are_not_consecutive_are_not_compared_over_time(tiny: Path, 
 def test_a_damaged_record_of_best_values_does_not_let_worse_weights_replace_the_best(
     tiny: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    scripted(monkeypatch, {"psnr": [31.0, 30.0, 29.0], "ssim": [0.5, 0.6, 0.4]})
+    scripted(monkeypatch, {"psnr": [31.0, 30.0, 30.0, 31.0, 29.0], "ssim": [0.5] * 5})  # steps 2, 4, 4, 2, 6
     options = [*SHORT, "logger.save_checkpoint_freq=2"]
     train(options_of(tiny, *options))
     root = tmp_path / "experiments" / "tiny"
@@ -287,10 +287,9 @@ def test_a_damaged_record_of_best_values_does_not_let_worse_weights_replace_the_
     with (root / "log.jsonl").open("a") as file:
         file.write('{"step": 5, "val": "va')  # cut by a kill
     train(options_of(tiny, *options, "train.total_iter=6"))
-    assert "taken from log.jsonl" in caplog.text
+    assert "of step 2, were measured again" in caplog.text
     found = remembered(tmp_path)
     assert found["best"] == expected["best"] == {"step": 2, "set": "val", "metric": "psnr", "value": 31.0}
-    assert found["bests"] == expected["bests"]
     assert (root / "models" / "net_g_best.pth").read_bytes() == weights
 
 

@@ -12,7 +12,7 @@ import torch
 from torch import Tensor, nn
 
 from vsr.engine.reports.log import read_log
-from vsr.engine.reports.origin import Origin, read_origin, weights_digest
+from vsr.engine.reports.origin import read_origin, weights_digest
 from vsr.models.weights.find import BEST_WEIGHTS, numbered_weights
 
 log = logging.getLogger(__name__)
@@ -48,49 +48,6 @@ def read_memory(root: Path) -> Memory:
     if not fits:
         raise ValueError("expected stored validation results, got something else")
     return memory
-
-
-def logged_memory(root: Path, higher: Mapping[str, bool], picks: tuple[str, str | None]) -> Memory:
-    """Return the memory from log.jsonl, for a run whose own is damaged.
-
-    Args:
-        root: The run folder.
-        higher: Whether a higher value is better, by metric.
-        picks: The set and the metric that select the best weights.
-    """
-    memory: Memory = {}
-    for entry in read_log(root / "log.jsonl"):
-        name, origin = entry.get("val"), read_origin(entry.get("origin"))
-        if not isinstance(name, str):
-            continue
-        memory["step"] = entry["step"]
-        if origin:
-            forget_outdated(memory, name, origin, higher)
-        known = memory.setdefault("bests", {}).setdefault(name, {})
-        for metric, better in higher.items():
-            value = entry.get(metric)
-            if isinstance(value, float) and beats(value, known.get(metric), higher=better):
-                known[metric] = {"step": entry["step"], "value": value}
-                if (name, metric) == picks:
-                    memory["best"] = {**known[metric], "set": name, "metric": metric}
-                    memory["weights"] = origin and origin.weights
-    return memory
-
-
-def definitions_in(origin: Origin, higher: Mapping[str, bool]) -> dict[str, str]:
-    """Return, by metric, what must stay the same for a best value to remain valid."""
-    return {name: f"{origin.definition(name)} {'higher' if better else 'lower'}" for name, better in higher.items()}
-
-
-def forget_outdated(memory: Memory, name: str, origin: Origin, higher: Mapping[str, bool]) -> list[str]:
-    """Drop the best values on the set ``name`` that have another definition than ``origin``; return their metrics."""
-    now, before = definitions_in(origin, higher), memory.setdefault("definitions", {}).get(name, {})
-    memory["definitions"][name] = now
-    known = memory.get("bests", {}).get(name, {})
-    outdated = [metric for metric in known if metric not in before or before[metric] != now.get(metric)]
-    for metric in outdated:
-        del known[metric]
-    return outdated
 
 
 def beats(value: float, best: Mapping[str, Any] | None, *, higher: bool) -> bool:

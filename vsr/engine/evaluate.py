@@ -18,7 +18,7 @@ from tqdm import tqdm
 
 from vsr import interfaces
 from vsr.config import DatasetOptions, Options
-from vsr.config.dump import flatten, to_data
+from vsr.config.dump import to_data
 from vsr.data.build import build_dataset
 from vsr.data.files.clips import ClipSet
 from vsr.data.fingerprint import fingerprint
@@ -26,7 +26,7 @@ from vsr.data.loading.loader import build_val_loader, share_of
 from vsr.data.loading.workers import WatchedLoader
 from vsr.engine.guards.hangs import HangWatch
 from vsr.engine.guards.stopping import StopRequest
-from vsr.engine.reports.origin import Origin, digest_of
+from vsr.engine.reports.origin import Origin, digest_of, listed
 from vsr.engine.reports.results import REFERENCES
 from vsr.engine.reports.summary import Results
 from vsr.inference import AHEAD, BEHIND
@@ -91,8 +91,8 @@ class EvaluationSet:
             definitions={name: text + _arguments(options, name) for name, text in definitions(model, [self]).items()},
             totals=options.val.totals,
             data=self.fingerprint or "",
-            lq=_listed(made),
-            method=_listed(method),
+            lq=listed(made),
+            method=listed(method),
             section=digest_of([self.section.dataset.type, content, len(self.dataset), seed, averaged, revision]),
         )
 
@@ -366,12 +366,7 @@ def definitions(model: RestorationModel, sets: Sequence[EvaluationSet]) -> Mappi
 def _arguments(options: Options, name: str) -> str:
     """Return the arguments of a user's own metric, whose definition may not mention them."""
     option = options.val.metrics[name].metric if name in options.val.metrics else None
-    listed = _listed(option.args) if option and option.type not in METRICS.table else ""
-    return f" ({listed})" if listed else ""
-
-
-def _listed(options: Mapping[str, Any]) -> str:
-    return ", ".join(f"{key}: {value}" for key, value in flatten(options)) if options else ""
+    return f" ({listed(option.args)})" if option and option.args and option.type not in METRICS.table else ""
 
 
 def higher_is_better(options: Options, model: RestorationModel, name: str) -> bool:

@@ -8,10 +8,11 @@ from typing import Any
 import yaml
 
 from vsr.config import Options
-from vsr.config.dump import flatten, to_data
+from vsr.config.dump import to_data
 from vsr.data.degradations.blur import note_on_earlier_bd
 from vsr.data.inventory import compare_inventories
 from vsr.engine import checkpoint
+from vsr.engine.reports.origin import listed
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.stages import starting_weights
 from vsr.engine.states import choose_state
@@ -59,8 +60,8 @@ def resume(model: RestorationModel, options: Options, folder: RunFolder, *, forc
     if "course" in state:  # missing in states of earlier versions
         _compare(state["course"], checkpoint.course(model.options), step, model.options, path, force=force)
     _load(model, state["model"], path, folder.models / f"net_g_{step}.pth")
-    for key, (before, now) in changed_options(state, options).items():
-        log.warning("the options differ from the state's: %s was %s and is %s now", key, before, now)
+    for change in changed_options(state, options).values():
+        log.warning("the options differ from the state's: %s", change)
     if options.path.pretrain_network_g:
         log.info("ignored: path.pretrain_network_g, as the run continues from a state")
     if "data" not in state and (note := note_on_earlier_bd(to_data(options))):
@@ -71,8 +72,8 @@ def resume(model: RestorationModel, options: Options, folder: RunFolder, *, forc
     return step, int(state["draw"])
 
 
-def changed_options(state: Mapping[str, Any], options: Options) -> dict[str, tuple[str, str]]:
-    """Return the value in a state and the current one of each option that has changed, as text by key path.
+def changed_options(state: Mapping[str, Any], options: Options) -> dict[str, str]:
+    """Describe each option that has changed since a state, by key path.
 
     A state has all options of the version that wrote it. Those that it lacks are new, and count as unchanged.
     """
@@ -83,7 +84,7 @@ def changed_options(state: Mapping[str, Any], options: Options) -> dict[str, tup
     return dict(_changes(stored, to_data(options), ""))
 
 
-def _changes(before: Any, now: Any, path: str) -> Iterator[tuple[str, tuple[str, str]]]:
+def _changes(before: Any, now: Any, path: str) -> Iterator[tuple[str, str]]:
     if isinstance(before, dict) and isinstance(now, dict):
         for key in {**before, **now}:
             if key in before or path in NAMED:
@@ -92,11 +93,7 @@ def _changes(before: Any, now: Any, path: str) -> Iterator[tuple[str, tuple[str,
         for number, pair in enumerate(zip(before, now, strict=True)):
             yield from _changes(*pair, f"{path}.{number}")
     elif before != now:
-        yield path, (_text(before), _text(now))
-
-
-def _text(value: Any) -> str:
-    return ", ".join(f"{key}: {text}" if key else text for key, text in flatten(value)) or "null"
+        yield path, f"{path} was {listed(before) or 'null'} and is {listed(now) or 'null'} now"
 
 
 def _load(model: RestorationModel, state: Mapping[str, Any], path: str, weights: Path) -> None:

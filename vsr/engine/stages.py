@@ -86,7 +86,7 @@ def for_test(options: Options, *, named: bool | None = None) -> Options:
     start = path.pretrain_network_g
     trained = best_weights(models) or newest_weights(models)
     if isinstance(start, StageOptions) and (named or (options.train is None and not trained)):
-        return replace(options, path=replace(path, pretrain_network_g=starting_weights(options)))
+        return with_weights(options, str(starting_weights(options)))
     if isinstance(start, str):
         if options.train is None:
             return options
@@ -96,13 +96,18 @@ def for_test(options: Options, *, named: bool | None = None) -> Options:
         other = Path(started.get("path.pretrain_network_g", "")).resolve() != Path(start).resolve()
         if named or (other and (named is None or models.resolve() == Path(start).resolve().parent)):
             return options
-    path = replace(path, pretrain_network_g=trained_weights(options))
+    weights = trained_weights(options)
     if start is not None:  # param_key_g and strict_load_g describe the start weights, too
         key = None if path.param_key_g == started.get("path.param_key_g") else path.param_key_g
         more = ", param_key_g and strict_load_g" if key != path.param_key_g or not path.strict_load_g else ""
         log.info("using the run's weights; ignored: path.pretrain_network_g%s. --set names other weights", more)
         path = replace(path, param_key_g=key, strict_load_g=True)
-    return replace(options, path=path)
+    return with_weights(replace(options, path=path), weights)
+
+
+def with_weights(options: Options, weights: str) -> Options:
+    """Return the options with the tested checkpoint, so that the saved copy repeats the test."""
+    return replace(options, path=replace(options.path, pretrain_network_g=weights))
 
 
 def run_options(root: Path) -> dict[str, str]:

@@ -5,7 +5,7 @@ import json
 import logging
 import math
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -30,7 +30,7 @@ from vsr.models.restoration import OnFrame, RestorationModel
 from vsr.processes import dist
 from vsr.utils.devices import device_name
 from vsr.utils.files import atomic_write
-from vsr.utils.text import and_more
+from vsr.utils.text import some
 
 log = logging.getLogger(__name__)
 
@@ -69,9 +69,7 @@ class Validation:
             self._drop_best(memory)
             memory = {}
         elif not self.sets and self._best_file.exists() and start < self.options.train.total_iter:
-            log.warning(
-                "%s: is no longer updated, as no set is validated, but other commands prefer it", self._best_file
-            )
+            log.warning("%s: is not updated without a validation set, but other commands prefer it", self._best_file)
         last, changed = memory.get("step", -1), False
         if dist.is_main():
             if last > start or memory != self._known:  # the run was rolled back, or starts again
@@ -97,7 +95,8 @@ class Validation:
             again = {"best_again": _entry(*earlier)} if earlier and earlier[0].name == results.name else {}
             self.progress.write({**_entry(results, step), **values, **again})
         if dist.is_main():
-            self.progress.guarded("the values of each frame", self._write_newest, found, step, again=True)
+            write = functools.partial(write_newest, device=device_name(self.model.device), step=step)
+            self.progress.guarded("the values of each frame", write, self.folder.root / "validation", found, again=True)
             self._keep_best(memory, found, step)
             self._remember({**memory, "step": step})
             if self._best_of_first().get("step") == step:
@@ -140,6 +139,10 @@ class Validation:
         origin = part.origin(self.model, weights, memory.get("revisions", {}).get(part.name, 0))
         return replace(origin, uncounted={n: len(k) for n, k in memory.get("uncounted", {}).get(part.name, {}).items()})
 
+    def _definitions(self, origin: Origin) -> dict[str, str]:
+        """Return, by metric, what must stay the same for a best value to remain valid."""
+        return {name: f"{origin.definition(name)} {'max' if up else 'min'}" for name, up in self._higher.items()}
+
     def _note_files(self, memory: Memory) -> None:
         """Count a revision of each set whose files have changed; its fingerprint only covers some of them."""
         files, revisions = memory.setdefault("files", {}), memory.setdefault("revisions", {})
@@ -154,7 +157,7 @@ class Validation:
         """Return whether the last validation had other definitions, or the best weights another choice."""
         if "definitions" not in memory or not self.sets:  # earlier versions stored none
             return False
-        now = {part.name: best.definitions_in(self._origin(memory, part, ""), self._higher) for part in self.sets}
+        now = {part.name: self._definitions(self._origin(memory, part, "")) for part in self.sets}
         chosen = memory.get("best")
         other = chosen and (chosen["set"], chosen["metric"]) != self._picks
         return bool(other) or any(memory["definitions"].get(name) != known for name, known in now.items())
@@ -176,17 +179,17 @@ class Validation:
 
     def _best_is_valid(self, memory: Memory, found: Sequence[Results]) -> bool:
         """Drop outdated best values; return whether the stored one still describes the file of the best weights."""
-        (name, metric), chosen = self._picks, memory.get("best")
-        valid = chosen is not None and (chosen.get("set"), chosen["metric"]) == (name, metric)
+        chosen = memory.get("best")
+        valid = chosen is not None and (chosen.get("set"), chosen["metric"]) == self._picks
         for results in found:
             assert results.origin is not None
-            known = results.name in memory.get("definitions", {})
-            if outdated := best.forget_outdated(memory, results.name, results.origin, self._higher):
-                why = "were measured in another way" if known else "were stored without their definition"
-                log.warning(
-                    "%s: the earlier values of %s %s, and no longer count", results.name, and_more(outdated), why
-                )
-            valid = valid and not (results.name == name and metric in outdated)
+            name, known = results.name, memory.get("bests", {}).get(results.name, {})
+            before = memory.setdefault("definitions", {}).get(name, {})
+            now = memory["definitions"][name] = self._definitions(results.origin)
+            for metric in [metric for metric in known if before.get(metric, "") != now.get(metric)]:
+                log.warning("%s: the earlier values of %s had another definition, or none was stored", name, metric)
+                valid = valid and (name, metric) != self._picks
+                del known[metric]
         if valid and not self._checked:
             valid = memory.get("weights") in best.checkpoint_digests(self._best_file)
         self._checked = True
@@ -196,9 +199,7 @@ class Validation:
         """Measure the file of the best weights, and store its value in ``memory``; return the results and its step."""
         part, network, metric = self._best_set(), self.model.inference_network, str(self._picks[1])
         entries = best.checkpoint_entries(self._best_file)
-        weights = entries.get(
-            "params_ema" if network is self.model.network_ema else "params", entries.get("params", {})
-        )
+        weights = (network is self.model.network_ema and entries.get("params_ema")) or entries.get("params", {})
         step = dist.broadcast_json(best.step_of(self._best_file, memory) if dist.is_main() and entries else None)
         results = None
         if not dist.any_process(step is None or _shapes(weights) != _shapes(network.state_dict())):
@@ -210,9 +211,7 @@ class Validation:
         if results is None or not math.isfinite(value := results.totals.get(metric, math.nan)):
             self._drop_best(memory)
             return None
-        log.info(
-            "%s, of step %d, was measured again: %s is %.4f on %s", self._best_file, step, metric, value, part.name
-        )
+        log.info("the best weights, of step %d, were measured again: %s is %.4f on %s", step, metric, value, part.name)
         known[metric] = {"step": step, "value": value}
         memory["best"] = {**known[metric], "set": part.name, "metric": metric}
         memory["weights"] = results.origin and results.origin.weights
@@ -224,9 +223,6 @@ class Validation:
         if dist.is_main() and self._best_file.exists():
             moved = self._best_file.rename(abandoned(self.folder) / self._best_file.name)
             log.warning("%s: has no valid result of this run, and was moved to %s", self._best_file, moved)
-
-    def _write_newest(self, found: Sequence[Results], step: int) -> None:
-        write_newest(self.folder.root / "validation", found, device=device_name(self.model.device), step=step)
 
     def write_more(self, name: str, step: int) -> None:
         """Let the model class write additional files beside the state or the weights of this step."""
@@ -319,13 +315,11 @@ class Validation:
         memory: Memory = {}
         if self._unwritten is not None:
             memory = self._unwritten
-        elif dist.is_main() and self.sets:
+        elif dist.is_main():
             try:
                 memory = best.read_memory(self.folder.root)
             except (ValueError, OSError) as error:
-                memory = best.logged_memory(self.folder.root, self._higher, self._picks)
-                known = "the best values are taken from log.jsonl" if memory else "starting without a best checkpoint"
-                log.warning("%s: could not be read, %s: %s", self.folder.root / best.MEMORY, known, error)
+                log.warning("%s: ignored, as it could not be read: %s", self.folder.root / best.MEMORY, error)
         self._known = memory = dict(dist.broadcast_json(memory))
         return memory
 
@@ -347,16 +341,13 @@ def _note_infinite(memory: Memory, results: Results) -> None:
         new = [key for key, value in values.items() if math.isinf(value)]
         if 0 < len(new) < len(values):
             memory.setdefault("uncounted", {}).setdefault(results.name, {})[metric] = sorted([*known, *new])
-            log.warning(
-                "%s: %s is not finite in %s: this run no longer counts that in its totals",
-                results.name, metric, and_more(new, 3),
-            )  # fmt: skip
+            log.warning("%s: the run no longer counts %s of %s, which was infinite", results.name, metric, some(new))
 
 
 def _entry(results: Results, step: int) -> dict[str, Any]:
     """Return the line of log.jsonl for the results of a set."""
     totals = {name: finite(value) for name, value in results.totals.items()}
-    return {"step": step, "val": results.name, **totals, "origin": results.origin and results.origin.as_json()}
+    return {"step": step, "val": results.name, **totals, "origin": results.origin and asdict(results.origin)}
 
 
 def _shapes(weights: Mapping[str, Tensor]) -> dict[str, tuple[int, ...]]:

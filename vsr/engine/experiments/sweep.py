@@ -33,9 +33,9 @@ KEYS = ("opt", "grid", "runs")
 LONGEST = 100  # characters of a run's name
 # Options that a run may change without becoming another one: it continues, or validates again.
 MEASURING = re.compile(r"val\.|datasets\.(val|test)")
-RUNNING = re.compile(
-    r"logger\.|dist\.|path\.\w+_root|train\.(total_iter|compile|cudnn_benchmark|channels_last|checkpoint_activations)$"
-    r"|datasets\.\w+\.(num_worker_per_gpu|num_prefetch_queue|worker_start_method|timeout|cache_data)$"
+HARMLESS = re.compile(
+    rf"{MEASURING.pattern}|logger\.|dist\.|path\.\w+_root|train\.(total_iter|compile|cudnn_|channels_|checkpoint_)"
+    r"|datasets\.train\.(num_worker_|num_prefetch_|worker_|timeout|cache_)"
 )
 
 
@@ -53,25 +53,19 @@ class SweepRun:
 
     def finished(self) -> bool:
         """Whether the run has saved and validated its last step."""
-        if self._saved()[0] < self._total():
-            return False
         try:
-            return not should_validate(self._scaled, self._total()) or read_memory(self.root)["step"] >= self._total()
+            validated = not should_validate(self._scaled, self._total) or read_memory(self.root)["step"] >= self._total
         except (ValueError, OSError, KeyError):
             return False
+        return validated and self.saved()[0] >= self._total
 
     def conflicts(self) -> list[str]:
         """Describe the options with which the run in the folder was trained differently; empty if there is none."""
-        step, changes = self._saved()
-        found = [f"train.total_iter is {self._total()}, below its {step} steps"] if step > self._total() else []
-        changes = {key: pair for key, pair in changes.items() if not RUNNING.match(key) and not MEASURING.match(key)}
-        return found + [f"{key} was {before} and is {now} now" for key, (before, now) in changes.items()]
+        step, changes = self.saved()
+        found = [f"train.total_iter is {self._total}, below its {step} steps"] if step > self._total else []
+        return found + [text for key, text in changes.items() if not HARMLESS.match(key)]
 
-    def measured_otherwise(self) -> bool:
-        """Whether options of validation have changed since the run's newest state."""
-        return any(MEASURING.match(key) for key in self._saved()[1])
-
-    def _saved(self) -> tuple[int, dict[str, tuple[str, str]]]:
+    def saved(self) -> tuple[int, dict[str, str]]:
         """Return the step of the newest valid state, or 0, and the options that have changed since."""
         path = states.newest_valid(self.root / "training_states")
         state = states.load(path) if path else {}
@@ -81,6 +75,7 @@ class SweepRun:
     def _scaled(self) -> Options:
         return scale_iterations(self.options, samples_a_step(self.options))
 
+    @property
     def _total(self) -> int:
         assert self._scaled.train is not None
         return self._scaled.train.total_iter
@@ -144,7 +139,7 @@ def train_all(runs: Sequence[SweepRun]) -> list[SweepRun]:
     """
     failed = []
     for number, run in enumerate(runs, start=1):
-        if run.finished() and not run.measured_otherwise():
+        if run.finished() and not any(map(MEASURING.match, run.saved()[1])):
             log.info("run %d of %d: %s is finished", number, len(runs), run.root)
             continue
         log.info("run %d of %d: %s", number, len(runs), run.root)

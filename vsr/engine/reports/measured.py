@@ -4,7 +4,7 @@ import csv
 import json
 import math
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import asdict, dataclass, field
 from functools import cached_property
 from pathlib import Path
 from typing import Any
@@ -66,7 +66,7 @@ def write_about(
         "seconds": {part.name: part.seconds for part in sets},
         "checkpoint": checkpoint,
         "origins": {
-            part.name: {**part.origin.as_json(), "csv": sha256(folder / f"{part.name}.csv")}
+            part.name: {**asdict(part.origin), "csv": sha256(folder / f"{part.name}.csv")}
             for part in sets
             if part.origin
         },

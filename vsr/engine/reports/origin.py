@@ -3,11 +3,13 @@
 import hashlib
 import json
 from collections.abc import Mapping
-from dataclasses import asdict, dataclass, field, fields
+from dataclasses import dataclass, field, fields
 from typing import Any
 
 import torch
 from torch import Tensor
+
+from vsr.config.dump import flatten
 
 DIGITS = 16  # of a digest
 
@@ -41,16 +43,18 @@ class Origin:
         of_metric = (self.definitions.get(metric), self.uncounted.get(metric, 0))
         return digest_of([*of_metric, self.totals, self.data, self.lq, self.method, self.section])
 
-    def as_json(self) -> dict[str, Any]:
-        return asdict(self)
-
 
 def read_origin(stored: Any) -> Origin | None:
-    """Return the origin from ``Origin.as_json``; None if it is missing or damaged."""
+    """Return the origin that ``asdict`` has stored; None if it is missing or damaged."""
     known = {entry.name: dict if entry.name in ("definitions", "uncounted") else str for entry in fields(Origin)}
     if not isinstance(stored, dict) or not all(isinstance(stored.get(name), kind) for name, kind in known.items()):
         return None
     return Origin(**{name: stored[name] for name in known})
+
+
+def listed(options: Any) -> str:
+    """Return an option, or a section of them, on one line."""
+    return ", ".join(f"{key}: {text}" if key else text for key, text in flatten(None if options == {} else options))
 
 
 def digest_of(value: Any) -> str:
