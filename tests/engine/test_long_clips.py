@@ -12,7 +12,7 @@ from kit import write_frames
 from torch import Tensor
 
 from tests.models.test_video_model import BASICVSR, EDVR
-from vsr.archs.basicvsr import Upsampler
+from vsr.archs.head import OutputLayers
 from vsr.archs.spynet import SpyNet
 from vsr.config import load_options
 from vsr.data.sets.video import VideoRecurrentTestDataset
@@ -112,7 +112,7 @@ def cheap(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(
         SpyNet, "along", lambda self, x: x.new_zeros(2, len(x), x.shape[1] - 1, 2, *x.shape[3:]).unbind()
     )
-    monkeypatch.setattr(Upsampler, "_upsample", lambda self, feature, frame: F.interpolate(frame, scale_factor=4))
+    monkeypatch.setattr(OutputLayers, "upsample", lambda self, x: F.interpolate(x[:, :3], scale_factor=4))
 
 
 @pytest.mark.slow

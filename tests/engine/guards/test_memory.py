@@ -17,7 +17,7 @@ from vsr.cli.launch import test_main, train_main
 from vsr.config import load_options
 from vsr.engine.guards.memory import memory_advice
 from vsr.engine.train import train
-from vsr.inference.fallback import Tiling
+from vsr.inference import Tiling
 from vsr.models.restoration import RestorationModel
 from vsr.registry import MODELS
 from vsr.utils.memory import out_of_memory
