@@ -76,6 +76,22 @@ def test_a_pushed_folder_comes_back_with_its_options(hub: Hub, folder: Path) -> 
     assert weights.with_name("options.yml").read_text() == "name: mine"
 
 
+def test_options_from_the_hub_import_nothing(hub: Hub, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (folder.parent / "their_nets.py").write_text("raise SystemExit")
+    monkeypatch.syspath_prepend(folder.parent)
+    (folder / "options.yml").write_text("imports: [their_nets]")
+    address = push(folder, "lab/theirs")
+    with pytest.raises(ValueError, match=r"expected no imports.*their_nets.*hf download"):
+        vsr.load_network(address)
+    assert "conv_first.weight" in read_weights(address)  # as for path.pretrain_network_g
+
+
+def test_a_folder_in_the_home_folder_gives_its_weights(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("HOME", str(folder.parent))
+    monkeypatch.setenv("USERPROFILE", str(folder.parent))
+    assert "conv_first.weight" in read_weights("~/published")
+
+
 def test_a_refused_push_names_the_cause(hub: Hub, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     hub.private["lab/open"] = False
     with pytest.raises(ValueError, match="lab/open is public"):

@@ -50,7 +50,7 @@ def local_path(named: str | Path, *, report: Report | None = None) -> Path:
     An existing file comes first; for a run folder or a published folder, its weights are returned.
     See ``find_weights`` for the errors.
     """
-    name = str(named)
+    name = str(named) if os.path.exists(named) else os.path.expanduser(named)
     if os.path.isdir(name):
         with contextlib.suppress(FileNotFoundError, ValueError):  # the caller reports it
             return _in_folder(Path(name))
@@ -59,7 +59,7 @@ def local_path(named: str | Path, *, report: Report | None = None) -> Path:
     if name in TABLE:
         return _published(name, report)
     if not (found := _ADDRESS.fullmatch(name)):
-        return Path(os.path.expanduser(name))
+        return Path(name)
     if hidden := invisible(name):
         raise ValueError(f"{name}: expected the address of a file.{hidden}")
     address = f"{found[1]}://{found[2]}".replace("\\", "/")

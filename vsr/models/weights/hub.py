@@ -6,9 +6,11 @@ Its settings apply: `hf auth login` or HF_TOKEN, HF_HOME, HF_ENDPOINT for a mirr
 import contextlib
 import re
 import shlex
+import sys
 from pathlib import Path
 from typing import Any
 
+from vsr.config.reader import read_file, show
 from vsr.utils.optional import require
 
 WEIGHTS, OPTIONS = "model.safetensors", "options.yml"  # in a folder of `vsr publish`
@@ -33,6 +35,20 @@ def fetch_from_hub(address: str) -> Path:
             "or gated repository needs `hf auth login`."
         ) from error
     return path
+
+
+def refuse_imports(options: Path) -> None:
+    """Raise ValueError if an option file in the Hub's cache would import a module, which runs its code."""
+    if not any(folder.match("models--*/snapshots") for folder in options.absolute().parents):
+        return
+    root = read_file(options)
+    modules = root["imports"] if isinstance(root.get("imports"), list) else []
+    new = [name for name in map(str, modules) if name not in sys.modules and not name.startswith("vsr.archs.")]
+    if new or "base" in root:  # a base may have imports
+        raise ValueError(
+            f"{options}: expected no imports and no base in a file from the Hub, got {show(new or root['base'])}. "
+            "If you trust it, run `hf download OWNER/REPO --local-dir FOLDER`, and name that folder."
+        )
 
 
 def check_push(repository: str) -> None:

@@ -19,6 +19,7 @@ from vsr.models.weights import fmanet_weights
 from vsr.models.weights.detect import deduce, deduce_option
 from vsr.models.weights.files import holds, read_file, write_file
 from vsr.models.weights.find import local_path, not_found
+from vsr.models.weights.hub import refuse_imports
 from vsr.models.weights.input_kind import state_temporal
 from vsr.models.weights.key_maps import red_first, translate, unwrap
 from vsr.models.weights.layouts import as_mapping, describe_state, find_network, get_entry
@@ -115,7 +116,8 @@ def _with_option(
     """Return the option of a checkpoint's network, see ``load_network``, and its weights."""
     if options is None and path.exists():  # look in the published folder or run folder
         places = (path.parent / "options.yml", path.parent.parent / "options.yml")
-        options = next((place for place in places if place.is_file()), None)
+        if options := next((place for place in places if place.is_file()), None):
+            refuse_imports(options)
     if isinstance(options, str | Path):
         options = load_options(options)
     raw = isinstance(options, Options) and options.val.weights == "raw"  # the run's figures are of these weights
