@@ -184,11 +184,15 @@ def test_a_file_with_a_base_is_merged_with_the_comments_of_both(case: "Case", tm
     assert load_options(case.path) == options
 
 
-def test_a_conversion_never_replaces_what_it_reads(tmp_path: Path) -> None:
+def test_a_conversion_replaces_its_file_only_by_force_and_never_a_base(tmp_path: Path) -> None:
     (tmp_path / "base.yml").write_text(GOOD)
     (tmp_path / "mine.yml").write_text("base: base.yml\nname: mine\n")
     (tmp_path / "link.yml").symlink_to("mine.yml")
     for name in ("mine.yml", "base.yml", "link.yml"):
         with pytest.raises(FileExistsError, match="one that is being converted"):
-            convert_file(tmp_path / "mine.yml", tmp_path / name, force=True)
+            convert_file(tmp_path / "mine.yml", tmp_path / name, force=name == "base.yml")
+    options = load_options(tmp_path / "mine.yml")
+    convert_file(tmp_path / "mine.yml", tmp_path / "mine.yml", force=True)
+    assert "base:" not in (tmp_path / "mine.yml").read_text()
+    assert load_options(tmp_path / "mine.yml") == options
     assert (tmp_path / "base.yml").read_text() == GOOD

@@ -24,10 +24,8 @@ def run(given: argparse.Namespace) -> int:
         convert_file(given.old, given.output, force=given.force)
         return 0
     files = sorted(path for path in given.old.rglob("*") if path.suffix.lower() in (".yml", ".yaml") and path.is_file())
-    if (
-        given.output is not None and given.old.resolve() in given.output.resolve().parents
-    ):  # not an earlier run's output
-        files = [file for file in files if given.output.resolve() not in file.resolve().parents]
+    if given.output is not None and given.old.resolve() in (output := given.output.resolve()).parents:
+        files = [file for file in files if output not in file.resolve().parents]  # not an earlier run's output
     if given.output is None or not files:
         wanted = "-o FOLDER as well" if files else "a folder with .yml files"
         raise ValueError(f"{given.old}: expected {wanted}, got none.")
@@ -46,7 +44,7 @@ def convert_file(old: Path, new: Path | None, *, force: bool) -> None:
     """Convert one file; if ``new`` is None, print the result.
 
     Raises:
-        ValueError, OSError: The file cannot be converted or written, or the new file is the old one or its base,
+        ValueError, OSError: The file cannot be converted or written, or the new file is a base of the old one,
             or it exists and ``force`` is off.
     """
     from vsr.config.dialects.convert import convert
@@ -54,7 +52,8 @@ def convert_file(old: Path, new: Path | None, *, force: bool) -> None:
 
     converted = convert(old)
     if new is not None and new.exists():
-        if any(map(new.samefile, converted.sources)):
+        in_place = force and old.exists() and new.samefile(old)
+        if not in_place and any(map(new.samefile, converted.sources)):
             raise FileExistsError(f"{new}: expected a new file, got one that is being converted. Choose another name.")
         if not force:
             raise FileExistsError(f"{new}: expected no such file, found one. Choose another name, or add --force.")
