@@ -10,6 +10,7 @@ import pytest
 
 from vsr.cli.main import main
 from vsr.media.images import write_image
+from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.prepare.outputs import write_lines
 from vsr.prepare.reds import RedsOptions, prepare_reds
 from vsr.prepare.stereo_sets import prepare_flickr1024, prepare_stereo
@@ -107,3 +108,10 @@ def test_a_preview_replaces_only_a_preview() -> None:
     failed = [main(["data", "degrade", "clip", "--stages", "JPEG", "--output", name]) != 0 for name in outputs]
     assert failed == [True] * 3 + [False] * 4
     assert Path("photo.png").read_bytes() == before
+
+
+def test_an_lmdb_stays_complete_when_its_images_are_removed() -> None:
+    picture("hr/a.png")
+    made = make_lmdb(Recipe("hr", "hr.lmdb", "raw"))
+    os.remove("hr/a.png")
+    assert make_lmdb(Recipe("hr", "hr.lmdb", "raw"), resume=True) == made

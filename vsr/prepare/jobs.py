@@ -6,6 +6,7 @@ The same command continues a killed run, with the same result as an uninterrupte
 import contextlib
 import errno
 import functools
+import hashlib
 import json
 import logging
 import multiprocessing
@@ -26,7 +27,6 @@ from filelock import FileLock, Timeout
 
 from vsr.data.files.folders import is_litter
 from vsr.data.files.roots import absolute
-from vsr.prepare.content_marks import content_mark
 from vsr.utils.archives import safe_unpack as safe_unpack
 from vsr.utils.files import atomic_write, way_to
 from vsr.utils.files import write_once as write_once
@@ -37,6 +37,7 @@ from vsr.utils.text import some
 log = logging.getLogger(__name__)
 
 RECIPE = "vsr.json"  # description of an output folder's content
+_BLOCK = 1 << 14  # bytes that content_mark reads at each place
 LOCK = ".vsr.lock"  # locked by the process that writes into the folder
 
 _METHODS = multiprocessing.get_all_start_methods()
@@ -100,6 +101,17 @@ def target_folder(
             _write_recipe(path, wanted, known | marks, complete=True)
     finally:
         lock.release()
+
+
+def content_mark(file: Path) -> str:
+    """Return a digest of a file's size, start, middle and end. Its date would change in a copy."""
+    with file.open("rb") as stream:
+        size = os.fstat(stream.fileno()).st_size
+        digest = hashlib.blake2b(str(size).encode(), digest_size=8)
+        for start in (0, size // 2, max(0, size - _BLOCK)):
+            stream.seek(start)
+            digest.update(stream.read(_BLOCK))
+    return digest.hexdigest()
 
 
 def _check_ours(path: Path, recipe: Mapping[str, Any], marks: Mapping[str, str]) -> dict[str, Any] | None:

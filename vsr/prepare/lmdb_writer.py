@@ -11,6 +11,7 @@ changed since, are kept.
 
 import contextlib
 import errno
+import hashlib
 import json
 import logging
 import os
@@ -30,7 +31,7 @@ from vsr.data.files.lmdb_encodings import ENCODINGS, TILE, encode
 from vsr.data.files.lmdb_reader import LmdbStorage
 from vsr.data.files.roots import absolute
 from vsr.data.files.spelling import check_listable
-from vsr.prepare.content_marks import mark_of_all
+from vsr.prepare.jobs import content_mark
 from vsr.prepare.lmdb_build import GrowingDatabase, Made, read_journal
 from vsr.prepare.lmdb_sources import ImageToStore, Sources, estimated_bytes, find_sources, read_sources, sample_of
 from vsr.registry import suggest
@@ -181,7 +182,7 @@ def make_lmdb(
         _build(partial, recipe, plan, workers or os.cpu_count() or 1)
         _verify(partial, plan.sources, verify)
         with atomic_write(partial / "vsr.json", "w") as file:
-            json.dump(recipe.settings() | {"content": mark_of_all(plan.sources.files())}, file, indent=1)
+            json.dump(recipe.settings() | {"content": _mark_of(plan.sources)}, file, indent=1)
         for name in ("journal.jsonl", "lock.mdb"):
             (partial / name).unlink(missing_ok=True)
         if recipe.folder.exists():  # it did not exist at the start
@@ -240,13 +241,24 @@ def _own(partial: Path, recipe: Recipe, *, resume: bool, fresh: bool) -> Iterato
         lock.release()
 
 
+def _mark_of(sources: Sources) -> str:
+    """Return a digest of the names and sizes of all files, and of the content of up to 1000."""
+    files = sources.files()
+    sizes = [file.stat().st_size for file in files.values()]
+    sample = [content_mark(file) for file in list(files.values())[:: len(files) // 1000 + 1]]
+    return hashlib.blake2b(ascii((list(files), sizes, sample)).encode(), digest_size=8).hexdigest()
+
+
 def _check_current(recipe: Recipe, sources: Sources | None) -> None:
     """Raise ValueError if the images have changed since an LMDB was built from them. They may have been removed."""
     mark = _record(recipe.folder).get("content")
-    if mark is None or not absolute(recipe.root).exists():
+    if mark is None:
         return
-    sources = sources or find_sources(recipe.root, only=recipe.only)
-    if mark != mark_of_all(sources.files()):
+    try:
+        sources = sources or find_sources(recipe.root, only=recipe.only)
+    except (FileNotFoundError, ValueError):  # the root is gone or empty
+        return
+    if mark != _mark_of(sources):
         count, held = sources.count(), (recipe.folder / "meta_info.txt").read_bytes().count(b"\n")
         raise ValueError(
             f"{recipe.folder}: expected the {count} images that are now in {recipe.root}, got "
