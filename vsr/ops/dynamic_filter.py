@@ -49,7 +49,7 @@ def down_filter(frames: Tensor, logits: Tensor, occlusion: Tensor, *, kernel_siz
             f"occlusion: expected the shape of frames {tuple(frames.shape)}, or one channel, "
             f"got {tuple(occlusion.shape)}."
         )
-    stack = _padded(torch.cat((frames, occlusion.to(frames.dtype)), 1), (kernel_size - stride) // 2)
+    stack = torch.cat([_padded(x.to(frames.dtype), (kernel_size - stride) // 2) for x in (frames, occlusion)], 1)
     filtered = down_filter_op(stack, logits, kernel_size, stride)[0]
     return (filtered[:, :c] / (filtered[:, c:] + 1e-8)).to(frames.dtype)
 
