@@ -108,17 +108,7 @@ class Plan:
 
 
 def plan_lmdb(recipe: Recipe, sources: Sources | None = None) -> Plan:
-    """Check the images and the target without writing anything.
-
-    Args:
-        recipe: The arguments of the build.
-        sources: The images; None: all in the recipe's root.
-
-    Raises:
-        FileNotFoundError, ValueError: As in ``find_sources``; or a sampled image is damaged.
-        FileExistsError: The target exists.
-        OSError: Its parent folder is missing, or not writable.
-    """
+    """Check the images and the target without writing anything; see ``make_lmdb``."""
     target = recipe.folder
     if target.exists() or target.is_symlink():
         raise FileExistsError(
@@ -244,8 +234,9 @@ def _own(partial: Path, recipe: Recipe, *, resume: bool, fresh: bool) -> Iterato
 def _mark_of(sources: Sources) -> str:
     """Return a digest of the names and sizes of all files, and of the content of up to 1000."""
     files = sources.files()
-    sizes = [file.stat().st_size for file in files.values()]
-    sample = [content_mark(file) for file in list(files.values())[:: len(files) // 1000 + 1]]
+    distinct = list(dict.fromkeys(files.values()))  # the crops of an image share its file
+    sizes = [file.stat().st_size for file in distinct]
+    sample = [content_mark(file) for file in distinct[:: len(distinct) // 1000 + 1]]
     return hashlib.blake2b(ascii((list(files), sizes, sample)).encode(), digest_size=8).hexdigest()
 
 
@@ -346,11 +337,7 @@ def _unchanged(files: dict[str, Path], line: list[Any]) -> bool:
 
 
 def _verify(folder: Path, sources: Sources, mode: str) -> None:
-    """Open the LMDB like a data set, check every image, and compare the pixels of some with their files.
-
-    Raises:
-        ValueError: An image is missing or wrong, due to an error of the disk or of vsr.
-    """
+    """Open the LMDB like a data set, check every image, and compare the pixels of some with their files."""
     storage = LmdbStorage()
     names = storage.images(str(folder), "target")
     for name in names:
