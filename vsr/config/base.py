@@ -21,10 +21,6 @@ def read_chain(path: str | Path, overrides: Sequence[Node] = ()) -> list[Node]:
 
     ``base`` names one file, relative to the file that names it, or else a recipe of vsr. An experiment.cfg takes its
     own keys out of the files above it and out of ``overrides``.
-
-    Raises:
-        FileNotFoundError: there is no such file.
-        OptionError: a file is not valid, or the chain is circular or too long.
     """
     chain, files = [read_option_file(path, overrides)], [Path(path)]
     while "base" in chain[0]:

@@ -30,11 +30,7 @@ def find_recipe(name: str | Path) -> Path | None:
 
 
 def option_file(name: str | Path) -> Path:
-    """Return the option file for a path or the name of a recipe; an existing path takes precedence.
-
-    Raises:
-        FileNotFoundError: neither exists; suggests similar recipes.
-    """
+    """Return the option file for a path or the name of a recipe; an existing path takes precedence."""
     for path in (name, os.path.expanduser(name)):
         if os.path.exists(path):  # Path.exists raises an error for a name that is too long
             return Path(path)
@@ -69,11 +65,7 @@ def _found(value: Any) -> Any:
 
 
 def docs_page(name: str) -> Path:
-    """Return the path of a page in docs/ that a command writes.
-
-    Raises:
-        ValueError: vsr is installed, not a checkout.
-    """
+    """Return the path of a page in docs/ that a command writes; raise ValueError outside a checkout."""
     if INSTALLED:
         raise ValueError(f"docs/{name}: expected a checkout of vsr to write it, got the installed {_PACKAGE}.")
     return ROOT / "docs" / name

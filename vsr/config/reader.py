@@ -185,12 +185,9 @@ def _warn_of_pasted(text: str, mark: Mark) -> None:
 
 
 def parse(text: str, source: str, at: Mark | None = None) -> Any:
-    """Parse YAML; return a Node, a list or a scalar.
+    """Parse YAML of the file ``source``; return a Node, a list or a scalar.
 
-    Args:
-        text: One YAML document.
-        source: File name, for the marks.
-        at: The mark of an override, which all values get instead of line numbers.
+    ``at`` is the mark of an override, which all values get instead of line numbers.
     """
     lines = enumerate([] if text.isascii() else text.split("\n"), 1)
     hints = {number: hint for number, line in lines if (hint := pasted_hint(re.split(r"(?:^|\s)#", line)[0]))}

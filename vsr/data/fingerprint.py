@@ -89,11 +89,7 @@ def images_of(dataset: Any) -> list[Image]:
 
 
 def fingerprint(dataset: Any) -> str | None:
-    """Return the fingerprint of a data set, as described above; None if it does not list its images.
-
-    Raises:
-        ValueError, OSError: An image cannot be read.
-    """
+    """Return the fingerprint of a data set, as described above; None if it does not list its images."""
     try:
         images = images_of(dataset)
     except TypeError as error:
@@ -114,11 +110,7 @@ def fingerprint(dataset: Any) -> str | None:
 
 
 def compared(dataset: Any, expected: str | None, key: str) -> str | None:
-    """Return a set's fingerprint; warn if its section, ``datasets.<key>``, expects a different one.
-
-    Raises:
-        ValueError, OSError: An image cannot be read.
-    """
+    """Return a set's fingerprint; warn if its section, ``datasets.<key>``, expects a different one."""
     found = fingerprint(dataset)
     if text := differs(found, expected):
         log.warning("datasets.%s: %s", key, text)

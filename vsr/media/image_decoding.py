@@ -15,11 +15,7 @@ Array = npt.NDArray[Any]
 
 
 def decode_pixels(data: bytes, name: str | Path, header: Header) -> Array:
-    """Return the upright picture (h, w, c), uint8 or uint16: grey, grey and alpha, RGB, or RGB and alpha.
-
-    Raises:
-        ValueError: The file is damaged, or has a form that vsr does not read.
-    """
+    """Return the upright picture (h, w, c), uint8 or uint16: grey, grey and alpha, RGB, or RGB and alpha."""
     try:
         pixels = _DECODERS[header.decoder](data)
     except MemoryError:

@@ -91,11 +91,7 @@ class Header(NamedTuple):
 
 
 def most_pixels() -> int:
-    """Return the maximum number of pixels of an image: VSR_MAX_PIXELS from the environment, or else MAX_PIXELS.
-
-    Raises:
-        ValueError: VSR_MAX_PIXELS is not a number.
-    """
+    """Return the maximum number of pixels of an image: VSR_MAX_PIXELS from the environment, or else MAX_PIXELS."""
     given = os.environ.get("VSR_MAX_PIXELS")
     if given is None:
         return MAX_PIXELS
@@ -105,14 +101,9 @@ def most_pixels() -> int:
 
 
 def read_header(data: bytes, *, whole: bool) -> Header | None:
-    """Read the header of an image file.
+    """Read the header from a whole file or its beginning; None if ``data`` is too short, damaged or of another format.
 
-    Args:
-        data: The beginning of the file, or all of it. See ``has_late_exif`` for what the beginning may lack.
-        whole: Whether ``data`` is the whole file.
-
-    Returns:
-        None if ``data`` is too short, damaged or of another format.
+    See ``has_late_exif`` for what the beginning may lack.
     """
     try:
         if data.startswith(PNG):

@@ -95,11 +95,6 @@ def read_image(path: str | Path, *, most_bits: int = 8) -> Frame:
 def decode_image(data: bytes, name: str | Path, *, most_bits: int = 8) -> Frame:
     """Decode the content of an image file as ``read_image`` does.
 
-    Args:
-        data: The file's bytes.
-        name: File name for error messages.
-        most_bits: As in ``read_image``.
-
     Raises:
         ValueError: The file is empty, truncated, damaged, no image or several; it has more bits per channel,
             transparent pixels or CMYK colours, which would be lost; or it has more pixels than ``most_pixels`` allows.
@@ -139,16 +134,9 @@ def quick_header(path: str | Path, *, any_size: bool = False) -> Header | None:
 
 
 def encoded_size(start: bytes, name: str | Path, *, most_bits: int = 8, end: bytes = b"") -> tuple[int, int] | None:
-    """Return (height, width) from the first bytes of an image file; None if they are not sufficient.
+    """Return (height, width) from the first HEADER_BYTES of an image file; None if they are not sufficient.
 
-    Args:
-        start: The first HEADER_BYTES of the file.
-        name: File name for error messages.
-        most_bits: As in ``read_image``.
-        end: Its last END_BYTES, where a PNG may have its orientation.
-
-    Raises:
-        ValueError: As in ``decode_image``, as far as the header shows.
+    ``end`` has its last END_BYTES, where a PNG may have its orientation. The rest is as in ``image_size``.
     """
     header = read_header(start, whole=False)
     if header is None or has_late_exif(end):
@@ -158,11 +146,7 @@ def encoded_size(start: bytes, name: str | Path, *, most_bits: int = 8, end: byt
 
 
 def whole_size(data: bytes, name: str | Path, *, most_bits: int = 8) -> tuple[int, int]:
-    """Return (height, width) from all bytes of an image file; decode it only if it has an alpha channel.
-
-    Raises:
-        ValueError: As in ``decode_image``, as far as the header shows.
-    """
+    """Return (height, width) from all bytes of an image file; decode it only if it has an alpha channel."""
     header = _whole_header(data, name, most_bits)
     return decode_image(data, name, most_bits=most_bits).shape[:2] if header.alpha else header.size
 
@@ -241,17 +225,7 @@ def _opened(path: str | Path, any_size: bool) -> BinaryIO:
 
 
 def checked_header(data: bytes, name: str | Path, *, most_bits: int = 8, any_size: bool = False) -> Header:
-    """Return the header of an image that is complete and can be read without loss.
-
-    Args:
-        data: The file's bytes.
-        name: File name for error messages.
-        most_bits: Maximum bits per channel.
-        any_size: Ignore ``most_pixels``.
-
-    Raises:
-        ValueError: As in ``decode_image``.
-    """
+    """Return the header of a complete image that can be read without loss; ``any_size`` ignores ``most_pixels``."""
     header = _whole_header(data, name, most_bits, any_size)
     if is_truncated(data, header):
         raise ValueError(f"{name}: expected a complete image, but the file ends too early. Copy it again")

@@ -155,15 +155,7 @@ def check_room(path: str | Path, height: int, width: int) -> None:
 
 
 def write_photo(path: str | Path, photo: Photo, *, quality: int = QUALITY) -> None:
-    """Write a photo atomically to a file in an existing folder.
-
-    Args:
-        path, photo, quality: See ``encode_photo``.
-
-    Raises:
-        ValueError: As in ``encode_photo``.
-        OSError: The folder is missing or the disk is full.
-    """
+    """Write a photo atomically to a file in an existing folder; see ``encode_photo``."""
     data = encode_photo(path, photo, quality=quality)
     with atomic_write(Path(path)) as file:
         file.write(data)

@@ -76,9 +76,6 @@ def prepare_humaneva(
 
     Returns:
         Lines that describe the result, or with dry_run the plan.
-
-    Raises:
-        FileNotFoundError, ValueError, OSError: Invalid arguments, or damaged videos.
     """
     _check_quality(quality)
     folder = existing(root, "root")
@@ -151,11 +148,7 @@ def _files(root: Path) -> list[str]:
 
 
 def _clips_among(names: Iterable[str], source: str) -> tuple[dict[str, str], str]:
-    """Return the clips among files, by name, and whether they are 'videos' or 'frames' (folders of images).
-
-    Raises:
-        ValueError: There are none, or both kinds, or two clips with the same name.
-    """
+    """Return the clips among files, by name, and whether they are 'videos' or 'frames' (folders of images)."""
     videos, folders = [], {}
     for name in names:
         path = PurePosixPath(name)

@@ -69,14 +69,9 @@ class SetCheck:
 
 
 def check_data(options: Options, *, full: bool = False) -> list[SetCheck]:
-    """Check every data set of an option file.
+    """Check every data set of an option file; errors in the data are returned, not raised.
 
-    Args:
-        options: A checked option file.
-        full: Decode all images instead of a sample.
-
-    Returns:
-        One result per set, in the order of the file. Errors in the data are not raised.
+    ``full`` decodes all images instead of a sample.
     """
     results, files, pixels = [], {}, {}
     videos: dict[str, str] = {}  # by their folders in the cache

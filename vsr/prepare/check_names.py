@@ -29,13 +29,9 @@ _NO_IMAGES = ("dataroot_flow", "dataroot_disparity")
 
 
 def search(section: DatasetOptions, scale: int, *, train: bool, tell: OnProblem) -> list[Image]:
-    """Find the images of a set from its root arguments, ``dataroot...``.
+    """Find the images of a set from its arguments ``dataroot...``, and call ``tell`` with each error.
 
-    Args:
-        section: Its section in ``datasets``.
-        scale: GT size / LQ size.
-        train: Require that GT is exactly scale x LQ.
-        tell: Called with each error.
+    ``train`` requires that GT is exactly scale x LQ.
     """
     arguments, entry = section.dataset.args, DATASETS.get(section.dataset.type)
     if parts := sections_of_parts(section):

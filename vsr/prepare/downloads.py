@@ -38,14 +38,8 @@ class Archive:
 def fetch_archives(archives: Sequence[Archive], folder: Path, *, server: str, page: str) -> list[Path]:
     """Download missing archives into ``folder``, each as far as possible, and return their files.
 
-    Args:
-        archives: In the order of the downloads.
-        folder: Created if necessary.
-        server: A key of their addresses.
-        page: The official page, for manual downloads.
-
-    Raises:
-        InterruptedTransferError: Some downloads failed, listed with their addresses; the others are complete.
+    ``server`` is a key of their addresses. If some downloads fail, InterruptedTransferError lists them at the end, with
+    ``page``, the official page.
     """
     files, failures = [], []
     for archive in archives:

@@ -53,14 +53,7 @@ class ImagePair(NamedTuple):
 def opened(sources: Sequence[str], root: Path, *, dry_run: bool = False) -> list[Path]:
     """Return the folders to search: given folders, and archives unpacked into folders with their names in ``root``.
 
-    Args:
-        sources: Folders, or zip or tar archives.
-        root: Target for archives.
-        dry_run: Unpack nothing; archives that are not unpacked yet are only checked.
-
-    Raises:
-        FileNotFoundError: A source does not exist.
-        ValueError, OSError: As in ``safe_unpack``.
+    A dry run only checks the archives that are not unpacked yet.
     """
     folders = []
     for source in sources:
@@ -84,11 +77,7 @@ def _folders(root: Path) -> Iterator[Path]:
 
 
 def _images(folder: Path) -> dict[str, Path]:
-    """Return the images of one folder by their names without suffix.
-
-    Raises:
-        ValueError: Two only differ in their suffix.
-    """
+    """Return the images of one folder by their names without suffix."""
     with os.scandir(folder) as entries:
         names = [e.name for e in entries if not e.name.startswith(".") and stem_suffix(e.name) in IMAGE_SUFFIXES]
     found: dict[str, Path] = {}
@@ -207,9 +196,6 @@ def prepare_gopro(
         lmdb: Encoding of LMDBs: png, tiles or raw; None: write files.
         workers: As in ``write_cuts``.
         dry_run: Make the same checks, write nothing.
-
-    Raises:
-        FileNotFoundError, FileExistsError, ValueError, OSError: As in ``opened``, ``find_gopro`` and ``write_cuts``.
     """
     root = absolute(root)
     folders = opened(sources, root, dry_run=dry_run)
@@ -268,11 +254,7 @@ def _link(link: Path, place: str) -> None:
 
 
 def find_sidd(sources: Sequence[Path]) -> dict[str, ImagePair]:
-    """Find SIDD's pairs ``*_NOISY_*.PNG`` and ``*_GT_*.PNG`` in folders, named as in NAFNet: without ``_NOISY``.
-
-    Raises:
-        ValueError: There is no pair, an image has no partner, or two have the same name.
-    """
+    """Find SIDD's pairs ``*_NOISY_*.PNG`` and ``*_GT_*.PNG`` in folders, named as in NAFNet: without ``_NOISY``."""
     pairs: dict[str, ImagePair] = {}
     for source in sources:
         for folder in _folders(source):
@@ -295,11 +277,7 @@ def find_sidd(sources: Sequence[Path]) -> dict[str, ImagePair]:
 
 
 def find_blocks(sources: Sequence[Path]) -> tuple[Path, Path] | None:
-    """Return SIDD's two .mat files of validation blocks, clean and noisy; None if both are missing.
-
-    Raises:
-        ValueError: Only one of them exists.
-    """
+    """Return SIDD's two .mat files of validation blocks, clean and noisy; None if both are missing."""
     found: dict[str, Path] = {}
     for source in sources:
         for folder in _folders(source):
@@ -312,11 +290,7 @@ def find_blocks(sources: Sequence[Path]) -> tuple[Path, Path] | None:
 
 
 def read_blocks(path: Path) -> npt.NDArray[np.uint8]:
-    """Return the blocks (image, block, h, w, 3) RGB in one of SIDD's .mat files.
-
-    Raises:
-        ValueError: The file is damaged, or has other content.
-    """
+    """Return the blocks (image, block, h, w, 3) RGB in one of SIDD's .mat files."""
     import scipy.io  # slow, and only needed here; already required by scikit-image
 
     try:

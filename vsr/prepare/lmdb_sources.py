@@ -168,11 +168,7 @@ def find_sources(root: str, *, only: str | None = None) -> Sources:
 
 
 def read_sources(sources: Sources) -> Iterator[ImageToStore]:
-    """Yield all images in order: image files without reading them, videos decoded frame by frame.
-
-    Raises:
-        ValueError: A video cannot be decoded completely.
-    """
+    """Yield all images in order: image files without reading them, videos decoded frame by frame."""
     yield from sources.stills()
     for name in sources.videos:
         path, count = sources.video(name), 0
@@ -185,15 +181,7 @@ def read_sources(sources: Sources) -> Iterator[ImageToStore]:
 def check_pair(gt: Sources, lq: Sources, *, filename_tmpl: str = "{}") -> None:
     """Check before hours of work that GT and LQ match: the same images, with GT an integer multiple of LQ.
 
-    Frames of videos have no names, and are checked by the data sets.
-
-    Args:
-        gt: High-quality images.
-        lq: Low-quality images.
-        filename_tmpl: Template for LQ names, without suffix, where {} is the name of the GT image.
-
-    Raises:
-        ValueError: They do not match.
+    In ``filename_tmpl``, {} is the name of the GT image. Frames of videos have no names; the data sets check them.
     """
     if gt.videos or lq.videos:
         return

@@ -105,11 +105,7 @@ def _video(path: Path) -> tuple[int, tuple[int, int]]:
 
 
 def write_meta_info(lines: Sequence[str], path: Path) -> None:
-    """Write a list; an identical existing one is kept.
-
-    Raises:
-        FileExistsError: A different file with this name exists.
-    """
+    """Write a list; keep an identical existing one, and raise FileExistsError for a different one."""
     text = "".join(f"{line}\n" for line in lines)
     if path.exists():
         if path.is_file() and path.read_bytes() == text.encode():

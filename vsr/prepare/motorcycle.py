@@ -24,15 +24,7 @@ WIDTH = 740  # of 741 columns, a multiple of the scales
 def prepare_motorcycle(output: str | Path) -> list[str]:
     """Write OUTPUT/train/{top,bottom} and OUTPUT/val/middle, each with {hr0,hr1}.png, and OUTPUT/disparity/middle.npy.
 
-    Existing files are kept if they have the same content.
-
-    Returns:
-        Lines that describe the result.
-
-    Raises:
-        ValueError: scikit-image or its picture is missing.
-        FileExistsError: The folder has other files with these names.
-        OSError: The disk is full or not writable.
+    Return lines that describe the result. Existing files are kept; one with other content raises FileExistsError.
     """
     left, right, disparity = _picture()
     folder, lines = Path(output).expanduser(), []

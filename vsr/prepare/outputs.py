@@ -44,11 +44,7 @@ def write_lines(file: Path, lines: Iterable[str]) -> None:
 
 
 def lmdb_of(recipe: Recipe, count: int, *, workers: int) -> Path:
-    """Build an LMDB, or continue it, and return its folder.
-
-    Raises:
-        ValueError: An existing one has another number of images than ``count``.
-    """
+    """Build an LMDB, or continue it, and return its folder; raise ValueError unless it has ``count`` images."""
     made = make_lmdb(recipe, workers=workers or 1, resume=True)
     with (made / "meta_info.txt").open(encoding="utf-8") as file:
         found = sum(1 for _ in file)

@@ -57,17 +57,7 @@ def torchvision_name(name: str) -> str:
 
 
 def load_raft_small(path: str | Path, device: str | torch.device = "cpu") -> nn.Module:
-    """Build torchvision's RAFT-small and load its weights, ready for ``raft_flows``.
-
-    Args:
-        path: The official raft-small.pth, or torchvision's raft_small_*.pth.
-        device: Device for the network.
-
-    Raises:
-        FileNotFoundError: The file does not exist.
-        ValueError: The file is not a checkpoint, or belongs to another network, such as the large RAFT.
-        ImportError: torchvision is missing, or does not match torch.
-    """
+    """Build torchvision's RAFT-small from the official raft-small.pth or torchvision's raft_small_*.pth."""
     weights = {torchvision_name(name): value for name, value in read_weights(path).items()}
     if any(name.startswith(_LARGE) for name in weights):
         raise ValueError(

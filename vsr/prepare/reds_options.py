@@ -11,12 +11,7 @@ _BLURRED, _CLEAR = "train_blur_bicubic/X4", "train_sharp_bicubic/X4"  # FMA-Net'
 
 
 def option_lines(reds: Reds, flow: Path | None = None) -> str:
-    """Return the data sets for an option file, one pair for each kind of LQ frames, and those for FMA-Net.
-
-    Args:
-        reds: The prepared data.
-        flow: Root of the flow of train's clips, or None.
-    """
+    """Return the data sets for an option file: a pair for each kind of LQ, and FMA-Net's with the root ``flow``."""
     if "train_sharp" not in reds.sets:
         return ""
     kinds: list[str | None] = [name for name in reds.sets if name.startswith("train_") and name != "train_sharp"]

@@ -107,9 +107,6 @@ def find_kitti(root: str | Path, which: str, names_file: str | None = None) -> l
             subfolder ``testing``.
         which: A key of KITTI.
         names_file: A text file with the scenes to use, one per line: 000003, 000003_10 or 000003_10.png.
-
-    Raises:
-        FileNotFoundError, ValueError: As in ``find_marked``; or a scene in the list does not exist.
     """
     top = existing(str(root), "root")
     views = KITTI[which]

@@ -205,19 +205,8 @@ def _low_image(high: Shared, scale: int) -> Frame:
 def make_test_set(pairs: PairSet, target: str | Path, *, lmdb: str | None, workers: int, dry_run: bool) -> str:
     """Write a test set: TARGET/hr/NAME/{hr0,hr1}.png, and lr_x2 and lr_x4 with NAME/{lr0,lr1}.png; or three LMDBs.
 
-    HR images are cropped at the bottom and right to multiples of MULTIPLE. If the true disparity is known,
-    TARGET/disparity/NAME.npy has it with the same crop.
-
-    Args:
-        pairs: The pairs; ``halved`` is ignored.
-        target, lmdb, workers, dry_run: As in ``make_patches``.
-
-    Returns:
-        A line that describes the result or the plan.
-
-    Raises:
-        ValueError: An image is too small; errors of ``read_disparity`` and ``make_patches``.
-        OSError: The disk is full.
+    HR images are cropped at the bottom and right to multiples of MULTIPLE, and never halved. If the true disparity is
+    known, TARGET/disparity/NAME.npy has it with the same crop. Arguments and result are as in ``make_patches``.
     """
     target = Path(target)
     for files in pairs.pairs:

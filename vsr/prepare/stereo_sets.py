@@ -48,11 +48,6 @@ def prepare_flickr1024(
 
     Returns:
         Lines that describe the result or the plan.
-
-    Raises:
-        FileNotFoundError, ValueError: A folder is missing; errors of ``find_marked``, ``make_patches``,
-            ``make_test_set``.
-        OSError: The disk is full.
     """
     output = os.path.expanduser(output)
     top = _unpacked(root, output, "root", named="flickr1024", dry_run=dry_run)
@@ -115,10 +110,6 @@ def prepare_stereo(
 
     Returns:
         Lines that describe the result or the plan.
-
-    Raises:
-        FileNotFoundError, ValueError: Errors of ``find_kitti``, ``find_marked``, ``make_patches``, ``make_test_set``.
-        OSError: The disk is full.
     """
     if train and name is not None:
         raise ValueError(f"name: expected none with train, got '{name}': patches are named by their scale. Remove it.")

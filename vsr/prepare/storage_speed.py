@@ -120,13 +120,7 @@ def compare(options: Options, folder: Path, *, images: int = 60, seconds: float 
 
 
 def advice(found: Comparison, *, free_memory: int, cores: int) -> list[str]:
-    """Return recommendations from a comparison, as sentences.
-
-    Args:
-        found: From ``compare``.
-        free_memory: Memory available for the set, in bytes.
-        cores: Number of cores.
-    """
+    """Return recommendations from a result of ``compare``, as sentences; ``free_memory`` is in bytes."""
     by_name = {speed.storage: speed for speed in found.speeds}
     disk, raw = by_name["disk"], by_name["lmdb raw"]
     fitting = {name: speed for name, speed in by_name.items() if speed.set_bytes < MOST_MEMORY * free_memory}

@@ -127,11 +127,7 @@ def translate(root: Node, problems: list[str], *, over: Node | None = None, gpus
 
 
 def refuse_absent(root: Node) -> None:
-    """Raise OptionError for a network of BasicSR that vsr does not have, instead of reporting all its arguments.
-
-    Raises:
-        OptionError: the network is in ABSENT, and the file has no ``imports`` that may register it.
-    """
+    """Raise OptionError for a network in ABSENT, instead of reporting all its arguments, unless ``imports`` is set."""
     network = root.get("network_g")
     name = network.get("type") if isinstance(network, Node) else None
     if not isinstance(name, str) or name not in ABSENT or root.get("imports") or name in vsr.registry.NETWORKS.names():

@@ -40,11 +40,7 @@ class Converted:
 
 
 def convert(path: str | Path) -> Converted:
-    """Convert an option file of any supported program to vsr's keys, in the order of the schema.
-
-    Raises:
-        FileNotFoundError, OptionError: as ``load_options``.
-    """
+    """Convert an option file of any supported program to vsr's keys, in the order of the schema."""
     path = option_file(path)
     options, root = read_options(path)
     sources = tuple(file for file in sorted({str(path), *_sources(root)}) if os.path.isfile(file))

@@ -39,10 +39,6 @@ def read_cfg(path: str | Path, changes: Sequence[Node] = ()) -> Node:
     """Read an experiment.cfg; return it translated to vsr's keys, and log each translation.
 
     Keys such as ``training.stage`` are taken out of ``changes``, the files and overrides above it, and replace its own.
-
-    Raises:
-        FileNotFoundError: the file does not exist.
-        OptionError: the file is not an experiment.cfg, a key is missing, or a value is invalid.
     """
     file = Path(path)
     if not file.is_file():

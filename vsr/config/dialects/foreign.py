@@ -30,10 +30,6 @@ def read_option_file(path: str | Path, changes: Sequence[Node] = ()) -> Node:
     """Read an option file in YAML, or FMA-Net's experiment.cfg; report what other files are.
 
     ``changes`` are the files and overrides above it; see ``read_cfg``.
-
-    Raises:
-        FileNotFoundError: the file does not exist.
-        OptionError: the file is not YAML, or belongs to a program whose options vsr does not translate.
     """
     if Path(path).suffix.lower() == ".cfg":
         return read_cfg(path, changes)

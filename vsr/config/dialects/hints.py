@@ -111,13 +111,7 @@ _OF_RUNS: dict[str, Callable[[Any, int], str]] = {
 
 
 def advice(path: str, value: Any, scale: Any) -> str:
-    """Return vsr's equivalent of another program's key: ' In vsr it is gt_size: 256 ...'; '' if it is unknown.
-
-    Args:
-        path: Path of the key in the file, 'datasets.train.lq_size'.
-        value: Its value.
-        scale: Scale of the option file; values that are not an int count as 1.
-    """
+    """Return vsr's equivalent of a key such as 'datasets.train.lq_size': ' In vsr it is gt_size: 256 ...', or ''."""
     section, key = path.partition(".")[0], path.rpartition(".")[2]
     found = None if section.startswith("network") else _OF_RUNS.get(path, _OF_RUNS.get(key))
     if section == "datasets" or section == key:

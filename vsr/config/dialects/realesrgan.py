@@ -20,11 +20,7 @@ SHARPENING_KEYS = tuple(_USM)
 
 
 def translate_realesrgan(root: Node, over: Node | None = None) -> None:
-    """Translate such a file in place, and log the keys of each stage; ``over`` is the file that it is merged into.
-
-    Raises:
-        OptionError: the file sets high_order_degradation: false, but no dataroot_lq.
-    """
+    """Translate such a file in place, and log the keys of each stage; ``over`` is the file that it is merged into."""
     if (model := str(root.get("model_type"))) in _HAT:
         root["model_type"] = _HAT[model]
         train = root.get("train")

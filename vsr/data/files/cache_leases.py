@@ -22,11 +22,7 @@ _own: dict[Path, "_Lease"] = {}  # leases of this process, by cache folder
 
 
 def size_limit(root: Path) -> float:
-    """Return the size limit for cached frames in bytes: $VSR_CACHE_GB, or half of the disk.
-
-    Raises:
-        ValueError: VSR_CACHE_GB is not a number.
-    """
+    """Return the size limit for cached frames in bytes: $VSR_CACHE_GB, or half of the disk."""
     text = os.environ.get("VSR_CACHE_GB")
     if not text:
         return shutil.disk_usage(root).total / 2

@@ -57,11 +57,7 @@ class ClipFlows:
             self._folders[clip.name] = folder
 
     def require(self, clips: Sequence[ClipPair], distance: int) -> None:
-        """Check that the flows of all complete windows of 2 * distance + 1 frames exist, by their names.
-
-        Raises:
-            FileNotFoundError: Some are missing.
-        """
+        """Check that the flows of all complete windows of 2 * distance + 1 frames exist, by their names."""
         missing = []
         for clip in clips:
             there = set(os.listdir(self._folders[clip.name]))
@@ -76,16 +72,9 @@ class ClipFlows:
             )
 
     def read(self, clip: ClipPair, pairs: Sequence[tuple[int, int]], region: Region, flips: Flips) -> Tensor:
-        """Read flows between frames of a clip: float32 (number of pairs, 2, h, w); zero from a frame to itself.
+        """Read a region of the flows between frames of a clip, flipped like them: float32 (number of pairs, 2, h, w).
 
-        Args:
-            clip: The clip.
-            pairs: (centre, neighbour) of each flow, as positions in the clip.
-            region: The part to return in pixels.
-            flips: The flips applied to the frames.
-
-        Raises:
-            FileNotFoundError, ValueError: A file is missing or is not a flow of the clip's size.
+        ``pairs`` has the positions (centre, neighbour) in the clip; the flow from a frame to itself is zero.
         """
         flows = np.zeros((len(pairs), 2, region.height, region.width), np.float32)
         for number, (centre, neighbour) in enumerate(pairs):

@@ -40,9 +40,6 @@ def flow_pairs(count: int, distance: int = 1, *, ends: bool = False) -> list[tup
         distance: Maximum distance of the neighbours. 1, as in FMA-Net with three frames: from every frame except the
             first and last to the previous and next one.
         ends: Include the frames near the ends, with the neighbours that exist; for recurrent networks.
-
-    Raises:
-        ValueError: ``distance`` is below 1.
     """
     if distance < 1:
         raise ValueError(f"distance: expected 1 or more frames, got {distance}.")
@@ -66,16 +63,7 @@ def default_flow_root(root: str | Path) -> Path:
 
 
 def read_flow(path: str | Path, size: Sequence[int]) -> Flow:
-    """Read a flow file: float32 (2, h, w), dx, then dy.
-
-    Args:
-        path: The file.
-        size: Required (height, width), that of the frames.
-
-    Raises:
-        FileNotFoundError: The file does not exist.
-        ValueError: It is not a float32 array (h, w, 2), is truncated, or has non-finite values.
-    """
+    """Read and check a flow file: float32 (2, h, w), dx, then dy. ``size`` is the (height, width) of the frames."""
     try:
         # with memory mapping, numpy checks the file's length against its header before allocating memory
         values = read_again(partial(np.load, path, mmap_mode="r", allow_pickle=False), path)
@@ -103,12 +91,7 @@ def read_flow(path: str | Path, size: Sequence[int]) -> Flow:
 
 
 def write_flow(path: str | Path, flow: Flow) -> None:
-    """Write a flow (2, h, w) atomically; an existing file is replaced.
-
-    Raises:
-        ValueError: It is not float32 (2, h, w), or not finite.
-        OSError: The folder is missing or the disk is full.
-    """
+    """Write a finite flow, float32 (2, h, w), atomically; an existing file is replaced."""
     if flow.dtype != np.float32 or flow.ndim != 3 or flow.shape[0] != 2 or flow.size == 0:
         raise ValueError(f"{path}: expected a flow float32 (2, h, w), got {flow.dtype} {flow.shape}.")
     if not np.isfinite(flow).all():

@@ -199,9 +199,6 @@ def open_storage(io_backend: Mapping[str, Any] | None) -> RootStorage:
     """Return the storage for the roots of a data set; None: files on disk.
 
     Whether a root is an LMDB is detected; ``io_backend`` only states the expectation.
-
-    Raises:
-        ValueError: The type of storage is unknown.
     """
     option = {"type": "disk"} if io_backend is None else dict(io_backend)
     kind = option.pop("type", None)
@@ -244,10 +241,6 @@ def pair_roots(dataroot_gt: Roots | None, dataroot_lq: Roots | None) -> list[Roo
 
     Labels are the folder names of the GT roots (or of the LQ roots without GT) if they are distinct, else their
     numbers.
-
-    Raises:
-        ValueError: The numbers of GT and LQ roots differ, or a root is listed twice.
-        FileNotFoundError: One of several roots does not exist.
     """
     gt, lq = ([] if roots is None else list_roots(roots) for roots in (dataroot_gt, dataroot_lq))
     if gt and lq and len(gt) != len(lq):

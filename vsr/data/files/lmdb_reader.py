@@ -236,11 +236,7 @@ _databases: weakref.WeakValueDictionary[tuple[int, int], Database] = weakref.Wea
 
 
 def open_database(path: Path) -> Database:
-    """Open an LMDB, or return it if this process has already opened it: lmdb cannot open a file twice.
-
-    Raises:
-        ValueError: The file is truncated or not an LMDB.
-    """
+    """Open an LMDB, or return it if this process has already opened it: lmdb cannot open a file twice."""
     state = (path / "data.mdb").stat()
     database = _databases.get((state.st_dev, state.st_ino))
     # A database inherited from the parent process only exists as long as an array refers to it. Reading it is safe, as
@@ -255,9 +251,6 @@ def check_whole(file: Path) -> None:
 
     The first two pages are headers; the one with the higher transaction number is valid. Source: LMDB
     0.9, mdb.c, MDB_page and MDB_meta.
-
-    Raises:
-        ValueError: The file is truncated or not an LMDB.
     """
     size = file.stat().st_size
     needed = 0
@@ -287,11 +280,7 @@ def check_whole(file: Path) -> None:
 
 
 def read_listing(path: Path) -> Listing:
-    """Read the list of an LMDB's images from meta_info.txt or meta_info.pkl, or else from the database.
-
-    Raises:
-        ValueError: The list is damaged or empty.
-    """
+    """Read the list of an LMDB's images from meta_info.txt or meta_info.pkl, or else from the database."""
     if (path / "meta_info.txt").is_file():
         return Listing(tuple(_text_keys(path / "meta_info.txt")))
     if (path / "meta_info.pkl").is_file():

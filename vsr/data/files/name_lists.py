@@ -80,11 +80,7 @@ def read_pair_list(
 ) -> list[tuple[str, str]]:
     """Read Real-ESRGAN's list of pairs, lines ``gt, lq``; return the names in the spelling of ``gt`` and ``lq``.
 
-    Returns:
-        The pairs; empty if it is another kind of list.
-
-    Raises:
-        FileNotFoundError, ValueError: As in ``read_clip_list``; or a line names a missing file.
+    The result is empty for another kind of list.
     """
     lines, there = list_lines(path, argument), (set(gt), set(lq))
     if not _pairs(lines[:_LOOKED_AT], *there, roots):
@@ -130,11 +126,7 @@ def clips_in_lines(path: str, lines: Sequence[tuple[int, str]], known: Collectio
 
 
 def list_lines(path: str, argument: str) -> list[tuple[int, str]]:
-    """Return the lines of a list, numbered, without surrounding spaces and empty lines.
-
-    Raises:
-        FileNotFoundError, ValueError: The file does not exist, or is not a text file.
-    """
+    """Return the lines of a list, numbered, without surrounding spaces and empty lines."""
     file = existing(path, argument)
     if not file.is_file():
         raise ValueError(f"{argument}: expected a text file, got the folder '{path}'.")

@@ -77,12 +77,7 @@ class PairReader:
         return str(self.videos.get(place, path))
 
     def pair(self, gt: str | None, lq: str | None) -> Pair:
-        """Read the files' headers and return the pair with its size.
-
-        Raises:
-            ValueError: The sizes do not match.
-            FileNotFoundError: A file is missing.
-        """
+        """Read the files' headers and return the pair with its size; raise ValueError if the sizes do not match."""
         sizes = [self.storage.size(path) if path is not None else None for path in (gt, lq)]
         return self.fitted(gt, lq, *sizes)
 

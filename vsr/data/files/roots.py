@@ -44,11 +44,7 @@ def absolute(path: str | Path) -> Path:
 
 
 def named_clips(found: Mapping[str, Clip], path: Path, argument: str) -> dict[str, Clip]:
-    """Return clips in natural order of their names; images directly in the root, '.', are one clip with its name.
-
-    Raises:
-        ValueError: There are images both in the root and in its subfolders.
-    """
+    """Return clips in natural order of their names; images directly in the root, '.', are one clip with its name."""
     itself = found.get(".")
     if itself is None:
         return {name: found[name] for name in sorted(found, key=natural_key)}

@@ -30,12 +30,7 @@ def keyed_as(found: Mapping[str, Value], known: Collection[str]) -> dict[str, Va
 
 
 def check_listable(names: Iterable[str], root: object) -> None:
-    """Raise ValueError for a name that cannot be a line of a text file: with a line break, or not in UTF-8.
-
-    Args:
-        names: Paths relative to the root.
-        root: The root, for the message.
-    """
+    """Raise ValueError for a name that cannot be a line of a text file: with a line break, or not in UTF-8."""
     for name in names:
         if not name.isprintable() and ("\n" in name or "\r" in name or _undecoded(name)):
             raise ValueError(

@@ -60,12 +60,7 @@ class Views:
 
 
 def pairs_in(folder: str | Path) -> list[tuple[Path, Path]]:
-    """Return the files of the left and right view of each pair in a folder and its subfolders, in order.
-
-    Raises:
-        FileNotFoundError, ValueError: There are no pairs, a view has no partner, or it is ambiguous which two belong
-            together.
-    """
+    """Return the files of the left and right view of each pair in a folder and its subfolders, in order."""
     root = Path(os.path.abspath(folder))
     # relative to the parent folder, so that two files in the folder itself are a pair with its name
     names = [f"{root.name}/{name}" for name in DiskStorage().images(str(root), "pairs")]
@@ -127,14 +122,8 @@ def find_views(names: Sequence[str], official: Files, argument: str, root: str) 
 def pairs_among(names: Sequence[str], place: str) -> dict[str, Files]:
     """Return the pairs among images, by name: in one folder per view (see FOLDERS), or else by suffixes (MARKS).
 
-    A pair is named after its path without the folder, mark and suffix that distinguish the views.
-
-    Args:
-        names: Paths of the images, relative to a root.
-        place: The root, for messages.
-
-    Raises:
-        ValueError: A view has no partner, or it is ambiguous which two belong together.
+    ``names`` are relative to the root ``place``. A pair is named after its path without the folder, mark and suffix
+    that distinguish the views. A view without a partner, or with several, raises ValueError.
     """
     folders: dict[str, list[str]] = defaultdict(list)
     for name in names:

@@ -97,8 +97,7 @@ class FMANetDataset(TrainClips):
             num_frame=num_frame, gt_size=gt_size, use_hflip=use_hflip, gt_downscale=gt_downscale,
             filename_tmpl=filename_tmpl, meta_info_file=meta_info_file, clips=clips, exclude_clips=exclude_clips,
             frames=frames, cache_data=cache_data, io_backend=io_backend, allow_gaps=allow_gaps,
-            degradations=degradations, seed=seed,
-            deinterlace=deinterlace,
+            degradations=degradations, seed=seed, deinterlace=deinterlace,
         )  # fmt: skip
         self.use_vflip, self.find_flow = use_vflip, find_flow
         self.sharp: ClipSet | None = None
@@ -108,8 +107,7 @@ class FMANetDataset(TrainClips):
                     dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq_sharp, scale=scale, gt_downscale=gt_downscale,
                     filename_tmpl=filename_tmpl, meta_info_file=meta_info_file, clips=clips,
                     exclude_clips=exclude_clips, frames=frames, io_backend=io_backend, exact=True,
-                    allow_gaps=allow_gaps,
-                    deinterlace=deinterlace,
+                    allow_gaps=allow_gaps, deinterlace=deinterlace,
                 )  # fmt: skip
             if cache_data:
                 self.sharp.preload(with_gt=False)

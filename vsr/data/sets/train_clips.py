@@ -116,8 +116,7 @@ class TrainClips(Dataset[Sample]):
         self.clips = self._clip_set(
             dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq, scale=scale, gt_downscale=gt_downscale,
             filename_tmpl=filename_tmpl, meta_info_file=meta_info_file, clips=clips, exclude_clips=exclude_clips,
-            frames=frames, io_backend=io_backend, exact=True, allow_gaps=allow_gaps,
-            deinterlace=deinterlace,
+            frames=frames, io_backend=io_backend, exact=True, allow_gaps=allow_gaps, deinterlace=deinterlace,
         )  # fmt: skip
         lengths = {clip.name: len(clip) for clip in self.clips.clips}
         require_frames(lengths, *self.frames_needed({"num_frame": num_frame, "interval_list": interval_list}))

@@ -190,8 +190,7 @@ class VideoRecurrentTestDataset(TestClips):
             dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq, scale=scale, gt_downscale=gt_downscale,
             filename_tmpl=filename_tmpl, meta_info_file=meta_info_file, clips=clips, exclude_clips=exclude_clips,
             frames=frames, io_backend=io_backend, exact=False, allow_gaps=allow_gaps,
-            most=num_frame if num_frame > 0 else None,
-            deinterlace=deinterlace,
+            most=num_frame if num_frame > 0 else None, deinterlace=deinterlace,
         )  # fmt: skip
         require_frames({clip.name: len(clip) for clip in found.clips}, *self.frames_needed({"num_frame": num_frame}))
         super().__init__(found, made, cache_data=cache_data)

@@ -22,9 +22,6 @@ def describe_file(path: str | Path) -> str:
     """Return the content of a file and the option for it: 'weights of EDSR, for path.pretrain_network_g'.
 
     Only names and shapes are read, whatever the file's size; none of its code is run.
-
-    Raises:
-        OSError: The file cannot be opened.
     """
     path = Path(path)
     if path.is_dir():
@@ -48,11 +45,7 @@ def describe_file(path: str | Path) -> str:
 def describe_use(path: str | Path, content: str | None = None) -> list[str]:
     """Return how to use weights: their network in the form of an option file, and the command; or why they do not load.
 
-    Empty for files without weights, and for weights of networks that do not restore.
-
-    Args:
-        path: The file.
-        content: What ``describe_file`` has returned for it, if known.
+    Empty for files without weights of a network that restores. ``content`` is the result of ``describe_file``.
     """
     if not (content or describe_file(path)).endswith("for path.pretrain_network_g"):
         return []

@@ -230,13 +230,7 @@ def _check_sums(path: Path) -> None:
 
 
 def _read(path: Path, program: bytes | None, device: str) -> Any:
-    """Load a file with torch.load, replacing rejected classes by placeholders.
-
-    Args:
-        path: The file.
-        program: For a TorchScript program: the data to read instead.
-        device: See ``read_file``.
-    """
+    """Load a file, or instead its TorchScript ``program``, with torch.load; rejected classes become placeholders."""
     stand_ins: dict[str, type] = {}
     while True:
         # Find the rejected classes first, without reading the tensors repeatedly.

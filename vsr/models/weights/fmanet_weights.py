@@ -71,12 +71,7 @@ def is_official(content: Mapping[Any, Any]) -> bool:
 
 
 def join(parts: list[dict[Any, Any]], name: Callable[[str], str]) -> dict[str, Tensor]:
-    """Return the tensors of FMANet from the official files.
-
-    Args:
-        parts: From ``read_parts``.
-        name: Function that removes prefixes of wrapper modules from a name.
-    """
+    """Return the tensors of FMANet from the result of ``read_parts``; ``name`` removes the prefixes of wrappers."""
     return {
         prefix + name(str(key)): value
         for entry, prefix in _PREFIXES.items()

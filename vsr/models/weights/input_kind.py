@@ -20,11 +20,7 @@ _LENGTHS = (5, 7, 3)  # of the windows to try
 def state_temporal(network: nn.Module, option: Mapping[str, Any]) -> None:
     """Set ``temporal``, and ``num_frame`` of a window network, by what the network does with black frames.
 
-    Networks that state one of them, or that take images, stay as they are.
-
-    Args:
-        network: Built from ``option``.
-        option: ``{"type": name, **arguments}``.
+    It was built from ``option``. Networks that state one of them, or that take images, stay as they are.
     """
     stated: Any = with_defaults(network, Network, temporal=None, num_frame=None)
     first = next(network.parameters(), None)

@@ -143,11 +143,7 @@ def unwrap(name: str) -> str:
 
 
 def translate(weights: Mapping[str, Tensor]) -> tuple[dict[str, Tensor], str]:
-    """Return a network's tensors by vsr's names, and a description of the translation ('' for none).
-
-    Args:
-        weights: The tensors by their names in the checkpoint.
-    """
+    """Return a network's tensors by vsr's names, and a description of the translation ('' for none)."""
     found: list[str] = []
     weights = dict(weights)
     while part := next((part for part in _PARTS if any(map(part.match, weights))), None):
