@@ -81,6 +81,14 @@ def test_quotes_and_tags_decide_the_type() -> None:
     assert math.isnan(value_of(".nan"))
 
 
+def test_a_windows_path_that_double_quotes_change_is_reported(caplog: pytest.LogCaptureFixture) -> None:
+    assert parse(r"a: 'C:\new\tests'", "x.yml")["a"] == r"C:\new\tests"
+    assert not caplog.text
+    parse(r'a: "C:\new\tests"', "x.yml")
+    assert "x.yml:1 a: read as" in caplog.text
+    assert "in single quotes" in caplog.text
+
+
 def test_a_duplicate_key_is_refused_with_both_lines() -> None:
     text = problem("a: 1\nb:\n  c: 2\n  d: 3\n  c: 4\n")
     assert text == "x.yml:5 b.c: expected each key once, got it twice (first in line 3). Remove one of them."

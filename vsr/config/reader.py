@@ -21,6 +21,7 @@ from vsr.utils.pasted import INVISIBLE, QUOTES, pasted_hint
 
 log = logging.getLogger(__name__)
 
+_BACKSLASH = "Write paths with '/' or in single quotes: in double quotes a backslash starts an escape sequence."
 MAX_BYTES = 2**20  # of an option file
 MAX_NODES = 20_000  # values in a file after its aliases are expanded; large option files have a few hundred
 MAX_DEPTH = 50  # nested levels
@@ -217,7 +218,7 @@ def parse(text: str, source: str, at: Mark | None = None) -> Any:
 def _invalid(source: str, line: int, problem: str) -> str:
     advice = "Indent with spaces." if "\\t" in problem else "Check indentation, colons and quotes there."
     if "escape" in problem:
-        advice = "Write paths with '/' or in single quotes: in double quotes a backslash starts an escape sequence."
+        advice = _BACKSLASH
     return f"{source}{f':{line}' if line else ''}: expected valid YAML, got: {problem}. {advice}"
 
 
@@ -314,6 +315,8 @@ class _Converter:
             return [self.convert(child, self._at(child, mark.below(i))) for i, child in enumerate(node.value)]
         if isinstance(node, yaml.ScalarNode) and kind in {*_TYPES, "merge"}:
             _warn_of_pasted(node.value, mark)
+            if node.style == '"' and one_line(node.value) != node.value:  # "C:\new\tests"
+                log.warning("%s: read as %s. %s", mark, show(node.value), _BACKSLASH)
             try:
                 return _scalar("str" if kind == "merge" else kind, node.value)
             except (ValueError, OverflowError):
