@@ -264,3 +264,11 @@ def test_results_may_be_larger_than_inputs(tmp_path: Path, monkeypatch: pytest.M
     assert read_photo(path, limit=False).pixels.shape[:2] == photo_header(path, limit=False).size == (20, 30)
     with pytest.raises(ValueError, match="expected"):
         read_photo(path)
+
+
+@pytest.mark.parametrize("marker", [b"\xff\xdb", b"\xff\xda"])
+def test_zeros_between_the_segments_of_a_jpeg_are_skipped(tmp_path: Path, marker: bytes) -> None:
+    Image.fromarray(noise((9, 14, 3))).save(file := tmp_path / "a.jpg")
+    pixels = read_image(file)
+    file.write_bytes(file.read_bytes().replace(marker, b"\0\0\0" + marker, 1))
+    assert_read_as(file, pixels)

@@ -209,9 +209,9 @@ def _png(data: bytes, whole: bool) -> Header | None:
 def _jpeg_segments(data: bytes) -> list[tuple[int, int]]:
     """Return (marker, position of the content) of the segments up to the first scan."""
     found, at = [], 2
-    while at + 4 <= len(data) and data[at] == 0xFF:
+    while at + 4 <= len(data) and data[at] in (0, 0xFF):
         marker = data[at + 1]
-        if marker == 0xFF:  # fill byte
+        if data[at] == 0 or marker == 0xFF:  # padding of some cameras, or a fill byte
             at += 1
             continue
         found.append((marker, at + 4))
