@@ -83,14 +83,9 @@ def draw_region(rng: np.random.Generator, size: tuple[int, int], crop: int) -> R
 
 
 def draw_flips(rng: np.random.Generator, *, use_hflip: bool, use_rot: bool) -> Flips:
-    """Draw each allowed flip with probability one half.
+    """Draw each allowed flip with probability one half; ``use_rot`` allows the vertical flip and transposition.
 
     Always draws three numbers, so that changing one option does not affect the other draws.
-
-    Args:
-        rng: Random generator.
-        use_hflip: Allow the horizontal flip.
-        use_rot: Allow the vertical flip and transposition.
     """
     horizontal, vertical, transposed = (bool(draw < 0.5) for draw in rng.random(3))
     return Flips(use_hflip and horizontal, use_rot and vertical, use_rot and transposed)
@@ -116,13 +111,8 @@ def draw_stereo_flips(
 ) -> StereoFlips:
     """Draw each allowed flip with probability one half, and a permutation of the colour channels.
 
-    Always draws the same number of values, so that changing one option does not affect the other draws.
-
-    Args:
-        rng: Random generator.
-        use_hflip: Allow the horizontal flip, which swaps the views.
-        use_vflip: Allow the vertical flip.
-        flip_RGB: Permute the colour channels.
+    The horizontal flip swaps the views. Always draws the same number of values, so that changing one option does not
+    affect the other draws.
     """
     horizontal, vertical = (bool(draw < 0.5) for draw in rng.random(2))
     red, green, blue = (int(channel) for channel in rng.permutation(3))

@@ -58,11 +58,7 @@ class PlainDataset(Wrapper):
 
 
 def completed(dataset: Any, *, seed: int, train: bool) -> Any:
-    """Return a user's data set with complete samples: itself, or a ``PlainDataset`` of it.
-
-    Raises:
-        ValueError: It is empty, or its samples are no dicts with lq.
-    """
+    """Return a user's data set with complete samples: itself, or a ``PlainDataset`` of it."""
     if not len(dataset):
         raise ValueError(f"expected samples in {type(dataset).__name__}, got none. Check its paths.")
     draws = train

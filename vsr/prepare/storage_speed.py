@@ -1,6 +1,5 @@
 """Measure how fast this machine reads training samples from different kinds of storage."""
 
-import logging
 import os
 import shlex
 import time
@@ -22,8 +21,6 @@ from vsr.data.known_files import known_files
 from vsr.media.images import write_image
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.utils.files import link_or_copy
-
-log = logging.getLogger(__name__)
 
 ROUNDS = 4  # the storages take turns; the fastest round of each counts
 MOST_MEMORY = 0.6  # share of the free memory up to which a set is assumed to fit
@@ -124,7 +121,8 @@ def advice(found: Comparison, *, free_memory: int, cores: int) -> list[str]:
     by_name = {speed.storage: speed for speed in found.speeds}
     disk, raw = by_name["disk"], by_name["lmdb raw"]
     fitting = {name: speed for name, speed in by_name.items() if speed.set_bytes < MOST_MEMORY * free_memory}
-    best = min((fitting or {name: s for name, s in by_name.items() if name != "lmdb raw"}).values(), key=_seconds)
+    usable = fitting or {name: speed for name, speed in by_name.items() if name != "lmdb raw"}
+    best = min(usable.values(), key=lambda speed: speed.seconds)
     lines = []
     if "lmdb raw" in fitting:
         lines.append(f"The whole set fits into memory even as raw pixels ({_gb(raw)} of {free_memory / 1e9:.1f} GB).")
@@ -228,10 +226,6 @@ def _timed(sets: Mapping[str, Any], seconds: float) -> dict[str, float]:
 
 def _bytes(roots: list[str]) -> int:
     return sum(file.stat().st_size for root in roots for file in Path(root).rglob("*") if file.is_file())
-
-
-def _seconds(speed: Speed) -> float:
-    return speed.seconds
 
 
 def _gb(speed: Speed) -> str:

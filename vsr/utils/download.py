@@ -80,11 +80,7 @@ def download(url: str, target: Path, *, digest: str = "", report: Callable[[int,
 
 @contextlib.contextmanager
 def locked(target: Path) -> Iterator[None]:
-    """Let one process at a time create ``target``; create its folder.
-
-    Raises:
-        FileExistsError: A folder or a broken link has that name.
-    """
+    """Let one process at a time create ``target``; create its folder."""
     if os.path.lexists(target) and not target.is_file():
         found = "a folder" if target.is_dir() else "a broken link"
         raise FileExistsError(f"{target}: expected a file or nothing, got {found}. Move it away, then run this again.")

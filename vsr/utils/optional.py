@@ -50,11 +50,7 @@ def may_be_too_old(package: str) -> Iterator[None]:
 
 
 def require_torchvision(wanted_by: str) -> ModuleType:
-    """Import torchvision, which must match the installed torch.
-
-    Raises:
-        ImportError: It is missing, or made for another torch; the message names the matching version.
-    """
+    """Import torchvision; if that fails, raise ImportError with the version that matches the installed torch."""
     try:
         return importlib.import_module("torchvision")
     except _BROKEN as error:

@@ -80,11 +80,7 @@ class BlurDown(Stage):
         self.sigma, self.size = sigma, kernel_size
 
     def blur(self, scale: int) -> kernels.BlockBlur:
-        """Return the blur of each block.
-
-        Raises:
-            ValueError: ``kernel_size`` is even and the scale odd.
-        """
+        """Return the blur of each block."""
         sigma = 0.4 * scale if self.sigma is None else self.sigma
         size = self.size or 2 * math.ceil(3 * sigma) + 2 - scale % 2
         if size % 2 and scale % 2 == 0:  # saved options of earlier runs contain the former default, 13
@@ -99,11 +95,7 @@ class BlurDown(Stage):
         return max(0, -blur.first, blur.first + len(blur.taps) - scale)
 
     def step(self, given: Size, size: Size) -> int:
-        """Return the side of the blocks that reduce an image of ``given`` size to ``size``.
-
-        Raises:
-            ValueError: The ratio is not an integer.
-        """
+        """Return the side of the blocks that reduce an image of ``given`` size to ``size``."""
         step = given[0] // size[0]
         if given != (step * size[0], step * size[1]):
             raise ValueError(
@@ -307,11 +299,7 @@ def _linear(white: int, gamma: float) -> npt.NDArray[np.float32]:
 
 
 def note_on_earlier_bd(options: Any) -> str:
-    """Explain what changes for a run of release 0.1.0, whose ``BlurDown`` was ``DUFDown``; '' for nothing.
-
-    Args:
-        options: The run's complete options, as dicts and lists.
-    """
+    """Explain what changes for a run of release 0.1.0, whose ``BlurDown`` was ``DUFDown``; '' for nothing."""
     if (
         isinstance(options, Mapping)
         and options.get("type") == "BlurDown"

@@ -189,11 +189,7 @@ class Degradations:
 def build_degradations(
     options: Sequence[Mapping[str, Any]], *, scale: int, dataroot_gt: Root, dataroot_lq: Root, keep: int = 1
 ) -> tuple[Degradations | None, Root]:
-    """Return the degradations, or None for an empty list; and the root to use for LQ.
-
-    Raises:
-        ValueError: As in ``Degradations``, or the roots do not allow making LQ from GT.
-    """
+    """Return the degradations, or None for an empty list; and the root to use for LQ."""
     if not options:
         return None, dataroot_lq
     if dataroot_gt is None or dataroot_lq is not None:

@@ -109,7 +109,7 @@ class BadSamples:
         self._met[fault] += 1
         if self._met[fault] > 1:
             return
-        if (line := _line(fault)) not in self._known:
+        if (line := " ".join(fault.split())) not in self._known:
             self._known.add(line)
             self._write(line)
             if len(self._met) <= SHOWN:  # logged as an error, because other ranks only log errors
@@ -138,10 +138,6 @@ def _lines(report: Path) -> list[str]:
         return report.read_text(encoding="utf-8", errors="replace").splitlines()
     except OSError:
         return []
-
-
-def _line(fault: str) -> str:
-    return " ".join(fault.split())
 
 
 def _count(faults: int) -> str:

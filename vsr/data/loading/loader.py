@@ -1,7 +1,6 @@
 """Make batches from a data set and its section of the option file."""
 
 import importlib
-import logging
 import os
 import shutil
 from typing import Any
@@ -16,22 +15,13 @@ from vsr.data.sample import collated
 from vsr.interfaces import DataSet, with_defaults
 from vsr.processes import dist
 
-log = logging.getLogger(__name__)
-
 
 def build_train_loader(
     dataset: Dataset[Any], options: DatasetOptions, sampler: TrainSampler, *, pin_memory: bool
 ) -> WatchedLoader:
-    """Return a loader of the batches defined by ``sampler``. Its workers run as long as it exists.
+    """Return a loader of the batches, lists of (index, draw), that ``sampler`` yields.
 
-    Args:
-        dataset: A training set, indexed by (index, draw).
-        options: Its section of ``datasets``.
-        sampler: Yields the (index, draw) of each sample of a batch.
-        pin_memory: Copy batches to pinned memory for a GPU.
-
-    Raises:
-        ValueError: The prefetched batches would not fit into shared memory.
+    Its workers run as long as it exists. ``check_shared_memory`` raises ValueError if they would need too much.
     """
     return _loader(
         dataset, dataset, options, key="train", workers=options.num_worker_per_gpu, batch_size=sampler.batch_size,
@@ -51,19 +41,8 @@ def build_val_loader(
 ) -> WatchedLoader:  # fmt: skip
     """Return a loader of one process's contiguous range of a data set, with one item per batch, in order.
 
-    The ranges of all processes cover the data set exactly once. The workers exit after the iteration.
-
-    Args:
-        dataset: A test set, indexed by a number.
-        options: Its section of ``datasets``.
-        key: Of the section, such as 'val_2', for error messages.
-        rank: Rank of this process.
-        world_size: Number of processes.
-        pin_memory: Copy batches to pinned memory for a GPU.
-        lead: Number of items before the range to load first; they must exist.
-
-    Raises:
-        ValueError: The prefetched batches would not fit into shared memory.
+    The ranges of all processes cover the data set exactly once. ``lead`` items before the range are loaded first; they
+    must exist. ``key`` names the section in errors, such as 'val_2'. The workers exit after the iteration.
     """
     share = share_of(len(dataset), rank, world_size)  # type: ignore[arg-type]
     share = range(share.start - lead, share.stop)
@@ -79,16 +58,10 @@ def build_val_loader(
 def check_shared_memory(
     bytes_per_batch: int, workers: int, prefetch: int, path: str = "/dev/shm", *, processes: int = 1
 ) -> None:
-    """Raise ValueError if the batches that the workers prefetch cannot fit into shared memory.
+    """Raise ValueError if the batches that the workers prefetch cannot fit into shared memory, which is at ``path``.
 
-    If it runs out, the system kills the process (SIGBUS) without an error message.
-
-    Args:
-        bytes_per_batch: Size of a batch.
-        workers: Worker processes of each training process.
-        prefetch: Number of prefetched batches per worker.
-        path: Location of shared memory; nothing is checked if it does not exist.
-        processes: Number of training processes on this machine, which share the memory.
+    If it runs out, the system kills the process (SIGBUS) without an error message. Each of the ``processes`` on this
+    machine has ``workers``, and each of those holds ``prefetch`` batches.
     """
     if workers < 1 or not os.path.isdir(path):
         return

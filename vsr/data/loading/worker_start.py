@@ -28,9 +28,6 @@ def start_method(asked: str | None) -> str:
     fork shares all memory and takes milliseconds, but also copies locks that threads of NCCL may hold. So with NCCL,
     workers are forked from a server process without such threads (forkserver). Windows cannot fork, and on macOS
     libraries may crash after a fork: there workers are spawned.
-
-    Raises:
-        ValueError: The method is not available on this system.
     """
     known = multiprocessing.get_all_start_methods()
     if asked is not None and asked not in known:

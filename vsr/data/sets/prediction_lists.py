@@ -87,14 +87,7 @@ def _hash_fraction(name: str) -> float:
 def read_list(file: Path, known: Collection[str], naming: Naming, *, root: str | Path) -> list[str]:
     """Read the names of clips from the first column of a csv file, with or without a header and video suffixes.
 
-    Args:
-        file: The list, in UTF-8.
-        known: The existing clips, in the spelling of ``naming``.
-        naming: Function that normalises a name.
-        root: Location of the clips, for messages.
-
-    Raises:
-        ValueError: It is not a text file, is empty, or has a duplicate or unknown clip; with the line number.
+    Each must be there once, and be among the ``known`` clips in ``root`` after ``naming`` has normalised it.
     """
     names = _names_in(file, known, naming, root=root)
     if not names:
@@ -103,20 +96,9 @@ def read_list(file: Path, known: Collection[str], naming: Naming, *, root: str |
 
 
 def settle_lists(folder: Path, known: Collection[str], naming: Naming, split: Split, *, dry_run: bool) -> list[str]:
-    """Check the lists in a folder, or write them if there are none.
+    """Check the lists in a folder, or write those of ``split`` if there are none; return a line about each.
 
-    Args:
-        folder: Folder of the lists.
-        known: The existing clips.
-        naming: As in ``read_list``.
-        split: Function that creates the lists.
-        dry_run: Write nothing.
-
-    Returns:
-        A line about each list.
-
-    Raises:
-        ValueError: As in ``read_list``; or a clip is in two lists, or only some of the lists exist.
+    The checks are those of ``read_list``, that all lists exist, and that no clip is in two of them.
     """
     check_listable(known, folder)
     made = split(sorted(known, key=natural_key))

@@ -15,11 +15,7 @@ PARTITIONS = {"REDS4": (0, 11, 15, 20), "official": tuple(range(240, 270))}  # n
 
 
 def partition(name: str | None, *, take: bool) -> dict[str, Any]:
-    """Return arguments with which a ClipSet selects or excludes the clips of a partition; empty for None.
-
-    Raises:
-        ValueError: The partition is unknown.
-    """
+    """Return arguments with which a ClipSet selects or excludes the clips of a partition; empty for None."""
     if name is None:
         return {}
     if name not in PARTITIONS:

@@ -19,16 +19,9 @@ _COMPARED = 20  # existing frames to check
 
 
 def reduced(image: Frame, kind: str, scale: int, name: str) -> Frame:
-    """Return a downscaled image, rounded to 8 bits.
+    """Return a downscaled uint8 image (h, w, 3), whose sides must be multiples of ``scale``; ``name`` is for errors.
 
-    Args:
-        image: uint8 (h, w, 3).
-        kind: bicubic: antialiased, like MATLAB's imresize; bd: like ``BlurDown``; duf: like ``DUFDown``.
-        scale: The sides must be multiples of it.
-        name: File name for error messages.
-
-    Raises:
-        ValueError: The sides are not multiples of ``scale``.
+    Kinds: bicubic is antialiased, like MATLAB's imresize; bd is like ``BlurDown``, and duf like ``DUFDown``.
     """
     if image.shape[0] % scale or image.shape[1] % scale:
         raise ValueError(
@@ -55,17 +48,9 @@ def lmdb_of_lr(folder: Path, kind: str, scale: int) -> Path:
 
 
 def check_kind(sequences: Path, frames: Path, lmdb: Path, kind: str, scale: int, names: Iterable[str]) -> None:
-    """Raise an error if existing frames are of another kind, as one folder must not mix two.
+    """Raise ValueError if existing LR frames are of another ``kind``, as one folder must not mix two.
 
-    Args:
-        sequences: Root of GT.
-        frames, lmdb: Root of the LR frames, and their LMDB; either may be missing.
-        kind: The kind to be made.
-        scale: GT size / LR size.
-        names: Names of the septuplets.
-
-    Raises:
-        ValueError: The existing frames are of another kind.
+    The septuplets ``names`` have their GT in ``sequences``, and their LR in ``frames`` or ``lmdb``, if these exist.
     """
     if kind not in _BLURS:
         return
@@ -83,13 +68,7 @@ def check_kind(sequences: Path, frames: Path, lmdb: Path, kind: str, scale: int,
 
 
 def distances(pairs: Iterable[tuple[Frame, Frame]], scale: int, kinds: Sequence[str] = tuple(LR)) -> dict[str, float]:
-    """Return the mean difference between LR frames and those of each kind, in levels; 0 without frames.
-
-    Args:
-        pairs: GT and LR frames, (h, w, 3).
-        scale: GT size / LR size.
-        kinds: Keys of ``LR``.
-    """
+    """Return the mean difference between the LR of (GT, LR) pairs and that of each kind, in levels; 0 without pairs."""
     found: dict[str, list[float]] = {kind: [] for kind in kinds}
     for gt, low in pairs:
         for kind, levels in found.items():
