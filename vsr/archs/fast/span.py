@@ -21,7 +21,7 @@ def _fused(written: Callable[..., Pair], conv: span.Conv3XC) -> Pair:
     in_float32 = all(weight.dtype == torch.float32 for weight in weights) and runs_eagerly_on_cpu(weights[0])
     if torch.is_grad_enabled() or not in_float32:
         return written(conv)
-    values = [weight.detach().numpy().ravel("K").tobytes() for weight in weights]  # versions would miss ``.data``
-    if conv not in _last or _last[conv][0] != values:
-        _last[conv] = values, written(conv)
+    values = [weight.detach().numpy().ravel("K").data for weight in weights]  # versions would miss ``.data``
+    if conv not in _last or not all(map(bytes.startswith, _last[conv][0], values)):  # compares without a copy
+        _last[conv] = [bytes(value) for value in values], written(conv)
     return _last[conv][1]
