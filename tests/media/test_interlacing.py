@@ -5,6 +5,7 @@ import logging
 from fractions import Fraction
 from pathlib import Path
 
+import av.filter
 import cv2
 import numpy as np
 import pytest
@@ -26,6 +27,15 @@ def pan(count: int) -> list[np.ndarray]:
     noise = np.random.default_rng(0).integers(20, 236, (12, 60, 1), np.uint8).repeat(3, 2)
     picture = cv2.resize(noise, None, fx=8, fy=8, interpolation=cv2.INTER_CUBIC)
     return [picture[:64, 3 * number : 3 * number + 96].copy() for number in range(count)]
+
+
+def pattern(name: str, count: int, size: str = "128x96") -> list[np.ndarray]:
+    """Return frames of one of ffmpeg's test patterns."""
+    graph = av.filter.Graph()
+    graph.threads = 1
+    steps = graph.add(name, f"size={size}"), graph.add("format", "yuv420p"), graph.add("buffersink")
+    graph.link_nodes(*steps).configure()
+    return [graph.pull().to_ndarray(format="rgb24", threads=1) for _ in range(count)]
 
 
 def woven(fields: list[np.ndarray], order: str = "bff") -> list[np.ndarray]:
@@ -127,7 +137,7 @@ def test_interlaced_video_keeps_half_or_all_of_its_moments(
     )
 
 
-@pytest.mark.parametrize("kind", ["pan", "noise", "stripes", "rising", "doubled"])
+@pytest.mark.parametrize("kind", ["pan", "noise", "stripes", "rising", "doubled", "testsrc2"])
 def test_progressive_video_is_never_touched(tmp_path: Path, kind: str) -> None:
     random = np.random.default_rng(0)
     tall = random.integers(0, 256, (64, 96, 3), np.uint8)
@@ -137,6 +147,7 @@ def test_progressive_video_is_never_touched(tmp_path: Path, kind: str) -> None:
         "stripes": [frame * (np.arange(64, dtype=np.uint8) % 2)[:, None, None] for frame in pan(20)],
         "rising": [np.roll(tall, number, 0) for number in range(20)],
         "doubled": [np.roll(tall[::2], number, 0).repeat(2, 0) for number in range(20)],
+        "testsrc2": pattern("testsrc2", 20),
     }[kind]
     path = write_video(tmp_path / "a.mp4", frames)
     source = VideoSource(path)

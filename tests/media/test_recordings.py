@@ -37,6 +37,7 @@ def assert_in_step(path: Path, count: int, tolerance: float = 0.035) -> list[flo
     return flashes
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("target", ["b.mp4", "b.mkv"])
 @pytest.mark.parametrize(
     ("name", "parts"),
@@ -70,12 +71,20 @@ def test_a_gap_in_the_sound_does_not_shift_it(tmp_path: Path, name: str, target:
     assert beeps == pytest.approx(flashes[-1:], abs=0.015)
 
 
+@pytest.mark.slow
+def test_sound_that_outlasts_the_pictures_of_its_recording_is_kept(tmp_path: Path) -> None:
+    path = joined(tmp_path / "a.ts", {"frames": 75, "shown": lambda number: number < 50}, {})
+    assert np.diff(assert_in_step(rewritten(path, tmp_path / "b.mkv").target, 2)) == pytest.approx([3], abs=0.05)
+
+
+@pytest.mark.slow
 def test_sound_that_continues_without_pictures_is_kept(tmp_path: Path) -> None:
     path = joined(tmp_path / "a.ts", {"frames": 350, "shown": lambda number: not 40 < number < 340}, {})
     flashes = assert_in_step(rewritten(path, tmp_path / "b.mkv").target, 2)
     assert flashes[1] - flashes[0] == pytest.approx(14, abs=0.002)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["a.vob", "a.ts"])
 def test_a_track_that_begins_late_is_found(tmp_path: Path, name: str) -> None:
     path = joined(tmp_path / name, DVD | {"frames": 300, "heard": lambda number: False}, DVD | {"first": 300})
@@ -91,6 +100,7 @@ def test_a_track_without_sound_is_named(tmp_path: Path) -> None:
     assert note.endswith("is dropped: it contains no sound")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("target", ["b.mp4", "b.mkv"])
 @pytest.mark.parametrize("seed", range(3))
 def test_bad_reception_stops_nothing(tmp_path: Path, seed: int, target: str) -> None:
@@ -104,6 +114,7 @@ def test_bad_reception_stops_nothing(tmp_path: Path, seed: int, target: str) -> 
     assert beeps[-1] == pytest.approx(flashes[-1], abs=0.1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("layout", "channels"), [("5.1(side)", 6), ("2.1", 3), ("4.0", 4), ("hexadecagonal", 8)])
 @pytest.mark.parametrize("target", ["b.mp4", "b.webm"])
 def test_sound_is_converted_to_what_the_encoder_takes(tmp_path: Path, layout: str, channels: int, target: str) -> None:
@@ -172,7 +183,7 @@ def test_data_sets_get_the_same_frames_from_any_start(tmp_path: Path) -> None:
 
 @given(st.lists(st.one_of(st.none(), st.integers(-(10**6), 10**6)), min_size=1, max_size=40), st.booleans())
 def test_any_stored_times_become_ascending(times: list[int | None], recording: bool) -> None:
-    packets, heard = range(len(times)), [0.0] * len(times)
+    packets, heard = range(len(times)), [(0.0, 0.0)] * len(times)
     steady, _ = steady_times(times, packets, heard, Fraction(40), Fraction(1, 1000), recording=recording)
     assert len(steady) == len(times)
     assert all(0 < step <= (10000 if recording else np.inf) for step in np.diff(steady))
@@ -180,7 +191,7 @@ def test_any_stored_times_become_ascending(times: list[int | None], recording: b
 
 def test_one_wrong_time_is_no_jump() -> None:
     times = [0, 40, 80, 5000, 160, None, 240, -9, 320]
-    steady, clock = steady_times(times, range(9), [0.0] * 9, Fraction(40), Fraction(1, 1000), recording=True)
+    steady, clock = steady_times(times, range(9), [(0.0, 0.0)] * 9, Fraction(40), Fraction(1, 1000), recording=True)
     assert (steady, clock.jumps) == (tuple(range(0, 360, 40)), ())
 
 
@@ -234,6 +245,7 @@ def test_odd_chapters_are_put_in_order(tmp_path: Path, target: str, caplog: pyte
     assert "'late' is dropped" in caplog.text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("target", ["b.mp4", "b.mkv", "b.webm"])
 def test_a_cut_has_its_sound_subtitles_and_chapters(tmp_path: Path, target: str) -> None:
     path = joined(tmp_path / "a.ts", {}, {"first": 3}, {})

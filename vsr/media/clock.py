@@ -2,15 +2,17 @@
 
 import bisect
 import itertools
+import math
 from collections.abc import Sequence
 from dataclasses import dataclass
 from fractions import Fraction
+
+from vsr.media.timeline import rising_times
 
 LONGEST_GAP = 10  # seconds; in a recording a longer one without sound is a jump of the times, as for ffmpeg
 _LOOK_AHEAD = 32  # packets within which times return to their course after damage
 _APART = 3.0  # seconds by which neighbouring packets of two tracks may differ
 _CONTINUES = 0.5  # seconds
-_BURST = 1.5  # seconds of sound that a file may store between two frames without a gap
 
 
 @dataclass(frozen=True)
@@ -79,12 +81,12 @@ def mended_times(times: Sequence[float | None], lengths: Sequence[float], tolera
 
 
 def steady_times(
-    times: Sequence[int | None], packets: Sequence[int], heard: Sequence[float], step: Fraction, unit: Fraction, *,
-    recording: bool,
+    times: Sequence[int | None], packets: Sequence[int], heard: Sequence[tuple[float, float]], step: Fraction,
+    unit: Fraction, *, recording: bool,
 ) -> tuple[tuple[int, ...], Clock]:  # fmt: skip
     """Return strictly ascending times of frames, and the clock that keeps the other tracks in step with them.
 
-    After a jump, the frames continue at once, or when the sound that lies between them has ended.
+    After a jump, the frames continue at once, or when the sound before it has ended.
 
     Args:
         times, packets, heard: See ``FrameIndex``.
@@ -97,19 +99,21 @@ def steady_times(
     frame, second = float(step), float(1 / unit)
     longest = max(LONGEST_GAP * second, LONGEST_GAP * frame) if recording else float("inf")
     stored = mended_times(times, [frame] * len(times), longest if ascending else 2 * frame)
-    result, jumps, shifts = [round(stored[0])], list[int](), [0]
-    for number in range(1, len(stored)):
-        last, time = result[-1], round(stored[number]) + shifts[-1]
+    moved, last, jumps, shifts = list[int](), round(stored[0]), list[int](), [0]
+    for number, packet in enumerate(packets):
+        time = round(stored[number]) + shifts[-1]
         if not -1.5 * frame < time - last <= longest:
             # a frame's packet is only complete when the next one begins
-            sound = heard[packets[number]] - heard[max(0, packets[number - 1] - 2)]
-            pause = sound * second if sound > _BURST else frame
-            if not 0 < time - last < pause + _APART * second:
-                jumps.append(last + max(1, round(pause)))
+            lengths, ends = zip((0, -math.inf), *heard[max(0, packets[number - 1] - 2) : packet + 1], strict=True)
+            if time < last or (sum(lengths) + _APART) * second < time - last:
+                tail = max(ends) * second + shifts[-1] - last if time < last else 0
+                jumps.append(last + max(1, round(tail if tail > _CONTINUES * second else frame)))
                 shifts.append(shifts[-1] + jumps[-1] - time)
                 time = jumps[-1]
-        result.append(time if time > last else last + max(1, round(frame / 2)))
+        moved.append(time)
+        last = max(last, time)
+    result = rising_times(moved, step / 2)
     if not jumps:
-        return tuple(result), Clock()
+        return result, Clock()
     begins, moves, shown = (tuple(value / second for value in values) for values in (jumps, shifts, result))
-    return tuple(result), Clock(begins, moves, tuple(sorted(packets)), shown)
+    return result, Clock(begins, moves, tuple(sorted(packets)), shown)

@@ -4,6 +4,7 @@ import bisect
 import contextlib
 import itertools
 import logging
+import math
 from collections import deque
 from collections.abc import Callable, Generator, Iterator
 from dataclasses import dataclass, field
@@ -42,7 +43,7 @@ class FrameIndex:
         packets: The number of each frame's packet, in display order.
         times: The stored time of each frame, in units of the stream's time base; None: unknown.
         length: The stored duration of the last packet, in the same units; 0: unknown.
-        heard: For each packet, the seconds of the first sound track that precede it in the file.
+        heard: For each packet, the length and the latest end of the sound since the packet before, in seconds.
 
     Raises:
         ValueError: The file is not a video, or no frame can be decoded.
@@ -50,7 +51,7 @@ class FrameIndex:
 
     def __init__(self, path: Path) -> None:
         self.path, self.damaged, self.length = path, False, 0
-        self.packets, self.times, self.heard = list[int](), list[int | None](), list[float]()
+        self.packets, self.times, self.heard = list[int](), list[int | None](), list[tuple[float, float]]()
         self._places, self._keys = list[_Place](), [0]
         with open_stream(path) as (container, stream):
             recording = is_recording(container)
@@ -72,14 +73,15 @@ class FrameIndex:
         self._ways = ("time", "byte", "") if by_time else ("byte", "")  # of seeking; the last reads from the start
 
     def _noted(self, container: InputContainer, stream: VideoStream) -> Iterator["Packet[VideoStream]"]:
-        heard = 0.0
+        length, end = 0.0, -math.inf
         for packet in packets_of(container, [stream, *container.streams.audio[:1]]):
             if packet.stream.index != stream.index:
-                heard += float((packet.duration or 0) * fraction(packet.time_base))
+                unit, ticks = float(fraction(packet.time_base)), packet.duration or 0
+                length, end = length + ticks * unit, max(end, ((packet.pts or 0) + ticks) * unit)
                 continue
             self._places.append(_Place(packet.pos, packet.size, packet.dts if packet.pts is None else packet.pts))
-            self.heard.append(heard)
-            self.length = packet.duration or 0
+            self.heard.append((length, end))
+            self.length, length, end = packet.duration or 0, 0.0, -math.inf
             yield packet
 
     def key_before(self, number: int) -> int:

@@ -8,11 +8,9 @@ from dataclasses import dataclass
 from fractions import Fraction
 from typing import NamedTuple
 
-import av.error
 import cv2
 import numpy as np
 from av import VideoFrame
-from av.filter import Graph
 from numpy.typing import NDArray
 
 from vsr.media.colour import ONE_THREAD
@@ -25,8 +23,12 @@ NTSC_FIELD = Fraction(1001, 60000)  # seconds
 _SAMPLES, _SAMPLE_FRAMES = 12, 22
 _FAR = 50  # a sample starts at the key frame before it if that is further away than this
 _HEIGHTS = range(48, 1089)  # in which unmarked video is examined; smaller frames give too few lines for a verdict
-_LEANING, _LEANING_BOTH_WAYS = 0.3, 0.45  # see _leanings; uneven motion in video leans both ways, too
-_ORDERS = {"tff": "top field first", "bff": "bottom field first"}
+_ORDERS = {"tff": ", top field first", "bff": ", bottom field first"}
+_WHOLE, _VIDEO, _PARTLY = "no combing", "interlacing", "combing in some scenes"
+_PULLDOWN, _SHIFTED = "film with 3:2 pulldown", "film with shifted fields"
+_NOISE, _MOTION = 4, 0.002  # levels of 255: in a pixel, and above that on average
+_BLOCK = (4, 4)
+_FITS, _CLEAR = 0.5, 0.25  # a gain that shows a fit of two fields; a lean that shows their order
 
 
 @dataclass(frozen=True)
@@ -50,12 +52,9 @@ class Treatment:
 class _Sample(NamedTuple):
     """The findings in some consecutive frames."""
 
-    frames: int
+    kind: str  # in the words of the log; '': nothing moves
     marked: bool  # as interlaced
-    order: str = ""  # tff or bff if they are combed
-    combed: int = 0  # number of frames
-    film: bool = False  # the fields of neighbouring frames match
-    repeats: bool = False  # fields are repeated
+    lean: float = 0  # above 0: the top field is first
 
 
 def sample_starts(frames: int, key_before: Callable[[int], int]) -> list[int]:
@@ -90,23 +89,23 @@ def choose_treatment(
         with contextlib.closing(take(start, start + _SAMPLE_FRAMES)) as frames:
             samples.append(_examine(frames))
     marked = marked or any(sample.marked for sample in samples)
-    combed = [sample for sample in samples if sample.order]
-    orders = Counter(sample.order for sample in combed)
-    stated = next((name for name in _ORDERS if name in (marks or "")), "auto")
-    order = orders.most_common(1)[0][0] if orders else stated
     found = _verdict(samples, marked=marked)
-    if mode == "auto" and found == "progressive":
-        if not marked:
-            return Treatment(marks)
-        return Treatment("", note="marked as interlaced, but the frames show no combing; they are restored as they are")
-    text = f"found {found}" + (f", {_ORDERS[order]}" if found != "progressive" and order in _ORDERS else "")
-    text = text.replace("progressive", "no combing") + ("" if marked or not combed else ", not marked as such")
-    if mode == "film" or (mode == "auto" and "film" in found):
-        pulldown = "pulldown" in found or (mode == "film" and "shifted" not in found)
+    if mode == "auto" and found == _WHOLE:
+        note = "marked as interlaced, but the frames show no combing; they are restored as they are"
+        return Treatment("", note=note) if marked else Treatment(marks)
+    combed = [sample for sample in samples if sample.kind not in ("", _WHOLE) and abs(sample.lean) > _CLEAR]
+    order = next((name for name in _ORDERS if name in (marks or "")), "auto")
+    if combed:
+        order = "tff" if sum(sample.lean for sample in combed) > 0 else "bff"
+    text = f"found {found}"
+    if found != _WHOLE:
+        text += _ORDERS.get(order, "") + ("" if marked else ", not marked as such")
+    if mode == "film" or (mode == "auto" and found != _VIDEO):
+        pulldown = found == _PULLDOWN or (mode == "film" and found != _SHIFTED)
         done = "the fields are matched to whole frames" + (", and repeated frames are dropped" if pulldown else "")
         return Treatment(_bwdif("frame", order, "interlaced"), order, pulldown=pulldown, note=f"{text}; {done}")
     trusted = marked and all(sample.marked for sample in combed) and "deint=interlaced" in (marks or "")
-    if trusted and len(orders) > 1:  # the order changes within the video
+    if trusted and len({sample.lean > 0 for sample in combed}) > 1:  # the order changes within the video
         order = "auto"
     if mode == "fields":
         return Treatment(_bwdif("field", order, "all"), doubled=True, note=f"{text}; each field becomes a frame")
@@ -120,75 +119,63 @@ def _bwdif(unit: str, order: str, which: str) -> str:
 
 
 def _verdict(samples: Sequence[_Sample], *, marked: bool) -> str:
-    """Return the kind of a video, in the words of the log."""
-    combed = [sample for sample in samples if sample.order]
-    if marked and sum(sample.frames for sample in samples) < CYCLE:  # too short to contradict its marks
-        return "interlacing"
-    # Fine horizontal lines can look like combing, so without marks it must be frequent and in one order.
-    most = max(sum(sample.order == order for sample in combed) for order in _ORDERS)
-    convincing = 3 * most >= len(samples) and 4 * most >= 3 * len(combed) and sum(s.combed for s in combed) >= 6
-    if not combed or not (marked or convincing):
-        return "progressive"
-    film = [sample for sample in combed if sample.film]
-    if 3 * len(film) < 2 * len(combed):
-        return "interlacing"
-    return "film with 3:2 pulldown" if 2 * sum(s.repeats for s in film) >= len(film) else "film with shifted fields"
+    """Return the kind of a video. Without evidence, its marks decide."""
+    # noise looks like combing, but has no order of fields
+    kinds = Counter(s.kind if marked or abs(s.lean) > _CLEAR else _WHOLE for s in samples if s.kind)
+    if not kinds:
+        return _VIDEO if marked else _WHOLE
+    if kinds[_WHOLE] >= kinds.total() * (0.9 if marked else 0.5):
+        return _WHOLE
+    if 4 * kinds[_VIDEO] > kinds.total():
+        return _VIDEO
+    return max((_PARTLY, _PULLDOWN, _SHIFTED), key=kinds.__getitem__)
 
 
 def _examine(frames: Iterable[VideoFrame]) -> _Sample:
-    alike = itertools.groupby(frames, lambda frame: (frame.width, frame.height, frame.format.name))
-    window = next((list(group) for _, group in alike), [])
-    marked = any(frame.interlaced_frame for frame in window)
-    kinds = _detect(window)
-    order, other = sorted(_ORDERS, key=kinds.__getitem__, reverse=True)
-    if kinds[order] < max(2, 0.35 * kinds.total(), 4 * kinds[other]):
-        return _Sample(len(window), marked)
-    lumas = [frame.to_ndarray(format="gray", threads=ONE_THREAD)[:, ::2].astype(np.float32) for frame in window]
-    # idet takes moving pictures with doubled lines for interlaced, too
-    if not marked and not any(2 * _zigzag(luma) > _zigzag(luma[::2]) for luma in lumas):
-        return _Sample(len(window), marked)
-    leanings = _leanings(lumas, order)
-    repeats = bool(np.mean(leanings < -_LEANING) > 1 / CYCLE)
-    film = bool(np.median(np.abs(leanings)) > (_LEANING_BOTH_WAYS if repeats else _LEANING))
-    return _Sample(len(window), marked, order, kinds[order], film, repeats)
+    """Judge frames by whether each top field fits its own bottom field best, or that of a neighbour, or none.
 
-
-def _detect(window: Sequence[VideoFrame]) -> Counter[str]:
-    """Return how often ffmpeg's ``idet`` finds each kind of frame."""
-    if len(window) < 3:
-        return Counter()
-    first, graph, found = window[0], Graph(), []
-    graph.threads = 1
-    source = f"video_size={first.width}x{first.height}:pix_fmt={first.format.name}:time_base=1/25:pixel_aspect=1/1"
-    graph.link_nodes(graph.add("buffer", source), graph.add("idet"), graph.add("buffersink")).configure()
-    for frame in (*window, None):
-        graph.push(frame)
-        with contextlib.suppress(av.error.BlockingIOError, av.error.EOFError):
-            while True:
-                found.append(graph.pull().metadata)
-    inner = found[1:-1]  # the others lack a neighbour
-    return Counter(facts.get("lavfi.idet.single.current_frame", "") for facts in inner)
-
-
-def _zigzag(luma: NDArray[np.float32]) -> float:
-    """Return by how much lines are brighter or darker than both of their neighbours, on average."""
-    return float(np.sqrt(np.maximum(0, (luma[1:-1] - luma[:-2]) * (luma[1:-1] - luma[2:]))).mean())
-
-
-def _leanings(lumas: Sequence[NDArray[np.float32]], order: str) -> NDArray[np.float64]:
-    """Return for each frame how much better its first field fits the field before it than the one after it.
-
-    The unit is the misfit of the third field after it. Video has values near 0, because its fields are equally far
-    apart. Film has large ones: all positive if its fields are shifted, of both signs with pulldown.
+    ffmpeg's ``idet`` cannot do this: it takes film for interlaced video, and so some progressive graphics.
     """
-    first, found = int(order == "bff"), []
+    window = list(frames)
+    if len(window) < 3:
+        return _Sample("", False)
+    marked, size = any(frame.interlaced_frame for frame in window), (-(-window[0].width // 2), window[0].height)
+    lumas = [
+        np.float32(cv2.resize(f.to_ndarray(format="gray", threads=ONE_THREAD), size, interpolation=cv2.INTER_AREA))
+        for f in window
+    ]
+    gains, leans = dict[int, float](), []
     for number in range(1, len(lumas) - 1):
-        lines = lumas[number][first::2]
-        between = (lines[:-1] + lines[1:]) / 2
-        others = (luma[first + 1 :: 2][: len(between)] for luma in lumas[number - 1 : number + 2])
-        before, own, after = (float(np.abs(other - between).mean()) for other in others)
-        found.append((own - before) / max(max(before, own, after) - min(before, own), 1e-6))
-    return np.array(found)
+        before, own, after = (_combing(lumas[number], other) for other in lumas[number - 1 : number + 2])
+        earlier, later = _gain(own, before), _gain(own, after)
+        if known := [gain for gain in (earlier, later) if gain is not None]:
+            gains[number] = max(known)
+            leans.append((earlier or 0) - (later or 0))
+    if len(gains) < (2 if marked else CYCLE):
+        return _Sample("", marked)
+    whole = sum(gain < -_FITS for gain in gains.values()) / len(gains)
+    phases = Counter(number % CYCLE for number, gain in gains.items() if gain > _FITS)
+    matched = phases.total() / len(gains)
+    cadence = max(phases[phase] + phases[(phase + 1) % CYCLE] for phase in range(CYCLE)) >= 0.85 * phases.total()
+    if matched >= 0.2 and whole >= 0.2 and cadence and whole + matched >= 0.7:
+        kind = _PULLDOWN
+    else:
+        kind = _SHIFTED if matched >= 0.7 else _WHOLE if whole >= 0.7 else _VIDEO
+    steady = abs(sum(leans)) > 0.8 * sum(map(abs, leans))
+    return _Sample(kind, marked, sum(leans) / len(leans) if steady else 0)
+
+
+def _combing(top: NDArray[np.float32], bottom: NDArray[np.float32]) -> NDArray[np.float32]:
+    """Return by how much each pixel of a bottom field lies outside its two neighbours in a top field."""
+    above, below, middle = top[:-2:2], top[2::2], bottom[1:-1:2]
+    return np.abs(middle - np.clip(middle, np.minimum(above, below), np.maximum(above, below)))
+
+
+def _gain(own: NDArray[np.float32], other: NDArray[np.float32]) -> float | None:
+    """Return how much less combing another field gives than a frame's own, from -1 to 1; None: nothing moves."""
+    change = cv2.blur(own - other, _BLOCK)  # combing covers an area, while noise cancels out
+    better, worse = (float(np.maximum(0, sign * change - _NOISE).mean()) for sign in (1, -1))
+    return (better - worse) / (better + worse) if better + worse > _MOTION else None
 
 
 def film_times(times: Sequence[int], end: int, unit: Fraction) -> tuple[list[int], int, list[int]]:

@@ -100,6 +100,18 @@ def in_decoding_order(container: InputContainer, stream: VideoStream) -> bool:
     return container.format.name == "avi" and bool(stream.codec_context.has_b_frames)
 
 
+def rising_times(times: Sequence[int | None], step: Fraction) -> tuple[int, ...]:
+    """Return strictly ascending times: a missing or too early one becomes the previous time plus ``step``."""
+    result: list[int] = []
+    for time in times:
+        last = result[-1] if result else None
+        if last is None:
+            result.append(time or 0)
+        else:
+            result.append(time if time is not None and time > last else last + max(1, round(step)))
+    return tuple(result)
+
+
 def regular_times(times: Sequence[int], unit: Fraction, rate: Fraction) -> tuple[tuple[int, ...], Fraction] | None:
     """Return exact times and their unit if the frames have this constant rate, else None.
 

@@ -111,7 +111,7 @@ def assemble(
         stream = _picture_stream(out, head.streams.video[0], plan)
         if shaped:
             stream.metadata["title"] = stream.metadata.get("title", "") + ROOM
-        with opened_tracks(source, plan.transfers, out, notes, tried) as others:
+        with opened_tracks(source, plan.transfers, out, source.start, notes=notes, tried=tried) as others:
             out.metadata.update(metadata)
             out.set_chapters(_chapters(source, notes))
             for packet in heapq.merge(others, _pictures(plan, segments, stream), key=time_of):

@@ -59,7 +59,7 @@ class _Decoder:
         except av.error.FFmpegError:
             return None
         self.name = name
-        return frames
+        return None if name == "aac" and len(frames) > 1 else frames  # a damaged length has swallowed other packets
 
 
 def _decoder_for(head: bytes) -> str | None:

@@ -5,6 +5,7 @@ import heapq
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
+from pathlib import Path
 from typing import TypeAlias, cast
 
 from av import Packet
@@ -115,24 +116,27 @@ def converted(transfer: Transfer, container: str) -> Transfer:
 
 @contextlib.contextmanager
 def opened_tracks(
-    source: VideoSource, transfers: Sequence[Transfer], out: OutputContainer, notes: list[str], tried: int | None = None
-) -> Iterator[Iterator[AnyPacket]]:
+    source: VideoSource | Path, transfers: Sequence[Transfer], out: OutputContainer, start: Fraction, *,
+    notes: list[str] | None = None, tried: int | None = None,
+) -> Iterator[Iterator[AnyPacket]]:  # fmt: skip
     """Add tracks to a file without a header yet, and return their packets by time.
 
     Args:
+        start: Time of the source, in seconds, that becomes time 0.
         notes: Gets a line for each thing that is repaired, converted or dropped beyond the plan.
         tried: Only read about this many packets of sound, as a test; None: all.
     """
     if not transfers:  # the source may be a folder of frames, which cannot be opened
         yield iter(())
         return
+    video = (VideoSource(source) if isinstance(source, Path) else source).but(start=start)
     with contextlib.ExitStack() as stack:
 
         def opened(*tracks: Track) -> InputContainer:
-            return stack.enter_context(open_media(source.path, late_tracks=any(track.late for track in tracks)))
+            return stack.enter_context(open_media(video.path, late_tracks=any(track.late for track in tracks)))
 
         container, packets = opened(*(transfer.track for transfer in transfers)), list[Iterable[AnyPacket]]()
-        heard = _heard(source, container, [transfer.track for transfer in transfers], tried)
+        heard = _heard(video, container, [transfer.track for transfer in transfers], tried)
         for transfer in transfers:
             track, way = transfer.track, heard.get(transfer.track.index)
             new: Stream | None
@@ -145,7 +149,8 @@ def opened_tracks(
                 packets.append(way.packets())
             else:
                 new = _add_attached(opened(track), track, out, packets)
-            notes += way.notes if way else []
+            if way and notes is not None:
+                notes += way.notes
             if new is not None:
                 _label(new, track, out.format.name)
         yield heapq.merge(*packets, key=time_of)
