@@ -28,6 +28,14 @@ LUMA = (0.299, 0.587, 0.114)  # of red, green and blue
 Item = TypeVar("Item")
 
 
+@dataclasses.dataclass
+class SomeFrames:
+    """``Frames`` from their number and a function."""
+
+    frames: int
+    read: Callable[[int, int], Iterator[Picture]]
+
+
 class Chain:
     """Networks of which each restores the result of the one before, clamped but not rounded.
 
@@ -58,7 +66,7 @@ class Chain:
 
     def pictures(
         self,
-        source: Frames,
+        source: Frames | SomeFrames,
         segment: range,
         size: tuple[int, int],
         *,
@@ -145,7 +153,7 @@ class _Tensors:
     a quarter of the bytes, and does not wait for the CPU to do that.
     """
 
-    def __init__(self, source: Frames, device: torch.device | str | None) -> None:
+    def __init__(self, source: Frames | SomeFrames, device: torch.device | str | None) -> None:
         self._source, self._device, self.grey = source, device, set[int]()
 
     def __len__(self) -> int:

@@ -74,7 +74,7 @@ def restore_clip_file(
     if not is_video:
         done = _to_pictures(network, clip, target, made_by, size, how, options, wait=wait)
     elif isinstance(clip, VideoSource) and not done:
-        encoding = {**encoding_of(options), "size": size[::-1], "pixel_aspect": Size.of(options).pixel_aspect}
+        encoding = encoding_of(options, size)
         done = VideoJob(
             network, clip, target, made_by=made_by, encoding=encoding, results=results, wait=wait, **how
         ).run()

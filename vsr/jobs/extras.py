@@ -13,10 +13,10 @@ from vsr.engine.reports.side_by_side import compare_frames
 from vsr.jobs.names import lengthened
 from vsr.jobs.origins import file_ids
 from vsr.jobs.output_folder import ResultFolder
+from vsr.media.encoding.pipes import write_stream
 from vsr.media.encoding.writer import join, plan_output, write_segment
 from vsr.media.pictures import Picture
 from vsr.media.source import VideoSource
-from vsr.utils.files import temporary_beside
 
 log = logging.getLogger(__name__)
 
@@ -50,26 +50,16 @@ class Extras:
 
     def write_video(self, source: VideoSource, frames: Iterator[Picture], pixel_aspect: Fraction | None) -> Path:
         """Write a frame for each frame of the source, with its sound; see ``plan_output``."""
-        _write_video(source, frames, self.video, self._results, pixel_aspect)
+        first = next(frames)
+        plan = plan_output(source, self.video, size=(first.shape[1], first.shape[0]), pixel_aspect=pixel_aspect)
+        with tempfile.TemporaryDirectory(prefix=".vsr.", dir=self.video.parent) as folder:
+            segment = Path(folder, "segment.mp4")
+            write_segment(plan, itertools.chain([first], frames), 0, segment)
+            join(plan, [segment], record=lambda _: self._results.record(self.video.name, ()))
         return self.video
 
 
 def compare_videos(source: VideoSource, restored: Frames, target: Path) -> None:
     """Write a video with the enlarged source on the left and the restored frames on the right."""
-    frames = compare_frames(source.read(), restored.read(0, source.frames))
-    _write_video(source, frames, target, ResultFolder(target.parent, "", overwrite=True))
-
-
-def _write_video(
-    source: VideoSource,
-    frames: Iterator[Picture],
-    target: Path,
-    results: ResultFolder,
-    pixel_aspect: Fraction | None = None,
-) -> None:
-    first = next(frames)
-    plan = plan_output(source, target, size=(first.shape[1], first.shape[0]), pixel_aspect=pixel_aspect)
-    with tempfile.TemporaryDirectory(prefix=".vsr.", dir=target.parent) as folder:
-        segment = Path(folder, f"segment{target.suffix}")
-        write_segment(plan, itertools.chain([first], frames), 0, segment)
-        join(plan, [segment], record=lambda _: results.record(target.name, (), temporary_beside(target)))
+    first = next(frames := compare_frames(source.read(), restored.read(0, source.frames)))
+    write_stream(source, itertools.chain([first], frames), target, size=(first.shape[1], first.shape[0]))

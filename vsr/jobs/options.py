@@ -22,10 +22,13 @@ from vsr.media.photo_files import FORMATS, QUALITY, format_of
 
 log = logging.getLogger(__name__)
 
-ENCODING = ("codec", "crf", "pix_fmt", "lossless")
 _NO_EFFECT = ("device", "tiling", "compile", "overwrite", "compare", "weights")  # on results, beyond rounding
 # These enter the hash only if they are set, so that results from before they existed are still recognised.
-_IF_SET = {"then": [], "height": None, "width": None, "start": None, "duration": None, "deinterlace": "auto"}
+_IF_SET: dict[str, object] = {
+    **dict.fromkeys(("height", "width", "start", "duration")),
+    "then": [],
+    "deinterlace": "auto",
+}
 
 
 class FileOptions(SizeOptions, total=False):
@@ -72,9 +75,10 @@ def is_excerpt(options: Mapping[str, Any]) -> bool:
     return bool(options.get("start") or options.get("duration"))
 
 
-def encoding_of(options: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the options that ``plan_output`` takes."""
-    return {name: options[name] for name in ENCODING if name in options}
+def encoding_of(options: FileOptions, size: tuple[int, int]) -> dict[str, Any]:
+    """Return the arguments of ``plan_output`` for frames of this height and width."""
+    given = {name: value for name, value in options.items() if name in ("codec", "crf", "pix_fmt", "lossless")}
+    return {**given, "size": size[::-1], "pixel_aspect": Size.of(options).pixel_aspect}
 
 
 def fingerprint(network: AnyNetwork, options: Mapping[str, Any]) -> str:

@@ -18,7 +18,7 @@ FileId = tuple[int, int] | str
 
 
 class StoredOrigin(TypedDict):
-    """What a record stores of a source."""
+    """A source in a record."""
 
     path: str  # from the folder of the record
     version: str  # while it is the same, the content need not be read
@@ -36,7 +36,7 @@ class Origin:
     def __init__(self, path: Path, folder: Path) -> None:
         self.path, self._way = path, way_to(path, folder)
         self._files = _files_of(path)
-        self._version = self._read_version()
+        self._version, self.ids = self._read_version(), file_ids(self._files)
 
     def stored(self) -> StoredOrigin:
         """Return what identifies the source; the first call reads all of it."""
@@ -52,11 +52,6 @@ class Origin:
     def changed(self) -> bool:
         """Return whether the content has changed since the first call of ``stored``."""
         return self._read_version() != self._version and self._read_sha256() != self._sha256
-
-    @functools.cached_property
-    def ids(self) -> frozenset[FileId]:
-        """The ``file_id`` of each of its files."""
-        return file_ids(self._files)
 
     @functools.cached_property
     def dates(self) -> str:

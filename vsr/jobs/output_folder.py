@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from vsr.jobs.origins import FileId, Origin, StoredOrigin, file_id
-from vsr.utils.files import atomic_write, file_version, sha256
+from vsr.utils.files import atomic_write, file_version, sha256, temporary_beside
 
 log = logging.getLogger(__name__)
 
@@ -138,8 +138,9 @@ class ResultFolder:
             file.flush()
             self._admit(name, sources, os.fstat(file.fileno()), hashlib.sha256(data).hexdigest())
 
-    def record(self, name: str, sources: Sequence[Path], written: Path) -> None:
-        """Record a complete temporary file, which the caller then renames; raise ValueError as ``check`` does."""
+    def record(self, name: str, sources: Sequence[Path]) -> None:
+        """Record a complete file that still has the name ``temporary_beside``; raise ValueError as ``check`` does."""
+        written = temporary_beside(self.folder / name)
         self._admit(name, sources, written.stat(), sha256(written))
 
     def _admit(self, name: str, sources: Sequence[Path], status: os.stat_result, digest: str) -> None:

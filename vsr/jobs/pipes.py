@@ -1,26 +1,24 @@
 """Restore a video that comes from a pipe or goes into one, in one pass and without segments on disk."""
 
 import contextlib
+import functools
 import itertools
 import logging
 import os
 import sys
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, BinaryIO, Literal
 
-from vsr.engine.reports.comparison import Frames
 from vsr.inference import AnyNetwork, Settings
 from vsr.jobs import clips
-from vsr.jobs.chain import AHEAD, Chain
+from vsr.jobs.chain import AHEAD, Chain, SomeFrames
 from vsr.jobs.clip_files import excerpt, open_clip, result_size
 from vsr.jobs.forecast import Forecast
 from vsr.jobs.names import is_pipe, lengthened, matching
 from vsr.jobs.options import FileOptions, encoding_of
 from vsr.jobs.output_folder import ResultFolder
-from vsr.jobs.sizes import Size
 from vsr.media.encoding.encoders import CONTAINERS
 from vsr.media.encoding.pipes import PipeSource, write_stream
 from vsr.media.pictures import Picture
@@ -54,11 +52,10 @@ def restore_pipe(
         results.create()
     with contextlib.ExitStack() as stack:
         clip: VideoSource
+        segments: Iterator[tuple[VideoSource | SomeFrames, range]]
         if is_pipe(source):
-            stream, called = stack.enter_context(_opened(source, "rb")), _name(source, "standard input")
-            clip = PipeSource(
-                stream, called, hdr=options.get("hdr", "bt709"), deinterlace=options.get("deinterlace", "auto")
-            )
+            stream, hdr = stack.enter_context(_opened(source, "rb")), options.get("hdr", "bt709")
+            clip = PipeSource(stream, hdr=hdr, deinterlace=options.get("deinterlace", "auto"))
             segments, total = _segments_of_pipe(clip, how, options), None
         else:
             video = excerpt(open_clip(source, options, as_video=True), options)
@@ -72,22 +69,22 @@ def restore_pipe(
         target = stack.enter_context(_opened(output, "wb")) if is_pipe(output) else unfinished
         size, chain = result_size(clip, networks, options, step=2), Chain(networks, **how)
         bits = 16 if clip.bits > 8 or "p1" in (options.get("pix_fmt") or "") else 8  # as in yuv420p10le
-        written = {**encoding_of(options), "size": size[::-1], "pixel_aspect": Size.of(options).pixel_aspect}
-        name = _name(output, "standard output")
+        take = functools.partial(write_stream, clip, target=target, **encoding_of(options, size))
+        name = "standard output" if str(output) == "-" else str(output)
         forecast, progress = Forecast(name, chain, total, total), Progress(name, total, unit="frames")
-        with handing_over(lambda frames: write_stream(clip, frames, target, **written), AHEAD, "writing") as write:
+        with handing_over(take, AHEAD, "writing") as write:
             for frames, each in segments:
                 for picture in chain.pictures(frames, each, size, bits=bits, features=features, report=progress.step):
                     write(forecast.see(picture))
                 forecast.log()
         progress.end()
-    if not is_pipe(output):
-        _finish(unfinished, output, results)
+    if not is_pipe(output):  # it gets no record: the next pipe may hold another video
+        try:
+            results.check([output.name], ())
+        except ValueError as error:
+            raise ValueError(f"{output}: has appeared during the job. The whole result is {unfinished}.") from error
+        take_place(unfinished, output)
     return source, output
-
-
-def _name(path: Path, standard: str) -> str:
-    return standard if str(path) == "-" else str(path)
 
 
 def _check(sources: Sequence[Path], output: Path, options: Mapping[str, Any]) -> None:
@@ -96,8 +93,8 @@ def _check(sources: Sequence[Path], output: Path, options: Mapping[str, Any]) ->
         raise ValueError(f"a pipe holds one video of one process, got {found}. Name files instead.")
     if not is_pipe(output) and output.suffix.lower() not in CONTAINERS:
         raise ValueError(f"{output}: expected '-', or a name that ends in {', '.join(CONTAINERS)}, for a piped video.")
-    needs_file = {"compare": True, "exact": is_pipe(sources[0])}
-    if name := next((name for name, needs in needs_file.items() if needs and options.get(name)), None):
+    if options.get("compare") or (options.get("exact") and is_pipe(sources[0])):
+        name = "compare" if options.get("compare") else "exact"
         raise ValueError(f"--{name}: expected files, which can be read twice, got a pipe. Remove it, or name files.")
     if is_pipe(sources[0]) and options.get("fps"):
         log.warning("--fps is ignored: it is for videos made from pictures")
@@ -117,23 +114,9 @@ def _opened(pipe: Path, mode: Literal["rb", "wb"]) -> Iterator[BinaryIO]:
     yield stream.buffer
 
 
-@dataclass
-class _Held:
-    """Frames of a pipe that are in memory."""
-
-    pictures: list[Picture]
-
-    @property
-    def frames(self) -> int:
-        return len(self.pictures)
-
-    def read(self, first: int, stop: int) -> Iterator[Picture]:
-        return iter(self.pictures[first:stop])
-
-
 def _segments_of_pipe(
     pipe: VideoSource, how: Mapping[str, Any], options: FileOptions
-) -> Iterator[tuple[Frames, range]]:
+) -> Iterator[tuple[SomeFrames, range]]:
     """Yield each segment of a pipe within as many frames around it as the networks read."""
     settings = Settings(**how)
     context = (1 + len(options.get("then", ()))) * max(settings.ahead, settings.behind, _WINDOW)
@@ -142,14 +125,5 @@ def _segments_of_pipe(
     pictures, held, first = itertools.islice(pipe.read(), round(start * pipe.rate), stop), list[Picture](), 0
     while len(held := [*held, *itertools.islice(pictures, first + clips.SEGMENT + context - len(held))]) > first:
         end = min(first + clips.SEGMENT, len(held))
-        yield _Held(held), range(first, end)
+        yield SomeFrames(len(held), functools.partial(itertools.islice, held)), range(first, end)
         held, first = held[max(0, end - context) :], min(end, context)
-
-
-def _finish(unfinished: Path, output: Path, results: ResultFolder) -> None:
-    """Give a video its name. It gets no record: the next pipe may hold another video."""
-    try:
-        results.check([output.name], ())
-    except ValueError as error:
-        raise ValueError(f"{output}: has appeared during the job. The whole result is {unfinished}.") from error
-    take_place(unfinished, output)

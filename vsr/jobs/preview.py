@@ -7,10 +7,10 @@ from fractions import Fraction
 from pathlib import Path
 from typing import Any, Unpack
 
-from vsr.engine.reports.comparison import Frames, Shot, detailed_part, page_of_preview, spread
+from vsr.engine.reports.comparison import Shot, detailed_part, page_of_preview, spread
 from vsr.engine.reports.side_by_side import PLAIN, grid, lanczos, largest_panel
 from vsr.inference import AnyNetwork
-from vsr.jobs.chain import Chain
+from vsr.jobs.chain import Chain, SomeFrames
 from vsr.jobs.clip_files import excerpt, open_clip
 from vsr.jobs.extras import Extras
 from vsr.jobs.frame_files import FrameFolder
@@ -83,21 +83,6 @@ def _named_after(found: Found, target: Path | None) -> Path:
 
 
 @dataclass
-class _Cropped:
-    """The same part of each frame of a clip."""
-
-    clip: Frames
-    part: tuple[slice, slice]
-
-    @property
-    def frames(self) -> int:
-        return self.clip.frames
-
-    def read(self, first: int, stop: int) -> Iterator[Picture]:
-        return (picture[self.part] for picture in self.clip.read(first, stop))
-
-
-@dataclass
 class _Trial:
     """Restores clips with all networks at once.
 
@@ -126,9 +111,11 @@ class _Trial:
         self.share = rows * columns / (clip.height * clip.width)
         self.text = f"{clip.width}x{clip.height} \N{RIGHTWARDS ARROW} {width}x{height}"
         self.text += ", the part with the finest detail" if self.share < 1 else ""
-        cropped, frames = _Cropped(clip, part), range(clip.frames)
+        cropped = SomeFrames(clip.frames, lambda *span: (picture[part] for picture in clip.read(*span)))
         plain = (lanczos(picture, *size) for picture in cropped.read(0, clip.frames))
-        restored = [chain.pictures(cropped, frames, size, report=progress.step) for chain in self.chains.values()]
+        restored = [
+            chain.pictures(cropped, range(clip.frames), size, report=progress.step) for chain in self.chains.values()
+        ]
         for pictures in zip(plain, *restored, strict=True):
             yield dict(zip((PLAIN, *self.chains), pictures, strict=True))
 

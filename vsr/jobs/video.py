@@ -26,7 +26,6 @@ from vsr.media.reader import count_frames
 from vsr.media.source import VideoSource
 from vsr.processes.work_queue import SECONDS_BETWEEN_LOOKS as SECONDS_BETWEEN_LOOKS
 from vsr.processes.work_queue import claim_segments
-from vsr.utils.files import temporary_beside
 
 log = logging.getLogger(__name__)
 
@@ -164,8 +163,8 @@ class Segments:
         """Return the disk space of the video, without sound, by encoding one frame and some consecutive ones."""
         with tempfile.TemporaryDirectory(prefix=".vsr.", dir=self.plan.target.parent) as folder:
             path, sizes = Path(folder, f"sample{self.plan.target.suffix}"), []
-            for frames in (sample[:1], sample):
-                write_segment(self.plan, frames, 0, path)
+            for pictures in (sample[:1], sample):
+                write_segment(self.plan, pictures, 0, path)
                 sizes.append(path.stat().st_size)
         frames = self.plan.source.frames
         keys, further = len(segments_of(frames)), max(0, sizes[1] - sizes[0]) / max(1, len(sample) - 1)
@@ -196,9 +195,7 @@ class Segments:
         paths = [self._path(segment) for segment in segments]
         try:
             self._results.check([target.name], [source])
-            join(
-                self.plan, paths, record=lambda _: self._results.record(target.name, [source], temporary_beside(target))
-            )
+            join(self.plan, paths, record=lambda _: self._results.record(target.name, [source]))
         except OccupiedError as error:
             raise ValueError(f"{error} The restored frames are kept: the same command then joins them.") from error
         except (ValueError, FileNotFoundError, av.error.FFmpegError) as error:
