@@ -215,8 +215,12 @@ def test_a_missing_file_that_is_published_says_how_to_get_it(tmp_path: Path) -> 
         vsr.load_network(tmp_path / "other.pth")
 
 
-@pytest.mark.parametrize(("name", "last"), [("RRDBNet", True), ("SwinIR", False)])
-def test_a_loaded_network_has_the_memory_format_that_suits_it(name: str, last: bool, tmp_path: Path) -> None:
+@pytest.mark.parametrize(("name", "last"), [("RRDBNet", True), ("SwinIR", True), ("SwinIR", False)])
+def test_a_loaded_network_has_the_memory_format_that_suits_it(
+    name: str, last: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    if not last:
+        monkeypatch.setattr("vsr.archs.swinir.SwinIR.channels_last", False)
     option = {"RRDBNet": {"num_in_ch": 3, "num_out_ch": 3, "num_feat": 8, "num_block": 1, "num_grow_ch": 4}}.get(
         name, {}
     )
