@@ -1,4 +1,4 @@
-"""What a recurrent network gains over Lanczos on compressed footage, as published and as ``vsr restore`` runs it.
+"""Gain of a recurrent network over Lanczos on compressed footage, as published and as ``vsr restore`` runs it.
 
 python benchmarks/footage.py                                       all 36 rows, with basicvsr_reds4
 python benchmarks/footage.py --clips slow --reductions area --crf 18 28 --pictures out/

@@ -70,7 +70,7 @@ class Step(nn.Module):
 
 
 class Recurrent(Protocol):
-    """What the loop uses of a network; ``vsr.interfaces.RecurrentNetwork`` explains it."""
+    """The members of ``vsr.interfaces.RecurrentNetwork`` that the loop uses."""
 
     branches: Sequence[str]
     coupled: bool

@@ -1,4 +1,4 @@
-"""What the published recurrent networks share: SpyNet's optical flow, and the output layers.
+"""Common parts of the published recurrent networks: SpyNet's optical flow, and the output layers.
 
 Shapes: b batch, t frames of the clip, c feature channels, h w size of a frame. The loop is in ``vsr.propagation``.
 """
