@@ -2,8 +2,8 @@
 
 There is no publication of this network, and no weights: its variants are those of a comparison of memories of which the
 names and sizes are known. The mathematics is an interpretation, after end-to-end memory networks
-(``vsr.archs.memory``): the query is the centre frame's features at level 1, the slots are the frames' features, aligned
-by PCD if it is used, and the result is fused with the features before the reconstruction.
+(``vsr.ops.memory_reads``): the query is the centre frame's features at level 1, the slots are the frames' features,
+aligned by PCD if it is used, and the result is fused with the features before the reconstruction.
 """
 
 from collections.abc import Mapping, Sequence

@@ -349,7 +349,8 @@ def _translate(network: nn.Module, program: ExportedProgram, translations: dict[
             "Export a torch.export program instead."
         ) from error
     assert made is not None, "torch.onnx.export returns a program unless it is given a file"
-    for graph in (made.model.graph, *made.model.functions.values()):
+    graphs: list[Any] = [made.model.graph, *made.model.functions.values()]
+    for graph in graphs:
         for node in graph.all_nodes():
             node.metadata_props.clear()  # stack traces, which name folders of this machine
     return made.model_proto

@@ -146,25 +146,28 @@ class _Need:
     def __init__(self, planner: Planner, x: Tensor, context: int, loops: bool) -> None:
         self.planner, self.x, self.context, self.loops = planner, x, context, loops
         self.clips, side = planner.stated.temporal == "clip" and x.dim() == 5, valid_side(planner.stated, LEAST)
+        if self.clips:  # a first run may free what was cached for other sizes, which would lower its peak
+            self._trial(side, side)
         base = self._trial(side, side)
-        self.peaks = {side**2: float(base)}  # bytes by pixels, for two frames of a clip
+        self.peaks: dict[int, float] = {side**2: base}  # bytes by pixels, for two frames of a clip
         self.kept = self.seen = self.staying = 0.0  # bytes per pixel of a further frame: kept, context, offloaded
 
-        def growth(keep: int, offload: bool) -> float:
+        def growth(keep: int, offload: bool = False, base: int = base) -> float:
             return max(0, self._trial(side, side, 4, keep, offload) - base) / (2 * side**2)
 
         if self.clips:
-            self.kept = self.seen = self.staying = growth(4, False)
+            self.kept = self.seen = self.staying = growth(4)
         if loops and context:
-            self.seen = growth(2, False)
+            self.seen = growth(2)
         if loops and not x.is_cpu:
-            self.staying = growth(4, True) + max(0, base - self._trial(side, side, offload=True)) / (2 * side**2)
+            self.staying = growth(4, True, self._trial(side, side, offload=True))
 
     def choose(self, plans: Sequence[Plan], room: float) -> Plan:
         """Return the first plan that fits; else the first that needs the least memory, within a tenth."""
         host = SHARE * free_memory(CPU)
-        fitting = next((plan for plan in plans if self.fits(plan, room, host)), None)
-        least = 0 if fitting else min(self.of(plan)[0] for plan in plans)
+        plans = [plan for plan in plans if self.of(plan)[1] <= host] or plans
+        fitting = next((plan for plan in plans if self.fits(plan, room)), None)
+        least = 0.0 if fitting else min(self.of(plan)[0] for plan in plans)
         return fitting or next(plan for plan in plans if self.of(plan)[0] <= 1.1 * least)
 
     def work(self, plan: Plan) -> float:
@@ -181,7 +184,7 @@ class _Need:
         features = pixels * (self.kept * max(0, kept - 2) + self.seen * self.context)
         joined = len(tops) * len(lefts) > 1 or self.planner._copies > 1
         results = frame * self.planner.stated.scale**2 * self.planner._copies * (kept if joined else 0)
-        device = frame * (2 * plan.frames + self.loops * self.planner.stated.scale**2)
+        device: float = frame * (2 * plan.frames + self.loops * self.planner.stated.scale**2)
         if working:  # each trial is an upper limit: large frames need less per pixel where layers run in tiles
             device += min(peak * max(1, pixels / size) for size, peak in self.peaks.items())
         if not plan.offload or self.x.is_cpu:
@@ -189,10 +192,9 @@ class _Need:
         staying = min(features, pixels * self.staying * plan.frames)
         return device + staying, features - staying + results
 
-    def fits(self, plan: Plan, room: float, host: float) -> bool:
+    def fits(self, plan: Plan, room: float) -> bool:
         """Return whether a plan fits. If small frames leave that open, measure larger ones."""
-        waiting, offloaded = self.of(plan, working=False)
-        if waiting > room or offloaded > host:
+        if self.of(plan, working=False)[0] > room:
             return False
         high, wide = (length for _, length in self._grid(plan))
         if not self.x.is_cuda:

@@ -27,6 +27,7 @@ from vsr.ops.fusion import is_hooked
 from vsr.utils.frame_indices import shortest_clip
 from vsr.utils.memory import give_back
 
+WRAPPERS = nn.DataParallel, nn.parallel.DistributedDataParallel
 CHUNK = 60  # frames of a segment at a time, with the context frames
 FEWEST = 10  # restored frames of the shortest chunk
 SHORT = 15  # frames of BasicVSR's training clips; clips up to this length need no stabilisation
@@ -48,8 +49,8 @@ class Runner:
     """
 
     def __init__(self, network: AnyNetwork, settings: Settings) -> None:
-        if type(network) in (nn.DataParallel, nn.parallel.DistributedDataParallel) and not is_hooked(network):
-            network = network.module  # it has the attributes, and a single sample cannot be shared
+        if isinstance(network, nn.Module) and type(network) in WRAPPERS and not is_hooked(network):
+            network = network.get_submodule("module")  # it has the attributes, and a single sample cannot be shared
         if isinstance(network, nn.Module) and settings.device is not None:
             network.to(settings.device)
         network = folded(accelerate(network))
