@@ -167,6 +167,14 @@ def test_an_unknown_mode_is_refused(tmp_path: Path) -> None:
         VideoSource(tmp_path / "a.mp4", deinterlace="on")
 
 
+@pytest.mark.parametrize(("across", "down"), [(0, 1), (0, 4), (1, 0)])
+def test_a_slow_pan_over_fine_detail_is_no_combing(tmp_path: Path, across: int, down: int) -> None:
+    photo = next(read_pictures(DEMO))[200:]
+    views = (photo[down * number :, across * number :][:288, :512] for number in range(24))
+    film = [cv2.resize(view, (128, 72), interpolation=cv2.INTER_AREA) for view in views]
+    assert "show no combing" in VideoSource(dvd(tmp_path / "a.mpg", film)).treatment.note
+
+
 @pytest.mark.slow
 def test_copies_of_the_demo_clip_come_back(tmp_path: Path) -> None:
     film = [cv2.resize(frame, (360, 240), interpolation=cv2.INTER_AREA) for frame in VideoSource(DEMO).read()]
@@ -175,6 +183,8 @@ def test_copies_of_the_demo_clip_come_back(tmp_path: Path) -> None:
         source = VideoSource(dvd(tmp_path / "b.mpg", frames, rate))
         assert source.frames == len(film)
         assert psnr(list(source.read()), film) > plain - 1
+    unmarked = write_video(tmp_path / "c.mp4", woven(film), options={"crf": "23", "preset": "veryfast"})
+    assert "found interlacing, bottom field first, not marked" in VideoSource(unmarked).treatment.note
     path = dvd(tmp_path / "c.mpg", woven(film))
     assert "found interlacing" in VideoSource(path).treatment.note
     assert len(list(VideoSource(path, deinterlace="fields").read())) == len(film)

@@ -148,7 +148,13 @@ def test_rare_key_frames_do_not_restart_the_decoder(
 ) -> None:
     monkeypatch.setattr(frame_index, "_FAR", 5)
     source = VideoSource(
-        write_video(tmp_path / name, counting(40), codec=codec, pix_fmt=pix_fmt, options={"sc_threshold": "0"})
+        write_video(
+            tmp_path / name,
+            counting(40),
+            codec=codec,
+            pix_fmt=pix_fmt,
+            options={"sc_threshold": "0"} if codec == "libx264" else {},
+        )
     )
     whole, stored, starts = list(source.read()), source._stored, []
     monkeypatch.setattr(source, "_stored", lambda start, stop: starts.append(start) or stored(start, stop))

@@ -28,12 +28,13 @@ _WHOLE, _VIDEO, _PARTLY = "no combing", "interlacing", "combing in some scenes"
 _PULLDOWN, _SHIFTED = "film with 3:2 pulldown", "film with shifted fields"
 _NOISE, _MOTION = 4, 0.002  # levels of 255: in a pixel, and above that on average
 _BLOCK = (4, 4)
-_FITS, _CLEAR = 0.5, 0.25  # a gain that shows a fit of two fields; a lean that shows their order
+_FITS = 0.5  # a gain that shows a fit of two fields
+_CLEAR, _PLAIN = 0.25, 0.35  # a lean that shows the order of combed fields; one that alone shows interlacing
 
 
 @dataclass(frozen=True)
 class Treatment:
-    """What is done about the fields of a video.
+    """The filters and the change of rate for the fields of a video.
 
     Args:
         deinterlace, match: See ``Pictures``.
@@ -119,11 +120,9 @@ def _bwdif(unit: str, order: str, which: str) -> str:
 
 
 def _verdict(samples: Sequence[_Sample], *, marked: bool) -> str:
-    """Return the kind of a video. Without evidence, its marks decide."""
+    """Return the kind of a video."""
     # noise looks like combing, but has no order of fields
     kinds = Counter(s.kind if marked or abs(s.lean) > _CLEAR else _WHOLE for s in samples if s.kind)
-    if not kinds:
-        return _VIDEO if marked else _WHOLE
     if kinds[_WHOLE] >= kinds.total() * (0.9 if marked else 0.5):
         return _WHOLE
     if 4 * kinds[_VIDEO] > kinds.total():
@@ -137,32 +136,36 @@ def _examine(frames: Iterable[VideoFrame]) -> _Sample:
     ffmpeg's ``idet`` cannot do this: it takes film for interlaced video, and so some progressive graphics.
     """
     window = list(frames)
-    if len(window) < 3:
-        return _Sample("", False)
-    marked, size = any(frame.interlaced_frame for frame in window), (-(-window[0].width // 2), window[0].height)
-    lumas = [
-        np.float32(cv2.resize(f.to_ndarray(format="gray", threads=ONE_THREAD), size, interpolation=cv2.INTER_AREA))
-        for f in window
-    ]
-    gains, leans = dict[int, float](), []
+    marked = any(frame.interlaced_frame for frame in window)
+    if len(window) < CYCLE:  # too few to contradict the marks
+        return _Sample(_VIDEO, marked)
+    size = -(-window[0].width // 2), window[0].height
+    greys = (frame.to_ndarray(format="gray", threads=ONE_THREAD) for frame in window)
+    lumas = [cv2.resize(grey, size, interpolation=cv2.INTER_AREA).astype(np.float32) for grey in greys]
+    gains, leans, in_frames, in_fields = dict[int, float](), [], 0.0, 0.0
     for number in range(1, len(lumas) - 1):
         before, own, after = (_combing(lumas[number], other) for other in lumas[number - 1 : number + 2])
+        field = lumas[number][::2]
+        in_frames, in_fields = in_frames + float(own.mean()), in_fields + float(_combing(field, field).mean())
         earlier, later = _gain(own, before), _gain(own, after)
         if known := [gain for gain in (earlier, later) if gain is not None]:
             gains[number] = max(known)
             leans.append((earlier or 0) - (later or 0))
     if len(gains) < (2 if marked else CYCLE):
         return _Sample("", marked)
+    lean = sum(leans) / len(leans) if abs(sum(leans)) > 0.8 * sum(map(abs, leans)) else 0
+    # Fine detail in a slow pan fits no field well, but has no order of fields. Doubled lines have one, but no detail.
+    if in_frames < (0.1 if abs(lean) > _CLEAR else 0.7) * in_fields:
+        return _Sample(_WHOLE, marked)
     whole = sum(gain < -_FITS for gain in gains.values()) / len(gains)
     phases = Counter(number % CYCLE for number, gain in gains.items() if gain > _FITS)
     matched = phases.total() / len(gains)
     cadence = max(phases[phase] + phases[(phase + 1) % CYCLE] for phase in range(CYCLE)) >= 0.85 * phases.total()
     if matched >= 0.2 and whole >= 0.2 and cadence and whole + matched >= 0.7:
-        kind = _PULLDOWN
-    else:
-        kind = _SHIFTED if matched >= 0.7 else _WHOLE if whole >= 0.7 else _VIDEO
-    steady = abs(sum(leans)) > 0.8 * sum(map(abs, leans))
-    return _Sample(kind, marked, sum(leans) / len(leans) if steady else 0)
+        return _Sample(_PULLDOWN, marked, lean)
+    if whole >= 0.7 and abs(lean) < _PLAIN:  # compression blurs slight combing, but leaves the order of the fields
+        return _Sample(_WHOLE, marked)
+    return _Sample(_SHIFTED if matched >= 0.7 else _VIDEO, marked, lean)
 
 
 def _combing(top: NDArray[np.float32], bottom: NDArray[np.float32]) -> NDArray[np.float32]:

@@ -12,7 +12,7 @@ from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
-from typing import TypeVar
+from typing import TypeVar, cast
 
 import cv2
 import torch
@@ -374,7 +374,7 @@ def _pictures(path: Path, first: int, last: int | None, deep: bool, deinterlace:
         if source.damaged:
             raise ValueError(f"{path}: expected a complete video, but some frames are damaged. Copy it again.")
         levels = picture if deep or source.bits <= 8 else cv2.convertScaleAbs(picture, alpha=1 / 257)
-        yield cv2.cvtColor(levels, cv2.COLOR_RGB2BGR)
+        yield cast("Frame", cv2.cvtColor(levels, cv2.COLOR_RGB2BGR))
 
 
 def check_count(path: Path, count: int, expected: int) -> None:
