@@ -34,7 +34,7 @@ def exact_loop(loop: Loop | None, network: object) -> Loop:
     if loop is None or (isinstance(loop, OldMethods) and not loop.runs_exactly):
         raise ValueError(
             "exact: expected a recurrent network that can continue in both directions, such as BasicVSR, without "
-            f"hooks or a forward of its own, got {type(network).__name__}. Remove the option: chunks differ little "
+            f"hooks or a custom forward, got {type(network).__name__}. Remove the option: chunks differ little "
             "from the whole clip."
         )
     return loop

@@ -12,7 +12,7 @@ from vsr.ops.fusion import is_hooked
 
 
 def extracts_once(network: object) -> TypeGuard[WindowNetwork]:
-    """Return whether a ``FeatureCache`` computes what calling the network does, and no hook could tell them apart."""
+    """Return whether a ``FeatureCache`` computes what calling the network does, and no hook would notice."""
     if not isinstance(network, WindowNetwork) or type(network).forward is not WindowNetwork.forward:
         return False
     if not is_called_plainly(network) or any(map(is_hooked, network.modules())):

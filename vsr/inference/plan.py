@@ -200,7 +200,7 @@ class _Need:
         if not self.x.is_cuda:
             high, wide = (min(side, valid_side(self.planner.stated, CPU_TRIAL)) for side in (high, wide))
         safe = self.x.is_cuda or min(peak * high * wide / size for size, peak in self.peaks.items()) <= room
-        # Only the output layers of video networks run in tiles; a similar size tells nothing new.
+        # Only the output layers of video networks run in tiles; a similar size gives nothing new.
         new = all(not 0.8 < high * wide / size < 1.25 for size in self.peaks)
         if self.of(plan)[0] > room and safe and new and self.planner.stated.temporal != "image":
             try:

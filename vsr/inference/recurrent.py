@@ -27,7 +27,7 @@ class Loop(Protocol):
 
 
 def loop_of(network: AnyNetwork) -> Loop | None:
-    """Return the loop that may run in place of a clip network; None if only calling it gives its result."""
+    """Return the loop that may run instead of a clip network; None if only calling it gives its result."""
     if isinstance(network, RecurrentNetwork):
         return network if streams(network) else None
     kind = type(network)
