@@ -273,7 +273,7 @@ def test_the_local_network_is_the_plain_one_with_an_option() -> None:
     same = NAFNet(**SMALL, local={"train_size": [8, 8]}).eval()
     same.load_state_dict(local.state_dict())
     x: Tensor = torch.rand(1, 3, 20, 24)
-    assert torch.equal(same(x), local(x))
+    assert torch.equal(accelerate(same)(x), accelerate(local)(x))
     plain = NAFNet(**SMALL).eval()
     plain.load_state_dict(local.state_dict())
     assert not torch.allclose(plain(x), local(x), atol=1e-5)

@@ -220,7 +220,7 @@ def mix_backward_op(
     if grad_means is not None:
         grad = grad + grad_means / (x.shape[2] * x.shape[3])
     grad_between, *depthwise = _pulled_back(
-        lambda *given: _gate(F.conv2d(*given, padding=1, groups=len(kernel))), grad, between, kernel, offset
+        lambda x, w, b: _gate(F.conv2d(x, w, b, padding=1, groups=len(w))), grad, between, kernel, offset
     )
     return *_widened_gradients(grad_between, x, (norm_weight, norm_bias, eps), weight), *depthwise
 

@@ -7,7 +7,10 @@ from typing import Any
 import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
+from torch.nn.modules.batchnorm import _BatchNorm
 from torch.utils.checkpoint import checkpoint
+
+from vsr.ops.fusion import is_hooked
 
 
 def checkpoint_activations(network: nn.Module) -> None:
@@ -28,6 +31,14 @@ def recomputed(forward: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
     if not torch.is_grad_enabled() or torch.compiler.is_exporting():
         return forward(*args, **kwargs)
     return checkpoint(forward, *args, use_reentrant=False, **kwargs)
+
+
+def recomputed_on_cpu(written: Callable[..., Any], block: nn.Module, x: Tensor, first: Any, second: Any) -> Any:
+    """A fast path for blocks that take most of the memory of training and little of its time."""
+    already = "forward" in vars(block)  # by ``checkpoint_activations``
+    if not x.is_cpu or already or any(is_hooked(part) or isinstance(part, _BatchNorm) for part in block.modules()):
+        return written(block, x, first, second)
+    return recomputed(written, block, x, first, second)
 
 
 class _Once:

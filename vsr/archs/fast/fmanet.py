@@ -13,6 +13,7 @@ from vsr.archs.fmanet_blocks import RDB, RRDB, ClipConv, DenseLayer, FeedForward
 from vsr.ops import winograd
 from vsr.ops.fusion import Source, is_conv, is_plain, replaces
 from vsr.ops.gate import gated_depthwise
+from vsr.ops.recompute import recomputed_on_cpu
 
 TILE = 96  # largest side in pixels on a CPU
 FRAME = Source(fmanet_blocks, "FrameConv.forward", digest="f66de885")
@@ -21,6 +22,8 @@ FEED = Source(fmanet_blocks, "FeedForward.forward", digest="2cfe5078")
 DENSE = Source(fmanet_blocks, "RRDB.forward", "RDB.forward", "DenseLayer.forward", "lrelu", digest="7a0b7758")
 FILTERED = Source(fmanet, "NetR.filtered", "NetR.regrouped", "to_clip", "up_filter", digest="d4d3f110")
 DETAIL = Source(fmanet, "NetR.detail", "Upsampler.forward", digest="36bf6774")
+
+replaces(fmanet_blocks.MultiAttentionBlock, "forward")(recomputed_on_cpu)
 
 
 def keeps_size(conv: Any, *sides: int) -> bool:
