@@ -75,7 +75,8 @@ def flows_between(estimate: Estimator, ref: Tensor, supp: Tensor) -> Tensor:
     b, t, _, h, w = ref.shape
     if t == 0:
         return ref.new_zeros(b, 0, 2, h, w, dtype=torch.promote_types(ref.dtype, torch.float32))
-    step = max(1, PAIR_PIXELS.get(ref.device.type, PAIR_PIXELS["cuda"]) // (b * h * w))
+    fitting = PAIR_PIXELS.get(ref.device.type, PAIR_PIXELS["cuda"]) // (b * h * w)
+    step = max(1, fitting) if isinstance(fitting, int) else 1  # an export for any batch does not know it
     pairs = ((ref[:, i : i + step].flatten(0, 1), supp[:, i : i + step].flatten(0, 1)) for i in range(0, t, step))
     return torch.cat([estimate(*pair).unflatten(0, (b, -1)) for pair in pairs], 1)
 
