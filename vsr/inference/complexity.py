@@ -16,6 +16,7 @@ from torch.utils._python_dispatch import TorchDispatchMode
 from vsr.inference.inputs import evaluating, stated_channels, valid_side
 from vsr.interfaces import Network, with_defaults
 from vsr.ops import accelerate
+from vsr.ops.folding import folded
 from vsr.registry import NETWORKS
 
 CLIP = 5  # frames per input of a clip network
@@ -83,10 +84,11 @@ def complexity(
             built = NETWORKS.build(option)
         real = accelerate(NETWORKS.build(option)) if memory else built
     shapes = input_shapes(built, size or usual_size(built), num_frame)
-    meta = {name: tensor.to("meta") for name, tensor in _tensors(built).items()}
-    with torch.no_grad(), evaluating(built), _Counter() as counter:
+    counted = folded(built)  # as it runs in inference
+    meta = {name: tensor.to("meta") for name, tensor in _tensors(counted).items()}
+    with torch.no_grad(), evaluating(counted), _Counter() as counter:
         inputs = tuple(torch.empty(shape, device="meta") for shape in shapes)
-        output = torch.func.functional_call(built, meta, inputs)
+        output = torch.func.functional_call(counted, meta, inputs)
     if not isinstance(output, Tensor):
         output = next(iter(output.values() if isinstance(output, Mapping) else output))
     stated = with_defaults(built, Network)

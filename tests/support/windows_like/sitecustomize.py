@@ -40,7 +40,7 @@ class Poorer(ModuleType):
         setattr(self._module, name, value)
 
 
-CHANGED = {"os": {}, "signal": {}, "sys": {"platform": "win32"}}
+CHANGED = {"os": {"O_BINARY": 0}, "signal": {}, "sys": {"platform": "win32"}}
 POORER = {
     module.__name__: Poorer(module, FUNCTIONS[module.__name__], CHANGED[module.__name__])
     for module in (os, signal, sys)
