@@ -46,7 +46,7 @@ settings.load_profile("seeded")
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--simulated-gpu", action="store_true", help="let support/second_device.py stand in for a GPU")
+    parser.addoption("--simulated-gpu", action="store_true", help="simulate a GPU with support/second_device.py")
 
 
 def pytest_configure(config: pytest.Config) -> None:

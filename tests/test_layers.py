@@ -39,7 +39,7 @@ LAYERS = {
     "optim": 4,
     "inference": 4,
     "models": 5,
-    "_old_inference": 5,
+    "_old_functions": 5,
     "compat": 6,
     "engine": 6,
     "prepare": 6,

@@ -1,9 +1,11 @@
-"""Functions that ``vsr.inference`` had, with their old arguments; ``vsr._moved`` leads to them."""
+"""Functions of earlier versions that vsr itself no longer calls. ``_moved`` serves them under their old names."""
 
 import itertools
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any
 
-from torch import Tensor
+import torch
+from torch import Tensor, nn
 
 from vsr.inference.chunks import even_borders, overlapping
 from vsr.inference.features import FeatureCache, extracts_once
@@ -11,6 +13,7 @@ from vsr.inference.recurrent import loop_of
 from vsr.inference.settings import AnyNetwork, Tiling
 from vsr.inference.tiles import pad_for, run_tiles
 from vsr.interfaces import Network, with_defaults
+from vsr.ops.recompute import recomputed
 
 
 def padded(
@@ -54,3 +57,21 @@ def with_kept_features(network: AnyNetwork) -> AnyNetwork:
     cache = FeatureCache(network)
     vars(cache).update(size_multiple=network.size_multiple, min_size=network.min_size)  # for ``infer``
     return cache
+
+
+def lrelu(x: Tensor) -> Tensor:
+    """Apply BasicVSR's LeakyReLU in place."""
+    return nn.functional.leaky_relu(x, 0.1, inplace=True)
+
+
+def thrifty(forward: Callable[..., Any], *args: Any) -> Any:
+    """Call ``forward``; on a CPU keep only ``args`` for the backward pass, which computes the rest again."""
+    on_cpu = args[0].device.type == "cpu" and not torch.compiler.is_compiling()
+    return recomputed(forward, *args) if on_cpu else forward(*args)
+
+
+def thrifty_block(block: nn.Module, x: Tensor) -> Any:
+    return thrifty(block, x)
+
+
+STILL = 0.2  # pixels per frame

@@ -70,7 +70,7 @@ convolution for CPUs and the fast paths of `vsr/archs/fast/`. `build_network`, `
 call it, also for your own networks; call it yourself after `NAFNet(...)`.
 
 A fast path steps back if you replace, change or hook one of its layers. It also does if you edit or patch the code that
-it stands in for, and logs one line. On a CPU the network is then slower, and may need more memory.
+it replaces, and logs one line. On a CPU the network is then slower, and may need more memory.
 With `channels_last = True` the features are in that memory format: merge channels by `reshape`, not `view`.
 """
 

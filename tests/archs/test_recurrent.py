@@ -1,4 +1,4 @@
-"""The loop of the recurrent networks: chunks, states, fading, what may stand in for ``forward``, and older methods."""
+"""The loop of the recurrent networks: chunks, states, fading, what may replace ``forward``, and older methods."""
 
 import io
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""Runs the tests that are marked ``cuda`` on the simulated GPU, which needs a process of its own."""
+"""Runs the tests that are marked ``cuda`` on the simulated GPU, which needs a separate process."""
 
 import re
 import subprocess

@@ -1,4 +1,4 @@
-"""The choice of the deformable convolution for a GPU. The CPU stands in for it, and Python functions for the kernel."""
+"""The choice of the deformable convolution for a GPU. The CPU imitates it, and Python functions the kernel."""
 
 import json
 import logging

@@ -1,13 +1,12 @@
 """The methods with which programs run recurrent networks in chunks, on top of ``propagate``."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 import torch
 from torch import Tensor, nn
 
 from vsr.interfaces import Chunk, RecurrentNetwork
-from vsr.ops.recompute import recomputed
 from vsr.propagation import is_backward
 
 State = dict[str, Any]  # programs only pass it on
@@ -102,21 +101,3 @@ def _by_carry(self: WithChunkMethods, x: Tensor) -> Tensor:
 
 def _by_between(self: WithChunkMethods, x: Tensor) -> Tensor | None:
     return self.between(x, [None] * len(self.branches), 0, x.shape[1], x.shape[1])[0]
-
-
-def lrelu(x: Tensor) -> Tensor:
-    """Apply BasicVSR's LeakyReLU in place."""
-    return nn.functional.leaky_relu(x, 0.1, inplace=True)
-
-
-def thrifty(forward: Callable[..., Any], *args: Any) -> Any:
-    """Call ``forward``; on a CPU keep only ``args`` for the backward pass, which computes the rest again."""
-    on_cpu = args[0].device.type == "cpu" and not torch.compiler.is_compiling()
-    return recomputed(forward, *args) if on_cpu else forward(*args)
-
-
-def thrifty_block(block: nn.Module, x: Tensor) -> Any:
-    return thrifty(block, x)
-
-
-STILL = 0.2  # pixels per frame

@@ -63,7 +63,7 @@ def run(given: argparse.Namespace) -> int:
         raise ValueError(f"{target}: expected another file for the export, got its checkpoint. Name another one.")
     _check_target(target, place, weights, overwrite=given.overwrite)
     network = load_network(source, options, param_key=param_key)
-    form = {key: getattr(given, key) for key in ("batch", "num_frame", "dynamic")}
+    form = {key: vars(given)[key] for key in ("batch", "num_frame", "dynamic")}
     with tempfile.TemporaryDirectory() as folder:
         made = Path(folder, "exported")
         if given.file.endswith(".onnx"):

@@ -117,7 +117,7 @@ def run_command(name: str, arguments: Sequence[str] | None = None, *, prog: str 
         sys.stderr.write(f"error: {error}\n")
         return ERROR
     except KeyboardInterrupt:
-        sys.stderr.write(f"{getattr(module, 'STOPPED', 'stopped')}\n")
+        sys.stderr.write(f"{vars(module).get('STOPPED', 'stopped')}\n")
         return STOPPED
 
 

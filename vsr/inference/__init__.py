@@ -2,12 +2,14 @@
 
 from vsr.inference.inputs import check_restores, device_of, frames_first, stated_channels
 from vsr.inference.restore import Keywords, infer, restore, restore_segment
-from vsr.inference.runner import Clip, Runner
+from vsr.inference.runner import FrameSource, Runner
+from vsr.inference.runner import FrameSource as Clip
 from vsr.inference.settings import AHEAD, BEHIND, AnyNetwork, Precision, Settings, Tiling, computing
 
 restore_part = restore_segment  # its earlier name
 
 __all__ = [
-    "AHEAD", "BEHIND", "AnyNetwork", "Clip", "Keywords", "Precision", "Runner", "Settings", "Tiling", "check_restores",
+    "AHEAD", "BEHIND", "AnyNetwork", "Clip", "FrameSource", "Keywords", "Precision", "Runner", "Settings", "Tiling",
+    "check_restores",
     "computing", "device_of", "frames_first", "infer", "restore", "restore_part", "restore_segment", "stated_channels",
 ]  # fmt: skip

@@ -10,7 +10,7 @@ from torch import Tensor
 
 from vsr.inference.inputs import describe, frames_first
 from vsr.inference.recurrent import OnFrames
-from vsr.inference.runner import Clip, Runner
+from vsr.inference.runner import FrameSource, Runner
 from vsr.inference.settings import AHEAD, BEHIND, AnyNetwork, Precision, Settings, Tiling, check_tile
 from vsr.inference.tiles import run_tiles
 from vsr.interfaces import Array, Network, with_defaults
@@ -120,7 +120,7 @@ def restore(  # type: ignore[misc]  # the overloads name these keywords as ``Key
 
 def restore_segment(
     network: AnyNetwork,
-    clip: Clip,
+    clip: FrameSource,
     first: int,
     stop: int,
     *,

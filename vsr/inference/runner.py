@@ -33,7 +33,7 @@ FEWEST = 10  # restored frames of the shortest chunk
 SHORT = 15  # frames of BasicVSR's training clips; clips up to this length need no stabilisation
 
 
-class Clip(Protocol):
+class FrameSource(Protocol):
     """Random access to the frames of a long video."""
 
     def __len__(self) -> int: ...
@@ -106,7 +106,13 @@ class Runner:
         return _at_home(self._chunks(cut), moved)
 
     def segment(
-        self, clip: Clip, first: int, stop: int, *, states: str | Path | None = None, report: OnFrames | None = None
+        self,
+        clip: FrameSource,
+        first: int,
+        stop: int,
+        *,
+        states: str | Path | None = None,
+        report: OnFrames | None = None,
     ) -> Iterator[Tensor]:
         """Restore frames of a clip as ``restore_segment`` does; ``states`` is the folder for ``settings.exact``."""
         total, settings = len(clip), self.settings
@@ -231,7 +237,9 @@ class Runner:
             scale = output_scale(frame, padded.shape[-2:])
             yield frame[0, :, : x.shape[-2] * scale, : x.shape[-1] * scale].to(dtype or frame.dtype)
 
-    def _exactly(self, clip: Clip, first: int, stop: int, folder: Path, report: OnFrames | None) -> Iterator[Tensor]:
+    def _exactly(
+        self, clip: FrameSource, first: int, stop: int, folder: Path, report: OnFrames | None
+    ) -> Iterator[Tensor]:
         loop, total = exact.exact_loop(self._loop, self.network), len(clip)
         if not self._whole or self.settings.chunk < 0:
             raise ValueError("exact: expected whole frames without self_ensemble. Remove one of these options.")

@@ -15,7 +15,7 @@ from torch import Tensor
 from torch.nn import functional as F
 
 from vsr.engine.reports.comparison import Frames
-from vsr.inference import AnyNetwork, Clip, Runner, Settings, Tiling, device_of, frames_first, infer
+from vsr.inference import AnyNetwork, FrameSource, Runner, Settings, Tiling, device_of, frames_first, infer
 from vsr.interfaces import Network, temporal_of, with_defaults
 from vsr.media.colour import is_grey
 from vsr.media.pictures import Picture
@@ -83,7 +83,7 @@ class Chain:
             report: Called with the number of newly restored frames.
         """
         tensors = _Tensors(source, self.runners[0].device)
-        clip: Clip = tensors
+        clip: FrameSource = tensors
         for number, (runner, meter) in enumerate(zip(self.runners[:-1], self._meters, strict=False)):
             clip = _Restored(runner, clip, features and features / f"network{number + 1}", meter)
         meter = self._meters[-1]
@@ -134,7 +134,7 @@ class _Restored:
     """The frames of a clip after a network, restored whenever they are read."""
 
     runner: Runner
-    clip: Clip
+    clip: FrameSource
     features: Path | None
     meter: _Meter
 

@@ -4,6 +4,7 @@ import functools
 import gc
 import logging
 import os
+import sys
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple, cast
 
@@ -49,7 +50,7 @@ def _free_graphs() -> None:
         _made = 0
 
 
-if hasattr(os, "register_at_fork"):
+if sys.platform != "win32":
     os.register_at_fork(before=_free_graphs)
 
 SMALLEST = 8  # minimum side of a picture that can be interlaced

@@ -429,7 +429,7 @@ def _linked(recipe: Recipe, compiler: Compiler) -> tuple[str, ...]:
 
 def processors() -> int:
     """Number of processors that this process may use."""
-    return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+    return len(os.sched_getaffinity(0)) if sys.platform == "linux" else os.cpu_count() or 1
 
 
 class _CompilerError(Exception):

@@ -140,7 +140,8 @@ def _trial(device: torch.device, names: list[str]) -> Verdict:
     found: Verdict = dict(zip(names, results, strict=False))
     if rest := names[len(found) :]:
         failed = rest if rest[0] == "definition" else rest[:1]
-        found |= {name: dict.fromkeys(PRECISIONS, reason) for name in failed} | _trial(device, rest[len(failed) :])
+        found |= {name: dict.fromkeys(PRECISIONS, reason) for name in failed}
+        found |= _trial(device, rest[len(failed) :])
     return found
 
 

@@ -1,7 +1,7 @@
 """Fast paths, put on a network from outside: the fast convolution, and the methods in ``vsr.archs.fast``.
 
 A fast path runs only if it computes what is written. At each call it checks its layers (``is_plain``) and the code
-that it stands in for (``Source``); otherwise it calls the written method.
+that it replaces (``Source``); otherwise it calls the written method.
 """
 
 import ast
@@ -104,7 +104,7 @@ def replaces(kind: type, name: str, *sources: "Source") -> Callable[[Fast], Fast
 
 
 class Source:
-    """The functions that a fast path stands in for, known by a digest of their code without comments and docstrings.
+    """The functions that a fast path replaces, known by a digest of their code without comments and docstrings.
 
     Args:
         module: Their file.

@@ -120,7 +120,7 @@ def runs_eagerly_on_cpu(x: torch.Tensor) -> bool:
 
 
 def is_plain(layer: torch.nn.Module, kind: type) -> bool:
-    """Whether a kernel may stand in for a layer of this class: no user has replaced, subclassed or hooked it."""
+    """Whether a kernel may replace a layer of this class: no user has replaced, subclassed or hooked it."""
     return type(layer) is kind and not (layer._forward_hooks or layer._forward_pre_hooks or layer._backward_hooks)
 
 

@@ -32,7 +32,7 @@ log = logging.getLogger(__name__)
 
 _hosts: torch_dist.ProcessGroup | None = None  # gloo besides NCCL, for data on the hosts; None: there is one group
 _waiting: torch_dist.ProcessGroup | None = None  # gloo, for long waits
-_store: torch_dist.Store | None = None
+_store: Store | None = None
 _timeout = math.inf  # of the process group, in seconds
 
 sigterm_received = False  # SIGTERM was received and recorded, but not obeyed yet: torchrun stops processes this way

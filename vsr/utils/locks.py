@@ -57,7 +57,7 @@ def lock_file(path: Path, *, wait: bool = False) -> contextlib.ExitStack:
 
 
 def _sign(path: Path, descriptor: int) -> None:
-    """Write the name of this process into the lock file, after the first byte, which Windows lets nobody else read."""
+    """Write the name of this process into the lock file, after the first byte: Windows hides that from others."""
     if not path.exists() or not os.path.samestat(os.fstat(descriptor), path.stat()):
         raise LockedError(path, "")
     with contextlib.suppress(OSError):  # the lock also holds on a full disk

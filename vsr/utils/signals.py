@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterator
 @contextlib.contextmanager
 def blocked(signals: Collection[signal.Signals]) -> Iterator[None]:
     """Delay signals until the end of this block; processes started in it inherit the block permanently."""
-    if sys.platform == "win32" or not hasattr(signal, "pthread_sigmask"):
+    if sys.platform == "win32":
         yield
         return
     before = signal.pthread_sigmask(signal.SIG_BLOCK, signals)
@@ -21,5 +21,5 @@ def blocked(signals: Collection[signal.Signals]) -> Iterator[None]:
 
 def unblock(signals: Collection[signal.Signals]) -> None:
     """Unblock signals that this process has inherited as blocked."""
-    if sys.platform != "win32" and hasattr(signal, "pthread_sigmask"):
+    if sys.platform != "win32":
         signal.pthread_sigmask(signal.SIG_UNBLOCK, signals)
