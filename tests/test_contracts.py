@@ -218,6 +218,8 @@ def test_every_parameter_gets_a_gradient(name: str) -> None:
 def test_recomputed_activations_give_the_same_gradients_and_keep_less(name: str) -> None:
     plain, recomputing = build(name).train(), build(name).train()
     checkpoint_activations(recomputing)
+    for network in (plain, recomputing) if name == "RealBasicVSRNet" else ():
+        nn.init.constant_(network.basicvsr.spynet.last_layers()[0], 1e-3)  # a flow of zero is not computed at all
     x = inputs(plain)
     kept: dict[nn.Module, int] = {}
     for network in (plain, recomputing):

@@ -22,7 +22,21 @@ from vsr.config import OptionError, load_options
 from vsr.engine.experiments.sweep import read_sweep
 
 PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").glob("*.md"))]
-SYSTEM = [".", ".ci/run", "mlflow", "mypy", "pip", "pre-commit", "python3", "ruff", "sed", "sphinx-build"]
+SYSTEM = [
+    ".",
+    ".ci/newest",
+    ".ci/run",
+    ".ci/windows",
+    "ffmpeg",
+    "mlflow",
+    "mypy",
+    "pip",
+    "pre-commit",
+    "python3",
+    "ruff",
+    "sed",
+    "sphinx-build",
+]
 DEMO = "demo/edvr_bunny_x4"
 BASES = [  # a snippet is a part of an option file: one of these has the rest
     DEMO, "train/EDSR/edsr_m_x4_div2k", "train/BasicVSR/basicvsr_reds", "demo/nafssr_motorcycle_x4",
@@ -43,7 +57,7 @@ def blocks(language: str) -> list[tuple[str, str]]:
 def commands() -> list[tuple[str, str]]:
     """Return (place, command) of each command in a block, and of those of vsr within a sentence or table."""
     lines = [(place, line) for place, text in blocks("sh") for line in text.replace("\\\n", " ").splitlines()]
-    found = [(place, command) for place, line in lines for command in line.split(" && ")]
+    found = [(place, command) for place, line in lines for command in re.split(r" (?:&&|\|) ", line)]
     for page in PAGES:
         code = re.findall(
             r"`((?:vsr [a-z]|(?:torchrun|srun|sbatch|python) [^`\n]*-opt)[^`\n]*)`", page.read_text("utf-8")
@@ -109,7 +123,8 @@ def test_the_programs_accept_every_command(monkeypatch: pytest.MonkeyPatch) -> N
         words = shlex.split(line.partition(" > ")[0], comments=True)
         try:
             given = read(words) if words and "--help" not in words else None
-            if given is not None and getattr(given, "opt", None):
+            foreign = place.startswith("dialects.md")  # its keys are those of other projects' files
+            if given is not None and getattr(given, "opt", None) and not foreign:
                 load(given.opt, *given.overrides)
         except (ValueError, AssertionError, OSError) as error:
             in_words = "are required" in str(error) or "HEIGHT" in line  # `vsr data check` in a sentence

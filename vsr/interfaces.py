@@ -73,12 +73,13 @@ class WindowNetwork(Network):
 
     def forward(self, x: Tensor) -> Tensor:
         """Map windows (b, num_frame, c, h, w) to one frame each, (b, c, s*h, s*w)."""
-        channels = getattr(self, "num_in_ch", None)
+        stated = with_defaults(self, Network, num_in_ch=None, center_frame_idx=self.num_frame // 2)
+        channels = stated.num_in_ch
         if x.dim() != 5 or x.shape[1] != self.num_frame or channels not in (None, x.shape[2]):
             expected = f"(b, {self.num_frame}, {channels or 'c'}, h, w)"
             raise ValueError(f"x: expected {expected}, got {tuple(x.shape)}.")
         pyramid = [level.unflatten(0, x.shape[:2]) for level in self.extract(x.flatten(0, 1))]
-        return self.reconstruct(pyramid, x[:, getattr(self, "center_frame_idx", self.num_frame // 2)])
+        return self.reconstruct(pyramid, x[:, stated.center_frame_idx])
 
 
 class RecurrentNetwork(Network):

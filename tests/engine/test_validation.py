@@ -286,7 +286,8 @@ def test_a_damaged_record_of_best_values_does_not_let_worse_weights_replace_the_
     (root / "validation.json").write_bytes(b"")
     with (root / "log.jsonl").open("a") as file:
         file.write('{"step": 5, "val": "va')  # cut by a kill
-    train(options_of(tiny, *options, "train.total_iter=6"))
+    with caplog.at_level("INFO", "vsr"):
+        train(options_of(tiny, *options, "train.total_iter=6"))
     assert "of step 2, were measured again" in caplog.text
     found = remembered(tmp_path)
     assert found["best"] == expected["best"] == {"step": 2, "set": "val", "metric": "psnr", "value": 31.0}

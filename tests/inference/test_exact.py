@@ -8,7 +8,7 @@ import pytest
 import torch
 from torch import nn
 
-from tests.inference.test_recurrent import InPasses, Recurrent
+from tests.inference.test_recurrent_chunks import InPasses, Recurrent
 from tests.inference.test_segments import Frames
 from vsr.inference import restore, restore_segment
 from vsr.models.weights.load import build_network

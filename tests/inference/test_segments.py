@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 import torch
-from tests.inference.test_recurrent import Recurrent
+from tests.inference.test_recurrent_chunks import Recurrent
 from torch import Tensor
 
 from vsr.inference import restore, restore_segment

@@ -398,7 +398,7 @@ def test_a_closed_database_frees_its_file(tmp_path: Path) -> None:
             for fd in os.listdir("/proc/self/fd")
             if os.path.exists(f"/proc/self/fd/{fd}")
         ]
-        assert not [name for name in held if "gt.lmdb" in name]
+        assert not [name for name in held if name.startswith(str(root))]
 
 
 def test_headers_are_those_of_lmdb(tmp_path: Path) -> None:

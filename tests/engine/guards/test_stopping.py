@@ -97,7 +97,6 @@ def test_a_signal_during_a_validation_stops_it_and_a_resume_repeats_it(
         return restore(self, batch)
 
     with monkeypatch.context() as patch:
-        patch.setattr("vsr.models.video.VideoModel._window_network", None)
         patch.setattr("vsr.models.video.VideoModel.restore", slow)
         train(options)
     root = tmp_path / "experiments" / "tiny"
