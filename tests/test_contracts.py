@@ -215,6 +215,7 @@ def test_every_parameter_gets_a_gradient(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", NAMES)
+@pytest.mark.slow
 def test_recomputed_activations_give_the_same_gradients_and_keep_less(name: str) -> None:
     plain, recomputing = build(name).train(), build(name).train()
     checkpoint_activations(recomputing)

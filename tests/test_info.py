@@ -16,6 +16,7 @@ def default_part() -> str:
     return PAGE.read_text(encoding="utf-8").split("## By default")[1].split("## Of the option files")[0]
 
 
+@pytest.mark.slow
 def test_the_page_has_every_network_as_it_is() -> None:
     lines = default_part().splitlines()
     rows = [[cell.strip() for cell in line.strip("|").split("|")] for line in lines if line.startswith("| ")]

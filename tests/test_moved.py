@@ -20,6 +20,7 @@ def test_an_old_name_imports_the_module_at_its_new_place(old: str) -> None:
     assert module.__spec__.name == module.__name__ == MOVED[old]
 
 
+@pytest.mark.slow
 def test_an_old_name_warns_once_and_where_it_is_used() -> None:
     code = "import warnings; warnings.simplefilter('always')\nfrom vsr.data.clips import ClipSet\nimport vsr.data.clips"
     run = subprocess.run([sys.executable, "-c", code], text=True, capture_output=True, check=True)

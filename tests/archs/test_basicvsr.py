@@ -73,6 +73,7 @@ def test_one_frame_meets_features_of_zero_in_both_directions() -> None:
 
 
 @pytest.mark.parametrize("name", NAMES)
+@pytest.mark.slow
 def test_every_frame_sees_all_others(name: str) -> None:
     network = small(name)
     for i in range(4):
@@ -220,6 +221,7 @@ def test_the_published_weights_reach_their_figure_on_a_real_video() -> None:
 
 
 @pytest.mark.parametrize("name", ["BasicVSR", "BasicVSRPlusPlus", "RealViformer", "IART", "MIAVSR"])
+@pytest.mark.slow
 def test_what_a_training_step_computes_twice_changes_no_gradient(name: str) -> None:
     sizes: dict[str, Any] = {"depths": [2], "num_heads": [2], "window_size": [3, 4, 4], "embed_dim": 8}
     arguments = {

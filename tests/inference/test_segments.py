@@ -4,9 +4,9 @@ from collections.abc import Iterator
 
 import pytest
 import torch
-from tests.inference.test_recurrent_chunks import Recurrent
 from torch import Tensor
 
+from tests.inference.test_recurrent_chunks import Recurrent
 from vsr.inference import restore, restore_segment
 from vsr.models.weights.load import build_network
 

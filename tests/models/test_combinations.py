@@ -128,6 +128,7 @@ def test_a_compiled_network_trains_with_the_other_settings(tiny: Path, settings:
     assert all(entry["total"] > 0 for entry in history(root).values())
 
 
+@pytest.mark.slow
 def test_validation_compiles_nothing(tiny: Path) -> None:
     row = {**ROWS[0], "network": "MSRResNet", **{name: next(iter(values)) for name, values in SETTINGS.items()}}
     model = built(tiny, row | {"validation": "no ema"})

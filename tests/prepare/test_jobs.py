@@ -28,6 +28,7 @@ def process_of(_: int) -> int:
 
 
 @pytest.mark.parametrize("workers", [0, 2])
+@pytest.mark.slow
 def test_results_come_in_the_order_of_the_jobs(workers: int) -> None:
     assert run_jobs(square, [5, 3, 1], workers=workers, what="squares") == [25, 9, 1]
     assert run_jobs(square, [], workers=workers, what="squares") == []

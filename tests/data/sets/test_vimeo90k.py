@@ -230,6 +230,7 @@ logger: {{print_freq: 1, save_checkpoint_freq: 1, use_tb_logger: false}}
 EDVR = "{type: EDVR, num_frame: 7, num_feat: 8, deformable_groups: 2, num_extract_block: 1, num_reconstruct_block: 1}"
 
 
+@pytest.mark.slow
 def test_a_run_trains_validates_resumes_and_tests(vimeo: Path) -> None:
     for path in (vimeo / "vimeo_septuplet/sequences" / CLIPS[3]).iterdir():  # no frame of training
         write_image(path, read_image(path)[:, ::-1])

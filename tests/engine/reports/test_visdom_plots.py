@@ -161,6 +161,7 @@ def test_a_server_that_dies_is_not_contacted_again(server: Server, caplog: pytes
     assert len(warnings_of(caplog)) == 1
 
 
+@pytest.mark.slow
 def test_a_server_that_hangs_blocks_no_process(server: Server, caplog: pytest.LogCaptureFixture, port: int) -> None:
     server.hang = threading.Event()
     plots = VisdomPlots(VisdomOptions(port=port, timeout=0.1), "run")
