@@ -9,8 +9,8 @@ change of the error from frame to frame, after undoing the pan, as a multiple of
 """
 
 import argparse
-import io
 import itertools
+import tempfile
 from pathlib import Path
 
 import av
@@ -22,6 +22,7 @@ from PIL import Image
 
 import vsr
 from vsr.inference import restore_part
+from vsr.jobs.mixing import mixed_for
 from vsr.models.weights.find import find_weights
 
 DEMO = Path(__file__).parent.parent / "datasets" / "demo" / "bigbuckbunny.mp4"
@@ -54,17 +55,15 @@ def resized(frames: np.ndarray, factor: float, method: Image.Resampling) -> np.n
     return np.stack([np.asarray(Image.fromarray(frame).resize(size, method)) for frame in frames])
 
 
-def compressed(frames: np.ndarray, crf: int) -> np.ndarray:
-    if not crf:
-        return frames
-    buffer = io.BytesIO()
-    with av.open(buffer, "w", format="mp4") as file:
+def compressed(frames: np.ndarray, crf: int, path: Path) -> np.ndarray:
+    """Write frames as a video, and return the decoded ones."""
+    with av.open(path, "w") as file:
         stream = file.add_stream("libx264", rate=25, options={"crf": str(crf), "threads": "1"})
         stream.height, stream.width, stream.pix_fmt = *frames.shape[1:3], "yuv420p"
         for frame in frames:
             file.mux(stream.encode(av.VideoFrame.from_ndarray(frame, format="rgb24")))
         file.mux(stream.encode())
-    with av.open(io.BytesIO(buffer.getvalue())) as file:
+    with av.open(path) as file:
         return np.stack([frame.to_ndarray(format="rgb24") for frame in file.decode(video=0)])
 
 
@@ -105,12 +104,16 @@ def main() -> None:
     for name in arguments.clips:
         whole = film(name, arguments.frames)
         for reduction, crf in itertools.product(arguments.reductions, arguments.crf):
-            small = compressed(resized(whole, 1 / SCALE, REDUCTIONS[reduction]), crf)
+            small, chosen = resized(whole, 1 / SCALE, REDUCTIONS[reduction]), network
+            if crf:
+                with tempfile.TemporaryDirectory() as folder:
+                    video = Path(folder, "small.mp4")
+                    small, chosen = compressed(small, crf, video), mixed_for(video, network)
             truth, small = middle(whole, small, arguments.side)
             plain = resized(small, SCALE, Image.Resampling.LANCZOS)
             clip = torch.from_numpy(small).permute(0, 3, 1, 2) / 255
             published = as_bytes(vsr.restore(network, clip))
-            stable = as_bytes(torch.stack(list(restore_part(network, InMemory(clip), 0, len(clip)))))
+            stable = as_bytes(torch.stack(list(restore_part(chosen, InMemory(clip), 0, len(clip)))))
             cells = " | ".join(measure(frames, plain, truth, PANS[name]) for frames in (published, stable))
             print(f"| {name} | {reduction} | {crf or 'clean'} | {cells} |", flush=True)
             if arguments.pictures:

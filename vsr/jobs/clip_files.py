@@ -17,6 +17,7 @@ from vsr.jobs.extras import Extras
 from vsr.jobs.frame_files import FrameFolder, FrameSequence, sequence_names
 from vsr.jobs.frame_video import FrameVideo
 from vsr.jobs.inputs import COMPARED
+from vsr.jobs.mixing import mixed_for
 from vsr.jobs.names import is_pattern
 from vsr.jobs.options import FileOptions, encoding_of, is_excerpt
 from vsr.jobs.origins import file_id
@@ -69,6 +70,7 @@ def restore_clip_file(
             log.warning("%s: replacing the result of an earlier content of %s", target, source)
         results.create()
     clip = excerpt(open_clip(source, options, as_video=is_video), options)
+    network = network if done or how.get("exact") else mixed_for(source, network)
     how = {**how, "then": options.get("then", ())}
     size = result_size(clip, [network, *how["then"]], options, step=2 if is_video else 1)
     if not is_video:

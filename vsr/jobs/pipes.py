@@ -16,6 +16,7 @@ from vsr.jobs import clips
 from vsr.jobs.chain import AHEAD, Chain, SomeFrames
 from vsr.jobs.clip_files import excerpt, open_clip, result_size
 from vsr.jobs.forecast import Forecast
+from vsr.jobs.mixing import mixed_for
 from vsr.jobs.names import is_pipe, lengthened, matching
 from vsr.jobs.options import FileOptions, encoding_of
 from vsr.jobs.output_folder import ResultFolder
@@ -61,6 +62,7 @@ def restore_pipe(
             video = excerpt(open_clip(source, options, as_video=True), options)
             assert isinstance(video, VideoSource)
             clip, segments, total = video, ((video, each) for each in clips.segments_of(video.frames)), video.frames
+            networks[0] = network if how.get("exact") else mixed_for(source, network)
         features = None
         if how.get("exact"):
             cache_root().mkdir(parents=True, exist_ok=True)

@@ -15,6 +15,7 @@ from vsr.jobs.clip_files import excerpt, open_clip
 from vsr.jobs.extras import Extras
 from vsr.jobs.frame_files import FrameFolder
 from vsr.jobs.inputs import Found, find_inputs, leading
+from vsr.jobs.mixing import mixed_for
 from vsr.jobs.names import is_pattern, is_pipe, output_path
 from vsr.jobs.options import FileOptions, check_file_options
 from vsr.jobs.sizes import Size
@@ -65,6 +66,8 @@ def preview(
         name for name, value in {**(how or {}), **options}.items() if name in ("exact", "compare") and value
     ]:
         log.warning("--%s is ignored in a preview", " and --".join(ignored))
+    if found.videos:
+        networks = {name: mixed_for(found.videos[0], network) for name, network in networks.items()}
     chains = {name: Chain([network, *then], **{**(how or {}), "exact": False}) for name, network in networks.items()}
     place = Extras(_named_after(found, target), PREVIEW, found.files(), options.get("overwrite", False))
     trial = _Trial(chains, Size.of(options))
