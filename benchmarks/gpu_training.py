@@ -26,7 +26,6 @@ from torch import Tensor
 from torch.autograd import DeviceType
 from torch.profiler import ProfilerActivity, profile, record_function
 
-from vsr.archs import basicvsr
 from vsr.archs.nafnet import NAFBlock
 from vsr.config import load_options
 from vsr.engine.reports.log import TrainLog
@@ -117,7 +116,7 @@ def written_plainly() -> Iterator[None]:
         mock.patch.object(NAFBlock, "forward", plain_block),
         mock.patch.object(F, "scaled_dot_product_attention", all_weights),
         mock.patch.object(winograd, "usable", return_value=False),
-        mock.patch.object(basicvsr, "_is_recomputed", return_value=True),  # keep all activations
+        mock.patch("vsr.archs.fast.recurrent.recomputed", lambda forward, *given: forward(*given)),  # keep all
     ):
         yield
 

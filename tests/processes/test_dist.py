@@ -172,7 +172,9 @@ open(sys.argv[1] + str(rank), "w").close()
 
 @pytest.mark.cuda
 @pytest.mark.skipif(not torch.cuda.is_available(), reason="needs a GPU")
-def test_two_processes_on_one_gpu_exchange_by_gloo(tmp_path: Path) -> None:
+def test_two_processes_on_one_gpu_exchange_by_gloo(tmp_path: Path, pytestconfig: pytest.Config) -> None:
+    if pytestconfig.getoption("--simulated-gpu"):
+        pytest.skip("its processes need a real GPU; gpu/test_runs_on_gpu.py runs two simulated ones")
     run_in_processes(ON_ONE_GPU, 2, tmp_path)
     assert len(list(tmp_path.glob("done*"))) == 2
 
