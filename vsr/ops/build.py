@@ -429,7 +429,9 @@ def _linked(recipe: Recipe, compiler: Compiler) -> tuple[str, ...]:
 
 def processors() -> int:
     """Number of processors that this process may use."""
-    return len(os.sched_getaffinity(0)) if sys.platform == "linux" else os.cpu_count() or 1
+    if sys.platform == "linux":
+        return len(os.sched_getaffinity(0))
+    return os.cpu_count() or 1
 
 
 class _CompilerError(Exception):
