@@ -21,10 +21,13 @@ CONTINUES = "interrupted; the same command continues"
 
 def add_work(parser: argparse.ArgumentParser) -> None:
     """Add --workers and --dry_run."""
+    cores = os.cpu_count() or 1
+    if sys.platform == "linux":
+        cores = len(os.sched_getaffinity(0))
     parser.add_argument(
         "--workers",
         type=_count,
-        default=len(os.sched_getaffinity(0)) if sys.platform == "linux" else os.cpu_count() or 1,
+        default=cores,
         help="parallel processes; 0: work in this process (default: one per core, %(default)s)",
     )
     parser.add_argument("--dry_run", "--dry-run", action="store_true", help="print the plan, write nothing")
