@@ -35,6 +35,7 @@ def check_names(names, count, suffixes):
 
 @given(files(".png", ".PNG", ".jpg", ".jp2"), st.sampled_from(["", ".png"]))
 @example(["a.png", "A.png", "a.jp2", "a.png.png", "a.png_2.png"], "")
+@pytest.mark.posix
 def test_each_photo_gets_a_name_of_its_own_on_any_file_system(names, suffix):
     found = result_names([(Path("in", name),) for name in names], Path("out"), suffix, "in")[1]
     check_names([name for (name,) in found], len(names), FORMATS)
@@ -43,6 +44,7 @@ def test_each_photo_gets_a_name_of_its_own_on_any_file_system(names, suffix):
 
 @given(files(".mp4", ".MP4", ".avi", ".mpeg"))
 @example(["a.avi", "a.avi.mp4"])
+@pytest.mark.posix
 def test_each_video_gets_a_name_of_its_own_on_any_file_system(names):
     found = Found(Path("in"), named=False, videos=[Path("in", name) for name in names])
     check_names([found.result(video, Path("out")).as_posix() for video in found.videos], len(names), CONTAINERS)
@@ -77,6 +79,7 @@ def test_percent_signs_and_long_names_work_in_all_outputs(tmp_path, name):
         assert (result.is_file(), result.name[:4]) == (True, name[:4])
 
 
+@pytest.mark.posix
 def test_brackets_in_folders_and_links_before_two_dots_are_followed(tmp_path, monkeypatch):
     picture = photo(tmp_path / "[2020] trip" / "day" / "a.png")
     (tmp_path / "link").symlink_to(picture.parent)
@@ -86,6 +89,7 @@ def test_brackets_in_folders_and_links_before_two_dots_are_followed(tmp_path, mo
     assert find_inputs(Doubled(), ["[ab].png"]).photos == [picture]
 
 
+@pytest.mark.posix
 def test_invisible_characters_and_broken_links_are_named(tmp_path):
     picture = photo(tmp_path / "a.png")
     (tmp_path / "link.png").symlink_to("gone.png")

@@ -227,6 +227,7 @@ def test_inputs_in_the_output_folder_are_restored_but_never_replaced_by_another(
     assert "--overwrite" not in str(raised.value)
 
 
+@pytest.mark.posix
 def test_a_link_is_followed_as_the_output_and_kept_within_it(tmp_path):
     given, link = photo(tmp_path / "a.png", 5), tmp_path / "out" / "a.png"
     link.parent.mkdir()
