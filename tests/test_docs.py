@@ -79,6 +79,8 @@ def read(words: list[str]) -> argparse.Namespace | None:
     if program == "srun":
         return read(rest[rest.index("python") :])
     if program == "torchrun":
+        if "--shutdown-timeout" not in get_args_parser().format_help():  # torch 2.10
+            rest = [word for word in rest if not word.startswith("--shutdown-timeout=")]
         given = get_args_parser().parse_args(rest)
         return read(["python", *["-m"][: given.module], given.training_script, *given.training_script_args])
     if program == "python" and rest[0] != "-m":

@@ -114,7 +114,7 @@ def tar_with(name: str, kind: bytes = tarfile.REGTYPE, target: str = "", size: i
             tar.addfile(tarfile.TarInfo("good.png"))
             info = tarfile.TarInfo(name)
             info.type, info.linkname, info.size = kind, target, size
-            tar.addfile(info)
+            tar.fileobj.write(info.tobuf())  # only the header: addfile wants the data, too
 
     return make
 
