@@ -18,7 +18,7 @@ import cv2
 import torch
 
 import vsr
-from vsr.inference.parts import restore_part
+from vsr.inference import restore_segment
 from vsr.jobs.clips import to_frame
 from vsr.jobs.run import restore_files
 from vsr.media.source import VideoSource
@@ -79,7 +79,7 @@ def measure(
     loop, restored = [], []
     for number in range(rounds):
         began = time.perf_counter()
-        for _ in restore_part(network, clip, 0, len(clip)):
+        for _ in restore_segment(network, clip, 0, len(clip)):
             pass
         middle = time.perf_counter()
         restore_files(network, [source], folder / f"{number}.mp4")
@@ -93,7 +93,7 @@ def processor_share(network: torch.nn.Module, source: Path) -> float:
     """Return the processor time of ``vsr restore`` without the network, divided by that of the network."""
     clip = InMemory(source)
     began = time.process_time()
-    results = list(restore_part(network, clip, 0, len(clip)))
+    results = list(restore_segment(network, clip, 0, len(clip)))
     middle = time.process_time()
     scale = results[0].shape[-1] / clip.frames[0].shape[-1]
     restore_files(lambda _: results.pop(0)[None], [source], source.with_name("stored.mp4"), outscale=scale)
