@@ -28,10 +28,10 @@ from torch.profiler import ProfilerActivity, profile, record_function
 
 from vsr.archs.nafnet import NAFBlock
 from vsr.config import load_options
-from vsr.engine.reports.log import TrainLog
 from vsr.models.restoration import RestorationModel
 from vsr.ops import winograd
 from vsr.registry import MODELS
+from vsr.reports.log import TrainLog
 from vsr.utils.precision import set_tf32
 
 

@@ -45,8 +45,8 @@ from networks import GOPRO, Work, difference, fastest  # noqa: E402
 from vsr import metrics  # noqa: E402
 from vsr.inference import Precision, computing  # noqa: E402
 from vsr.inference.complexity import allocated_by  # noqa: E402
-from vsr.models.weights.load import build_network, for_inference  # noqa: E402
 from vsr.ops.recompute import checkpoint_activations  # noqa: E402
+from vsr.weights.load import build_network, for_inference  # noqa: E402
 
 CPU = torch.device("cpu")
 RECOMPUTING = "vsr, checkpoint_activations"

@@ -22,7 +22,7 @@ from vsr.inference import restore_segment
 from vsr.jobs.clips import to_frame
 from vsr.jobs.run import restore_files
 from vsr.media.source import VideoSource
-from vsr.models.weights.find import find_weights
+from vsr.weights.find import find_weights
 
 CLIP = Path(__file__).parent.parent / "datasets" / "demo" / "bigbuckbunny.mp4"
 EDVR_M = {"type": "EDVR", "num_feat": 64, "num_reconstruct_block": 10, "with_tsa": False}

@@ -17,9 +17,9 @@ from vsr.cli.main import main
 from vsr.config import load_options
 from vsr.data.degradations.video_compression import through
 from vsr.engine.train import train
-from vsr.models.weights import find
-from vsr.models.weights.published import TABLE
 from vsr.utils.files import sha256
+from vsr.weights import find
+from vsr.weights.published import TABLE
 
 NAMES = ["builtin_x4", "builtin_x2"]
 

@@ -21,10 +21,10 @@ from vsr.data.files.pairs import PairReader
 from vsr.data.files.video_cache import frames_of_video
 from vsr.data.grey import luma, with_grey_noise
 from vsr.data.sample import collated, stacked, to_float
-from vsr.engine.experiments.originals import originals
-from vsr.engine.experiments.runs import read_run
 from vsr.media.images import read_image
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
+from vsr.reports.originals import originals
+from vsr.reports.runs import read_run
 
 
 def deep(seed: int = 0, side: int = 32) -> np.ndarray:

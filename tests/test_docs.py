@@ -19,7 +19,7 @@ from videos import counting, write_video
 
 from vsr.cli.main import COMMANDS, make_parser
 from vsr.config import OptionError, load_options
-from vsr.engine.experiments.sweep import read_sweep
+from vsr.engine.sweep import read_sweep
 
 PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").glob("*.md"))]
 SYSTEM = [

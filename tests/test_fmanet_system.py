@@ -11,18 +11,18 @@ import torch
 from kit import ROOT, history, run, validations
 
 from vsr.config import load_options
-from vsr.engine.reports.results import totals
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.media.images import read_image, write_image
 from vsr.metrics.ssim import calculate_ssim
 from vsr.metrics.tof import calculate_tof
-from vsr.models.weights.load import build_network, read_weights
 from vsr.prepare import reds as reds_preparation
 from vsr.prepare import reds_files
 from vsr.prepare.generate_flow import generate_flow
 from vsr.prepare.reds import RedsOptions, prepare_reds
+from vsr.reports.results import totals
 from vsr.utils.resize import imresize
+from vsr.weights.load import build_network, read_weights
 
 pytestmark = pytest.mark.slow
 

@@ -3,7 +3,9 @@
 vsr.cli
 vsr.jobs
 vsr.engine      vsr.prepare   vsr.compat
+vsr.reports
 vsr.models
+vsr.weights
 vsr.archs       vsr.data      vsr.losses  vsr.metrics  vsr.optim  vsr.inference   (never each other)
 vsr.ops         vsr.config    vsr.media
 vsr.processes
@@ -38,17 +40,19 @@ LAYERS = {
     "metrics": 4,
     "optim": 4,
     "inference": 4,
-    "models": 5,
-    "compat": 6,
-    "engine": 6,
-    "_old_functions": 7,
-    "prepare": 6,
-    "jobs": 7,
-    "doctor": 8,
-    "info": 8,
-    "recipes": 8,
-    "cli": 9,
-    "__main__": 10,
+    "weights": 5,
+    "models": 6,
+    "reports": 7,
+    "compat": 8,
+    "engine": 8,
+    "_old_functions": 9,
+    "prepare": 8,
+    "jobs": 9,
+    "doctor": 10,
+    "info": 10,
+    "recipes": 10,
+    "cli": 11,
+    "__main__": 12,
 }
 COMMANDS = ("doctor", "info")  # whose main() starts the command of this name: python -m vsr.info is vsr info
 DATA = {  # floors within vsr.data; modules that are not here lie below
@@ -210,7 +214,7 @@ def test_nothing_runs_what_a_file_contains(path: Path) -> None:
         ("registry.py", "from vsr.utils import images"),
         ("engine/train.py", "from vsr import load_options"),
         ("media/reader.py", "from vsr.data.files.images import stem"),
-        ("models/video.py", "from vsr.engine.reports.results import Record"),
+        ("models/video.py", "from vsr.reports.results import Record"),
     ],
 )
 def test_an_import_upwards_or_sideways_is_found(path: str, line: str) -> None:

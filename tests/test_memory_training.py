@@ -14,7 +14,7 @@ from vsr.archs.edvr import EDVR
 from vsr.archs.memory_edvr import MemoryEDVR
 from vsr.config import Options, load_options
 from vsr.engine.train import train
-from vsr.models.weights.load import read_weights
+from vsr.weights.load import read_weights
 
 EDVR_OPTIONS = {
     "num_feat": 8, "num_frame": 3, "deformable_groups": 2, "num_extract_block": 1, "num_reconstruct_block": 1,

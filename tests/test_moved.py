@@ -31,12 +31,13 @@ def test_an_old_name_warns_once_and_where_it_is_used() -> None:
 
 
 def test_modules_that_became_packages_keep_their_names() -> None:
-    from vsr.data.degradations import build_degradations, kernels
     from vsr.models.weights import load_network
+
+    from vsr.data.degradations import build_degradations, kernels
 
     assert build_degradations.__module__ == "vsr.data.degradations.pipeline"
     assert kernels.__name__ == "vsr.data.degradations.kernels"
-    assert load_network.__module__ == "vsr.models.weights.load"
+    assert load_network.__module__ == "vsr.weights.load"
     with pytest.raises(AttributeError, match="no_such_name"):
         importlib.import_module("vsr.models.weights").no_such_name  # noqa: B018
 

@@ -9,8 +9,8 @@ import pytest
 from vsr import recipes
 from vsr.cli.main import COMMANDS, make_parser
 from vsr.config import Options, StageOptions
-from vsr.models.weights.published import TABLE
 from vsr.prepare.reds_files import SUPER_RESOLUTION
+from vsr.weights.published import TABLE
 
 ROOT = Path(__file__).parent.parent
 TRAIN, TEST = recipes.files("train"), recipes.files("test")

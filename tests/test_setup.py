@@ -55,7 +55,7 @@ def test_without_kernels_a_wheel_is_pure_and_holds_their_sources(project: Path) 
     names = zipfile.ZipFile(wheel).namelist()
     assert {"vsr/csrc/tiny_cpu.cpp", "vsr/csrc/tiny.h", "vsr/py.typed"} <= set(names)
     recipes = {f"vsr/share/{path.relative_to(ROOT).as_posix()}" for path in (ROOT / "options").rglob("*.yml")}
-    assert {"vsr/models/weights/builtin/builtin_x4.pth", "vsr/inference/player.vpy"} <= set(names)
+    assert {"vsr/weights/builtin/builtin_x4.pth", "vsr/inference/player.vpy"} <= set(names)
     assert {*recipes, "vsr/share/datasets/demo/bigbuckbunny.mp4"} <= set(names)
     assert not [name for name in names if name.endswith(".so") or name.startswith(("tests", "csrc"))]
 

@@ -10,7 +10,7 @@ from test_end_to_end import options_of
 
 from vsr.config import load_options
 from vsr.engine.train import train
-from vsr.models.weights.load import read_weights
+from vsr.weights.load import read_weights
 
 TWO = "train.accumulate=2"
 
@@ -45,7 +45,7 @@ def test_frozen_parts_stay_to_the_bit_and_train_from_the_step_named(tiny: Path, 
 
 
 def initial(tiny: Path) -> dict[str, Any]:
-    from vsr.models.weights.load import build_network
+    from vsr.weights.load import build_network
 
     options = load_options(tiny)
     torch.manual_seed(options.manual_seed)

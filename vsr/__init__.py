@@ -13,9 +13,9 @@ if TYPE_CHECKING:
     from vsr.config import load_options as load_options
     from vsr.inference.complexity import complexity as complexity
     from vsr.jobs.run import restore as restore
-    from vsr.models.weights.load import build_network as build_network
-    from vsr.models.weights.load import list_networks as list_networks
-    from vsr.models.weights.load import load_network as load_network
+    from vsr.weights.load import build_network as build_network
+    from vsr.weights.load import list_networks as list_networks
+    from vsr.weights.load import load_network as load_network
 
 if sys.platform == "darwin":  # read when torch is imported: operators that Apple's GPUs lack then run on the CPU
     os.environ.setdefault("PYTORCH_ENABLE_MPS_FALLBACK", "1")
@@ -23,9 +23,9 @@ _moved.install()
 # Imported at first use, so that `import vsr` is fast.
 _LAZY = {
     "load_options": "vsr.config",
-    "build_network": "vsr.models.weights.load",
-    "load_network": "vsr.models.weights.load",
-    "list_networks": "vsr.models.weights.load",
+    "build_network": "vsr.weights.load",
+    "load_network": "vsr.weights.load",
+    "list_networks": "vsr.weights.load",
     "restore": "vsr.jobs.run",
     "complexity": "vsr.inference.complexity",
 }
@@ -48,7 +48,9 @@ _SUBPACKAGES = frozenset(
         "prepare",
         "processes",
         "registry",
+        "reports",
         "utils",
+        "weights",
     ]
 )
 __all__ = ["__version__", "build_network", "complexity", "list_networks", "load_network", "load_options", "restore"]

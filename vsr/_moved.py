@@ -11,7 +11,52 @@ from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import CodeType, ModuleType
 from typing import Any
 
+_WEIGHTS = (
+    "describe",
+    "detect",
+    "detect_basicsr",
+    "detect_clips",
+    "detect_images",
+    "files",
+    "find",
+    "fmanet_weights",
+    "hub",
+    "input_kind",
+    "key_maps",
+    "layouts",
+    "load",
+    "other_networks",
+    "published",
+    "shapes",
+    "suggestion",
+    "torchscript",
+    "wheels",
+    "zoo",
+)
+_REPORTS = (
+    "chart",
+    "comparison",
+    "log",
+    "markup",
+    "measured",
+    "origin",
+    "report",
+    "report_page",
+    "results",
+    "sender",
+    "side_by_side",
+    "summary",
+    "tracker_clients",
+    "trackers",
+    "visdom_plots",
+)
+_EXPERIMENTS = ("checks", "originals", "page", "pictures", "publish", "runs", "table", "text", "watch")
 _ROOMS = {  # new package: {old name: new name in that package}
+    "vsr": {
+        "vsr.engine.experiments": "reports",
+        "vsr.engine.reports": "reports",
+        "vsr.models.weights": "weights",
+    },
     "vsr.cli": {
         "vsr.engine.cli": "launch",
     },
@@ -71,7 +116,11 @@ _ROOMS = {  # new package: {old name: new name in that package}
         "vsr.data.video": "video",
         "vsr.data.vimeo90k": "vimeo90k",
     },
+    "vsr.engine": {
+        "vsr.engine.experiments.sweep": "sweep",
+    },
     "vsr.engine.guards": {
+        "vsr.engine.guards.futile": "sanity_checks",
         "vsr.engine.diverged": "diverged",
         "vsr.engine.hangs": "hangs",
         "vsr.engine.memory": "memory",
@@ -79,7 +128,11 @@ _ROOMS = {  # new package: {old name: new name in that package}
         "vsr.engine.soak": "soak",
         "vsr.engine.stopping": "stopping",
     },
-    "vsr.engine.reports": {
+    "vsr.reports": {
+        **{f"vsr.engine.reports.{name}": name for name in _REPORTS},
+        **{f"vsr.engine.experiments.{name}": name for name in _EXPERIMENTS},
+        "vsr.engine.best": "best",
+        "vsr.jobs.pairs_page": "pairs_page",
         "vsr.engine.chart": "chart",
         "vsr.engine.log": "log",
         "vsr.engine.report": "report",
@@ -134,7 +187,8 @@ _ROOMS = {  # new package: {old name: new name in that package}
         "vsr.config.fmanet": "fmanet_options",
         "vsr.engine.prediction_results": "prediction_results",
     },
-    "vsr.models.weights": {
+    "vsr.weights": {
+        **{f"vsr.models.weights.{name}": name for name in _WEIGHTS},
         "vsr.models.deduce": "detect",
         "vsr.models.dialects": "key_maps",
         "vsr.models.fmanet_weights": "fmanet_weights",
@@ -221,10 +275,15 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
     "vsr.config": {"FMANET_LOSSES": "vsr.models.fmanet_options:FMANET_LOSSES"},
     "vsr.data.loading.bad_samples": {"TOLD": ":SHOWN"},
     "vsr.data.loading.loader": {"build_dataset": "vsr.data.build:build_dataset"},
-    "vsr.engine.experiments.originals": {"Source": ":PictureSeries"},
-    "vsr.engine.reports.comparison": {"Clip": ":Frames"},
-    "vsr.engine.reports.report": {"LARGEST_PNG": "vsr.engine.reports.report_page:LARGEST_PNG"},
-    "vsr.engine.reports.visdom_plots": {"WAITING": "vsr.engine.reports.sender:WAITING"},
+    "vsr.reports.originals": {"Source": ":PictureSeries"},
+    "vsr.reports.comparison": {"Clip": ":Frames"},
+    "vsr.reports.report": {"LARGEST_PNG": "vsr.reports.report_page:LARGEST_PNG"},
+    "vsr.reports.visdom_plots": {"WAITING": "vsr.reports.sender:WAITING"},
+    "vsr.engine": {"experiments": "vsr.reports", "reports": "vsr.reports"},
+    "vsr.engine.guards.sanity_checks": {
+        "LARGEST_LAG": "vsr.reports.ema_lag:LARGEST_LAG",
+        "warn_of_lagging_average": "vsr.reports.ema_lag:warn_of_lagging_average",
+    },
     "vsr.engine.resume": {"resume": "vsr._old_functions:resume"},
     "vsr.engine.test": {"with_weights": "vsr.engine.stages:with_weights"},
     "vsr.inference.chunks": {"chunks": "vsr._old_functions:chunks"},
@@ -261,7 +320,7 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
     },
     "vsr.jobs.clips": {
         "PART": ":SEGMENT",
-        "Source": "vsr.engine.reports.comparison:Frames",
+        "Source": "vsr.reports.comparison:Frames",
         "Target": ":Sink",
         "parts_of": ":segments_of",
     },
@@ -269,6 +328,8 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
     "vsr.jobs.run": {"RATE": "vsr.jobs.clip_files:RATE"},
     "vsr.jobs.video": {"compare_videos": "vsr.jobs.extras:compare_videos"},
     "vsr.media.encoding.segments": {"appearing": "vsr.utils.files:replacing"},
+    "vsr.models": {"weights": "vsr.weights"},
+    "vsr.reports": {"sweep": "vsr.engine.sweep"},
     "vsr.ops.deform_conv": {
         "ARGUMENTS": "vsr.ops.deform_definition:ARGUMENTS",
         "BLOCK_BYTES": "vsr.ops.deform_definition:BLOCK_BYTES",
@@ -284,7 +345,7 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
 }
 _BECAME_PACKAGES = {  # former module: the module that has its names now
     "vsr.data.degradations": "vsr.data.degradations.pipeline",
-    "vsr.models.weights": "vsr.models.weights.load",
+    "vsr.weights": "vsr.weights.load",
 }
 
 

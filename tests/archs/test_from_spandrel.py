@@ -15,9 +15,9 @@ from vsr.archs.from_spandrel import PUBLISHED, Spandrel, recognise
 from vsr.cli.launch import train_main
 from vsr.inference.export import export_program
 from vsr.models.gradients import check_gradients
-from vsr.models.weights.describe import describe_use
-from vsr.models.weights.load import convert
 from vsr.registry import NETWORKS
+from vsr.weights.describe import describe_use
+from vsr.weights.load import convert
 
 # Fewer blocks than published, of the same width.
 FEWER: dict[str, Any] = {"depths": [2], "num_heads": [6], "depth": [2], "n_blocks": 2, "config": [2] * 7, "res_num": 1}

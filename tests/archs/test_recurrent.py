@@ -12,8 +12,8 @@ from vsr import propagation
 from vsr.archs.basicvsr import BasicVSR
 from vsr.archs.spynet import SpyNet
 from vsr.interfaces import Chunk, RecurrentNetwork, streams
-from vsr.models.weights.load import build_network
 from vsr.propagation import is_backward
+from vsr.weights.load import build_network
 
 SWIN = {"mid_channels": 4, "embed_dim": 8, "depths": [1], "num_heads": [1]}
 SMALL: dict[str, dict[str, Any]] = {

@@ -8,7 +8,6 @@ from vsr.data.files import lmdb_encodings
 from vsr.data.files.flow import PRESETS
 from vsr.data.sets.vimeo90k_lr import LR
 from vsr.inference import complexity, export
-from vsr.models.weights import zoo
 from vsr.prepare import (
     generate_flow,
     gopro_sidd,
@@ -22,6 +21,7 @@ from vsr.prepare import (
 )
 from vsr.prepare import reds as reds_preparation
 from vsr.prepare import vimeo90k as vimeo90k_preparation
+from vsr.weights import zoo
 
 
 def test_choices_are_those_of_the_library() -> None:

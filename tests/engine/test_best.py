@@ -14,18 +14,18 @@ from kit import validations
 
 from vsr.cli.main import main
 from vsr.config import Options, load_options
-from vsr.engine.best import checkpoint_digests
 from vsr.engine.evaluate import frame_writer
-from vsr.engine.experiments.runs import read_run
-from vsr.engine.experiments.table import make_table
-from vsr.engine.experiments.text import compare_text
-from vsr.engine.reports.origin import weights_digest
 from vsr.engine.stages import for_test
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.models.restoration import RestorationModel
-from vsr.models.weights.load import build_network, read_weights
+from vsr.reports.best import checkpoint_digests
+from vsr.reports.origin import weights_digest
+from vsr.reports.runs import read_run
+from vsr.reports.table import make_table
+from vsr.reports.text import compare_text
 from vsr.utils.records import Record
+from vsr.weights.load import build_network, read_weights
 
 QUICK = ["val.val_freq=1", "val.compare_bicubic=false", "val.metrics.ssim=null", "val.save_img=false"]
 

@@ -10,10 +10,10 @@ from test_best import quick, script
 from test_end_to_end import interrupted
 
 from vsr.config import OptionError, dump_options
-from vsr.engine.best import since_improvement
-from vsr.engine.experiments.sweep import SweepRun
 from vsr.engine.stages import starting_weights
+from vsr.engine.sweep import SweepRun
 from vsr.engine.train import train
+from vsr.reports.best import since_improvement
 
 PATIENT = "val.early_stop={patience: 2, min_delta: 0.1}"
 VALUES = [(30.0,), (31.0,), (31.05,), (30.0,), (29.0,), (28.0,)]  # the last improvement is in step 2

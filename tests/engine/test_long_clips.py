@@ -22,7 +22,7 @@ from vsr.inference import restore_part
 from vsr.inference.complexity import allocated_by
 from vsr.jobs.clips import parts_of
 from vsr.models.video import VideoModel
-from vsr.models.weights.load import build_network
+from vsr.weights.load import build_network
 
 
 @pytest.fixture

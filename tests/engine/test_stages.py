@@ -11,7 +11,7 @@ from vsr.engine.run_folder import write_options
 from vsr.engine.stages import for_test, starting_weights, trained_weights
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
-from vsr.models.weights.load import read_weights
+from vsr.weights.load import read_weights
 
 STILL = ["train.optim_g.lr=0.0", "train.scheduler=null", "train.total_iter=1"]
 

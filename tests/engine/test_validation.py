@@ -14,17 +14,17 @@ from test_end_to_end import interrupted, options_of
 
 from vsr.config import OptionError
 from vsr.engine import evaluate
-from vsr.engine.best import beats
 from vsr.engine.evaluate import EvaluationSet
-from vsr.engine.reports.results import Best, format_bests
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.media.images import read_image
 from vsr.models.restoration import RestorationModel
 from vsr.models.video import VideoModel
-from vsr.models.weights.load import build_network
 from vsr.registry import MODELS
+from vsr.reports.best import beats
+from vsr.reports.results import Best, format_bests
 from vsr.utils.records import Record
+from vsr.weights.load import build_network
 
 SHORT = ["train.total_iter=4", "val.val_freq=2", "val.compare_bicubic=false"]
 TWO_SETS = "datasets.val_2={type: VideoTestDataset, dataroot_gt: %s/val, num_frame: 3, num_worker_per_gpu: 0}"

@@ -6,7 +6,7 @@ import torch
 from vsr.archs.basicvsr import BasicVSR
 from vsr.archs.spynet import SpyNet
 from vsr.inference import Tiling, restore, restore_segment
-from vsr.models.weights.load import build_network
+from vsr.weights.load import build_network
 
 SWIN = {"mid_channels": 4, "embed_dim": 8, "depths": [1], "num_heads": [1]}
 NETWORKS = {

@@ -11,7 +11,7 @@ from vsr.archs.basicvsr import BasicVSR
 from vsr.inference import restore
 from vsr.inference.recurrent import States, loop_of
 from vsr.interfaces import Chunk
-from vsr.models.weights.load import build_network
+from vsr.weights.load import build_network
 
 
 class Recurrent(nn.Module):

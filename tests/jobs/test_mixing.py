@@ -15,9 +15,9 @@ from vsr.jobs import clips, mixing
 from vsr.jobs.options import fingerprint
 from vsr.jobs.preview import preview
 from vsr.jobs.run import restore_files
-from vsr.models.weights.load import load_network
-from vsr.models.weights.suggestion import compression_of
-from vsr.models.weights.zoo import FOLDER, TABLE
+from vsr.weights.load import load_network
+from vsr.weights.suggestion import compression_of
+from vsr.weights.zoo import FOLDER, TABLE
 
 
 class Black(RecurrentNetwork):

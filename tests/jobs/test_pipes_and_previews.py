@@ -14,12 +14,12 @@ from videos import counting, numbers, write_video
 
 import vsr
 from vsr.cli.main import main
-from vsr.engine.reports import side_by_side
 from vsr.interfaces import Network
 from vsr.jobs import clips, pipes
 from vsr.jobs.preview import preview
 from vsr.jobs.run import restore_files
 from vsr.media.source import VideoSource
+from vsr.reports import side_by_side
 
 
 @pytest.fixture(autouse=True)

@@ -21,8 +21,8 @@ from vsr.engine.train import train
 from vsr.inference.tiles import flip_pairs
 from vsr.media.images import read_image
 from vsr.models.restoration import RestorationModel
-from vsr.models.weights.load import load_network
 from vsr.registry import FUSIONS, MODELS
+from vsr.weights.load import load_network
 
 # The keys and values of NAFNet's options/train/NAFSSR files; a smaller network and other folders.
 OFFICIAL = """\

@@ -19,11 +19,11 @@ from vsr.data.build import build_dataset
 from vsr.data.files import video_cache
 from vsr.data.overlap import shared_frames
 from vsr.media.reader import read_pictures
-from vsr.models.weights.load import read_weights
 from vsr.prepare.recipe import material
 from vsr.prepare.recipe import network as choosing
 from vsr.prepare.recipe.option_file import SCALES, write_recipe
 from vsr.prepare.scan.folder import scan, scan_folder
+from vsr.weights.load import read_weights
 
 CPU = torch.device("cpu")
 IMAGE = {"type": "SRVGGNetCompact", "num_feat": 4, "num_conv": 1, "upscale": 2}

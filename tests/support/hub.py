@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 from servers import serving, without_proxy
 
-from vsr.models.weights import zoo
+from vsr.weights import zoo
 
 COMMIT = "c" * 40
 

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:  # imports PyTorch
-    from vsr.engine.experiments.runs import Run
+    from vsr.reports.runs import Run
 
 PAGE, PICTURES = "comparison.html", 8
 
@@ -32,8 +32,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(given: argparse.Namespace) -> int:
-    from vsr.engine.experiments.runs import read_runs
     from vsr.processes import logs
+    from vsr.reports.runs import read_runs
 
     logs.setup()
     if given.pictures < 0:
@@ -46,9 +46,9 @@ def run(given: argparse.Namespace) -> int:
 
 def show(runs: "Sequence[Run]", page: Path | None, *, pictures: int = PICTURES) -> None:
     """Print the comparison of runs; write it to ``page`` as well, with up to ``pictures`` frames of each set."""
-    from vsr.engine.experiments.page import make_room, write_page
-    from vsr.engine.experiments.pictures import collect
-    from vsr.engine.experiments.text import compare_text
+    from vsr.reports.page import make_room, write_page
+    from vsr.reports.pictures import collect
+    from vsr.reports.text import compare_text
 
     print(compare_text(runs))
     if page is not None:

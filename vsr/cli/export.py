@@ -55,10 +55,10 @@ def run(given: argparse.Namespace) -> int:
     from vsr.engine.stages import for_test
     from vsr.inference.export import export_onnx, export_program, save_program
     from vsr.inference.players import export_for_players, for_players, write_script
-    from vsr.models.weights.find import find_weights
-    from vsr.models.weights.load import load_network
     from vsr.processes import logs
     from vsr.utils.files import atomic_write, sha256, way_to
+    from vsr.weights.find import find_weights
+    from vsr.weights.load import load_network
 
     logs.setup()
     _check_flags(given)

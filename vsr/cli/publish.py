@@ -23,10 +23,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(given: argparse.Namespace) -> int:
     from pathlib import Path
 
-    from vsr.engine.experiments.publish import publish
-    from vsr.engine.experiments.runs import read_runs
-    from vsr.models.weights.hub import check_push, push
     from vsr.processes import logs
+    from vsr.reports.publish import publish
+    from vsr.reports.runs import read_runs
+    from vsr.weights.hub import check_push, push
 
     logs.setup()
     if given.push is not None:

@@ -97,9 +97,9 @@ def run(given: argparse.Namespace) -> int:
         from vsr.inference import Tiling
         from vsr.jobs.options import FileOptions
         from vsr.jobs.preview import preview
-        from vsr.models.weights.find import find_weights
-        from vsr.models.weights.load import load_network
         from vsr.processes import dist, logs
+        from vsr.weights.find import find_weights
+        from vsr.weights.load import load_network
 
     logs.setup()
     inputs, output = split_files(given.files, given.output)

@@ -37,10 +37,10 @@ def run(given: argparse.Namespace) -> int:
 
     from vsr.cli.compare import show
     from vsr.cli.main import run_command
-    from vsr.engine.experiments.page import earlier_page
-    from vsr.engine.experiments.runs import read_runs
-    from vsr.engine.experiments.sweep import check_runs, read_sweep, submit, train_all
+    from vsr.engine.sweep import check_runs, read_sweep, submit, train_all
     from vsr.processes import logs
+    from vsr.reports.page import earlier_page
+    from vsr.reports.runs import read_runs
 
     logs.setup()
     file = Path(given.file)

@@ -24,9 +24,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(given: argparse.Namespace) -> int:
     from dataclasses import replace
 
-    from vsr.engine.experiments.runs import read_runs
-    from vsr.engine.experiments.table import make_table
     from vsr.processes import logs
+    from vsr.reports.runs import read_runs
+    from vsr.reports.table import make_table
     from vsr.utils.devices import choose_device
 
     logs.setup()

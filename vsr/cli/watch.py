@@ -26,8 +26,8 @@ def run(given: argparse.Namespace) -> int:
     import tempfile
     from pathlib import Path
 
-    from vsr.engine.experiments.watch import WatchedPage, make_server
     from vsr.processes import logs
+    from vsr.reports.watch import WatchedPage, make_server
 
     logs.setup()
     if given.every < 1:

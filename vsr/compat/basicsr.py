@@ -79,10 +79,10 @@ from vsr.compat.registries import METRIC_REGISTRY as METRIC_REGISTRY
 from vsr.compat.registries import MODEL_REGISTRY as MODEL_REGISTRY
 from vsr.compat.registries import calculate_metric as calculate_metric
 from vsr.metrics import functions
-from vsr.models.weights.load import build_network as build_network
 from vsr.ops.deform_conv import modulated_deform_conv2d
 from vsr.processes import dist
 from vsr.registry import LOSSES, NETWORKS, SCHEDULERS, parameters_of, suggest
+from vsr.weights.load import build_network as build_network
 
 F = TypeVar("F", bound=Callable[..., Any])
 

@@ -28,10 +28,10 @@ from vsr.models.image import ImageModel
 from vsr.models.parallel import parallel
 from vsr.models.restoration import Batch
 from vsr.models.video import VideoModel
-from vsr.models.weights.load import build_network, fill, for_inference, read_weights
 from vsr.optim.optional import ScheduleFree
 from vsr.processes import dist
 from vsr.utils.seeds import derive_seed
+from vsr.weights.load import build_network, fill, for_inference, read_weights
 
 _COLUMNS = ("step", "lr", "time", "data_time", "memory", "samples", "keys", "val", "grad_norm")  # of log.jsonl
 

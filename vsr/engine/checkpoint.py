@@ -11,8 +11,7 @@ from typing import Any
 import torch
 
 from vsr.config import Options, dump_options, hash_options
-from vsr.engine.reports.origin import weights_digest
-from vsr.engine.run_folder import RunFolder, archived_name
+from vsr.engine.run_folder import RunFolder
 from vsr.engine.scaling import samples_a_step
 from vsr.engine.states import by_step, has_description
 from vsr.engine.states import load as load
@@ -20,9 +19,11 @@ from vsr.engine.states import newest_valid as newest_valid
 from vsr.engine.states import note_roll_backs as note_roll_backs
 from vsr.engine.states import set_aside as set_aside
 from vsr.models.restoration import RestorationModel
-from vsr.models.weights.find import BEST_WEIGHTS as BEST_WEIGHTS
 from vsr.processes import dist
+from vsr.reports.file_names import archived_name
+from vsr.reports.origin import weights_digest
 from vsr.utils.files import atomic_write, sha256
+from vsr.weights.find import BEST_WEIGHTS as BEST_WEIGHTS
 
 log = logging.getLogger(__name__)
 MISSES = 2  # failed saves in a row after which on_save_error: stop ends the run: one may be a hiccup of the network

@@ -1,7 +1,6 @@
 """Measure a model on validation or test sets: ``evaluate`` serves both, and returns ``Results`` to write."""
 
 import logging
-import os
 import sys
 import time
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -26,9 +25,6 @@ from vsr.data.loading.loader import build_val_loader, share_of
 from vsr.data.loading.workers import WatchedLoader
 from vsr.engine.guards.hangs import HangWatch
 from vsr.engine.guards.stopping import StopRequest
-from vsr.engine.reports.origin import Origin, digest_of, listed
-from vsr.engine.reports.results import REFERENCES
-from vsr.engine.reports.summary import Results
 from vsr.inference import AHEAD, BEHIND
 from vsr.interfaces import with_defaults
 from vsr.media.images import to_8_bits, to_uint8, write_image
@@ -36,6 +32,10 @@ from vsr.models.restoration import Batch, OnFrame, RestorationModel
 from vsr.models.restorer import Restorer
 from vsr.processes import dist
 from vsr.registry import METRICS
+from vsr.reports.file_names import frame_file
+from vsr.reports.origin import Origin, digest_of, listed
+from vsr.reports.results import REFERENCES
+from vsr.reports.summary import Results
 from vsr.utils.memory import out_of_memory
 from vsr.utils.records import Record
 from vsr.utils.resize import imresize
@@ -107,7 +107,7 @@ class EvaluationSet:
 
     @property
     def beside(self) -> str:
-        """Return the kind of ``baseline``, a key of ``vsr.engine.reports.results.BESIDE``."""
+        """Return the kind of ``baseline``, a key of ``vsr.reports.results.BESIDE``."""
         if self.facts.baseline_frame is not None:
             return "copy"
         return "bicubic" if self.scale > 1 else "input"
@@ -390,13 +390,6 @@ def side_by_side(image: np.ndarray) -> np.ndarray:
     """Return a picture as uint8 (h, w, 3); the views of a stereo pair (h, w, 6) as one (h, 2w, 3), left one first."""
     image = to_8_bits(image.repeat(3, axis=2) if image.shape[2] == 1 else image)
     return image if image.shape[2] == 3 else np.concatenate([image[..., :3], image[..., 3:]], axis=1)
-
-
-def frame_file(root: Path, suffix: str | None, key: str) -> Path:
-    """Return where the frame of this key is saved below ``root``; a name that is too long for a file is shortened."""
-    path = root / f"{key}{f'_{suffix}' if suffix else ''}.png"
-    name = os.fsencode(path.name)
-    return path if len(name) <= 255 else path.with_name(f"{name[:230].decode(errors='ignore')}_{digest_of(key)}.png")
 
 
 def frame_writer(root: Path, suffix: str | None) -> OnFrame:

@@ -12,13 +12,13 @@ from vsr.config.dump import to_data
 from vsr.data.degradations.blur import note_on_earlier_bd
 from vsr.data.inventory import compare_inventories
 from vsr.engine import checkpoint
-from vsr.engine.reports.origin import listed
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.stages import starting_weights
 from vsr.engine.states import choose_state
 from vsr.models.restoration import RestorationModel
 from vsr.optim import build_schedule
 from vsr.processes import dist
+from vsr.reports.origin import listed
 
 log = logging.getLogger(__name__)
 

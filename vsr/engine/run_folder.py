@@ -1,8 +1,6 @@
 """Create, resume, archive and lock the folders of runs and tests."""
 
 import contextlib
-import datetime
-import itertools
 import logging
 import os
 import re
@@ -14,8 +12,8 @@ from typing import Any
 
 from vsr.config import Options, dump_options
 from vsr.config.dump import flatten, to_data
-from vsr.config.rules import MAX_NAME
 from vsr.processes import dist, logs
+from vsr.reports.file_names import archived_name
 from vsr.utils.files import atomic_write
 from vsr.utils.locks import UNPROTECTED, LockedError, NoLocksError, lock_file
 
@@ -222,11 +220,3 @@ def archive(folder: Path) -> None:
         return
     target = folder.rename(archived_name(folder))
     log.info("archived the folder of an earlier run: %s", target)
-
-
-def archived_name(path: Path, *, suffix: str = "") -> Path:
-    """Return an unused path ``<name>_archived_<time>``, which ends in ``suffix`` as ``path`` does."""
-    stem = os.fsencode(path.name.removesuffix(suffix))[:MAX_NAME].decode(errors="ignore")
-    stem += f"_archived_{datetime.datetime.now():%Y%m%d_%H%M%S}"
-    names = (f"{stem}{f'_{count}' if count > 1 else ''}{suffix}" for count in itertools.count(1))
-    return next(path.with_name(name) for name in names if not path.with_name(name).exists())

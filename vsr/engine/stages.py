@@ -7,11 +7,11 @@ from pathlib import Path
 from vsr.config import OptionError, Options, StageOptions, load_options
 from vsr.config.dump import flatten
 from vsr.config.reader import plain, read_file
-from vsr.engine.best import step_of, stopped_early
-from vsr.engine.guards.futile import warn_of_lagging_average
 from vsr.engine.run_folder import run_root
 from vsr.engine.states import has_description, read_about
-from vsr.models.weights.find import best_weights, newest_weights, numbered_weights
+from vsr.reports.best import step_of, stopped_early
+from vsr.reports.ema_lag import warn_of_lagging_average
+from vsr.weights.find import best_weights, newest_weights, numbered_weights
 
 log = logging.getLogger(__name__)
 

@@ -13,11 +13,11 @@ import torch
 
 from vsr.engine.run_folder import RunFolder
 from vsr.media.images import natural_key
-from vsr.models.weights.describe import describe_file
-from vsr.models.weights.find import numbered_weights
 from vsr.utils.drives import read_again
 from vsr.utils.files import atomic_write, sha256
 from vsr.utils.text import and_more
+from vsr.weights.describe import describe_file
+from vsr.weights.find import numbered_weights
 
 log = logging.getLogger(__name__)
 

@@ -12,10 +12,10 @@ from vsr.data.loading.loader import build_train_loader
 from vsr.data.loading.sampler import TrainSampler
 from vsr.data.sample import prefixed
 from vsr.engine.guards.hangs import HangWatch
-from vsr.engine.reports.log import TrainLog
 from vsr.engine.schedule import Stage, stages_of
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.processes import dist, logs
+from vsr.reports.log import TrainLog
 from vsr.utils.memory import give_back
 
 log = logging.getLogger(__name__)

@@ -12,25 +12,26 @@ import torch
 from vsr import __version__
 from vsr.config import Options
 from vsr.data.pairing.report import warn_of_faulty_pairs
-from vsr.engine.best import step_of
 from vsr.engine.checkpoint import BEST_WEIGHTS
-from vsr.engine.evaluate import EvaluationSet, evaluate, frame_file, frame_writer
-from vsr.engine.guards.futile import warn_of_lagging_average
-from vsr.engine.reports.measured import write_about
-from vsr.engine.reports.origin import weights_digest
-from vsr.engine.reports.report import common_baseline, pick_examples, write_report
-from vsr.engine.reports.results import format_sets, write_csv, write_sets_csv
-from vsr.engine.reports.summary import Example, Results
+from vsr.engine.evaluate import EvaluationSet, evaluate, frame_writer
 from vsr.engine.run_folder import ResultsFolder
 from vsr.engine.stages import for_test, run_options
 from vsr.media.images import read_image
 from vsr.models.restoration import OnFrame, RestorationModel
-from vsr.models.weights.find import local_path
-from vsr.models.weights.published import TABLE
 from vsr.processes import dist, logs
 from vsr.registry import MODELS
+from vsr.reports.best import step_of
+from vsr.reports.ema_lag import warn_of_lagging_average
+from vsr.reports.file_names import frame_file
+from vsr.reports.measured import write_about
+from vsr.reports.origin import weights_digest
+from vsr.reports.report import common_baseline, pick_examples, write_report
+from vsr.reports.results import format_sets, write_csv, write_sets_csv
+from vsr.reports.summary import Example, Results
 from vsr.utils.devices import device_name
 from vsr.utils.records import Record
+from vsr.weights.find import local_path
+from vsr.weights.published import TABLE
 
 log = logging.getLogger(__name__)
 

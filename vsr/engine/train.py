@@ -15,11 +15,10 @@ from vsr.data.pairing.report import warn_of_faulty_pairs
 from vsr.engine import checkpoint
 from vsr.engine.evaluate import EvaluationSet
 from vsr.engine.guards.diverged import FaultWatch
-from vsr.engine.guards.futile import warn_of_idle_steps, warn_of_lagging_average, warn_of_random_frozen
 from vsr.engine.guards.hangs import HangWatch
 from vsr.engine.guards.memory import memory_advice, try_largest
+from vsr.engine.guards.sanity_checks import warn_of_idle_steps, warn_of_random_frozen
 from vsr.engine.guards.stopping import MARKER, StopRequest
-from vsr.engine.reports.log import TrainLog
 from vsr.engine.rescue import Rescue
 from vsr.engine.resume import find_state, start_from
 from vsr.engine.run_folder import RunFolder, write_options
@@ -31,6 +30,8 @@ from vsr.models.algorithms import deterministic
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist, logs
 from vsr.registry import MODELS
+from vsr.reports.ema_lag import warn_of_lagging_average
+from vsr.reports.log import TrainLog
 from vsr.utils.precision import set_tf32
 
 log = logging.getLogger(__name__)

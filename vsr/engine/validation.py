@@ -14,20 +14,21 @@ from torch import Tensor
 
 from vsr.config import Options
 from vsr.data.inventory import compare_inventories
-from vsr.engine import best, checkpoint
-from vsr.engine.best import Memory, beats
+from vsr.engine import checkpoint
 from vsr.engine.evaluate import EvaluationSet, evaluate, frame_writer, higher_is_better
-from vsr.engine.guards.futile import warn_of_lagging_average
 from vsr.engine.guards.stopping import StopRequest
-from vsr.engine.reports.log import TrainLog
-from vsr.engine.reports.measured import finite, write_newest
-from vsr.engine.reports.origin import Origin, weights_digest
-from vsr.engine.reports.results import Best, format_bests
-from vsr.engine.reports.summary import Results
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.states import abandoned
 from vsr.models.restoration import OnFrame, RestorationModel
 from vsr.processes import dist
+from vsr.reports import best
+from vsr.reports.best import Memory, beats
+from vsr.reports.ema_lag import warn_of_lagging_average
+from vsr.reports.log import TrainLog
+from vsr.reports.measured import finite, write_newest
+from vsr.reports.origin import Origin, weights_digest
+from vsr.reports.results import Best, format_bests
+from vsr.reports.summary import Results
 from vsr.utils.devices import device_name
 from vsr.utils.files import atomic_write
 from vsr.utils.text import some

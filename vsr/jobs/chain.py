@@ -14,12 +14,12 @@ import torch
 from torch import Tensor
 from torch.nn import functional as F
 
-from vsr.engine.reports.comparison import Frames
 from vsr.inference import AnyNetwork, FrameSource, Runner, Settings, Tiling, device_of, frames_first, infer
 from vsr.inference.inputs import upload
 from vsr.interfaces import Network, temporal_of, with_defaults
 from vsr.media.colour import is_grey
 from vsr.media.pictures import Picture
+from vsr.reports.comparison import Frames
 from vsr.utils.background import working_ahead
 from vsr.utils.levels import to_levels
 

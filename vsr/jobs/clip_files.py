@@ -8,8 +8,6 @@ from fractions import Fraction
 from pathlib import Path
 from typing import Any
 
-from vsr.engine.reports.comparison import page_of_clips
-from vsr.engine.reports.side_by_side import compare_frames
 from vsr.inference import AnyNetwork
 from vsr.jobs.chain import scale_of
 from vsr.jobs.clips import restore_clip, segments_of
@@ -27,8 +25,10 @@ from vsr.jobs.video import VideoJob, remove_joined_parts
 from vsr.media.encoding.encoders import CONTAINERS
 from vsr.media.photo_files import QUALITY
 from vsr.media.source import VideoSource
-from vsr.models.weights.suggestion import better_weights
 from vsr.processes import dist
+from vsr.reports.comparison import page_of_clips
+from vsr.reports.side_by_side import compare_frames
+from vsr.weights.suggestion import better_weights
 
 log = logging.getLogger(__name__)
 

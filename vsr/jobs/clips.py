@@ -8,12 +8,12 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Protocol
 
-from vsr.engine.reports.comparison import Frames
 from vsr.inference import AnyNetwork
 from vsr.jobs.chain import AHEAD, Chain
 from vsr.jobs.chain import to_frame as to_frame
 from vsr.jobs.forecast import Forecast, Space
 from vsr.media.pictures import Picture
+from vsr.reports.comparison import Frames
 from vsr.utils.background import handing_over
 from vsr.utils.progress import Progress
 

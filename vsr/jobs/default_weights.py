@@ -10,7 +10,7 @@ from vsr.jobs.names import is_pattern, is_pipe, output_path
 from vsr.jobs.origins import short_hash
 from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.work_folder import folder_beside
-from vsr.models.weights.find import fetch_if_missing
+from vsr.weights.find import fetch_if_missing
 
 log = logging.getLogger(__name__)
 

@@ -8,8 +8,6 @@ from collections.abc import Iterable, Iterator
 from fractions import Fraction
 from pathlib import Path
 
-from vsr.engine.reports.comparison import Frames
-from vsr.engine.reports.side_by_side import compare_frames
 from vsr.jobs.names import lengthened
 from vsr.jobs.origins import file_ids
 from vsr.jobs.output_folder import ResultFolder
@@ -17,6 +15,8 @@ from vsr.media.encoding.pipes import write_stream
 from vsr.media.encoding.writer import join, plan_output, write_segment
 from vsr.media.pictures import Picture
 from vsr.media.source import VideoSource
+from vsr.reports.comparison import Frames
+from vsr.reports.side_by_side import compare_frames
 
 log = logging.getLogger(__name__)
 

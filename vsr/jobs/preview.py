@@ -7,8 +7,6 @@ from fractions import Fraction
 from pathlib import Path
 from typing import Any, Unpack
 
-from vsr.engine.reports.comparison import Shot, detailed_part, page_of_preview, spread
-from vsr.engine.reports.side_by_side import PLAIN, grid, lanczos, largest_panel
 from vsr.inference import AnyNetwork
 from vsr.jobs.chain import Chain, SomeFrames
 from vsr.jobs.clip_files import excerpt, open_clip
@@ -22,6 +20,8 @@ from vsr.jobs.sizes import Size
 from vsr.media.photo_files import to_8_bits
 from vsr.media.pictures import Picture
 from vsr.media.source import VideoSource
+from vsr.reports.comparison import Shot, detailed_part, page_of_preview, spread
+from vsr.reports.side_by_side import PLAIN, grid, lanczos, largest_panel
 from vsr.utils.progress import Progress, duration_text
 
 log = logging.getLogger(__name__)

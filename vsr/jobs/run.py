@@ -10,7 +10,6 @@ from typing import Any, Unpack, overload
 
 from torch import Tensor
 
-from vsr.engine.reports.comparison import page_of_photos
 from vsr.inference import AnyNetwork, Keywords, Settings, Tiling
 from vsr.inference import restore as restore_frames
 from vsr.interfaces import Array
@@ -24,10 +23,11 @@ from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.photo_channels import PhotoOptions
 from vsr.jobs.photos import FATAL, Outcome, restore_photos
 from vsr.jobs.pipes import restore_pipe
-from vsr.models.weights.find import find_weights
-from vsr.models.weights.load import load_network
 from vsr.processes import dist
+from vsr.reports.comparison import page_of_photos
 from vsr.utils.devices import choose_device
+from vsr.weights.find import find_weights
+from vsr.weights.load import load_network
 
 log = logging.getLogger(__name__)
 

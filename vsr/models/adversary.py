@@ -13,9 +13,9 @@ from vsr.interfaces import Loss, Network, with_defaults
 from vsr.losses.gan import gradient_penalty_loss, r1_penalty
 from vsr.models.gradients import Gradients
 from vsr.models.parallel import averaging, parallel
-from vsr.models.weights.load import build_network, fill, read_weights
 from vsr.optim import build_optimizer, build_schedule, load_by_name, take_step
 from vsr.processes import dist
+from vsr.weights.load import build_network, fill, read_weights
 
 
 class Adversary:

@@ -32,12 +32,12 @@ from vsr.models.restorer import Restorer
 from vsr.models.samples import check_output, check_sizes
 from vsr.models.teacher import Teacher
 from vsr.models.terms import Term, describe_terms, term_name
-from vsr.models.weights.load import build_network, fill, for_inference, read_weights
 from vsr.ops.recompute import checkpoint_activations
 from vsr.optim import build_optimizer, build_schedule, load_by_name, state_by_name, take_step
 from vsr.optim.optional import ScheduleFree
 from vsr.processes import dist
 from vsr.utils.seeds import derive_seed
+from vsr.weights.load import build_network, fill, for_inference, read_weights
 
 log = logging.getLogger(__name__)
 

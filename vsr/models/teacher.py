@@ -11,8 +11,8 @@ from vsr.config import Options
 from vsr.data.sample import prefixed, to_device
 from vsr.inference import Runner, Settings
 from vsr.inference.inputs import check_restores
-from vsr.models.weights.load import load_network
 from vsr.utils.frame_indices import generate_frame_indices
+from vsr.weights.load import load_network
 
 log = logging.getLogger(__name__)
 

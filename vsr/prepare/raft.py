@@ -17,8 +17,8 @@ from torch import Tensor, nn
 from vsr.data.augment import Flow
 from vsr.data.files.flow import check_frames
 from vsr.media.images import Frame
-from vsr.models.weights.load import read_weights
 from vsr.utils.precision import full_float32
+from vsr.weights.load import read_weights
 
 ITERATIONS = 12  # refinement iterations, as in the official code
 MIN_SIDE = 128  # pixels: below it the coarsest correlation level has one pixel, and the flow is not finite

@@ -24,8 +24,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(given: argparse.Namespace) -> int:
-    from vsr.models.weights.load import convert
     from vsr.processes import logs
+    from vsr.weights.load import convert
 
     logs.setup()
     convert(

@@ -16,8 +16,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(given: argparse.Namespace) -> int:
-    from vsr.models.weights.zoo import fetch, listing
     from vsr.processes import logs
+    from vsr.weights.zoo import fetch, listing
 
     logs.setup()
     if given.list:

@@ -16,10 +16,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(given: argparse.Namespace) -> int:
     from pathlib import Path
 
-    from vsr.models.weights.describe import describe_file, describe_use
-    from vsr.models.weights.find import find_weights
-    from vsr.models.weights.published import TABLE
-    from vsr.models.weights.zoo import describe_published
+    from vsr.weights.describe import describe_file, describe_use
+    from vsr.weights.find import find_weights
+    from vsr.weights.published import TABLE
+    from vsr.weights.zoo import describe_published
 
     for name in given.files:
         if name in TABLE and not Path(name).exists():

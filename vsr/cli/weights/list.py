@@ -15,7 +15,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(given: argparse.Namespace) -> int:
-    from vsr.models.weights.zoo import invisible, listing
+    from vsr.weights.zoo import invisible, listing
 
     found = listing(given.words, short=given.short)
     if not found:

@@ -8,10 +8,10 @@ from torch import nn
 from vsr.inference.complexity import allocated_by, input_channels
 from vsr.inference.inputs import valid_side
 from vsr.interfaces import Network, temporal_of, with_defaults
-from vsr.models.weights.find import find_weights
-from vsr.models.weights.load import build_network, find_option
-from vsr.models.weights.published import TABLE
 from vsr.utils.memory import free_memory
+from vsr.weights.find import find_weights
+from vsr.weights.load import build_network, find_option
+from vsr.weights.published import TABLE
 
 USED = 0.6  # share of the free memory to plan for; the rest is for losses, workspaces and fragmentation
 COPIES = 4  # of the parameters: gradients, two moments of Adam, and the moving average

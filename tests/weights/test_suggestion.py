@@ -1,0 +1,40 @@
+"""Better weights are named for strongly compressed videos only."""
+
+from itertools import islice
+from pathlib import Path
+
+import av
+import pytest
+from kit import ROOT
+
+from vsr.weights.suggestion import better_weights
+
+
+@pytest.fixture(scope="module")
+def frames() -> list[av.VideoFrame]:
+    with av.open(str(ROOT / "datasets" / "demo" / "bigbuckbunny.mp4")) as source:
+        return [frame.reformat(128, 72) for frame in islice(source.decode(video=0), 12)]
+
+
+@pytest.mark.parametrize(
+    ("codec", "pixels", "options", "strong"),
+    [
+        ("libx264", "yuv420p", {"crf": "18"}, False),
+        ("libx264", "yuv420p", {"crf": "30"}, True),
+        ("libx264", "yuv420p10le", {"crf": "18"}, False),
+        ("libx264", "yuv420p10le", {"crf": "30"}, True),
+        ("mpeg4", "yuv420p", {"qmin": "2", "qmax": "2"}, False),
+        ("mpeg4", "yuv420p", {"qmin": "25", "qmax": "25"}, True),
+        ("ffv1", "yuv420p", {}, False),
+    ],
+)
+def test_strong_compression_is_detected(tmp_path: Path, frames, codec, pixels, options, strong) -> None:
+    video = tmp_path / "in.mkv"
+    with av.open(str(video), "w") as file:
+        stream = file.add_stream(codec, 25, options, width=128, height=72, pix_fmt=pixels)
+        for frame in frames:
+            file.mux(stream.encode(av.VideoFrame.from_ndarray(frame.to_ndarray(format="rgb24"), "rgb24")))
+        file.mux(stream.encode())
+    for weights in ("basicvsr_reds4", tmp_path / "BasicVSR_REDS4.pth"):
+        assert ("--weights realbasicvsr_x4" in (better_weights(video, weights) or "")) == strong
+    assert better_weights(video, "realbasicvsr_x4") is better_weights(video, "mine.pth") is None

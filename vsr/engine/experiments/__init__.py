@@ -1,1 +1,0 @@
-"""Read, compare, tabulate and publish finished and running experiments."""

@@ -1,0 +1,90 @@
+"""Warn of runs that cannot learn what their options suggest, or whose results hide what they have learned."""
+
+import logging
+from collections.abc import Callable, Mapping
+
+import torch
+from torch import Tensor
+
+from vsr.config import Options
+from vsr.models.restoration import RestorationModel
+from vsr.utils.text import and_more
+from vsr.weights.load import build_network
+
+log = logging.getLogger(__name__)
+
+SAMPLED_STEPS = 10_000  # at which the learning rate is checked
+
+
+def warn_of_idle_steps(model: RestorationModel, start: int) -> None:
+    """Warn if steps after ``start`` cannot change network_g, or lie beyond the end of the schedule."""
+    train = model.options.train
+    assert train is not None
+    total = train.total_iter
+    if start >= total:
+        return
+    periods = train.scheduler.args.get("periods") if train.scheduler else None
+    advice = f"Extend train.scheduler to train.total_iter{', and continue with --force' if start else ''}"
+    if idle := steps_at_rate_zero(model.rate, start + 1, total):
+        log.warning(
+            "the learning rate is 0 in steps %d to %d: they change no weight. %s",
+            *idle, advice if train.optim_g.args["lr"] else "Raise train.optim_g.lr",
+        )  # fmt: skip
+    elif periods and sum(periods) < total:
+        log.warning(
+            "train.scheduler.periods end at step %d, before train.total_iter (%d); the rate then stays constant at "
+            "%.3g. %s", sum(periods), total, model.rate(total), advice,
+        )  # fmt: skip
+    if train.warmup_iter > total:
+        log.warning(
+            "train.warmup_iter (%d) is above train.total_iter (%d): the learning rate only reaches %.3g",
+            train.warmup_iter, total, model.rate(total),
+        )  # fmt: skip
+    if model.adversary and train.net_d_init_iters >= total:
+        log.warning("train.net_d_init_iters is not below train.total_iter (%d): network_g is never trained", total)
+
+
+def steps_at_rate_zero(rate: Callable[[int], float], first: int, last: int) -> tuple[int, int] | None:
+    """Return the first and last step of the last stretch at rate 0; a single step before a restart does not count."""
+    stride = max(1, (last - first) // SAMPLED_STEPS)
+    found = next((s for s in range(last, first - 1, -stride) if rate(s) == 0 == rate(min(s + 1, last))), None)
+    if found is None:
+        return None
+    begin = next((step for step in range(found, first - 1, -1) if rate(step) != 0), first - 1) + 1
+    return begin, next((step for step in range(found, last + 1) if rate(step) != 0), last + 1) - 1
+
+
+def warn_of_random_frozen(model: RestorationModel, start: int) -> None:
+    """Warn if parameters that step ``start + 1`` does not train still have their random initial values.
+
+    Building the network again shows this for every way of loading weights, also in a network's own constructor.
+    """
+    still = {id(p) for group in model.optimizer.param_groups if group.get("lr_mul") == 0 for p in group["params"]}
+    chosen = model.freezing.names(start + 1)
+    frozen: dict[str, Tensor] = {
+        name: parameter.detach().cpu()
+        for name, parameter in model.network_g.named_parameters()
+        if name in chosen or not parameter.requires_grad or id(parameter) in still
+    }
+    seed = model.options.manual_seed
+    initial = _equal_when_built(model.options, seed, frozen)
+    constant = _equal_when_built(model.options, seed + 1, initial)
+    if names := [name for name in initial if name not in constant]:
+        arguments = [name for name, value in model.options.network_g.args.items() if value is None]
+        paths = [f"network_g.{name}" for name in arguments if name.endswith(("_path", "_pretrained"))]
+        log.warning(
+            "%d frozen tensors of network_g are random and untrained, in %s. Load their weights (%s), or do not freeze "
+            "them (train.freeze, train.lr_mul)", len(names),
+            and_more(dict.fromkeys(name.partition(".")[0] for name in names), 6),
+            ", ".join([*paths, "path.pretrain_network_g"]),
+        )  # fmt: skip
+
+
+def _equal_when_built(options: Options, seed: int, values: Mapping[str, Tensor]) -> dict[str, Tensor]:
+    """Return those of ``values`` that equal the parameters of a network that is built with this seed."""
+    if not values:
+        return {}
+    with torch.random.fork_rng(devices=[]):
+        torch.default_generator.manual_seed(seed)
+        built = dict(build_network(options.network_g.as_option()).named_parameters())
+    return {name: value for name, value in values.items() if name in built and torch.equal(built[name].cpu(), value)}

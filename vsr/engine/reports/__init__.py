@@ -1,1 +1,0 @@
-"""Reports of a run: logs, tables, csv files, charts, the test report."""

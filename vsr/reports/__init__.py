@@ -1,0 +1,1 @@
+"""What people read of runs and tests: logs, tables, charts, pages and model cards."""

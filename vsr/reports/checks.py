@@ -1,0 +1,126 @@
+"""Check that stored results belong to the weights that they are shown for, and that those of several runs compare."""
+
+import logging
+import math
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import replace
+from pathlib import Path, PureWindowsPath
+
+from vsr.reports.best import checkpoint_digests
+from vsr.reports.measured import Measured
+from vsr.reports.runs import Run, bests_of, read_run, test_folder
+from vsr.weights.find import BEST_WEIGHTS, best_weights, newest_weights
+
+log = logging.getLogger(__name__)
+
+
+def differences(runs: Sequence[Run], set_name: str, metric: str) -> list[str]:
+    """Return in what the values of a metric on a set differ besides the network; empty: they compare."""
+    found = [(run, part) for run in runs if (part := run.latest(set_name, metric))]
+    exact = all(run.definition(set_name, metric) for run, _ in found)
+    aspects: dict[str, list[object]] = {
+        "definition": [r.definition(set_name, metric) if exact else r.described.get(metric) for r, _ in found],
+        "totals": [part.origin.totals if part.origin else run.option("val.totals") for run, part in found],
+        "files": [part.data for _, part in found],
+        "LQ": [part.origin and part.origin.lq for _, part in found],
+        "frames counted": [_counted(run.measured.get(set_name), metric) for run, _ in found],
+    }
+    known = {
+        name: [(r.name, v) for (r, _), v in zip(found, values, strict=True) if v] for name, values in aspects.items()
+    }
+    return [
+        f"{name} ({'; '.join(f'{run}: {value}' for run, value in values)})"
+        for name, values in known.items()
+        if len({value for _, value in values}) > 1
+    ]
+
+
+def ranked(
+    runs: Sequence[Run], set_name: str, metric: str
+) -> tuple[list[tuple[float, int | None] | None], object, int]:
+    """Return ``bests_of``, but no best value of all runs if their values do not compare."""
+    found, best, places = bests_of(runs, set_name, metric)
+    return found, None if differences(runs, set_name, metric) else best, places
+
+
+def caveats(runs: Sequence[Run], metrics: Iterable[tuple[str, str]]) -> list[str]:
+    """Return a line for each reason to doubt the values of these sets and metrics."""
+    lines = []
+    for set_name, metric in metrics:
+        if found := differences(runs, set_name, metric):
+            lines.append(f"{metric} on {set_name}: not comparable, the runs differ in {', '.join(found)}")
+        for run in runs:
+            part = run.latest(set_name, metric)
+            if part and part.origin is None:
+                lines.append(f"{run.name}: unchecked, as its values have no record of the weights that made them")
+            if since := run.redefined_at(set_name, metric):
+                lines.append(f"{run.name}: {metric} on {set_name} was measured in another way before step {since}")
+    lines += [f"{run.name}: {text}" for run in runs if (text := _outdated(run))]
+    return list(dict.fromkeys(lines))
+
+
+def sources(runs: Sequence[Run]) -> list[str]:
+    """Return a line for each run that names the weights of its values, and options of inference such as tiles."""
+    lines = []
+    for run in runs:
+        part = next(iter(run.measured.values()), None)
+        if part and part.origin:
+            step = "" if part.step is None else f"step {part.step}"
+            facts = (part.checkpoint or "validation", step, f"digest {part.origin.weights}", part.origin.method)
+            lines.append(f"{run.name}: {', '.join(filter(None, facts))}")
+    return lines
+
+
+def own_test(run: Run) -> Run | None:
+    """Return the test of a training run; None if it has none, or one of other than its best or newest weights."""
+    folder = test_folder(run)
+    if folder is None or not (test := read_run(folder, run.name)).measured:
+        return None
+    models = run.root / "models"
+    files = [path for path in (best_weights(models), newest_weights(models)) if path]
+    digests = {digest for path in files for digest in checkpoint_digests(path)}
+    if not files:  # only the logs were copied
+        digests = {part.origin.weights for _, part in run.validations if part.origin}
+    if _tests(test, run, digests, [path.name for path in files] or None):
+        return test
+    log.warning("%s: ignored, as it measured other weights than the best or newest of %s", folder, run.root)
+    return None
+
+
+def results_of(run: Run, weights: Path, digest: str, step: int | None) -> Run:
+    """Return a run with the results of one checkpoint alone: those of its test, or else of a validation.
+
+    Args:
+        digest: Of the weights that are taken from it.
+        step: Of the checkpoint in this run; None: it is from elsewhere.
+    """
+    folder = test_folder(run)
+    if folder and (test := read_run(folder, run.name)).measured:
+        if _tests(test, run, {digest}, [] if step is None else [weights.name]):
+            return test
+        log.warning("%s: ignored, as it measured other weights than %s", folder, weights)
+    found = [*run.validations, *run.measured.items()]  # the newest validation has the values of the baseline, too
+    own = {name: part for name, part in found if (part.origin.weights == digest if part.origin else part.step == step)}
+    return replace(run, measured=own if step is not None else {}, validation={}, course={})
+
+
+def _tests(test: Run, run: Run, digests: Collection[str], names: Collection[str] | None) -> bool:
+    """Return whether a test measured one of a run's checkpoints: by digest, or without one by name (None: any)."""
+    if measured := {part.origin.weights for part in test.measured.values() if part.origin}:
+        return measured.issubset(digests)
+    tested = PureWindowsPath(test.option("path.pretrain_network_g") or "")  # which also splits at slashes
+    if not tested.name:
+        return True
+    return tested.parts[-3:-1] == (run.root.resolve().name, "models") and (names is None or tested.name in names)
+
+
+def _outdated(test: Run) -> str:
+    """Return a remark if a run has replaced the best weights that a test measured."""
+    tested = Path(test.option("path.pretrain_network_g") or "")
+    measured = {part.origin.weights for part in test.measured.values() if part.origin and part.checkpoint}
+    digests = checkpoint_digests(tested) if measured and tested.name == BEST_WEIGHTS else set()
+    return f"outdated, as {tested.name} has changed since this test" if digests and not measured & digests else ""
+
+
+def _counted(part: Measured | None, metric: str) -> int:
+    return sum(not math.isinf(record.metrics.get(metric, math.inf)) for record in part.records) if part else 0

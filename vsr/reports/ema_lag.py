@@ -1,0 +1,17 @@
+"""Warn of results that show the initial weights rather than the trained ones."""
+
+import logging
+
+log = logging.getLogger(__name__)
+
+LARGEST_LAG = 0.05  # share of the initial weights in the average that needs no warning
+
+
+def warn_of_lagging_average(decay: float, step: int, what: str) -> None:
+    """Warn if the moving average after ``step`` is still largely the initial weights; ``what`` uses the average."""
+    if step > 0 and (share := decay**step) > LARGEST_LAG:
+        log.warning(
+            "%s the moving average (EMA) of step %d, which is still %.0f%% the initial weights and shows little of "
+            "what was learned. In a short run use train.ema_decay=0; val.weights=raw measures the trained weights",
+            what, step, 100 * share,
+        )  # fmt: skip

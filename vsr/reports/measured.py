@@ -1,0 +1,151 @@
+"""Write and read the results of a test or a validation: ``SET.csv`` and ``measured.json``."""
+
+import csv
+import json
+import math
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, field
+from functools import cached_property
+from pathlib import Path
+from typing import Any
+
+from vsr.reports.origin import Origin, read_origin
+from vsr.reports.results import BESIDE, Record, totals, write_csv
+from vsr.reports.summary import Results
+from vsr.utils.csv_names import from_cell
+from vsr.utils.files import atomic_write, read_json, sha256
+
+ABOUT = "measured.json"
+
+
+@dataclass(frozen=True, kw_only=True)
+class Measured:
+    """The values of every frame of one set.
+
+    Args:
+        baseline: Totals of the unprocessed input, by metric; empty: not measured.
+        beside: Kind of the baseline, a key of ``results.BESIDE``.
+        seconds: Per frame, to restore, measure and save it; None: unknown.
+        step: Of the weights; None: unknown.
+        data: Fingerprint of the set's files; '': unknown.
+        origin: None: unchecked, because an earlier version stored the values, or their file has changed since.
+        checkpoint: File name of the weights of a test.
+        logged: The totals of a validation in log.jsonl, which has no records.
+    """
+
+    records: Sequence[Record]
+    baseline: Mapping[str, float] = field(default_factory=dict)
+    beside: str = ""
+    seconds: float | None = None
+    device: str = ""
+    step: int | None = None
+    data: str = ""
+    origin: Origin | None = None
+    checkpoint: str = ""
+    logged: Mapping[str, float] = field(default_factory=dict)
+
+    @cached_property
+    def totals(self) -> dict[str, float]:
+        """The network's total of each metric."""
+        names = dict.fromkeys(name for record in self.records for name in record.metrics)
+        return {**self.logged, **totals(self.records, names)}
+
+
+def write_about(
+    folder: Path, sets: Sequence[Results], *, device: str, step: int | None = None, checkpoint: str = ""
+) -> None:
+    """Write what the csv files of a folder lack: definitions, directions, seconds per frame, origins."""
+    about = {
+        "step": step,
+        "device": device,
+        "definitions": dict(sets[0].definitions),
+        "higher_is_better": dict(sets[0].higher_is_better),
+        "totals": "frames" if any(record.pooled for part in sets for record in part.records) else "clips",
+        "seconds": {part.name: part.seconds for part in sets},
+        "checkpoint": checkpoint,
+        "origins": {
+            part.name: {**asdict(part.origin), "csv": sha256(folder / f"{part.name}.csv")}
+            for part in sets
+            if part.origin
+        },
+    }
+    with atomic_write(folder / ABOUT, "w") as file:
+        json.dump(about, file, indent=1)
+
+
+def write_newest(folder: Path, sets: Sequence[Results], *, device: str, step: int) -> None:
+    """Write every frame's values of the newest validation, replacing the previous ones."""
+    folder.mkdir(exist_ok=True)
+    for part in sets:
+        write_csv(folder / f"{part.name}.csv", part.records, part.baseline, beside=part.beside)
+    write_about(folder, sets, device=device, step=step)
+
+
+def read_about(folder: Path) -> dict[str, Any]:
+    """Return the data that ``write_about`` has written; empty if it is missing or damaged."""
+    return read_json(folder / ABOUT, dict)
+
+
+def read_measured(folder: Path, *, pooled: bool = False) -> dict[str, Measured]:
+    """Read the csv file of each set in a folder; skip other csv files, and those of sets that a run has dropped.
+
+    Args:
+        folder: Of a test, or ``validation`` in a run folder.
+        pooled: Totals are means over all frames; ``measured.json`` overrides this.
+    """
+    about, found = read_about(folder), {}
+    pooled = about.get("totals", "frames" if pooled else "clips") == "frames"
+    seconds, step = about.get("seconds"), about.get("step")
+    origins = about["origins"] if isinstance(about.get("origins"), dict) else {}
+    for path in sorted(folder.glob("*.csv")):
+        if isinstance(seconds, dict) and path.stem not in seconds:
+            continue
+        origin = read_origin(origins.get(path.stem))
+        with path.open(encoding="utf-8", errors="replace", newline="") as file:
+            lines = csv.DictReader(file)
+            if (lines.fieldnames or [])[:3] != ["key", "clip", "frame"]:
+                continue
+            records, baseline, beside, data = _read(lines, pooled=pooled)
+        found[path.stem] = Measured(
+            records=records,
+            baseline=totals(baseline, dict.fromkeys(name for record in baseline for name in record.metrics)),
+            beside=beside,
+            seconds=seconds.get(path.stem) if isinstance(seconds, dict) else None,
+            device=str(about.get("device", "")),
+            step=step if type(step) is int else None,
+            data=data or (origin.data if origin else ""),
+            origin=origin if origin and origins[path.stem].get("csv") == sha256(path) else None,
+            checkpoint=str(about.get("checkpoint", "")),
+        )
+    return found
+
+
+def _read(lines: "csv.DictReader[str]", *, pooled: bool) -> tuple[list[Record], list[Record], str, str]:
+    """Return the network's records, the baseline's, the kind of baseline, and the fingerprint of the data."""
+    columns = [name for name in list(lines.fieldnames or [])[3:] if name not in ("disparity reference", "fingerprint")]
+    beside = next((kind for kind in BESIDE if any(f"{kind} {name}" in columns for name in columns)), "")
+    own = [name for name in columns if not (beside and name.startswith(f"{beside} "))]
+    records: list[Record] = []
+    baseline: list[Record] = []
+    data = ""
+    for line in lines:
+        data = line.get("fingerprint") or data
+        key, image = from_cell(line["key"]), not line["clip"]
+        for target, start in ((records, ""), (baseline, f"{beside} ")):
+            values = {from_cell(name): _number(line.get(f"{start}{name}")) for name in own}
+            known = {name: value for name, value in values.items() if value is not None}
+            target.append(Record(key, known, image=image, pooled=pooled))
+    return records, baseline if beside else [], beside, data
+
+
+def _number(cell: str | None) -> float | None:
+    """Return a cell's value; None if it is empty or truncated."""
+    try:
+        return float(cell) if cell else None
+    except ValueError:
+        return None
+
+
+def finite(value: float | None) -> float | None:
+    """Return a value for JSON: None if it is not finite."""
+    return value if value is not None and math.isfinite(value) else None

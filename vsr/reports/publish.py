@@ -1,0 +1,201 @@
+"""``publish``: a folder for sharing a trained network: weights, options, results, model card, example."""
+
+import logging
+import re
+import shlex
+import shutil
+from collections.abc import Mapping
+from dataclasses import replace
+from html import escape, unescape
+from pathlib import Path, PureWindowsPath
+from typing import Any
+
+import yaml
+
+from vsr import __version__
+from vsr.config.dump import TextDumper
+from vsr.reports.best import checkpoint_entries, step_of
+from vsr.reports.checks import results_of
+from vsr.reports.ema_lag import warn_of_lagging_average
+from vsr.reports.markup import markdown, markdown_code
+from vsr.reports.origin import weights_digest
+from vsr.reports.runs import Run
+from vsr.reports.table import make_table
+from vsr.utils.files import atomic_write, temporary_beside
+from vsr.weights.files import read_file
+from vsr.weights.find import find_weights
+from vsr.weights.load import convert
+
+log = logging.getLogger(__name__)
+
+WEIGHTS, OPTIONS, CARD, EXAMPLE = "model.safetensors", "options.yml", "README.md", "example.py"
+PRIVATE = ("path", "logger", "dist")  # sections about this machine, which may contain names of users and servers
+_OUTSIDE = r"(?:[/\\]|~\w*[/\\]|(?:\.[/\\])?\.\.[/\\]|[A-Za-z]:[/\\]|\w+://)"  # start of a path outside the project
+_ABSOLUTE = re.compile(rf"^{_OUTSIDE}(?:.*[/\\](?=[^/\\]))?")  # the folders of such a path
+_WITHIN = re.compile(rf"""(?<![^\s(=\['"]){_OUTSIDE}(?=\S)(?:[^,;:()'"]*[/\\])?""")  # the same within a text
+_EXAMPLE = '''\
+"""Restore a video, a photo or a folder of them: python example.py INPUT OUTPUT"""
+
+import sys
+from pathlib import Path
+
+import vsr
+
+outcome = vsr.restore(str(Path(__file__).parent), sys.argv[1], sys.argv[2])
+sys.exit(1 if outcome.failed else 0)
+'''
+
+
+def publish(run: Run, folder: Path, *, licence: str, weights: Path | None = None) -> None:
+    """Write the folder atomically.
+
+    Args:
+        folder: New, or empty.
+        licence: Of the weights, as an SPDX identifier such as 'cc-by-4.0'.
+        weights: The checkpoint; None: the run's best, or else its newest.
+
+    Raises:
+        ValueError: The folder is not empty, the run has no option file, or the weights belong to another network.
+        FileNotFoundError: The run has no weights.
+    """
+    if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
+        raise ValueError(f"{folder}: expected a new or an empty folder, got one with files. Choose another one.")
+    if not run.options:
+        raise ValueError(f"{run.root}: expected a run folder with options.yml, found none. Name a training run.")
+    source, folder = find_weights(weights or run.root), folder.resolve()
+    step = step_of(source) if source.parent.resolve() == (run.root / "models").resolve() else None
+    entries = checkpoint_entries(source) if step is not None else {}
+    raw = run.option("val.weights") == "raw" and "params" in entries  # publish the weights that were validated
+    if "params_ema" in entries and not raw:
+        warn_of_lagging_average(float(run.option("train.ema_decay") or 0), step or 0, "the published weights are")
+    part = temporary_beside(folder)
+    shutil.rmtree(part, ignore_errors=True)  # left by a killed command
+    part.mkdir(parents=True)
+    try:
+        options = shared(run.options)
+        log.info("%s: without the sections %s; paths are cut to their last name", OPTIONS, ", ".join(PRIVATE))
+        with atomic_write(part / OPTIONS, "w") as file:
+            yaml.dump(options, file, Dumper=TextDumper, sort_keys=False, allow_unicode=True, width=120)
+        convert(source, part / WEIGHTS, "params" if raw else None, options=run.root / OPTIONS)
+        results = results_of(run, source, weights_digest(read_file(part / WEIGHTS)), step)
+        report = _report(results)
+        card = model_card(
+            run, options, source, licence, report=report is not None, results=results, step=step, folder=folder.name
+        )
+        for name, text in {"report.html": report, CARD: card, EXAMPLE: _EXAMPLE}.items():
+            if text is not None:
+                with atomic_write(part / name, "w") as file:
+                    file.write(text)
+        if folder.exists():
+            folder.rmdir()
+        part.rename(folder)
+    finally:
+        shutil.rmtree(part, ignore_errors=True)
+
+
+def shared(options: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the options without this machine's folders, accounts and servers; full paths are cut to the last name."""
+
+    def cleaned(value: Any, place: str) -> Any:
+        if isinstance(value, Mapping):
+            return {key: cleaned(entry, place) for key, entry in value.items()}
+        if isinstance(value, list):
+            return [cleaned(entry, place) for entry in value]
+        return _cut(value, place) if isinstance(value, str) else value
+
+    return {
+        key: cleaned(value, "datasets/" if key == "datasets" else "")
+        for key, value in options.items() if key not in PRIVATE
+    }  # fmt: skip
+
+
+def _cut(path: str, place: str = "") -> str:
+    """Replace the folders of a full path or an address by ``place``; drop an address's query, which may be a token."""
+    if re.match(r"hf://", path):
+        return path.partition("?")[0]
+    return _ABSOLUTE.sub(place, path.partition("?")[0] if re.match(r"\w+://", path) else path)
+
+
+def model_card(
+    run: Run,
+    options: Mapping[str, Any],
+    weights: Path,
+    licence: str,
+    *,
+    report: bool,
+    results: Run | None = None,
+    step: int | None = None,
+    folder: str | None = None,
+) -> str:
+    """Return the model card: purpose of the network, usage, results, data and licence.
+
+    Args:
+        options: As they are shared.
+        report: Whether report.html is published.
+        results: Those of these weights, from ``results_of``; None: there are none.
+        step: Of the weights; None: unknown.
+        folder: Name of the published folder; None: that of the run.
+    """
+    folder = folder or run.name
+    folder = shlex.quote(f"./{folder}" if folder.startswith("-") else folder)
+    network, scale = options["network_g"]["type"], options.get("scale", 1)
+    does = f"restores {'videos' if options['model_type'] == 'VideoModel' else 'pictures'}"
+    does += f" at {scale} times their size" if scale > 1 else ""
+    files = "in.mp4 out.mp4" if options["model_type"] == "VideoModel" else "in.png out.png"
+    needs = ", ".join(markdown_code(module) for module in options.get("imports") or ())
+    front = {"license": licence, "library_name": "vsr", "tags": ["image-restoration", network]}
+    lines = [
+        "---", yaml.safe_dump(front, sort_keys=False).rstrip(), "---", "",
+        f"# {markdown(run.name)}", "",
+        f"{markdown(network)} {does}. Trained with vsr {__version__}{'' if step is None else f', {step} steps'}; "
+        f"weights: {markdown_code(weights.name)}.", "",
+        "## Use", "",
+        "```", f"vsr restore {files} --weights {folder}", "```", "",
+        f"`--weights` names this folder; `{EXAMPLE}` does the same from Python."
+        + (f" The modules {needs} must be importable." if needs else "")
+        + (" Set `basicsr` in options.yml to the full path of its fork." if options.get("basicsr") else ""), "",
+        "## Results", "",
+        _results(results), *(["", "Each clip, curves and pictures: [report.html](report.html)."] if report else []), "",
+        "## Training data", "",
+        *_data(options), "",
+        "## Licence", "",
+        f"The weights: {markdown(licence)}. The data sets have their own licences.",
+    ]  # fmt: skip
+    started = (run.options.get("path") or {}).get("pretrain_network_g")
+    if started:
+        name = _cut(str(started.get("stage") if isinstance(started, Mapping) else started))
+        name = name if name.startswith("hf://") else PureWindowsPath(name).name
+        lines += [f"Training started from {markdown_code(name)}, whose licence also applies."]
+    return "\n".join([*lines, ""])
+
+
+def _results(results: Run | None) -> str:
+    if results is None or not any(part.totals for part in results.measured.values()):
+        log.warning("published without results, as these weights were not measured. `vsr test` measures them")
+        return "Not measured."
+    table = make_table([replace(results, training={})])
+    return replace(table, caption=[_WITHIN.sub("", line) for line in table.caption]).text("markdown")
+
+
+def _data(options: Mapping[str, Any]) -> list[str]:
+    """Return a line for each training set: name, type, files, how LQ is made."""
+    section = (options.get("datasets") or {}).get("train") or {}
+    lines = []
+    for part in [section, *(section.get("datasets") or [])]:
+        made = part.get("degradations")
+        kinds = ", ".join(str(each.get("type")) for each in made if isinstance(each, Mapping)) if made else ""
+        files = part.get("dataroot_gt") or part.get("dataroot")
+        names = [markdown(str(each)) for each in (part.get("name"), part.get("type")) if each]
+        text = ", ".join([*names, *([markdown_code(str(files))] if files else [])])
+        lines += [f"- {text}{f'; LQ made by {markdown(kinds)}' if kinds else ''}"] if text else []
+    return lines or ["Not stated."]
+
+
+def _report(test: Run) -> str | None:
+    """Return the report of a test, with paths cut to their last name; None without a report."""
+    if not (test.root / "report.html").is_file():
+        return None
+    text = (test.root / "report.html").read_text(encoding="utf-8")
+    text = re.sub(r"(<dt>Checkpoint</dt><dd>)[^<]*[/\\]", r"\1", text)
+    head, start, body = text.partition("<body>")  # definitions of metrics may name files
+    return head + start + re.sub(r"(?<=>)[^<]+", lambda found: escape(_WITHIN.sub("", unescape(found[0]))), body)

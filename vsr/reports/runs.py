@@ -1,0 +1,344 @@
+"""``read_run``: read a run folder or a test folder, wherever it was copied to."""
+
+import logging
+import math
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+from pathlib import Path
+from typing import Any
+
+from vsr.config import OptionError
+from vsr.config.dump import flatten
+from vsr.config.reader import plain, read_file
+from vsr.media.images import natural_key
+from vsr.reports.log import read_log
+from vsr.reports.measured import Measured, finite, read_about, read_measured
+from vsr.reports.origin import read_origin
+from vsr.reports.results import decimals_of
+
+log = logging.getLogger(__name__)
+
+OWN = ("name", "path.experiments_root", "path.results_root", "path.resume_state")  # options that always differ
+NOT_CURVES = ("step", "val", "keys", "samples", "origin", "best_again")
+LOWER = ("lpips", "dists", "niqe", "fid", "tof", "loss", "l1", "mae", "epe")  # lower is better, if a run does not say
+
+
+@dataclass(frozen=True)
+class Curve:
+    """Values by step, in order of the steps; None: not finite."""
+
+    steps: list[int] = field(default_factory=list)
+    values: list[float | None] = field(default_factory=list)
+
+    def add(self, step: int, value: float | None) -> None:
+        """Add a point. If a resumed run repeats a step, its values from that step on replace the earlier ones."""
+        while self.steps and self.steps[-1] >= step:
+            self.steps.pop()
+            self.values.pop()
+        self.steps.append(step)
+        self.values.append(value)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Run:
+    """An experiment.
+
+    Args:
+        name: Label among the other runs.
+        root: Its folder.
+        options: The complete option file, as dicts and lists; empty if there is none.
+        training: Logged values of training steps, by name: losses, 'lr', 'time' (seconds per step) ...
+        validation: Validation curves by set and metric.
+        measured: Values of each frame, by set, from the test or the newest validation.
+        definitions: Exact definitions of metrics, by name; empty if the run does not have them.
+        described: Description of each metric from the options, by name.
+        higher: Whether a higher value is better, by metric, as far as the run states it.
+        samples: Per step; None: unknown.
+        validations: Set and totals of every logged validation.
+        course: Those by set, without the ones that a return to an earlier step has replaced.
+    """
+
+    name: str
+    root: Path
+    options: Mapping[str, Any]
+    training: Mapping[str, Curve]
+    validation: Mapping[tuple[str, str], Curve]
+    measured: Mapping[str, Measured]
+    definitions: Mapping[str, str]
+    described: Mapping[str, str]
+    higher: Mapping[str, bool]
+    samples: int | None
+    validations: Sequence[tuple[str, Measured]] = ()
+    course: Mapping[str, Sequence[Measured]] = field(default_factory=dict)
+
+    def option(self, key: str) -> str | None:
+        """Return the option with this key path as text; None if it is not set."""
+        return dict(flatten(self.options)).get(key)
+
+    @property
+    def step(self) -> int | None:
+        """The newest logged step."""
+        return max((curve.steps[-1] for curve in (*self.training.values(), *self.validation.values())), default=None)
+
+    @property
+    def total(self) -> int | None:
+        """Steps of the whole run, from its options."""
+        total = (self.options.get("train") or {}).get("total_iter")
+        return total if type(total) is int else None
+
+    @cached_property
+    def hours(self) -> Curve:
+        """Hours of training at the logged steps, without validation."""
+        hours, before, seconds = Curve(), 0, 0.0
+        time = self.training.get("time", Curve())
+        for step, each in zip(time.steps, time.values, strict=True):
+            seconds += (each or 0.0) * (step - before)
+            before = step
+            hours.add(step, seconds / 3600)
+        return hours
+
+    def higher_is_better(self, metric: str) -> bool:
+        """Return whether a higher value of a metric is better."""
+        return self.higher.get(metric, not any(word in metric.lower() for word in LOWER))
+
+    def latest(self, set_name: str, metric: str) -> Measured | None:
+        """Return the newest results of a set that have this metric, from validation or else from the test."""
+        parts = self.course.get(set_name) or ([self.measured[set_name]] if set_name in self.measured else [])
+        return next((part for part in reversed(parts) if metric in part.totals), None)
+
+    def definition(self, set_name: str, metric: str) -> str | None:
+        """Return the exact definition of the newest value of a metric on a set, if it was stored."""
+        part = self.latest(set_name, metric)
+        return (part.origin.definitions if part and part.origin else self.definitions).get(metric) if part else None
+
+    def best(self, set_name: str, metric: str) -> tuple[float, int | None] | None:
+        """Return the best value of a metric on a set and its step; for a test its total. None: not measured.
+
+        Only values with the definition of the newest one count.
+        """
+        last = self.latest(set_name, metric)
+        if last is None:
+            return None
+        parts = [part for part in self.course.get(set_name, [last]) if _alike(part, last, metric)]
+        known = [(part.totals[metric], part.step) for part in parts if metric in part.totals]
+        sign = -1 if self.higher_is_better(metric) else 1
+        return min(known, key=lambda pair: (sign * pair[0], pair[1] or 0))
+
+    def redefined_at(self, set_name: str, metric: str) -> int | None:
+        """Return the step from which the curve of a metric has its newest definition; None: it has no other one."""
+        last, curve = self.latest(set_name, metric), self.validation.get((set_name, metric), Curve())
+        parts = [part for part in self.course.get(set_name, ()) if metric in part.totals]
+        other = max((part.step or 0 for part in parts if last and not _alike(part, last, metric)), default=None)
+        return None if other is None else next((step for step in curve.steps if step > other), None)
+
+    def pictures(self, set_name: str) -> dict[int | None, Path]:
+        """Return the folders of a set's restored frames by step, in order; the step of a test is None.
+
+        A validation that is still being written is not included.
+        """
+        folder = self.root / "visualization" / set_name
+        steps = sorted(int(path.name) for path in folder.glob("*") if path.name.isdecimal() and path.is_dir())
+        if self.training or self.validation:
+            curves = (curve for (name, _), curve in self.validation.items() if name == set_name)
+            logged = max((curve.steps[-1] for curve in curves), default=0)
+            return {step: folder / str(step) for step in steps if step <= logged}
+        return {None: folder} if folder.is_dir() else {}
+
+
+def read_runs(folders: Sequence[str | Path]) -> list[Run]:
+    """Read the folders of several experiments, or those of these names below experiments/; make their names distinct.
+
+    Raises:
+        FileNotFoundError, ValueError: A folder is missing, or contains neither a run nor a test.
+    """
+    roots = [next((p for p in (Path(f), Path("experiments", f)) if p.is_dir()), Path(f)) for f in folders]
+    return [read_run(root, name) for root, name in zip(roots, distinct_names(roots), strict=True)]
+
+
+def read_run(root: Path, name: str | None = None) -> Run:
+    """Read the folder of a run (finished, running or copied) or of a test.
+
+    Raises:
+        FileNotFoundError, ValueError: It is missing, or contains neither.
+    """
+    if not root.is_dir():
+        raise FileNotFoundError(f"{root}: expected the folder of a run (experiments/NAME) or of a test, found none.")
+    training: dict[str, Curve] = {}
+    validation: dict[tuple[str, str], Curve] = {}
+    validations: list[tuple[str, Measured]] = []
+    course: dict[str, list[Measured]] = {}
+    samples = None
+    for entry in read_log(root / "log.jsonl"):
+        step, val = entry["step"], entry.get("val")
+        samples = entry.get("samples", samples)
+        if val is not None:
+            parts = [_logged(each) for each in (entry.get("best_again"), entry) if isinstance(each, dict)]
+            validations += [(str(val), part) for part in parts]
+            earlier = course.setdefault(str(val), [])
+            while earlier and (earlier[-1].step or 0) >= step:
+                earlier.pop()
+            earlier += parts
+        for key, value in entry.items():
+            if key in NOT_CURVES or not (value is None or type(value) in (int, float)):
+                continue
+            if val is None:
+                training.setdefault(key, Curve()).add(step, value)
+            else:
+                validation.setdefault((str(val), key), Curve()).add(step, value)
+    options = _options(root / "options.yml")
+    pooled = (options.get("val") or {}).get("totals") == "frames"
+    where = root / "validation" if (root / "validation").is_dir() else root
+    measured, about = read_measured(where, pooled=pooled), read_about(where)
+    if not (training or validation or measured or options):
+        raise ValueError(
+            f"{root}: expected the folder of a run or of a test, with log.jsonl, options.yml or csv files, found none "
+            "of them. Name a folder below experiments/ or results/."
+        )
+    metrics = (options.get("val") or {}).get("metrics") or {}
+    return Run(
+        name=name or root.resolve().name,
+        root=root,
+        options=options,
+        training=training,
+        validation=validation,
+        measured=measured,
+        definitions=about.get("definitions", {}),
+        described={key: _described(option) for key, option in metrics.items()},
+        higher={**_stated(metrics), **about.get("higher_is_better", {})},
+        samples=_samples(options, samples if type(samples) is int else None),
+        validations=validations,
+        course=course,
+    )
+
+
+def _logged(entry: Mapping[str, Any]) -> Measured:
+    """Return the totals in a validation's line of log.jsonl."""
+    values = {key: value for key, value in entry.items() if key not in NOT_CURVES and type(value) in (int, float)}
+    origin = read_origin(entry.get("origin"))
+    return Measured(
+        records=[], logged=values, step=entry.get("step"), origin=origin, data=origin.data if origin else ""
+    )
+
+
+def _alike(one: Measured, other: Measured, metric: str) -> bool:
+    """Return whether two results of a run define a metric alike; all those without an origin do."""
+    return (one.origin and one.origin.definition(metric)) == (other.origin and other.origin.definition(metric))
+
+
+def test_folder(run: Run) -> Path | None:
+    """Return the test folder of a training run, or None."""
+    root = run.root.resolve()
+    stated = Path((run.options.get("path") or {}).get("results_root") or "results")
+    places = (stated / root.name, root.parent.parent / "results" / root.name)  # the second: both folders were copied
+    return next((folder for folder in places if (folder / "options.yml").is_file() or any(folder.glob("*.csv"))), None)
+
+
+def distinct_names(roots: Sequence[Path]) -> list[str]:
+    """Return the folders' names, extended by as many parents as needed to make them distinct."""
+    parts = [root.resolve().parts for root in roots]
+    names = []
+    for own in parts:
+        others = [other for other in parts if other != own]
+        count = next((n for n in range(1, len(own)) if all(other[-n:] != own[-n:] for other in others)), len(own))
+        names.append("/".join(own[-count:]))
+    return [f"{name} ({names[:i].count(name) + 1})" if name in names[:i] else name for i, name in enumerate(names)]
+
+
+def different_options(runs: Sequence[Run]) -> list[tuple[str, list[str]]]:
+    """Return the options that differ between runs: key path and the value of each run; '' if a run lacks the key."""
+    flat = [dict(flatten(run.options)) for run in runs if run.options]
+    if len(flat) < len(runs):
+        flat = [dict(flatten(run.options)) for run in runs]
+    keys = dict.fromkeys(key for options in flat for key in options if key not in OWN)
+    rows = [(key, [options.get(key, "") for options in flat]) for key in keys]
+    return [(key, values) for key, values in rows if len(set(values)) > 1]
+
+
+def metrics_of(runs: Sequence[Run]) -> list[tuple[str, str]]:
+    """Return each set and metric that some run was measured with, validation first."""
+    found = dict.fromkeys(pair for run in runs for pair in run.validation)
+    for run in runs:
+        found |= dict.fromkeys((name, metric) for name, part in run.measured.items() for metric in part.totals)
+    known = {metric for run in runs for metric in (*run.definitions, *run.described)}
+    known |= {name for run in runs for _, part in run.validations if part.origin for name in part.origin.definitions}
+    return [pair for pair in found if pair[1] in known or not known]
+
+
+def bests_of(runs: Sequence[Run], set_name: str, metric: str) -> tuple[list[tuple[float, int | None] | None], Any, int]:
+    """Return each run's best value and step (see ``Run.best``), the best of all runs, and the decimals to print."""
+    found = [run.best(set_name, metric) for run in runs]
+    known = [value for value, _ in filter(None, found)]
+    best = (max if higher_is_better(runs, metric) else min)(filter(math.isfinite, known), default=None)
+    return found, best, decimals_of(known)
+
+
+def higher_is_better(runs: Sequence[Run], metric: str) -> bool:
+    """Return whether a higher value of a metric is better, by the first run that states it."""
+    return next((run for run in runs if metric in run.higher), runs[0]).higher_is_better(metric)
+
+
+def worst_frames(runs: Sequence[Run], set_name: str, metric: str) -> list[str]:
+    """Return the keys of a set's measured frames, sorted by the worst value of any run."""
+    values: dict[str, list[float]] = {}
+    for part in (run.measured[set_name] for run in runs if set_name in run.measured):
+        for record in part.records:
+            if (value := finite(record.metrics.get(metric))) is not None:
+                values.setdefault(record.key, []).append(value)
+    higher = higher_is_better(runs, metric)
+    return sorted(sorted(values, key=natural_key), key=lambda key: min(values[key]) if higher else -max(values[key]))
+
+
+def definitions_of(runs: Sequence[Run], metrics: Iterable[str]) -> list[str]:
+    """Return the definition of each metric, or all if runs differ; without any, the description from the options."""
+    lines = []
+    for metric in dict.fromkeys(metrics):
+        found = (run.definition(name, metric) for run in runs for name in (*run.course, *run.measured))
+        exact = dict.fromkeys(filter(None, found))
+        definitions = exact or dict.fromkeys(run.described[metric] for run in runs if metric in run.described)
+        lines += [f"{metric}: {text}" for text in definitions]
+    return lines
+
+
+def frames_of(runs: Sequence[Run], set_name: str) -> list[str]:
+    """Return the keys of a set's frames, sorted: the measured frames, or else those with pictures."""
+    keys = {record.key for run in runs for record in run.measured.get(set_name, Measured(records=[])).records}
+    if not keys:
+        for run in runs:
+            folder = next(reversed(run.pictures(set_name).values()), None)
+            files = folder.rglob("*.png") if folder else ()
+            keys |= {path.relative_to(str(folder)).with_suffix("").as_posix() for path in files}
+    return sorted(keys, key=natural_key)
+
+
+def _options(path: Path) -> dict[str, Any]:
+    if not path.is_file():
+        return {}
+    try:
+        options: dict[str, Any] = plain(read_file(path))
+    except OptionError as error:
+        log.warning("%s: ignored, as it cannot be read: %s", path, error)
+        return {}
+    return options
+
+
+def _described(option: Any) -> str:
+    """Describe a metric from its options, for runs without its exact definition."""
+    if not isinstance(option, Mapping):
+        return ""
+    arguments = ", ".join(f"{key}: {value}" for key, value in flatten({**option, "type": None, "better": None}))
+    return f"{option.get('type', '')} ({arguments})" if arguments else str(option.get("type", ""))
+
+
+def _stated(metrics: Mapping[str, Any]) -> dict[str, bool]:
+    stated = {key: option.get("better") for key, option in metrics.items() if isinstance(option, Mapping)}
+    return {key: better == "higher" for key, better in stated.items() if better}
+
+
+def _samples(options: Mapping[str, Any], logged: int | None) -> int | None:
+    """Return the samples per step: the logged ones, else those of a single process; None if a schedule changes them."""
+    section = (options.get("datasets") or {}).get("train") or {}
+    if section.get("mini_batch_sizes") or any("batch_size" in key for key, _ in flatten(section.get("schedule"))):
+        return None
+    batch, accumulate = section.get("batch_size_per_gpu"), (options.get("train") or {}).get("accumulate", 1)
+    return logged or (batch * accumulate if type(batch) is int and type(accumulate) is int else None)

@@ -1,0 +1,82 @@
+"""``Results``: the outcome of a validation or test on one set, from which all reports are written."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+
+import numpy as np
+
+from vsr.reports.origin import Origin
+from vsr.reports.results import Row, format_table, set_row, totals
+from vsr.utils.records import Record
+
+
+@dataclass(frozen=True, kw_only=True)
+class Example:
+    """The pictures of one frame: uint8 (h, w, 3) RGB, all of one size."""
+
+    label: str  # reason for showing it: 'best', 'median', 'worst'
+    key: str
+    metrics: Mapping[str, float]
+    before: np.ndarray  # the input, enlarged to the size of the output
+    after: np.ndarray
+    target: np.ndarray | None = None
+
+    def __post_init__(self) -> None:
+        images = {"after": self.after, "before": self.before, "target": self.target}
+        for name, image in images.items():
+            if image is not None and (image.dtype != np.uint8 or image.ndim != 3 or image.shape[2] != 3):
+                raise ValueError(f"{name}: expected a uint8 image (h, w, 3), got {image.dtype} {image.shape}.")
+            if image is not None and image.shape != self.after.shape:
+                raise ValueError(
+                    f"{name}: expected the size of the restored frame {self.after.shape}, got {image.shape}."
+                )
+
+
+@dataclass(frozen=True, kw_only=True)
+class Results:
+    """The measurements of one set, and how to read them.
+
+    Args:
+        baseline: Records of the unprocessed input; None: no comparison.
+        beside: Kind of the baseline, a key of ``vsr.reports.results.BESIDE``.
+        others: Records of more baselines, by name (``Restorer.baselines``).
+        reference: Reference of disparity metrics, a key of ``vsr.reports.results.REFERENCES``.
+        definitions: Each metric's exact definition, by its name, in the order of the columns.
+        higher_is_better: By metric; missing: True.
+        seconds: Per frame, to restore, measure and save it.
+        examples: Pictures for the report.
+        origin: The weights and the conditions of these values; only rank 0 knows it.
+    """
+
+    name: str
+    records: Sequence[Record]
+    baseline: Sequence[Record] | None = None
+    beside: str = "bicubic"
+    others: Mapping[str, Sequence[Record]] = field(default_factory=dict)
+    reference: str | None = None
+    definitions: Mapping[str, str] = field(default_factory=dict)
+    higher_is_better: Mapping[str, bool] = field(default_factory=dict)
+    seconds: float = 0.0
+    examples: Sequence[Example] = ()
+    origin: Origin | None = None
+
+    @cached_property
+    def totals(self) -> dict[str, float]:
+        """The network's total of each metric."""
+        return totals(self.records, self.definitions)
+
+    @cached_property
+    def baselines(self) -> dict[str, dict[str, float]]:
+        """The totals of each baseline, by its name; 'input' is ``baseline``."""
+        measured = {**({} if self.baseline is None else {"input": self.baseline}), **self.others}
+        return {name: totals(records, self.definitions) for name, records in measured.items()}
+
+    @cached_property
+    def row(self) -> Row:
+        """The totals as a row of a table of several sets."""
+        return set_row(self.name, self.records, self.baseline, self.reference)
+
+    def table(self) -> str:
+        """Return the table for the screen."""
+        return format_table(self.name, self.records, self.definitions, self.baseline, self.beside)

@@ -1,0 +1,105 @@
+"""Detect the arguments of RealBasicVSR, RealViformer, IART, MIA-VSR, NanoVSR and TSPANv2 from their tensors."""
+
+from typing import Any
+
+from vsr.weights.shapes import Assumed, Shapes, count, root
+
+
+def realbasicvsr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
+    assume("the published network cleans each frame once", dynamic_refine_thres=255)
+    assume("these only affect memory and training", is_sequential_cleaning=False, is_fix_cleaning=False)
+    return {
+        "type": "RealBasicVSRNet",
+        "mid_channels": shapes["image_cleaning.0.main.0.weight"][0],
+        "num_propagation_blocks": count(shapes, r"basicvsr\.backward_resblocks\.main\.2\.(\d+)\."),
+        "num_cleaning_blocks": count(shapes, r"image_cleaning\.0\.main\.2\.(\d+)\."),
+    }
+
+
+def realviformer(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
+    num_feat, first = shapes["shallow_extraction.0.weight"][0], "encoder_level1.0."
+    levels = ("encoder_level1", "encoder_level2", "latent")
+    merge, inner = (
+        shapes.get(name, (num_feat,))[0] for name in ("attn_merge.compress_q.weight", f"{first}compress.weight")
+    )
+    hidden, width = shapes["latent.0.ffn.project_out.weight"][1], 4 * num_feat
+    factor = next(f for f in (2.66, hidden / width, (hidden + 0.25) / width) if int(width * f) == hidden)
+    assume("similar factors give the same number of channels", ffn_expansion_factor=factor)
+    return {
+        "type": "RealViformer",
+        "num_feat": num_feat,
+        "num_blocks": [count(shapes, rf"{part}\.(\d+)\.") for part in (*levels, "refinement")],
+        "heads": [shapes[f"{level}.0.attn.temperature"][0] for level in levels],
+        "masked": f"{first}attn.linear1.weight" in shapes,
+        "merge_head": shapes["attn_merge.attn.temperature"][0],
+        "merge_compress": merge < num_feat,
+        "merge_compress_factor": num_feat // merge,
+        "bias": f"{first}ffn.project_in.bias" in shapes,
+        "LayerNorm_type": "WithBias" if f"{first}norm1.body.bias" in shapes else "BiasFree",
+        "ch_compress": inner < num_feat,
+        "squeeze_factor": [num_feat // inner] * 3,
+    }
+
+
+def iart(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
+    del assume  # its tensors determine everything
+    return {"type": "IART", **_windows(shapes, "swin_backbone.backward_1.", frames=3)}
+
+
+def miavsr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
+    assume("the published network only computes changed parts", use_mask=True)
+    return {"type": "MIAVSR", **_windows(shapes, "patch_align.backward_1.", frames=1)}
+
+
+def lkvsr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
+    del assume  # its tensors determine everything
+    num_feat, channels, *_ = shapes["fusion.weight"]
+    return {
+        "type": "LKVSR",
+        "num_feat": num_feat,
+        "num_block": count(shapes, r"blocks\.(\d+)\."),
+        "num_frame": channels // 3,
+        "scale": root(shapes["subpixels.weight"][0] // 3, "subpixels.weight: channels / 3"),
+    }
+
+
+def nanovsr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
+    del assume  # its tensors determine everything
+    last_step = root(shapes["upsample2.conv.weight"][0] // 32, "upsample2.conv.weight: channels / 32")
+    return {
+        "type": "NanoVSR",
+        "num_feat": shapes["fusion.weight"][0],
+        "num_blocks": count(shapes, r"forward_net\.(\d+)\."),
+        "deploy": "feat_extract.rbr_reparam.weight" in shapes,
+        "scale": 4 if "upsample1.conv.weight" in shapes else last_step,
+    }
+
+
+def tspanv2(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
+    dim, in_nc, *_ = shapes["m_head.weight"]
+    if in_nc != 3:
+        raise ValueError(f"TSPANv2 for frames with {in_nc} channels: its tensors do not determine their rgb_mean.")
+    assume("as in the author's code", img_range=255.0, rgb_mean=[0.4488, 0.4371, 0.4040], pad_multiple=64)
+    return {
+        "type": "TSPANv2",
+        "clip_size": 2 * count(shapes, r"m_layers\.(\d+)\.") + 1,
+        "dim": dim,
+        "num_blocks": count(shapes, r"m_layers\.0\.blocks\.(\d+)\."),
+        "upscale": root(shapes["m_upsample.0.weight"][0] // dim, "m_upsample.0.weight: channels out / in"),
+        "residual": "m_res.weight" in shapes,
+    }
+
+
+def _windows(shapes: Shapes, branch: str, *, frames: int) -> dict[str, Any]:
+    """Return the common arguments of both transformers; ``frames``: number of frames in the queries of a window."""
+    layers = [f"{branch}layers.{i}.residual_group.blocks." for i in range(count(shapes, rf"{branch}layers\.(\d+)\."))]
+    side = root(shapes[f"{layers[0]}0.attn.relative_position_index"][0] // frames, "relative_position_index")
+    embed_dim, in_channels, *_ = shapes["conv_first.weight"]
+    return {
+        "in_channels": in_channels,
+        "mid_channels": shapes["conv_before_upsample.weight"][0],
+        "embed_dim": embed_dim,
+        "depths": [count(shapes, rf"{layer}(\d+)\.") for layer in layers],
+        "num_heads": [shapes[f"{layer}0.attn.relative_position_bias_table"][1] for layer in layers],
+        "window_size": [3, side, side],
+    }

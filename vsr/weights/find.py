@@ -1,0 +1,125 @@
+"""Find a checkpoint by a path, a run folder, a published name or an address."""
+
+import contextlib
+import difflib
+import logging
+import os
+import re
+from pathlib import Path
+
+from vsr.utils.files import cache_root, sha256
+from vsr.weights.hub import fetch_from_hub
+from vsr.weights.published import TABLE, BuiltIn
+from vsr.weights.zoo import FOLDER, Report, advice, fetch, fetch_url, invisible
+
+log = logging.getLogger(__name__)
+
+BEST_WEIGHTS = "net_g_best.pth"  # by the metric in val.best
+SUFFIXES = (".pth", ".pt", ".safetensors", ".ckpt")
+_NEAREST = 5
+_ADDRESS = re.compile(r"(https?|hf):[/\\]+(.*)", re.DOTALL)  # a Path has made one slash of the two
+
+
+def find_weights(named: str | Path, *, report: Report | None = None) -> Path:
+    """Return the checkpoint that ``named`` refers to.
+
+    Args:
+        named: A file; a run folder, whose best or else newest weights are used; a folder with one checkpoint; or
+            what ``local_path`` downloads.
+        report: See ``vsr.weights.zoo.fetch``.
+
+    Raises:
+        FileNotFoundError: It is none of these.
+        ValueError: A folder with several checkpoints.
+        RuntimeError: The file could not be downloaded.
+    """
+    path = local_path(named, report=report)
+    if os.path.isdir(path):
+        return _in_folder(path)
+    if os.path.isfile(path):
+        return path
+    raise FileNotFoundError(
+        f"{named}: expected a checkpoint, a run folder or a published name, found nothing there. "
+        f"{not_found(path, '`vsr weights list` lists all published ones.')}"
+    )
+
+
+def local_path(named: str | Path, *, report: Report | None = None) -> Path:
+    """Download a published name, a URL or hf://owner/repo/file once, and return its file; return any other path.
+
+    An existing file comes first; for a run folder or a published folder, its weights are returned.
+    See ``find_weights`` for the errors.
+    """
+    name = str(named) if os.path.exists(named) else os.path.expanduser(named)
+    if os.path.isdir(name):
+        with contextlib.suppress(FileNotFoundError, ValueError):  # the caller reports it
+            return _in_folder(Path(name))
+    if os.path.exists(name):
+        return Path(name)
+    if name in TABLE:
+        return _published(name, report)
+    if not (found := _ADDRESS.fullmatch(name)):
+        return Path(name)
+    if hidden := invisible(name):
+        raise ValueError(f"{name}: expected the address of a file.{hidden}")
+    address = f"{found[1]}://{found[2]}".replace("\\", "/")
+    return fetch_from_hub(address) if found[1] == "hf" else fetch_url(address, report=report)
+
+
+def not_found(path: Path, otherwise: str = "Check the path.") -> str:
+    """Return the likely reason why there is no checkpoint at ``path``, and what to do."""
+    if os.path.islink(path):
+        return f"It is a link to {os.readlink(path)}, which does not exist."
+    near = difflib.get_close_matches(str(path).lower(), TABLE, n=_NEAREST, cutoff=0.5)
+    similar = f"Published weights with a similar name: {', '.join(near)}. " if near else ""
+    return invisible(str(path)).strip() or advice(path) or similar + otherwise
+
+
+def best_weights(models: Path) -> Path | None:
+    """Return the weights with the best validation result of a run; ``models`` is a folder in the run folder."""
+    best = models / BEST_WEIGHTS
+    return best if best.is_file() else None
+
+
+def newest_weights(models: Path) -> Path | None:
+    """Return the weights of a run's last step; ``models`` is a folder in the run folder."""
+    return max(numbered_weights(models).items(), default=(0, None))[1]
+
+
+def numbered_weights(models: Path) -> dict[int, Path]:
+    """Return the weights of a run by their step."""
+    steps = ((path.stem.removeprefix("net_g_"), path) for path in models.glob("net_g_*.pth"))
+    return {int(step): path for step, path in steps if step.isdecimal()}
+
+
+def _in_folder(folder: Path) -> Path:
+    for models in (folder / "models", folder):
+        if found := best_weights(models) or newest_weights(models):
+            return found
+    files = sorted(path for path in folder.iterdir() if path.suffix in SUFFIXES)
+    if {"model_D_best.pt", "model_R_best.pt"} <= {path.name for path in files}:
+        return folder  # FMA-Net has two files that are read together
+    if len(files) == 1:
+        return files[0]
+    names = ", ".join(path.name for path in files[:_NEAREST])
+    if files:
+        raise ValueError(f"{folder}: expected one checkpoint, got {len(files)}: {names} ... Name one of them.")
+    raise FileNotFoundError(f"{folder}: expected a run folder with weights in models/, or a checkpoint, found neither.")
+
+
+def fetch_if_missing(name: str) -> None:
+    """Download published weights into the cache unless they are at hand; raise as ``fetch`` does."""
+    if not any((folder / TABLE[name].file).is_file() for folder in (Path(FOLDER), cache_root() / "weights")):
+        fetch(name, cache_root() / "weights", report=None)
+
+
+def _published(name: str, report: Report | None) -> Path:
+    entry = TABLE[name]
+    log.info("weights: %s (%s, %s; licence: %s)", name, entry.network, entry.what, entry.licence)
+    if isinstance(entry.source, BuiltIn):
+        return entry.source.path
+    if (here := Path(FOLDER) / entry.file).is_file():
+        if entry.digest and not sha256(here).startswith(entry.digest):
+            log.warning("%s: is used, but is NOT the published %s: its SHA-256 differs. Move it away", here, name)
+        return here
+    return fetch(name, cache_root() / "weights", report=report)

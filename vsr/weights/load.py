@@ -1,0 +1,365 @@
+"""Load checkpoints into networks, and explain any mismatch."""
+
+import difflib
+import logging
+import math
+import os
+import re
+from collections.abc import Collection, Mapping
+from pathlib import Path
+from typing import Any
+
+import torch
+from torch import Tensor, nn
+
+from vsr.config import Options, load_options
+from vsr.inference.complexity import input_channels
+from vsr.interfaces import Network, with_defaults
+from vsr.ops import accelerate
+from vsr.registry import NETWORKS, Option
+from vsr.utils.text import and_more
+from vsr.weights import fmanet_weights
+from vsr.weights.detect import deduce, deduce_option
+from vsr.weights.files import holds, read_file, write_file
+from vsr.weights.find import local_path, not_found
+from vsr.weights.hub import refuse_imports
+from vsr.weights.input_kind import state_size_multiple, state_temporal
+from vsr.weights.key_maps import red_first, translate, unwrap
+from vsr.weights.layouts import as_mapping, describe_state, find_network, get_entry
+from vsr.weights.other_networks import name_other
+
+log = logging.getLogger(__name__)
+
+# Arguments with checkpoints for parts of a network: not needed when the whole network is loaded.
+_PARTS_FROM = frozenset({"spynet_path", "edvr_path", "load_path"})
+# NAFNet trained its stereo networks on BGR images, and published them under these names.
+_BLUE_FIRST = re.compile(r"NAFSSR-[TSBL]_[24]x\.pth")
+
+
+def list_networks() -> list[str]:
+    """Return the names that ``network_g.type`` may have."""
+    return NETWORKS.names()
+
+
+def for_inference(network: nn.Module) -> nn.Module:
+    """Switch a network to eval mode and to its fastest memory format; return it.
+
+    ``channels_last`` was measured for inference on a CPU; training is slower with it.
+    """
+    if with_defaults(network, Network).channels_last and next(network.parameters()).device.type == "cpu":
+        network.to(memory_format=torch.channels_last)  # type: ignore[call-overload]
+    return network.eval()
+
+
+def build_network(option: Option) -> nn.Module:
+    """Build a network from ``{"type": "EDVR", "num_feat": 64, ...}``, or from ``network_g`` of loaded options."""
+    network: Any = accelerate(NETWORKS.build(option))
+    if not isinstance(network, nn.Module):
+        raise ValueError(f"{type(network).__name__}: expected a network, a torch.nn.Module, got none. Inherit from it.")
+    arguments = option if isinstance(option, Mapping) else option.as_option()
+    if arguments["type"] not in NETWORKS.table:
+        state_temporal(network, arguments)
+    return network
+
+
+def load_network(
+    path: str | Path,
+    options: Options | Mapping[str, Any] | str | Path | None = None,
+    device: str | torch.device = "cpu",
+    *,
+    param_key: str | None = None,
+    bgr: bool | None = None,
+) -> nn.Module:
+    """Build a network and load a checkpoint, ready for inference.
+
+    Args:
+        path: A .pth or .safetensors file from vsr, BasicSR, NAFNet, KAIR, OpenMMLab (mmagic), Lightning, or from early
+            versions of ESRGAN, EDSR, RCAN and EDVR. Other data in the file are ignored, as in a training state.
+            FMA-Net writes two files, model_D_best.pt and model_R_best.pt: name the second, or the folder with both.
+            A published name, a URL or hf://owner/repo/file is downloaded once.
+        options: The network's ``{"type": ..., **arguments}``, or an option file or its path. None: the options.yml
+            beside the checkpoint or in its run folder; without one, the network is detected from the tensors, and
+            assumptions are logged.
+        device: Device for the network.
+        param_key: Entry of the checkpoint; None: params_ema, else params, else the whole. With ``val.weights: raw`` in
+            the option file, params come first.
+        bgr: Whether the network was trained on BGR images, like NAFSSR in NAFNet's code; it is then converted to RGB.
+            None: detect the files published by NAFNet or written by FMA-Net's code.
+
+    Raises:
+        FileNotFoundError: The checkpoint does not exist.
+        ValueError: The file is not a checkpoint, or belongs to another network.
+    """
+    path = local_path(path)
+    option, weights = _with_option(path, options, param_key, bgr)
+    network = build_network(option)
+    fill(network, weights, source=str(path))
+    if option["type"] not in NETWORKS.table:
+        state_size_multiple(network, option)
+    channels = input_channels(network)
+    if channels not in (3, 6):
+        log.info("%s: restores images with %d channel%s, not 3", path, channels, "" if channels == 1 else "s")
+    return for_inference(network.to(device))
+
+
+def find_option(path: str | Path) -> dict[str, Any]:
+    """Return the option ``{"type": ..., **arguments}`` with which ``load_network`` builds a checkpoint's network."""
+    option, weights = _with_option(Path(path))
+    _fitting_option(option, weights, str(path))
+    return option
+
+
+def _with_option(
+    path: Path,
+    options: Options | Mapping[str, Any] | str | Path | None = None,
+    param_key: str | None = None,
+    bgr: bool | None = None,
+) -> tuple[dict[str, Any], Mapping[str, Tensor]]:
+    """Return the option of a checkpoint's network, see ``load_network``, and its weights."""
+    if options is None and path.exists():  # look in the published folder or run folder
+        places = (path.parent / "options.yml", path.parent.parent / "options.yml")
+        if options := next((place for place in places if place.is_file()), None):
+            refuse_imports(options)
+    if isinstance(options, str | Path):
+        options = load_options(options)
+    raw = isinstance(options, Options) and options.val.weights == "raw"  # the run's figures are of these weights
+    weights: Mapping[str, Tensor] = read_weights(path, param_key, averaged=not raw, bgr=bgr)
+    if options is None:
+        weights = _translated(weights, str(path))
+    return _network_option(options, weights, str(path)), weights
+
+
+def _network_option(
+    options: Options | Mapping[str, Any] | str | Path | None, weights: Mapping[str, Tensor], source: str
+) -> dict[str, Any]:
+    """Return the network in ``options``, or the one detected from ``weights``, without checkpoints for its parts."""
+    if isinstance(options, str | Path):
+        options = load_options(options)
+    if isinstance(options, Options):
+        options = options.network_g.as_option()
+    if options is None:
+        options = deduce(weights, source=source)
+    return {key: value for key, value in options.items() if key not in _PARTS_FROM}
+
+
+def convert(
+    path: str | Path,
+    target: str | Path,
+    param_key: str | None = None,
+    *,
+    bgr: bool | None = None,
+    options: Options | Mapping[str, Any] | str | Path | None = None,
+    overwrite: bool = True,
+) -> None:
+    """Convert a checkpoint of any framework to vsr's names, which are those of BasicSR and NAFNet.
+
+    Args:
+        path, param_key, bgr, options: See ``load_network``.
+        target: A .pth file, which gets ``{"params": ...}``, or a .safetensors file.
+        overwrite: Replace an existing target that has other content. The files that are read are never replaced.
+
+    Raises:
+        ValueError: None of vsr's networks has these tensors, or several do and ``options`` is missing. Nothing is
+            written.
+        FileExistsError: The target must not be replaced.
+    """
+    target = Path(target)
+    if target.suffix in (".onnx", ".pt2"):
+        raise ValueError(f"{target}: expected a .pth or .safetensors file to write. `vsr export` exports programs.")
+    if target.is_dir():
+        raise FileExistsError(f"{target}: expected a .pth or .safetensors file to write, got a folder.")
+    path = local_path(path)
+    sources = [path, *fmanet_weights.parts_beside(path), *([options] if isinstance(options, str | Path) else [])]
+    if target.exists() and any(os.path.exists(source) and target.samefile(source) for source in sources):
+        raise FileExistsError(f"{target}: expected a new file, got one that is converted. Choose another name.")
+    weights = _translated(read_weights(path, param_key, bgr=bgr), str(path))
+    weights = _fitting_option(_network_option(options, weights, str(path)), weights, str(path))
+    if overwrite or not os.path.lexists(target):
+        write_file(target, weights)
+    elif not holds(target, weights):
+        raise FileExistsError(
+            f"{target}: expected a new file, got one with other content. Choose another name, or add --overwrite."
+        )
+
+
+def _fitting_option(option: Option, weights: Mapping[str, Tensor], source: str) -> dict[str, Tensor]:
+    """Return ``weights`` by the names of the network of ``option``; raise ValueError unless all match."""
+    with torch.device("meta"):  # only names and shapes
+        network = build_network(option)
+    return _fitting(network, weights, source=source, strict=True)
+
+
+def read_weights(
+    path: str | Path, param_key: str | None = None, *, averaged: bool = True, bgr: bool | None = None
+) -> dict[str, Tensor]:
+    """Return the tensors of a checkpoint by their names in the file.
+
+    The file is read without running code in it (``weights_only``). The prefixes of
+    DataParallel and torch.compile are removed; ``fill`` translates the names of other frameworks.
+
+    Args:
+        path: See ``load_network``.
+        param_key: The entry to read, such as 'params_ema'; None: the first existing one of params_ema, params,
+            state_dict, else the whole file.
+        averaged: Without ``param_key``, prefer params_ema to params.
+        bgr: See ``load_network``.
+    """
+    path = local_path(path)
+    if not os.path.exists(path):
+        raise FileNotFoundError(f"{path}: expected a checkpoint, found no such file. {not_found(path)}")
+    content, *others = fmanet_weights.read_parts(path, _read)
+    official = param_key is None and fmanet_weights.is_official(content)
+    if official:
+        content = fmanet_weights.join([content, *others], unwrap)
+    chosen = content if param_key is None else get_entry(content, param_key)
+    if chosen is None:
+        found = ", ".join(sorted(map(str, content))[:5])
+        raise ValueError(
+            f"{path}: expected the entry '{param_key}' (path.param_key_g), found {found}. "
+            "Remove param_key_g to use the default."
+        )
+    network = find_network(chosen, averaged=averaged)
+    if network is None:
+        if state := describe_state(content):
+            raise ValueError(f"{path}: expected weights, got {state[0]}. Use {state[1]} instead.")
+        raise ValueError(
+            f"{path}: expected a dict of tensors, or one under params_ema, params or state_dict, "
+            f"got {', '.join(map(str, list(content)[:5])) or 'an empty dict'}. Is this a checkpoint of a network? "
+            "Then name its entry: path.param_key_g, or param_key."
+        )
+    entry = ".".join(filter(None, (param_key, network[0])))
+    log.info("weights: %s%s", path, f", entry '{entry}'" if entry else "")
+    weights = {unwrap(name): value for name, value in network[1].items()}
+    if bgr or (bgr is None and (official or _BLUE_FIRST.fullmatch(path.name))):
+        weights = red_first(weights)
+        log.info("%s: converted from BGR, on which it was trained, to RGB", path)
+    return weights
+
+
+def _read(path: Path) -> dict[Any, Any]:
+    content = read_file(path)
+    parts = as_mapping(content)
+    if parts is None:
+        raise ValueError(
+            f"{path}: expected a dict of tensors, got {type(content).__name__}. Save the network's state_dict."
+        )
+    return dict(parts)
+
+
+def fill(network: nn.Module, weights: Mapping[str, Tensor], *, source: str, strict: bool = True) -> set[str]:
+    """Copy ``weights`` into ``network``; return the names of the loaded tensors.
+
+    Args:
+        network: The network to load into.
+        weights: As returned by ``read_weights``; names of another framework are translated if that increases the
+            number of matches.
+        source: Name of the file, for messages.
+        strict: Raise an error for any difference in names or shapes. Otherwise matching tensors are loaded, and
+            the others are logged.
+
+    Raises:
+        ValueError: There is a difference and ``strict`` is set, or nothing matches.
+    """
+    fitting = _fitting(network, weights, source=source, strict=strict)
+    network.load_state_dict(fitting, strict=False)
+    return set(fitting)
+
+
+def _fitting(network: nn.Module, weights: Mapping[str, Tensor], *, source: str, strict: bool) -> dict[str, Tensor]:
+    """Return those of ``weights`` that match ``network``, by its names; see ``fill``."""
+    own = network.state_dict()
+    if weights.keys() != own.keys():
+        weights = _translated(weights, source, own.keys())
+    unlike = [name for name in own if name in weights and own[name].shape != weights[name].shape]
+    missing = [name for name in own if name not in weights]
+    # Ignore scalars that belong to the trainer, such as the number of averaged steps.
+    # TorchScript also stores non-persistent buffers.
+    passing = {name: buffer for name, buffer in network.named_buffers() if name not in own}
+    unexpected = [
+        name
+        for name, value in weights.items()
+        if name not in own and ("." in name or value.dim()) and not _is_same(value, passing.get(name))
+    ]
+    fitting = {name: weights[name] for name in own if name in weights and name not in unlike}
+    if missing or unexpected or unlike:
+        report = _mismatch(network, own, weights, missing, unexpected, unlike)
+        if strict or not fitting:
+            left = _random_share(network, fitting)
+            advice = f", or path.strict_load_g: false to load what matches{left}" if fitting else ""
+            raise ValueError(f"{source}: {report} Set network_g (options) to the network of the checkpoint{advice}.")
+        left = _random_share(network, fitting)
+        log.warning("%s: %d of %d tensors loaded%s. %s", source, len(fitting), len(own), left, report)
+    # Buffers may contain infinite values by design, such as attention masks.
+    wrong = [name for name, value in fitting.items() if not _finite(value)]
+    broken = [name for name in wrong if own[name].is_meta or _finite(own[name])]
+    if broken:
+        report = f"expected finite weights, got NaN or infinite values in {len(broken)} tensors: {and_more(broken)}."
+        if strict:
+            raise ValueError(f"{source}: {report} Use a checkpoint of an earlier step, or download the file again.")
+        log.warning("%s: %s They are not loaded%s.", source, report, _random_share(network, own.keys() - broken))
+    return {name: value for name, value in fitting.items() if name not in broken}
+
+
+def _random_share(network: nn.Module, loaded: Collection[str]) -> str:
+    """Return the end of a sentence about the parameters that keep their initial values; '' if there are none."""
+    sizes = {name: value.numel() for name, value in network.named_parameters()}
+    left = sum(size for name, size in sizes.items() if name not in loaded)
+    if not left:
+        return ""
+    share = 100 * left / sum(sizes.values())
+    return f": {share:.3g}% of the parameters stay RANDOM, so the results are wrong until the network is trained"
+
+
+def _is_same(value: Tensor, buffer: Tensor | None) -> bool:
+    if buffer is None or value.shape != buffer.shape:
+        return False
+    return buffer.is_meta or torch.allclose(value.to(buffer), buffer)
+
+
+def _finite(value: Tensor) -> bool:
+    """Return whether all values are finite, using the extremes: ten times faster than checking each value."""
+    if not value.is_floating_point() or not value.numel():
+        return True
+    value = value.float() if value.itemsize == 1 else value  # 8-bit types do not support aminmax
+    return all(math.isfinite(extreme) for extreme in torch.aminmax(value.detach()))
+
+
+def _translated(weights: Mapping[str, Tensor], source: str, wanted: Collection[str] = ()) -> Mapping[str, Tensor]:
+    """Return ``weights`` by vsr's names, unless that reduces the number of ``wanted`` names."""
+    translated, what = translate(weights)
+    if not what or len(translated.keys() & wanted) < len(weights.keys() & wanted):
+        return weights
+    log.info("%s: translated %s", source, what)
+    return translated
+
+
+def _mismatch(
+    network: nn.Module,
+    own: Mapping[str, Tensor],
+    weights: Mapping[str, Tensor],
+    missing: list[str],
+    unexpected: list[str],
+    unlike: list[str],
+) -> str:
+    lines = [f"expected the {len(own)} tensors of {type(network).__name__}, got {len(weights)}."]
+    if len(missing) > len(own) // 2 and (held := _held(weights)) not in (None, type(network).__name__):
+        lines.append(f"The file has {held}.")
+    if missing:
+        lines.append(f"{len(missing)} missing: {and_more(missing)}.")
+    if unexpected:
+        lines.append(f"{len(unexpected)} unexpected: {and_more(unexpected)}.")
+        close = difflib.get_close_matches(unexpected[0], missing, n=1, cutoff=0.6)
+        if close:
+            lines.append(f"Is '{unexpected[0]}' the network's '{close[0]}'?")
+    if unlike:
+        shapes = [f"{name} {tuple(weights[name].shape)} instead of {tuple(own[name].shape)}" for name in unlike]
+        lines.append(f"{len(unlike)} of another shape: {and_more(shapes)}.")
+    return " ".join(lines)
+
+
+def _held(weights: Mapping[str, Tensor]) -> str | None:
+    """Return the network type of a checkpoint, or None if it cannot be detected."""
+    try:
+        return str(deduce_option({name: tuple(value.shape) for name, value in weights.items()})[0]["type"])
+    except ValueError:
+        return name_other(weights.keys())

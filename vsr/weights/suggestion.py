@@ -1,0 +1,81 @@
+"""Measure the compression of a video, and suggest better published weights if it is strong."""
+
+import contextlib
+from itertools import islice
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import av
+
+from vsr.media.reader import open_stream
+from vsr.weights.published import TABLE
+
+_PACKETS = 30  # from the middle of the video: many begin in black
+# x264's mean quantiser is its CRF plus 4.5, for still and moving scenes. From CRF 26 on, networks that were trained on
+# clean frames gain almost nothing.
+_QUANTISER = 30
+# Other decoders report no comparable quantiser. Bits per pixel of HEVC with CRF 27 at 320x180; larger frames need fewer
+_BITS, _PIXELS = 0.1, 320 * 180
+_CLEAN_QUANTISER, _CLEAN_BITS = 10, 12  # nearly lossless: below this quantiser, or with so many times those bits
+_NEEDS = {  # the bits of a codec for the same quality, relative to HEVC; codecs for editing and archives are absent
+    **dict.fromkeys(("hevc", "vp9", "av1"), 1),
+    **dict.fromkeys(("vp8", "vc1", "wmv3", "mpeg4", "msmpeg4v3", "mpeg2video", "mpeg1video", "h263", "flv1"), 2),
+}
+
+
+class Compression(NamedTuple):
+    sign: str  # what was measured, for the log
+    strong: bool
+
+
+def better_weights(video: Path, weights: str | Path) -> str | None:
+    """Return a line for the log if the video is strongly compressed, but published ``weights`` expect clean input."""
+    used = (entry for name, entry in TABLE.items() if str(weights) == name or Path(weights).name == entry.file)
+    if not any(entry.purpose.startswith("clean") for entry in used):
+        return None
+    if (compression := compression_of(video)) is None or not compression.strong:
+        return None
+    return (
+        f"{video}: is strongly compressed ({compression.sign}), but these weights were trained on clean frames. "
+        "Better: --weights realbasicvsr_x4 to enlarge, or basicvsrpp_decompress to keep the size"
+    )
+
+
+def compression_of(video: Path) -> Compression | None:
+    """Return the compression in the middle of a video; None if it is nearly lossless, or cannot be measured."""
+    return _measured(video, middle=True) or _measured(video, middle=False)  # no key frame may follow the middle
+
+
+def _measured(video: Path, *, middle: bool) -> Compression | None:
+    with open_stream(video) as (container, stream):
+        context = stream.codec_context
+        codec, pixels = context.codec.canonical_name, context.width * context.height
+        if middle and container.duration:
+            with contextlib.suppress(av.error.FFmpegError):
+                container.seek((container.start_time or 0) + container.duration // 2)
+        try:
+            if codec == "h264":
+                context.options = {"export_side_data": "venc_params"}
+                context.thread_type = "NONE"  # threads export the quantisers of frames that they have not finished
+                frames = islice(container.decode(stream), _PACKETS)
+                found: list[Any] = [frame.side_data.get("VIDEO_ENC_PARAMS") for frame in frames]
+                means = [_mean_quantiser(parameters) for parameters in found if parameters is not None]
+                bits = context.format.components[0].bits if context.format else 8
+                quantiser = sum(means) / max(len(means), 1) - 6 * (bits - 8)  # each further bit raises it by 6
+                if quantiser < _CLEAN_QUANTISER:
+                    return None
+                return Compression(f"quantiser {quantiser:.0f}", quantiser >= _QUANTISER)
+            sizes = [packet.size for packet in islice(container.demux(stream), 10 * _PACKETS) if packet.size]
+        except av.error.FFmpegError:  # the job reports damage
+            return None
+    if not sizes or not pixels or codec not in _NEEDS:
+        return None
+    rate = 8 * sum(sizes) / len(sizes) / pixels
+    least = _BITS * (_PIXELS / pixels) ** 0.25 * _NEEDS[codec]
+    return Compression(f"{rate:.2g} bits per pixel", rate < least) if rate < _CLEAN_BITS * least else None
+
+
+def _mean_quantiser(parameters: Any) -> float:
+    """Return that of a frame's blocks. PyAV's ``qp_map`` fails if interlacing has added a row of them."""
+    blocks = [parameters.block_params(number).delta_qp for number in range(parameters.nb_blocks)]
+    return float(parameters.qp + sum(blocks) / max(len(blocks), 1))
