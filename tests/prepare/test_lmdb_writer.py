@@ -270,7 +270,9 @@ def test_a_truncated_journal_loses_one_image(clips: Path) -> None:
 @pytest.mark.posix
 def test_a_build_resumes_with_the_same_arguments_or_starts_over(clips: Path) -> None:
     assert killed(clips, "put", 5) == -9
-    with pytest.raises(ValueError, match=r"it was started with encoding: raw. Use these, or start over with --fresh"):
+    with pytest.raises(
+        ValueError, match=r"it was started with encoding: raw \(now png\). Use these, or start over with --fresh"
+    ):
         make_lmdb(recipe(clips, encoding="png"), resume=True)
     target = make_lmdb(recipe(clips, encoding="png"), fresh=True)
     assert json.loads((target / "vsr.json").read_text())["encoding"] == "png"

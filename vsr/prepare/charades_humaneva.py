@@ -28,8 +28,9 @@ from vsr.data.sets.prediction_lists import (
 )
 from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES, natural_key
 from vsr.media.photo_files import check_quality
-from vsr.prepare.jobs import RECIPE, images_in, run_jobs, safe_unpack, target_folder
+from vsr.prepare.jobs import images_in, run_jobs, safe_unpack, target_folder
 from vsr.utils.files import link_or_copy, way_to
+from vsr.utils.provenance import FOLDER_RECORD
 
 UNPACKED = ".unpacked"  # in the output folder: unpacked files that are not converted yet
 MAX_FILES = 20_000_000  # limit for an archive: Charades has 7 million frames
@@ -169,7 +170,7 @@ def _clips_among(names: Iterable[str], source: str) -> tuple[dict[str, str], str
 
 def _made_by_another(target: Path, clips: Mapping[str, Path]) -> bool:
     """Return whether another tool has created all clips; raise ValueError if it has created only some."""
-    if not target.is_dir() or (target / RECIPE).exists() or not any(_frames(path) for path in _folders(target)):
+    if not target.is_dir() or (target / FOLDER_RECORD).exists() or not any(_frames(path) for path in _folders(target)):
         return False
     for name, video in clips.items():
         with open_video(video) as (_, expected):

@@ -4,7 +4,6 @@ import hashlib
 import os
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -21,6 +20,7 @@ from vsr.data.sets.video import TestClips, TrainClips
 from vsr.interfaces import DataSet, with_defaults
 from vsr.media.images import Array, Frame
 from vsr.prepare.check_names import roots_of, search, sections_of_parts
+from vsr.utils.parallel_map import map_files
 from vsr.utils.progress import Progress
 from vsr.utils.text import some
 
@@ -296,10 +296,9 @@ def _thumbnail(frame: Frame) -> Array:
 def _in_threads(function: Callable[[Image], Any], images: Sequence[Image], what: str) -> Iterable[Any]:
     """Yield ``function`` of all images, in order, and log the progress."""
     progress = Progress(what, len(images))
-    with ThreadPoolExecutor(min(8, os.cpu_count() or 1)) as pool:
-        for answer in pool.map(function, images):
-            progress.step()
-            yield answer
+    for answer in map_files(function, images):
+        progress.step()
+        yield answer
 
 
 def _size_text(found: Counter[str]) -> str:

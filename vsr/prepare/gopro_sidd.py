@@ -25,10 +25,11 @@ from vsr.data.files.folders import walk
 from vsr.data.files.images import existing, stem
 from vsr.data.files.roots import absolute
 from vsr.media.images import image_size, natural_key
-from vsr.prepare.jobs import RECIPE, images_in, run_jobs, safe_unpack, target_folder, write_once
+from vsr.prepare.jobs import images_in, run_jobs, safe_unpack, target_folder, write_once
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.prepare.subimages import Cut, Grid, Output, plan_cuts, write_cuts, write_png
 from vsr.utils.files import link_or_copy, way_to
+from vsr.utils.provenance import FOLDER_RECORD
 from vsr.utils.text import some
 
 GOPRO_GRID = Grid(512, 256)
@@ -70,7 +71,7 @@ def _folders(root: Path) -> Iterator[Path]:
     """Yield a folder and its subfolders in natural order, except hidden ones and those made by these scripts."""
     made: set[Path] = set()
     for folder in sorted((folder for folder, _, _ in walk(root)), key=lambda path: list(map(natural_key, path.parts))):
-        if folder.parent in made or (folder / RECIPE).is_file():
+        if folder.parent in made or (folder / FOLDER_RECORD).is_file():
             made.add(folder)
         else:
             yield folder
@@ -136,7 +137,7 @@ def find_gopro(sources: Sequence[Path], *, gamma: bool = False) -> dict[str, GoP
                 continue
             split, name = _split(folder, source)
             roots = (folder / "sharp", folder / blur) if clip else (folder / "target", folder / "input")
-            if (roots[0] / RECIPE).is_file():  # links made by an earlier run
+            if (roots[0] / FOLDER_RECORD).is_file():  # links made by an earlier run
                 continue
             if gamma and not (clip and roots[1].is_dir()):
                 raise ValueError(f"gamma: expected a folder blur_gamma in {folder}, got none. Remove --gamma.")

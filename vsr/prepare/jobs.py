@@ -6,7 +6,6 @@ The same command continues a killed run, with the same result as an uninterrupte
 import contextlib
 import errno
 import functools
-import hashlib
 import json
 import logging
 import multiprocessing
@@ -27,18 +26,18 @@ from vsr.data.files.folders import is_litter
 from vsr.data.files.roots import absolute, in_order
 from vsr.media.images import IMAGE_SUFFIXES
 from vsr.utils.archives import safe_unpack as safe_unpack
-from vsr.utils.files import atomic_write, read_json, way_to
+from vsr.utils.files import way_to
 from vsr.utils.files import write_once as write_once
 from vsr.utils.locks import LockedError, holding
 from vsr.utils.parallel_map import map_in
 from vsr.utils.progress import Progress
+from vsr.utils.provenance import FOLDER_RECORD, FolderRecord, changed_settings, content_mark
 from vsr.utils.signals import blocked
 from vsr.utils.text import some
 
 log = logging.getLogger(__name__)
 
-RECIPE = "vsr.json"  # description of an output folder's content
-_BLOCK = 1 << 14  # bytes that content_mark reads at each place
+LOCK = 1 << 14  # bytes that content_mark reads at each place
 LOCK = ".vsr.lock"  # locked by the process that writes into the folder
 
 _METHODS = multiprocessing.get_all_start_methods()
@@ -108,36 +107,23 @@ def images_in(folder: Path) -> tuple[str, ...]:
     return in_order([name for name in names if os.path.splitext(name)[1].lower() in IMAGE_SUFFIXES])
 
 
-def content_mark(file: Path) -> str:
-    """Return a digest of a file's size, start, middle and end. Its date would change in a copy."""
-    with file.open("rb") as stream:
-        size = os.fstat(stream.fileno()).st_size
-        digest = hashlib.blake2b(str(size).encode(), digest_size=8)
-        for start in (0, size // 2, max(0, size - _BLOCK)):
-            stream.seek(start)
-            digest.update(stream.read(_BLOCK))
-    return digest.hexdigest()
-
-
 def _check_ours(path: Path, recipe: Mapping[str, Any], marks: Mapping[str, str]) -> dict[str, Any]:
     """Return an earlier run's ``vsr.json``, {} for a new folder; raise ValueError if the folder has other content."""
     if path.exists() and not path.is_dir():
         raise ValueError(f"{path}: expected a folder, got a file. Choose another name.")
     names = {entry.name for entry in path.iterdir()} if path.is_dir() else set()
-    found = read_json(path / RECIPE, dict)
+    found = FolderRecord(path).read()
     if not isinstance(begun := found.get("recipe"), dict):
-        others = sorted(n for n in names if n != LOCK and not n.startswith(f".{RECIPE}.") and not is_litter(n))
+        others = sorted(n for n in names if n != LOCK and not n.startswith(f".{FOLDER_RECORD}.") and not is_litter(n))
         if others:
             raise ValueError(
                 f"{path}: expected a new or empty folder, or that of an earlier run, got one with other files "
                 f"({some(others)}). Choose another; nothing was changed."
             )
         return {}
-    if begun != recipe:
-        other = sorted(key for key in {*recipe, *begun} if recipe.get(key) != begun.get(key))
+    if changes := changed_settings(begun, recipe):
         raise ValueError(
-            f"{path}: expected a folder that was started with the same arguments, but it has "
-            f"{', '.join(f'{key}: {begun.get(key)} (now {recipe.get(key)})' for key in other)}. "
+            f"{path}: expected a folder that was started with the same arguments, but it has {changes}. "
             "Use these, or choose another folder."
         )
     if changed := [name for name, mark in marks.items() if found.get("sources", {}).get(name, mark) != mark]:
@@ -150,12 +136,11 @@ def _check_ours(path: Path, recipe: Mapping[str, Any], marks: Mapping[str, str])
 
 
 def _write_recipe(path: Path, recipe: Mapping[str, Any], marks: Mapping[str, str], *, complete: bool) -> None:
+    entries = {"recipe": recipe, "complete": complete}
+    if marks:
+        entries["sources"] = marks
     try:
-        for leftover in path.glob(f".{RECIPE}.*.tmp"):  # left by a run that was killed here
-            leftover.unlink()
-        with atomic_write(path / RECIPE, "w") as file:
-            sources = {"sources": marks} if marks else {}
-            json.dump({"recipe": recipe, "complete": complete, **sources}, file, indent=1)
+        FolderRecord(path).write(entries)
     except OSError as error:
         raise _cannot_write(path, error) from error
 

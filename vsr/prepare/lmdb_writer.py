@@ -12,7 +12,6 @@ changed since, are kept.
 import contextlib
 import errno
 import hashlib
-import json
 import logging
 import os
 import shutil
@@ -29,13 +28,13 @@ from vsr.data.files.lmdb_encodings import ENCODINGS, TILE, encode
 from vsr.data.files.lmdb_reader import LmdbStorage
 from vsr.data.files.roots import absolute
 from vsr.data.files.spelling import check_listable
-from vsr.prepare.jobs import content_mark
 from vsr.prepare.lmdb_build import GrowingDatabase, Made, read_journal
 from vsr.prepare.lmdb_sources import ImageToStore, Sources, estimated_bytes, find_sources, read_sources, sample_of
-from vsr.utils.files import atomic_write, read_json, take_place, way_to
+from vsr.utils.files import atomic_write, take_place, way_to
 from vsr.utils.locks import LockedError, holding
 from vsr.utils.parallel_map import map_in, processors
 from vsr.utils.progress import Progress, size_text
+from vsr.utils.provenance import FOLDER_RECORD, FolderRecord, changed_settings, content_mark
 from vsr.utils.text import require_known
 
 log = logging.getLogger(__name__)
@@ -43,7 +42,7 @@ log = logging.getLogger(__name__)
 COMPARED = 100  # images whose pixels are compared with their files at the end
 VERIFY = ("sample", "all", "none")
 
-_OURS = {"data.mdb", "lock.mdb", "journal.jsonl", "vsr.json", "build.lock", "meta_info.txt"}
+_OURS = {"data.mdb", "lock.mdb", "journal.jsonl", FOLDER_RECORD, "build.lock", "meta_info.txt"}
 
 
 @dataclass(frozen=True)
@@ -163,8 +162,7 @@ def make_lmdb(
             )
         _build(partial, recipe, plan, workers or processors())
         _verify(partial, plan.sources, verify)
-        with atomic_write(partial / "vsr.json", "w") as file:
-            json.dump(recipe.settings() | {"content": _mark_of(plan.sources)}, file, indent=1)
+        FolderRecord(partial).write(recipe.settings() | {"content": _mark_of(plan.sources)})
         for name in ("journal.jsonl", "lock.mdb"):
             (partial / name).unlink(missing_ok=True)
         if recipe.folder.exists():  # it did not exist at the start
@@ -205,18 +203,16 @@ def _own(partial: Path, recipe: Recipe, *, resume: bool, fresh: bool) -> Iterato
         if begun is None:  # a new build, or one that was killed at its start
             for name in _OURS - {"build.lock"}:
                 (partial / name).unlink(missing_ok=True)
-            with atomic_write(partial / "vsr.json", "w") as file:
-                json.dump(recipe.settings(), file, indent=1)
+            FolderRecord(partial).write(recipe.settings())
         elif not resume:
             raise FileExistsError(
                 f"{partial}: expected no unfinished build, got one. Continue it with --resume, "
                 "or start over with --fresh."
             )
-        elif begun != recipe.settings():
-            other = [key for key, value in recipe.settings().items() if begun.get(key) != value]
+        elif changes := changed_settings(begun, recipe.settings()):
             raise ValueError(
-                f"{partial}: expected a build with the same arguments, but it was started with "
-                f"{', '.join(f'{key}: {begun.get(key)}' for key in other)}. Use these, or start over with --fresh."
+                f"{partial}: expected a build with the same arguments, but it was started with {changes}. "
+                "Use these, or start over with --fresh."
             )
         yield lock
 
@@ -232,7 +228,7 @@ def _mark_of(sources: Sources) -> str:
 
 def _check_current(recipe: Recipe, sources: Sources | None) -> None:
     """Raise ValueError if the images have changed since an LMDB was built from them. They may have been removed."""
-    mark = read_json(recipe.folder / "vsr.json", dict).get("content")
+    mark = FolderRecord(recipe.folder).read().get("content")
     if mark is None:
         return
     try:
@@ -249,7 +245,9 @@ def _check_current(recipe: Recipe, sources: Sources | None) -> None:
 
 def _settings(folder: Path) -> dict[str, Any] | None:
     """Return the arguments with which a folder was built; None if they are missing or incomplete."""
-    return {key: value for key, value in read_json(folder / "vsr.json", dict).items() if key != "content"} or None
+    settings = FolderRecord(folder).read()
+    settings.pop("content", None)
+    return settings or None
 
 
 # --- writing -------------------------------------------------------------------------------------

@@ -6,7 +6,6 @@ CLIP number_of_frames (height,width,3)  for clips: the video data sets
 
 import os
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from vsr.data.files.folders import noted
@@ -14,6 +13,7 @@ from vsr.data.files.images import Clip, Storage, existing, open_storage
 from vsr.data.files.spelling import check_listable
 from vsr.data.files.video_cache import COUNTED, check_count, open_video
 from vsr.utils.files import atomic_write
+from vsr.utils.parallel_map import map_files
 
 KINDS = ("auto", "images", "clips")
 
@@ -52,8 +52,7 @@ def meta_info(root: str, *, kind: str = "auto", first: int = 0, every: int = 1) 
         names = _every(names, first, every)
         if not names:
             raise ValueError(f"first: expected less than the number of images in a folder, got {first}. Lower it.")
-    with ThreadPoolExecutor(8) as pool:  # reading headers mostly waits for the disk
-        sizes = list(pool.map(storage.size, [os.path.join(path, name) for name in names]))
+    sizes = list(map_files(storage.size, [os.path.join(path, name) for name in names]))
     return [f"{name} ({height},{width},3)" for name, (height, width) in zip(names, sizes, strict=True)]
 
 
@@ -81,8 +80,7 @@ def _clip_line(clip: Clip, storage: Storage) -> str:
         count, (height, width) = _video(clip.folder)
         return f"{clip.name} {count} ({height},{width},3)"
     paths = [clip.path(index) for index in range(len(clip.files))]
-    with ThreadPoolExecutor(8) as pool:
-        sizes = list(pool.map(storage.size, paths))
+    sizes = list(map_files(storage.size, paths))
     for path, size in zip(paths, sizes, strict=True):
         if size != sizes[0]:
             raise ValueError(

@@ -1,7 +1,6 @@
 """Write images, lists, LMDBs and option lines for prepared data sets."""
 
 import functools
-import hashlib
 import json
 import logging
 from collections.abc import Iterable
@@ -11,7 +10,8 @@ import cv2
 
 from vsr.media.images import Frame
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
-from vsr.utils.files import atomic_write, sha256, write_once
+from vsr.utils.files import write_once
+from vsr.utils.provenance import write_unless_edited
 
 log = logging.getLogger(__name__)
 
@@ -28,19 +28,9 @@ def _write_png(image: Frame, path: Path) -> None:
 
 def write_lines(file: Path, lines: Iterable[str]) -> None:
     """Write a text file, unless it already has this content, or has been edited since it was written."""
-    new = "".join(f"{line}\n" for line in lines).encode()
-    old = file.read_bytes() if file.is_file() else None
-    record = file.with_name(f".{file.name}.sha256")  # of all versions that were written; missing for older folders
-    known = record.read_text(encoding="ascii").split() if record.is_file() else []
-    if known and old not in (None, new) and sha256(file) not in known:
+    content = "".join(f"{line}\n" for line in lines).encode()
+    if not write_unless_edited(file, content):
         log.warning("%s: has been edited, and is kept. Remove it to get a new list", file)
-        return
-    if (digest := hashlib.sha256(new).hexdigest()) not in known:
-        with atomic_write(record, "w") as out:  # first, so that a killed run leaves no unknown version
-            out.write("\n".join([*(known or ([] if old in (None, new) else [sha256(file)])), digest]))
-    if old != new:
-        with atomic_write(file) as out:
-            out.write(new)
 
 
 def lmdb_of(recipe: Recipe, count: int, *, workers: int) -> Path:

@@ -2,7 +2,6 @@
 
 import logging
 from collections.abc import Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -16,6 +15,7 @@ from vsr.data.files.stereo_layouts import MARKS, in_two_folders
 from vsr.media.image_headers import PNG
 from vsr.media.images import image_size
 from vsr.prepare.jobs import images_in
+from vsr.utils.parallel_map import map_files
 from vsr.utils.text import some
 
 log = logging.getLogger(__name__)
@@ -208,8 +208,7 @@ def _with_sizes(
 
     The first existing file in ``truths`` is the pair's disparity.
     """
-    with ThreadPoolExecutor(8) as pool:  # reading headers mostly waits for the disk
-        sizes = list(pool.map(image_size, (path for pair in pairs.values() for path in pair)))
+    sizes = list(map_files(image_size, (path for pair in pairs.values() for path in pair)))
     found = [
         (StereoFiles(name, left, right, size, next(filter(Path.is_file, (truths or {}).get(name, ())), None)), other)
         for (name, (left, right)), size, other in zip(pairs.items(), sizes[::2], sizes[1::2], strict=True)

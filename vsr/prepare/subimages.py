@@ -10,7 +10,6 @@ import os
 import posixpath
 import re
 from collections.abc import Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -23,10 +22,12 @@ from vsr.data.augment import Region
 from vsr.data.files.images import DiskStorage, existing, stem
 from vsr.data.files.names import check_template, first_duplicate
 from vsr.media.images import image_size, read_image
-from vsr.prepare.jobs import RECIPE, run_jobs, target_folder, write_once
+from vsr.prepare.jobs import run_jobs, target_folder, write_once
 from vsr.prepare.lmdb_sources import CutSources
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.utils.files import way_to
+from vsr.utils.parallel_map import map_files
+from vsr.utils.provenance import FOLDER_RECORD
 
 COMPRESSION = 3  # of the PNG files, as in BasicSR
 
@@ -106,8 +107,7 @@ def plan_cuts(images: Mapping[str, Sequence[Path]], grid: Grid) -> list[list[Cut
         ValueError: The sizes do not match, or an image is smaller than a part.
     """
     paths = [path for files in images.values() for path in files]
-    with ThreadPoolExecutor(8) as pool:  # reading headers mostly waits for the disk
-        sizes = dict(zip(paths, pool.map(functools.partial(image_size, most_bits=16), paths), strict=True))
+    sizes = dict(zip(paths, map_files(functools.partial(image_size, most_bits=16), paths), strict=True))
     scales: list[int] = []
     plan: list[list[Cut]] = []
     for name, files in images.items():
@@ -242,7 +242,7 @@ def extract_subimages(
 
 def _images(root: Path, targets: Sequence[Path]) -> dict[str, Path]:
     """Return the images in a folder, by their relative paths without suffix; not the parts in a target inside it."""
-    inside = tuple(f"{way_to(target, root)}/" for target in targets if (target / RECIPE).is_file())
+    inside = tuple(f"{way_to(target, root)}/" for target in targets if (target / FOLDER_RECORD).is_file())
     names = [name for name in DiskStorage().images(str(root), "root") if not name.startswith(inside)]
     if twice := first_duplicate(names):
         raise ValueError(f"{root}: expected one image for each name, got {twice}. Remove one of them.")

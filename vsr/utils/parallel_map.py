@@ -10,6 +10,8 @@ from typing import TypeVar
 Item = TypeVar("Item")
 Result = TypeVar("Result")
 
+FILE_THREADS = 8  # also with fewer cores: reading mostly waits for the disk
+
 
 def processors() -> int:
     """Return the number of processors that this process may use."""
@@ -21,6 +23,11 @@ def processors() -> int:
 def map_ahead(function: Callable[[Item], Result], items: Iterable[Item], *, threads: int = 2) -> Generator[Result]:
     """Yield ``function(item)`` in the order of the items, while threads work on the next ones; see ``map_in``."""
     return map_in(ThreadPoolExecutor(threads), function, items, ahead=threads)
+
+
+def map_files(function: Callable[[Item], Result], items: Iterable[Item]) -> Generator[Result]:
+    """Yield ``function(item)`` in the order of the items, for a function that reads a file or its header."""
+    return map_in(ThreadPoolExecutor(FILE_THREADS), function, items, ahead=8 * FILE_THREADS)
 
 
 def map_in(

@@ -26,13 +26,14 @@ from vsr.media.images import Frame, image_size
 from vsr.prepare.align.edition import Edition
 from vsr.prepare.align.matching import FASTEST, SAMPLED, Match, Search, match_shot
 from vsr.prepare.align.moving import Move
-from vsr.prepare.jobs import content_mark, target_folder
+from vsr.prepare.jobs import target_folder
 from vsr.prepare.outputs import quoted, write_image_once
 from vsr.prepare.scan.cuts import AROUND, FLASH, find_cuts, thumbnail
 from vsr.utils.csv_names import to_cell
 from vsr.utils.files import atomic_write, take_place
 from vsr.utils.parallel_map import map_ahead
 from vsr.utils.progress import Progress
+from vsr.utils.provenance import content_mark
 from vsr.utils.text import some
 
 log = logging.getLogger(__name__)

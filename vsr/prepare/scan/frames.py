@@ -14,11 +14,11 @@ from vsr.data.files.images import Clip, DiskStorage
 from vsr.data.files.video_cache import video_pictures
 from vsr.media.images import Frame
 from vsr.media.reader import DECODING, estimated_frames
-from vsr.prepare.jobs import content_mark
 from vsr.prepare.scan.cuts import BLACK, CONTEXT, Thumbnail, find_cuts, find_dissolves, thumbnail
 from vsr.utils.files import atomic_write, file_version
 from vsr.utils.parallel_map import map_ahead
 from vsr.utils.progress import Progress
+from vsr.utils.provenance import content_mark
 
 VERSION = 1  # of the measures; parts of other versions are not used
 PART = 1000  # frames
