@@ -1,8 +1,8 @@
 """Interfaces of networks, data sets, metrics, losses and model classes.
 
 Inherit from a class, override the defaults that differ and register it: see docs/extending.md. Inheriting is optional,
-also for a module or function given to ``vsr.restore``: the framework reads all attributes through ``with_defaults``,
-which adds missing ones without changing the object. Only ``RecurrentNetwork`` and ``WindowNetwork`` must be inherited.
+also for a module or function given to ``vsr.restore``: the framework reads the attributes through ``spec_of`` and
+``with_defaults``, which add missing ones. Only ``RecurrentNetwork`` and ``WindowNetwork`` must be inherited.
 
 Attributes without a default are required unless their comment says otherwise.
 """
@@ -11,7 +11,7 @@ import copy
 import inspect
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Literal, Protocol, Self, TypeGuard, TypeVar, cast
+from typing import Any, Protocol, Self, TypeGuard, TypeVar, cast
 
 import numpy.typing as npt
 import torch
@@ -20,16 +20,25 @@ from torch.nn.modules.module import _global_forward_hooks, _global_forward_pre_h
 from torch.utils.data import Dataset
 
 from vsr import propagation
+from vsr.network_io import example_extras as example_extras
+from vsr.network_io import has_frames as has_frames
+from vsr.network_io import outputs_of as outputs_of
+from vsr.network_io import size_factor as size_factor
+from vsr.network_spec import NetworkSpec as NetworkSpec
+from vsr.network_spec import Temporal as Temporal
+from vsr.network_spec import spec_of as spec_of
 from vsr.propagation import Chunk as Chunk
 from vsr.propagation import Features as Features
 
 T = TypeVar("T")
 Array = npt.NDArray[Any]
-Temporal = Literal["image", "window", "clip"]
 
 
 class Network(nn.Module):
-    """Maps an image (b, c, h, w), or frames (b, t, c, h, w), to the same at ``scale`` times the size."""
+    """Maps an image (b, c, h, w), or frames (b, t, c, h, w), to the same at ``scale`` times the size.
+
+    ``forward`` returns the picture, a dict with 'restored' and further outputs, or a list that ends with the picture.
+    """
 
     kind: str = "restoration"  # or 'stereo' (two views on channels), 'prediction', 'flow', 'discriminator'
     model_type: str | None = None  # the only model class that can train it; None: any model class for its kind
@@ -39,6 +48,7 @@ class Network(nn.Module):
     min_size: int = 1  # the smallest side of an input, in pixels
     channels_last: bool = False  # True: faster in this memory format on CPUs
     checkpointed: tuple[type[nn.Module], ...] = ()  # modules that train.checkpoint_activations recomputes
+    extra_inputs: tuple[str, ...] = ()  # entries of the sample that ``forward`` gets as keyword arguments
 
     # Window networks
     num_frame: int  # length of the window; required
@@ -52,6 +62,7 @@ class Network(nn.Module):
     input_size: int  # the only allowed height and width of an input
     fixed_size: tuple[int, int]  # height and width that the network was built for; (0, 0): any size
     input_shapes: Callable[[tuple[int, int]], tuple[tuple[int, ...], ...]]  # of all inputs, for a height and width
+    example_inputs: Callable[[Tensor], Mapping[str, Any]]  # extra inputs for a batch x; default: one channel like x
     frames_first: Callable[[], Any]  # returns a function of (b, t, c, h, w), if ``forward`` has another layout
 
 
@@ -310,8 +321,7 @@ def with_defaults(thing: object, interface: type[T], **defaults: Any) -> T:
 
 def temporal_of(network: object) -> Temporal:
     """Return ``temporal`` of a video network; without this attribute 'window' if it has a ``num_frame``."""
-    window: int | None = with_defaults(network, Network, num_frame=None).num_frame
-    return with_defaults(network, Network, temporal="image" if window is None else "window").temporal
+    return spec_of(network).temporal
 
 
 def streams(network: object) -> TypeGuard[RecurrentNetwork]:

@@ -1,0 +1,85 @@
+"""The extra inputs that a network takes beside LQ, and the outputs that it returns beside the restored picture."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from torch import Tensor
+
+from vsr.network_spec import extra_inputs_of
+
+Extras = Mapping[str, Any]  # extra inputs by name
+Outputs = dict[str, Tensor]  # by name; the picture is 'restored'
+
+
+def size_factor(entry: Any, lq_size: tuple[int, ...], scale: int | None, *, batched: bool = False) -> int | None:
+    """Return 1 if an entry of a sample has the size of LQ, ``scale`` if it has that of GT, and None otherwise.
+
+    Entries with such a size are cropped, flipped, padded and tiled with their images. All others pass through.
+
+    Args:
+        entry: Any value; only a tensor or an array (..., h, w) has a size.
+        lq_size: The shape of LQ, or its height and width.
+        scale: Size of GT / size of LQ; None: unknown, any whole multiple counts.
+        batched: The first axis of the entry is that of the batch.
+    """
+    shape = tuple(getattr(entry, "shape", ()))
+    if len(shape) < (3 if batched else 2):
+        return None
+    height, width = lq_size[-2:]
+    factor: int = shape[-1] // width
+    if factor < 1 or shape[-2:] != (factor * height, factor * width):
+        return None
+    if scale is not None and factor not in (1, scale):
+        return None
+    return factor
+
+
+def has_frames(entry: Any, lq: Any, *, batched: bool = False) -> bool:
+    """Return whether an entry has a value for each frame of LQ, so that it is windowed and chunked with the frames.
+
+    It has if it is laid out like LQ: (t, c, h, w), or (t, 1, 1, 1) for a number per frame.
+    """
+    time_axis = 1 if batched else 0
+    shape = getattr(entry, "shape", ())
+    if len(shape) != time_axis + 4 or len(lq.shape) != time_axis + 4:
+        return False
+    return bool(shape[time_axis] == lq.shape[time_axis])
+
+
+def example_extras(network: object, x: Tensor) -> dict[str, Any]:
+    """Return extra inputs that go with a batch x if there is no data: the network's own, else one channel like x."""
+    names = extra_inputs_of(network)
+    if not names:
+        return {}
+    examples: dict[str, Any] = {name: x[..., :1, :, :].clone() for name in names}
+    if own_examples := getattr(network, "example_inputs", None):
+        examples.update(own_examples(x))
+    return examples
+
+
+def outputs_of(result: Any) -> Outputs:
+    """Return the result of a network as a dict with 'restored'.
+
+    A tensor is the picture. A dict keeps its entries. The last entry of a list or tuple is the picture, and the
+    entries before it are called 'output_0', 'output_1' and so on.
+
+    Raises:
+        ValueError: The result is none of these.
+    """
+    if isinstance(result, Tensor):
+        return {"restored": result}
+    if isinstance(result, Mapping):
+        if isinstance(result.get("restored"), Tensor):
+            return dict(result)
+        got = f"a dict with {', '.join(map(repr, result)) or 'no entries'}"
+    elif isinstance(result, list | tuple):
+        if result and isinstance(result[-1], Tensor):
+            earlier = {f"output_{i}": output for i, output in enumerate(result[:-1])}
+            return {**earlier, "restored": result[-1]}
+        got = f"a {type(result).__name__} that does not end with a tensor"
+    else:
+        got = type(result).__name__
+    raise ValueError(
+        "network: expected it to return a tensor, a dict with the tensor 'restored', or a list whose last entry is "
+        f"the picture, got {got}. Change what its forward returns."
+    )
