@@ -2,6 +2,7 @@
 
 from vsr.ops.deform_conv import modulated_deform_conv2d
 from vsr.ops.fusion import accelerate
+from vsr.ops.twins import accelerated, synchronized
 from vsr.ops.winograd import Conv2d
 
-__all__ = ["Conv2d", "accelerate", "modulated_deform_conv2d"]
+__all__ = ["Conv2d", "accelerate", "accelerated", "modulated_deform_conv2d", "synchronized"]

@@ -38,19 +38,24 @@ def accelerate(network: T) -> T:
     Every ``nn.Conv2d`` becomes a ``vsr.ops.Conv2d``, and vsr's own modules get their fast paths. In a network with
     ``channels_last = True`` the features on a CPU are in that memory format. Calling it again does no harm.
     """
-    if not isinstance(network, nn.Module):
-        return network
-    for module in network.modules():  # parents before their children
+    if isinstance(network, nn.Module):
+        accelerate_modules(list(network.modules()))
+    return network
+
+
+def accelerate_modules(modules: list[nn.Module]) -> None:
+    """Give their fast paths to exactly these modules, in place."""
+    for module in modules:
         if type(module) is nn.Conv2d:
             module.__class__ = winograd.Conv2d
         if any([_load_fast_paths(kind) for kind in type(module).__mro__]):  # noqa: C419 - all are to be loaded
             vars(module)["_accelerated"] = True
-    for module in network.modules():
+    own = set(modules)
+    for module in modules:
         if not isinstance(module, winograd.Conv2d) and with_defaults(module, Network).channels_last is True:
             for layer in module.modules():
-                if isinstance(layer, winograd.Conv2d):
+                if isinstance(layer, winograd.Conv2d) and layer in own:
                     layer.channels_last = True
-    return network
 
 
 @functools.cache

@@ -1,0 +1,100 @@
+"""Run a network with the fast paths, without changing it: a twin has the fast paths and shares the weights."""
+
+import contextlib
+from collections.abc import Iterator
+from typing import Any, TypeVar
+
+import torch
+from torch import nn
+
+from vsr.ops.fusion import accelerate_modules
+from vsr.ops.library import is_hooked
+
+T = TypeVar("T")
+
+# Entries of a module's __dict__ that differ between a network and its twin
+_NOT_SHARED = ("_modules", "forward", "_compiled_call_impl")
+
+
+def accelerated(network: T) -> T:
+    """Return a twin of a network that has the fast paths of ``accelerate``. The network stays as it is.
+
+    The twin shares parameters and buffers, also after ``to`` and ``load_state_dict``, so training it trains the
+    network. Other attributes, such as ``training``, are those of this moment: see ``synchronized``.
+
+    A module with hooks or with a ``forward`` of its own is not copied, because these know only the original. It runs
+    as written, with all its layers. If that is the network itself, or no module at all, it is returned.
+    """
+    if not isinstance(network, nn.Module):
+        return network
+    copies: dict[nn.Module, nn.Module] = {}
+    twin: Any = _copy_modules(network, copies)
+    accelerate_modules(list(copies.values()))
+    return twin  # type: ignore[no-any-return]
+
+
+def _copy_modules(module: nn.Module, copies: dict[nn.Module, nn.Module]) -> nn.Module:
+    """Copy the tree of modules; each copy has the same dicts of parameters, buffers and hooks as its original."""
+    if module in copies:  # a layer that is used in two places
+        return copies[module]
+    if _must_stay(module):
+        return module
+    twin = object.__new__(type(module))
+    copies[module] = twin
+    vars(twin).update(vars(module))
+    vars(twin)["_modules"] = type(module._modules)()
+    for name, child in module._modules.items():
+        twin._modules[name] = None if child is None else _copy_modules(child, copies)
+    return twin
+
+
+def _must_stay(module: nn.Module) -> bool:
+    bound_to_it = "forward" in vars(module) or module._compiled_call_impl is not None
+    return bound_to_it or is_hooked(module) or isinstance(module, torch.jit.ScriptModule)
+
+
+@contextlib.contextmanager
+def synchronized(twin: object, network: object) -> Iterator[None]:
+    """Let ``twin``, from ``accelerated(network)``, behave in this block as the network would.
+
+    At the start the twin gets the network's present mode (train or eval), attributes and layers. At the end the
+    network gets the attributes that were set in the block, such as an attention map that ``forward`` keeps.
+    """
+    pairs: list[tuple[nn.Module, nn.Module]] = []
+    if isinstance(twin, nn.Module) and isinstance(network, nn.Module):
+        _update_twin(twin, network, pairs)
+    before = [_shared_attributes(copy) for copy, _ in pairs]
+    try:
+        yield
+    finally:
+        for (copy, original), old in zip(pairs, before, strict=True):
+            for name, value in _shared_attributes(copy).items():
+                if name not in old or old[name] is not value:
+                    vars(original)[name] = value
+
+
+def _update_twin(twin: nn.Module, module: nn.Module, pairs: list[tuple[nn.Module, nn.Module]]) -> None:
+    """Give a twin the attributes and layers of its module. Add to ``pairs`` the modules that may set attributes."""
+    if twin is module:
+        return
+    vars(twin).update(_shared_attributes(module))
+    if not type(module).__module__.startswith("torch.nn."):
+        pairs.append((twin, module))
+    if not (module._modules or twin._modules):
+        return
+    children = type(module._modules)()
+    for name, child in module._modules.items():
+        copy = twin._modules.get(name)
+        if child is None or copy is None or copy._parameters is not child._parameters:  # a new layer
+            copy = accelerated(child)
+        if child is not None and copy is not None:
+            _update_twin(copy, child, pairs)
+        children[name] = copy
+    vars(twin)["_modules"] = children
+
+
+def _shared_attributes(module: nn.Module) -> dict[str, Any]:
+    attributes = vars(module).copy()
+    for name in _NOT_SHARED:
+        attributes.pop(name, None)
+    return attributes
