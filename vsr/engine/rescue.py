@@ -2,6 +2,7 @@
 
 import datetime
 import logging
+from collections.abc import Callable
 from types import TracebackType
 from typing import Any
 
@@ -16,7 +17,7 @@ log = logging.getLogger(__name__)
 WAIT = 600.0  # seconds that the other processes wait for the one that saves
 
 
-class Rescue:
+class EmergencyCheckpoint:
     """Saves the state of the last complete step if the block around the loop raises an exception.
 
     The weights are the same on all processes, and those that did not fail wait for gradients that will not come. So the
@@ -29,36 +30,46 @@ class Rescue:
     Args:
         saver: Of the run.
         step: Steps done when the block begins.
-        draw: Number of the next sample in the run's stream.
+        draw_after: Returns the number of the first sample after a step, in the run's stream.
     """
 
-    def __init__(self, saver: checkpoint.Saver, step: int, draw: int) -> None:
-        self._saver, self._step, self._draw = saver, step, draw
-        self._start, self._whole, self._saving = step, True, False
+    def __init__(self, saver: checkpoint.Saver, step: int, draw_after: Callable[[int], int]) -> None:
+        self._saver = saver
+        self._draw_after = draw_after
+        self._start = step
+        self._step = step  # the last complete one
+        self._updating = False  # an optimiser has begun to change the weights of that step
+        self._saving = False
         model = saver.model
-        for optimizer in (model.optimizer, *([model.adversary.optimizer] if model.adversary else [])):
-            optimizer.register_step_pre_hook(self._changing)
+        model.optimizer.register_step_pre_hook(self._note_update)
+        if model.adversary:
+            model.adversary.optimizer.register_step_pre_hook(self._note_update)
 
-    def _changing(self, *_: Any) -> None:
-        self._whole = False
+    def _note_update(self, *_: Any) -> None:
+        self._updating = True
 
-    def save(self, step: int, draw: int, *, last: bool) -> None:
+    def save(self, step: int, *, last: bool) -> None:
         """Save a regular state, see ``checkpoint.Saver``. If that raises an error, no second attempt is made."""
         self._saving = True
-        self._saver.save(step, draw, last=last)
+        self._saver.save(step, self._draw_after(step), last=last)
         self._saving = False
 
-    def completed(self, step: int, draw: int) -> None:
-        """Record a step as complete: its values are finite, and its state, if one was due, is saved."""
-        self._step, self._draw, self._whole = step, draw, True
+    def has_saved(self, step: int) -> bool:
+        """Return whether the newest state that this process has written is that of ``step``."""
+        return self._saver.saved == step
 
-    def __enter__(self) -> "Rescue":
+    def completed(self, step: int) -> None:
+        """Record a step as complete: its values are finite, and its state, if one was due, is saved."""
+        self._step = step
+        self._updating = False
+
+    def __enter__(self) -> "EmergencyCheckpoint":
         return self
 
     def __exit__(self, _: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
-        if not isinstance(error, Exception) or not self._whole or self._saving:
+        if not isinstance(error, Exception) or self._updating or self._saving:
             return
-        if self._step in (self._start, self._saver.saved):
+        if self._step == self._start or self.has_saved(self._step):
             return
         store = _get_default_store() if torch_dist.is_initialized() else None
         if not _is_first(store):
@@ -70,11 +81,12 @@ class Rescue:
                 store.set("rescued", "")
 
     def _save(self) -> None:
-        saver, step = self._saver, self._step
+        saver = self._saver
+        step = self._step
         try:
             if not saver.model.finite():
                 return
-            checkpoint.save(saver.folder, saver.model, saver.options, step=step, draw=self._draw)
+            checkpoint.save(saver.folder, saver.model, saver.options, step=step, draw=self._draw_after(step))
         except (OSError, RuntimeError) as fault:  # a full disk, a lost GPU; the original error is reported next
             log.error("step %d failed, and the state of step %d could not be saved: %s", step + 1, step, fault)
         else:
@@ -93,3 +105,6 @@ def _is_first(store: Store | None) -> bool:
     except RuntimeError as error:  # the process that hosts the store has exited
         log.debug("no state is saved: %s", error)
     return False
+
+
+Rescue = EmergencyCheckpoint  # its name in earlier versions

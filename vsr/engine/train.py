@@ -1,5 +1,6 @@
 """The training run. Read ``_train`` from top to bottom."""
 
+import enum
 import gc
 import logging
 from contextlib import closing
@@ -19,7 +20,7 @@ from vsr.engine.guards.hangs import HangWatch
 from vsr.engine.guards.memory import memory_advice, try_largest
 from vsr.engine.guards.sanity_checks import warn_of_idle_steps, warn_of_random_frozen
 from vsr.engine.guards.stopping import MARKER, StopRequest
-from vsr.engine.rescue import Rescue
+from vsr.engine.rescue import EmergencyCheckpoint
 from vsr.engine.resume import find_state, start_from
 from vsr.engine.run_folder import RunFolder, write_options
 from vsr.engine.scaling import samples_a_step, scale_iterations
@@ -37,6 +38,14 @@ from vsr.utils.precision import set_tf32
 log = logging.getLogger(__name__)
 
 
+class Outcome(enum.Enum):
+    """How the loop has ended."""
+
+    FINISHED = enum.auto()  # at the last step, or by val.early_stop
+    STOPPED = enum.auto()  # by a signal; the same command continues
+    RESTART = enum.auto()  # the run has to be built again from its newest state, as after a roll-back
+
+
 def train(options: Options, *, fresh: bool = False, force: bool = False) -> None:
     """Train with these options; if a run of that name was interrupted, continue it.
 
@@ -51,60 +60,83 @@ def train(options: Options, *, fresh: bool = False, force: bool = False) -> None
     with closing(RunFolder(options, fresh=fresh)) as folder, deterministic(options.train.deterministic):
         logs.to_file(folder.root / "train.log")
         log.info("run folder: %s", folder.root)
-        while _train(options, folder, device, force=force):
-            gc.collect()  # free the diverged model before the next one is built
+        while _train(options, folder, device, force=force) is Outcome.RESTART:
+            gc.collect()  # free the model before the next one is built
 
 
-def _train(given: Options, folder: RunFolder, device: torch.device, *, force: bool = False) -> bool:
-    """Train to the last step; return whether the run was rolled back, in which case it has to be built again."""
+def _train(given: Options, folder: RunFolder, device: torch.device, *, force: bool = False) -> Outcome:
+    """Build the run, resume it, and train to its last step."""
     options = scale_iterations(given, samples_a_step(given))
     assert options.train is not None
     total = options.train.total_iter
     model, data, val_sets = build(given, options, folder, device, force=force)
-    start, saver = data.start, checkpoint.Saver(folder, model, given)
+    start = data.start
+    saver = checkpoint.Saver(folder, model, given)
     with (
         closing(StopRequest()) as stop,
         closing(HangWatch(options.dist.timeout)) as hangs,
-        closing(BadSamples(folder.root / REPORT, options.datasets["train"].max_bad_samples)) as bad,
+        closing(BadSamples(folder.root / REPORT, options.datasets["train"].max_bad_samples)) as bad_samples,
         closing(TrainLog(options.logger, folder.root, start, total)) as progress,
-        closing(data.steps(model, bad, progress, hangs)) as steps,
-        Rescue(saver, start, data.draw_after(start)) as rescue,
+        closing(data.steps(model, bad_samples, progress, hangs)) as steps,
+        EmergencyCheckpoint(saver, start, data.draw_after) as checkpoints,
     ):
         validation = Validation(options, model, val_sets, folder, progress, stop)
         validation.catch_up(start)
-        if stop.ends(folder.root, start):  # the next run repeats an interrupted validation
-            return False
+        if stop.asked():  # the next run repeats an interrupted validation
+            return _leave(Outcome.STOPPED, stop, folder, start)
+        if validation.stopped_at:
+            return finish(options, folder, validation.stopped_at, validated=True)
         faults = FaultWatch(model, folder, data.read_again)
         if faults.needs_state(start):
-            saver.save(start, data.draw_after(start), last=False)
-        for step, batches in () if validation.stopped_at else steps:
+            checkpoints.save(start, last=False)
+
+        for step, batches in steps:
             with memory_advice(model, batches, step):
                 terms = model.train_step(batches, step)
-            keys, saves = [key for batch in batches for key in batch["key"]], should_save(options, step)
+
+            keys = [key for batch in batches for key in batch["key"]]
             logged = progress.step(step, terms, rate=model.rate(step), keys=keys, groups=model.optimizer.param_groups)
-            if faults.went_back(step, batches, terms, logged=logged, saves=saves):
-                return not stop.ends(folder.root, step)
-            if saves:  # before validation, so that a run killed while validating loses nothing
-                rescue.save(step, data.draw_after(step), last=step == total)
-            rescue.completed(step, data.draw_after(step))
+            is_checkpoint_step = should_save(options, step)
+            if faults.rolled_back(step, batches, terms, logged=logged, saves=is_checkpoint_step):
+                return _leave(Outcome.RESTART, stop, folder, step)
+            if is_checkpoint_step:  # before validation, so that a run killed while validating loses nothing
+                checkpoints.save(step, last=step == total)
+            checkpoints.completed(step)
+
             hangs.pause()
             if should_validate(options, step) and not stop.asked():
                 validation.run(step)
-            if saves or validation.stopped_at:
+            if is_checkpoint_step or validation.stopped_at:
                 validation.with_state(step)
+
             if validation.stopped_at or stop.asked():
-                if saver.saved != step and faults.check_weights(step):
-                    return not stop.ends(folder.root, step)
-                if saver.saved != step:
-                    rescue.save(step, data.draw_after(step), last=True)
-                if stop.ends(folder.root, step):
-                    return False
+                if not _save_last_state(checkpoints, faults, step):
+                    return _leave(Outcome.RESTART, stop, folder, step)
+                if stop.asked():
+                    return _leave(Outcome.STOPPED, stop, folder, step)
                 break
-    finish(options, folder, validation.stopped_at or max(start, total), validated=bool(val_sets))
-    return False
+    return finish(options, folder, validation.stopped_at or max(start, total), validated=bool(val_sets))
 
 
-def finish(options: Options, folder: RunFolder, step: int, *, validated: bool) -> None:
+def _save_last_state(checkpoints: EmergencyCheckpoint, faults: FaultWatch, step: int) -> bool:
+    """Save the state with which the loop ends; return False if the weights were not finite, and the run rolled back."""
+    if checkpoints.has_saved(step):
+        return True
+    if faults.check_weights(step):
+        return False
+    checkpoints.save(step, last=True)
+    return True
+
+
+def _leave(outcome: Outcome, stop: StopRequest, folder: RunFolder, step: int) -> Outcome:
+    """Leave the loop of an unfinished run, whose state is saved. A signal takes precedence over a restart."""
+    if stop.asked():
+        stop.leave(folder.root, step)
+        return Outcome.STOPPED
+    return outcome
+
+
+def finish(options: Options, folder: RunFolder, step: int, *, validated: bool) -> Outcome:
     """Name the last weights of a run that has ended with ``step``, and log its end."""
     assert options.train is not None
     if dist.is_main():
@@ -112,6 +144,7 @@ def finish(options: Options, folder: RunFolder, step: int, *, validated: bool) -
     if not validated or options.val.weights == "raw":  # otherwise validation has warned
         warn_of_lagging_average(options.train.ema_decay, step, "params_ema, which other commands load, is")
     log.info("finished: %d steps. Weights, logs and states: %s", step, folder.root)
+    return Outcome.FINISHED
 
 
 def should_save(options: Options, step: int) -> bool:

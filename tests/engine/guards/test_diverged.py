@@ -154,13 +154,13 @@ def test_a_stop_signal_works_right_after_a_rollback(
     tiny: Path, tmp_path: Path, before_step: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     before_step(ruin_once_at(5))
-    set_back = FaultWatch._set_back
+    set_back = FaultWatch._roll_back
 
     def printed(self: FaultWatch, *args: Any) -> bool:
         os.kill(os.getpid(), signal.SIGTERM)
         return set_back(self, *args)
 
-    monkeypatch.setattr(FaultWatch, "_set_back", printed)
+    monkeypatch.setattr(FaultWatch, "_roll_back", printed)
     train(load_options(tiny, BACK))
     root = tmp_path / "experiments" / "tiny"
     assert (root / "PREEMPTED").exists()

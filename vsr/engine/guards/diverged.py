@@ -61,7 +61,7 @@ class FaultWatch:
             return False
         return dist.any_process(dist.is_main() and not (self.folder.states / f"{start}.json").exists())
 
-    def went_back(
+    def rolled_back(
         self, step: int, batches: list[Batch], terms: dict[str, Tensor], *, logged: bool, saves: bool
     ) -> bool:
         """Check a finished step; return whether the run was rolled back to an earlier state.
@@ -77,8 +77,10 @@ class FaultWatch:
             RuntimeError: The run stops, as configured.
         """
         self.note(step, [key for batch in batches for key in batch["key"]], terms)
-        looks = logged or (saves and self.overdue())
-        return (looks and self.judge(step, batches)) or (saves and self.check_weights(step))
+        is_due = logged or (saves and self.overdue())
+        if is_due and self.judge(step, batches):
+            return True
+        return saves and self.check_weights(step)
 
     def note(self, step: int, keys: list[str], terms: dict[str, Tensor]) -> None:
         """Record the samples and terms of a step, without waiting for the device."""
@@ -106,7 +108,7 @@ class FaultWatch:
         bad = [entry for entry, flag in zip(noted, skipped, strict=True) if flag]
         first = judge_offsets(self.model, self.folder.states, step)
         if first:
-            return self._set_back(step, first, "offsets above train.offset_watch.limit")
+            return self._roll_back(step, first, "offsets above train.offset_watch.limit")
         in_a_row = int(self.model.bad_steps_in_a_row)
         stops = in_a_row > self.options.max_bad_steps
         why = self._report(step, bad, batches, stops=stops) if bad else ""
@@ -125,7 +127,7 @@ class FaultWatch:
 
     def _end(self, step: int, first: int, fault: str) -> bool:
         if self.options.on_divergence.action == "roll_back":
-            return self._set_back(step, first, fault)
+            return self._roll_back(step, first, fault)
         raise RuntimeError(
             f"step {step}: {fault}. Continue from an earlier state (path.resume_state) with a lower "
             "train.optim_g.lr (--force), or set train.on_divergence: {action: roll_back} to do so automatically."
@@ -184,7 +186,7 @@ class FaultWatch:
 
     # ---------------------------------------------------------------- rolling back
 
-    def _set_back(self, step: int, first: int, fault: str) -> bool:
+    def _roll_back(self, step: int, first: int, fault: str) -> bool:
         """Make the newest state from before step ``first`` the run's newest, with lower rates from there on."""
         options, before = self.options.on_divergence, self.model.roll_backs
         if len(before) >= options.max_roll_backs:

@@ -59,13 +59,6 @@ class StopRequest:
                 return
             yield item
 
-    def ends(self, folder: Path, step: int) -> bool:
-        """Call ``leave`` if any process was asked to stop; return whether that is so."""
-        stops = self.asked()
-        if stops:
-            self.leave(folder, step)
-        return stops
-
     def leave(self, folder: Path, step: int) -> None:
         """Log that the run was stopped after its state of ``step`` had been saved; call on every process.
 
