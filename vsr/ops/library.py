@@ -23,7 +23,7 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from types import FunctionType
@@ -63,6 +63,7 @@ class State:
 
 _states: dict[str, State] = {}
 _lock = threading.Lock()  # backward passes run in other threads
+_this_thread = threading.local()
 
 
 def mode() -> str:
@@ -87,7 +88,7 @@ def load(device_type: str, op: str) -> bool:
         ValueError: VSR_OPS has an unknown value.
     """
     demand = mode()
-    if demand == "off":
+    if demand == "off" or not may_load(device_type):
         return False
     state = find(device_type)
     if state.library and has_kernel(device_type, op):
@@ -96,6 +97,21 @@ def load(device_type: str, op: str) -> bool:
         cause = f"{state.library} does not contain it" if state.library else state.cause
         raise LibraryError(f"VSR_OPS=require: no compiled kernel of {op} for {device_type}: {cause}.")
     return False
+
+
+@contextlib.contextmanager
+def without_building() -> Iterator[None]:
+    """In this block and thread, use only kernels that are loaded: a run on a GPU must not compile those for a CPU."""
+    _this_thread.without_building = True
+    try:
+        yield
+    finally:
+        _this_thread.without_building = False
+
+
+def may_load(device_type: str) -> bool:
+    """Return False within ``without_building``, unless the library for this kind of device was already looked for."""
+    return device_type in _states or not getattr(_this_thread, "without_building", False)
 
 
 def runs_eagerly_on_cpu(x: torch.Tensor) -> bool:

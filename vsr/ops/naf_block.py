@@ -38,6 +38,7 @@ def usable(x: Tensor) -> bool:
         and x.dtype == torch.float32
         and x.numel() > 0
         and not torch.is_autocast_enabled("cpu")
+        and library.may_load("cpu")
         and _have_kernels()
     )
 

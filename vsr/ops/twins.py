@@ -1,11 +1,12 @@
 """Run a network with the fast paths, without changing it: a twin has the fast paths and shares the weights."""
 
 import contextlib
-from collections.abc import Iterator
+import copy
+from collections.abc import Callable, Iterator
 from typing import Any, TypeVar
 
 import torch
-from torch import nn
+from torch import Tensor, nn
 
 from vsr.ops.fusion import accelerate_modules
 from vsr.ops.library import is_hooked
@@ -53,6 +54,25 @@ def _must_stay(module: nn.Module) -> bool:
     return bound_to_it or is_hooked(module) or isinstance(module, torch.jit.ScriptModule)
 
 
+def with_weights(network: nn.Module, convert: Callable[[Tensor], Tensor]) -> nn.Module:
+    """Return a copy of a network, also of one with hooks, whose parameters and buffers went through ``convert``.
+
+    ``lambda weight: weight`` shares them, and ``lambda weight: weight.to(device)`` gives a copy on that device.
+
+    Raises:
+        TypeError, RuntimeError: The network holds something that cannot be copied, such as a lock.
+    """
+    replaced = {id(weight): convert(weight) for weight in (*network.parameters(), *network.buffers())}
+    for parameter in network.parameters():
+        if not isinstance(replaced[id(parameter)], nn.Parameter):
+            replaced[id(parameter)] = nn.Parameter(replaced[id(parameter)], parameter.requires_grad)
+    for module in network.modules():
+        for value in vars(module).values():
+            if isinstance(value, Tensor):  # such as features that ``forward`` kept, which deepcopy refuses
+                replaced.setdefault(id(value), value)
+    return copy.deepcopy(network, replaced)
+
+
 @contextlib.contextmanager
 def synchronized(twin: object, network: object) -> Iterator[None]:
     """Let ``twin``, from ``accelerated(network)``, behave in this block as the network would.
@@ -63,12 +83,12 @@ def synchronized(twin: object, network: object) -> Iterator[None]:
     pairs: list[tuple[nn.Module, nn.Module]] = []
     if isinstance(twin, nn.Module) and isinstance(network, nn.Module):
         _update_twin(twin, network, pairs)
-    before = [_shared_attributes(copy) for copy, _ in pairs]
+    before = [_shared_attributes(part) for part, _ in pairs]
     try:
         yield
     finally:
-        for (copy, original), old in zip(pairs, before, strict=True):
-            for name, value in _shared_attributes(copy).items():
+        for (part, original), old in zip(pairs, before, strict=True):
+            for name, value in _shared_attributes(part).items():
                 if name not in old or old[name] is not value:
                     vars(original)[name] = value
 
@@ -84,12 +104,12 @@ def _update_twin(twin: nn.Module, module: nn.Module, pairs: list[tuple[nn.Module
         return
     children = type(module._modules)()
     for name, child in module._modules.items():
-        copy = twin._modules.get(name)
-        if child is None or copy is None or copy._parameters is not child._parameters:  # a new layer
-            copy = accelerated(child)
-        if child is not None and copy is not None:
-            _update_twin(copy, child, pairs)
-        children[name] = copy
+        part = twin._modules.get(name)
+        if child is None or part is None or part._parameters is not child._parameters:  # a new layer
+            part = accelerated(child)
+        if child is not None and part is not None:
+            _update_twin(part, child, pairs)
+        children[name] = part
     vars(twin)["_modules"] = children
 
 

@@ -33,6 +33,7 @@ def usable(x: Tensor, weight: Tensor) -> bool:
         and x.shape[2] * x.shape[3] >= LEAST_PIXELS
         and not torch.is_autocast_enabled("cpu")
         and forward_ad._current_level < 0  # the op has no forward derivative
+        and library.may_load("cpu")
         and _have_kernel()
     )
 

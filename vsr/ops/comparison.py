@@ -1,0 +1,282 @@
+"""The one rule for shortcuts: they run only if they compute what the written code computes.
+
+A fast path, or a way around ``forward``, is compared with that code on a small input, on a copy of the module that is
+on the CPU and has random weights. Real weights would hide edits: many start at zero.
+"""
+
+import copy
+import logging
+import math
+import random
+from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from types import FunctionType
+from typing import Any
+
+import numpy as np
+import torch
+from torch import Tensor, nn
+
+from vsr.ops import library
+
+log = logging.getLogger(__name__)
+
+TOLERANCES = {torch.float32: 1e-4, torch.float64: 1e-9}  # of the difference, as a share of the result
+_PLAIN_VALUES = (bool, int, float, str, type(None))
+
+
+def agree(
+    module: nn.Module,
+    written: Callable[..., Any],
+    shortcut: Callable[..., Any],
+    examples: Iterable[Sequence[Any]],
+    *,
+    training: bool = False,
+    gradients: bool = False,
+    dtype: torch.dtype = torch.float32,
+    parts: Collection[str] | None = None,
+) -> bool | None:
+    """Return whether ``shortcut(module, *example)`` does what ``written(module, *example)`` does, for each example.
+
+    Both must return the same tensors up to rounding, set the same attributes and draw the same random numbers. The
+    module and the random number generators stay as they are. Autocast, inference mode and the like have no effect.
+
+    Args:
+        module: On any device.
+        examples: Arguments, with small tensors on the CPU, see ``noise``.
+        training: Compare in train mode instead of eval mode.
+        gradients: Also compare the gradients of the weights and the examples.
+        dtype: Of the weights and the examples. In float64 rounding cannot flip the gradient of a ReLU.
+        parts: Copy only these layers of a large network.
+
+    Returns:
+        None if that cannot be known: the module cannot be copied, or the written code refuses an example.
+    """
+    try:
+        trial, arguments = _copy_to_cpu(_only(module, parts), [tuple(example) for example in examples], dtype)
+    except (TypeError, RuntimeError) as error:  # it holds a lock or an open file, or its buffers have no values
+        log.debug("%s cannot be copied: %s", type(module).__name__, error)
+        return None
+
+    def compare() -> bool | None:
+        trial.train(training)
+        with library.without_building(), torch.set_grad_enabled(gradients):
+            for example in arguments:
+                verdict = _agree_on(trial, written, shortcut, example, TOLERANCES[dtype])
+                if not verdict:
+                    return verdict
+        return True
+
+    # A new thread has none of this one's modes, and neither a profiler nor activation checkpointing sees it.
+    with ThreadPoolExecutor(1) as thread:
+        return thread.submit(compare).result()
+
+
+def noise(*shape: int, seed: int = 0) -> Tensor:
+    """Return uniform numbers in [-1, 1] on the CPU, without using PyTorch's global generator."""
+    values = np.random.default_rng((seed, *shape)).random(shape, dtype=np.float32)
+    return torch.from_numpy(np.asarray(2 * values - 1))
+
+
+def _only(module: nn.Module, parts: Collection[str] | None) -> nn.Module:
+    if parts is None:
+        return module
+    reduced = copy.copy(module)
+    vars(reduced)["_modules"] = {name: layer for name, layer in module._modules.items() if name in parts}
+    return reduced
+
+
+def _copy_to_cpu(
+    module: nn.Module, examples: list[tuple[Any, ...]], dtype: torch.dtype
+) -> tuple[nn.Module, list[tuple[Any, ...]]]:
+    """Copy a module and the examples, which may hold layers too; parameters get random values."""
+
+    def moved(tensor: Tensor) -> Tensor:
+        return tensor.detach().to("cpu", dtype if tensor.is_floating_point() else tensor.dtype, copy=True)
+
+    given = _leaves(examples)
+    layers = [layer for root in (module, *given) if isinstance(root, nn.Module) for layer in root.modules()]
+    replaced: dict[int, Any] = {}
+    with torch.inference_mode(False):
+        for value in (*given, *(leaf for layer in layers for leaf in _leaves(vars(layer)))):
+            if isinstance(value, nn.Parameter):
+                replaced[id(value)] = nn.Parameter(_random_weight(value.shape, seed=len(replaced)).to(dtype))
+            elif isinstance(value, Tensor):
+                replaced[id(value)] = moved(value)
+        return copy.deepcopy((module, examples), replaced)
+
+
+def _random_weight(shape: torch.Size, seed: int) -> Tensor:
+    """Return weights as large as PyTorch's initial ones, so that features neither vanish nor explode."""
+    is_matrix = len(shape) > 1 and shape[0] > 1
+    fan_in = math.prod(shape[1:]) if is_matrix else 1
+    return noise(*shape, seed=seed) / math.sqrt(max(fan_in, 1))
+
+
+@dataclass(frozen=True)
+class _Outcome:
+    """All that a call did."""
+
+    values: list[Any]  # the results, and the gradients
+    changed: set[tuple[str, str]]  # (layer, name) of the attributes and buffers
+    random_state: tuple[Any, ...]
+
+
+def _agree_on(
+    module: nn.Module, written: Callable[..., Any], shortcut: Callable[..., Any], example: Sequence[Any], limit: float
+) -> bool | None:
+    try:
+        wanted = _call(written, module, example)
+    except Exception as error:  # edited code can raise anything
+        log.debug("%s refuses the example: %r", type(module).__name__, error)
+        return None
+    try:
+        found = _call(shortcut, module, example)
+    except Exception as error:
+        log.debug("a shortcut of %s fails: %r", type(module).__name__, error)
+        return False
+    if found.changed != wanted.changed or found.random_state != wanted.random_state:
+        return False
+    if len(found.values) != len(wanted.values):
+        return False
+    return all(_is_close(one, other, limit) for one, other in zip(found.values, wanted.values, strict=True))
+
+
+def _call(function: Callable[..., Any], module: nn.Module, example: Sequence[Any]) -> _Outcome:
+    tensors = [leaf for leaf in _leaves(example) if isinstance(leaf, Tensor)]
+    fresh = {id(x): x.clone().requires_grad_(x.is_floating_point() and torch.is_grad_enabled()) for x in tensors}
+    layers = {id(leaf): leaf for leaf in _leaves(example) if isinstance(leaf, nn.Module)}
+    arguments = copy.deepcopy(example, fresh | layers)  # the code may write into its input
+    before = _attributes(module)
+    generators = _Generators()
+    try:
+        values = _leaves(function(module, *arguments))
+        random_state = _Generators().comparable()
+    finally:
+        generators.restore()
+    after = _attributes(module)
+    changed = {key for key, seen in after.items() if key not in before or not seen.is_same(before[key])}
+    if torch.is_grad_enabled():
+        weights = [weight for layer in (module, *layers.values()) for weight in layer.parameters()]
+        values.append(_gradient(values, [x for x in (*fresh.values(), *weights) if x.requires_grad]))
+    return _Outcome(values, changed, random_state)
+
+
+def _gradient(results: list[Any], sources: list[Tensor]) -> Tensor | None:
+    """Return the gradients of a random mix of the results as one vector, since some are zero but for rounding."""
+    outputs = [result for result in results if isinstance(result, Tensor) and result.requires_grad]
+    if not outputs:
+        return None
+    mix = [noise(*output.shape).to(output.dtype) for output in outputs]
+    gradients = torch.autograd.grad(outputs, sources, mix, materialize_grads=True)
+    return torch.cat([gradient.flatten() for gradient in gradients])
+
+
+def _is_close(found: Any, wanted: Any, limit: float) -> bool:
+    if not (isinstance(found, Tensor) and isinstance(wanted, Tensor)):
+        return isinstance(found, _PLAIN_VALUES) and isinstance(wanted, _PLAIN_VALUES) and found == wanted
+    if found.shape != wanted.shape or found.dtype != wanted.dtype:
+        return False
+    difference = found.detach().double() - wanted.detach().double()
+    return bool(difference.norm() <= limit * wanted.detach().double().norm())  # False for NaN
+
+
+def _leaves(value: Any) -> list[Any]:
+    """Return all that nested lists, tuples and dicts contain, in their order."""
+    if isinstance(value, Mapping):
+        value = list(value.values())
+    if isinstance(value, list | tuple):
+        return [leaf for entry in value for leaf in _leaves(entry)]
+    return [value]
+
+
+@dataclass(frozen=True)
+class _Seen:
+    """An attribute at one moment."""
+
+    value: Any
+    stage: int  # grows when a tensor is written to, or a list gets another entry
+
+    def is_same(self, other: "_Seen") -> bool:
+        return self.value is other.value and self.stage == other.stage
+
+
+def _attributes(module: nn.Module) -> dict[tuple[str, str], _Seen]:
+    found = {}
+    for path, layer in module.named_modules():
+        for name, value in (vars(layer) | layer._buffers).items():
+            stage = 0
+            if isinstance(value, Tensor):
+                stage = value._version
+            elif isinstance(value, list | dict | set):
+                stage = len(value)
+            found[path, name] = _Seen(value, stage)
+    return found
+
+
+class _Generators:
+    """The present states of the global random number generators."""
+
+    def __init__(self) -> None:
+        self.of_torch = torch.get_rng_state()
+        self.of_python = random.getstate()
+        self.of_numpy: Any = np.random.get_state()  # noqa: NPY002
+
+    def comparable(self) -> tuple[Any, ...]:
+        _, key, *position = self.of_numpy
+        return self.of_torch.numpy().tobytes(), self.of_python, key.tobytes(), position
+
+    def restore(self) -> None:
+        if _Generators().comparable() != self.comparable():
+            torch.set_rng_state(self.of_torch)
+            random.setstate(self.of_python)
+            np.random.set_state(self.of_numpy)  # noqa: NPY002
+
+
+def fingerprint(module: nn.Module, parts: Collection[str] | None = None) -> Hashable:
+    """Return what a verdict of ``agree`` depends on: the classes, settings, shapes and code of all layers.
+
+    Modules with the same fingerprint differ only in their weights and their mode, so one comparison serves them all.
+    """
+    layers = []
+    for layer in _only(module, parts).modules():
+        shapes = tuple(None if weight is None else weight.shape for weight in layer._parameters.values())
+        layers.append((type(layer), settings_of(layer), shapes, code_of(type(layer).forward, type(layer))))
+    return tuple(layers)
+
+
+def settings_of(layer: nn.Module) -> Hashable:
+    """Return the public attributes of a layer that are numbers, text or functions, without its mode."""
+    settings: list[Hashable] = []
+    for name, value in vars(layer).items():
+        if name[0] == "_" or name == "training":
+            continue
+        if isinstance(value, _PLAIN_VALUES):
+            settings.append((name, value))
+        elif isinstance(value, list | tuple | dict):
+            settings.append((name, *(leaf for leaf in _leaves(value) if isinstance(leaf, _PLAIN_VALUES))))
+        elif isinstance(value, FunctionType):
+            settings.append((name, value.__code__))
+    return tuple(settings)
+
+
+def code_of(function: Any, kind: type) -> Hashable:
+    """Return the code of a method of ``kind``, and of the functions, methods and constants that it names in turn."""
+    found: list[Hashable] = []
+    waiting = [function]
+    seen = set()
+    while waiting:
+        current = waiting.pop()
+        if isinstance(current, _PLAIN_VALUES):
+            found.append(current)
+        if not isinstance(current, FunctionType) or current in seen:
+            continue
+        seen.add(current)
+        found.append(current.__code__)
+        if current.__globals__.get("__name__", "").startswith("torch."):
+            continue
+        waiting.append(getattr(current, "__wrapped__", None))
+        for name in current.__code__.co_names:
+            waiting.append(current.__globals__.get(name, getattr(kind, name, None)))
+    return tuple(found)
