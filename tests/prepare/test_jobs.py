@@ -146,8 +146,8 @@ def test_a_folder_is_claimed_and_an_interrupted_run_continues(tmp_path: Path) ->
 
 
 def test_other_arguments_for_a_claimed_folder_are_refused(tmp_path: Path) -> None:
-    with target_folder(tmp_path / "out", {"scale": 4, "root": "a"}):
-        pass
+    with target_folder(tmp_path / "out", {"scale": 4, "root": "a"}) as folder:
+        (folder / "a.png").touch()
     for dry_run in (False, True):
         with (
             pytest.raises(ValueError, match=r"started with the same arguments, but it has scale: 4 \(now 2\)\. Use"),
@@ -261,3 +261,38 @@ def test_a_new_folder_may_hold_what_systems_put_into_it(tmp_path: Path) -> None:
     for _ in range(2):
         with target_folder(tmp_path, {"a": 1}):
             pass
+
+
+def test_a_run_that_made_nothing_does_not_reserve_its_folder(tmp_path: Path) -> None:
+    with pytest.raises(ValueError, match="refused"), target_folder(tmp_path, {"scale": 9}):
+        raise ValueError("refused")
+    with target_folder(tmp_path, {"scale": 4}, byproducts=["report.html"]):
+        (tmp_path / "report.html").write_text("no pairs")
+    with target_folder(tmp_path, {"scale": 2}, byproducts=["report.html"]):
+        assert not (tmp_path / "report.html").exists()
+    assert json.loads((tmp_path / "vsr.json").read_text())["recipe"] == {"scale": 2}
+
+
+@pytest.mark.parametrize("stop", [KeyboardInterrupt, ValueError])
+def test_sources_of_a_stopped_run_may_change_only_if_one_was_damaged(tmp_path: Path, stop: type[BaseException]) -> None:
+    source, out = tmp_path / "a.png", tmp_path / "out"
+    source.write_bytes(b"old")
+    with pytest.raises(stop), target_folder(out, {}, sources=[source]):  # noqa: PT012
+        (out / "crop.png").touch()
+        raise stop
+    source.write_bytes(b"new")
+    if stop is ValueError:
+        with target_folder(out, {}, sources=[source]):
+            pass
+        source.write_bytes(b"newer")
+    with pytest.raises(ValueError, match=r"1 have changed since: .*a\.png"), target_folder(out, {}, sources=[source]):
+        pass
+
+
+def test_results_of_removed_sources_are_reported(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    source = tmp_path / "a.png"
+    source.touch()
+    with target_folder(tmp_path / "out", {}, sources=[source]):
+        source.unlink()
+    with target_folder(tmp_path / "out", {}):
+        assert "made from 1 file that no longer exist" in caplog.text

@@ -12,6 +12,7 @@ from videos import write_video
 
 from vsr.cli.main import main
 from vsr.data.files.shots import read_shots
+from vsr.data.sets.video import VideoRecurrentTestDataset
 from vsr.prepare.scan import frames as measuring
 from vsr.prepare.scan.cuts import find_cuts, find_dissolves, thumbnail
 from vsr.prepare.scan.folder import scan
@@ -130,3 +131,27 @@ def test_an_edited_list_and_other_files_are_kept(tmp_path: Path) -> None:
     assert (tmp_path / "scan" / "shots.txt").read_text() == "mine"
     with pytest.raises(ValueError, match="expected a new or empty folder"):
         scan(clip, tmp_path)
+
+
+@pytest.mark.parametrize("name", ["holiday ", " holiday", "#1", "a # b"])
+def test_the_list_works_for_odd_names(tmp_path: Path, name: str) -> None:
+    (tmp_path / "gt").mkdir()
+    write_video(tmp_path / "gt" / f"{name}.mp4", pan(0, 3))
+    scan(str(tmp_path / "gt"), tmp_path / "scan")
+    found = VideoRecurrentTestDataset(
+        dataroot_gt=str(tmp_path / "gt"), scale=2, meta_info_file=f"{tmp_path}/scan/shots.txt"
+    )
+    assert found.keys == [f"{name}@0"]
+
+
+def test_a_list_is_refused_when_the_scanned_film_has_changed_but_fits_its_other_versions(tmp_path: Path) -> None:
+    film = write_video(tmp_path / "film.mp4", [*pan(0, 4), *pan(1, 6)])
+    scan(str(film), tmp_path / "scan")
+    arguments = {"scale": 2, "meta_info_file": str(tmp_path / "scan" / "shots.txt")}
+    frames = write(tmp_path / "other" / "film", [*pan(0, 4), *pan(1, 6)])
+    assert VideoRecurrentTestDataset(dataroot_gt=str(frames), **arguments).keys == ["film@0", "film@4"]
+    write_video(film, [*pan(0, 6), *pan(1, 4)])
+    with pytest.raises(ValueError, match=r"film\.mp4 as it was scanned, but it has changed since\. Scan it again"):
+        VideoRecurrentTestDataset(dataroot_gt=str(film), **arguments)
+    scan(str(film), tmp_path / "scan")
+    assert VideoRecurrentTestDataset(dataroot_gt=str(film), **arguments).keys == ["film@0", "film@6"]

@@ -343,7 +343,7 @@ def prepare_sidd(
 
 def _blocks(path: Path, target: Path, *, lmdb: str | None, workers: int, dry_run: bool) -> str:
     """Write the blocks of a .mat file as PNG files, and with ``lmdb`` also an LMDB of them."""
-    with target_folder(target, {"made_of": way_to(path, target)}, dry_run=dry_run) as folder:
+    with target_folder(target, {"made_of": way_to(path, target)}, sources=[path], dry_run=dry_run) as folder:
         if dry_run:
             return f"{target}: the blocks of {path.name} (planned)"
         (count,) = run_jobs(write_blocks, [(path, folder)], workers=0, what=path.name, unit="files")

@@ -11,11 +11,13 @@ import logging
 import multiprocessing
 import multiprocessing.connection
 import os
+import shutil
 import signal
 import threading
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ProcessPoolExecutor
 from concurrent.futures.process import BrokenProcessPool
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -33,7 +35,7 @@ from vsr.utils.parallel_map import map_in
 from vsr.utils.progress import Progress
 from vsr.utils.provenance import FOLDER_RECORD, FolderRecord, changed_settings, content_mark
 from vsr.utils.signals import blocked
-from vsr.utils.text import some
+from vsr.utils.text import amount, some
 
 log = logging.getLogger(__name__)
 
@@ -51,17 +53,26 @@ Result = TypeVar("Result")
 
 @contextlib.contextmanager
 def target_folder(
-    folder: str | Path, recipe: Mapping[str, Any], *, sources: Iterable[Path] = (), dry_run: bool = False
+    folder: str | Path,
+    recipe: Mapping[str, Any],
+    *,
+    sources: Iterable[Path] = (),
+    byproducts: Collection[str] = (),
+    dry_run: bool = False,
 ) -> Iterator[Path]:
     """Lock an output folder for the duration of the block, and yield its absolute path.
 
     The folder is created with its parents. Its ``vsr.json`` stores the recipe and, after the block has succeeded, that
-    the folder is complete. A folder of an earlier run with the same recipe is continued.
+    the folder is complete. A folder of an earlier run with the same recipe is continued. One in which an earlier run
+    has made nothing counts as new.
 
     Args:
         folder: A new or empty folder, or that of an earlier run.
         recipe: Everything that affects the output, as JSON values.
-        sources: The files that it is made from. After a complete run more may be added, but none may change.
+        sources: The files that it is made from. More may be added later, but none may change, except after a
+            ValueError: then the user replaces a damaged one.
+        byproducts: Names in the folder that are no results, such as a report. If a complete run has left nothing else,
+            a run with another recipe removes them.
         dry_run: Make the same checks, write nothing.
 
     Raises:
@@ -70,17 +81,63 @@ def target_folder(
         OSError: It is not writable.
     """
     path = absolute(folder)
-    wanted = json.loads(json.dumps(dict(recipe)))
     home = os.path.realpath(path)
-    real = functools.cache(lambda parent: way_to(parent, home))
-    marks = {f"{real(file.parent)}/{file.name}": content_mark(file) for file in sources}
-    _check_ours(path, wanted, marks)
+    way_from_home = functools.cache(lambda parent: way_to(parent, home))
+    marks = {f"{way_from_home(file.parent)}/{file.name}": content_mark(file) for file in sources}
+    run = _Run(json.loads(json.dumps(dict(recipe))), marks)
+    _run_to_continue(path, run, byproducts)
     if dry_run:
         above = next(parent for parent in (path, *path.parents) if parent.exists())
         if not os.access(above, os.W_OK | os.X_OK):
             raise _cannot_write(path, PermissionError(errno.EACCES, f"{above} is not writable"))
         yield path
         return
+    with _locked(path):
+        earlier = _run_to_continue(path, run, byproducts)  # again: another process may have been faster
+        if earlier is None:
+            _remove(path / name for name in byproducts)
+            earlier = _Run(run.recipe, {})
+            earlier.write(path)
+        _warn_of_removed_sources(path, earlier, run)
+        begun = replace(earlier, sources=earlier.sources | marks)
+        if begun != earlier:
+            begun.write(path)
+        try:
+            yield path
+        except ValueError:
+            if begun != earlier:
+                earlier.write(path)
+            raise
+        if not begun.complete:
+            replace(begun, complete=True).write(path)
+
+
+@dataclass(frozen=True)
+class _Run:
+    """The content of ``vsr.json``; ``sources`` has the ``content_mark`` of files by their path from the folder."""
+
+    recipe: dict[str, Any]
+    sources: dict[str, str]
+    complete: bool = False
+
+    @classmethod
+    def read(cls, folder: Path) -> "_Run | None":
+        entries = FolderRecord(folder).read()
+        if not isinstance(entries.get("recipe"), dict):
+            return None
+        return cls(entries["recipe"], entries.get("sources", {}), bool(entries.get("complete")))
+
+    def write(self, folder: Path) -> None:
+        entries: dict[str, Any] = {"recipe": self.recipe, "complete": self.complete}
+        if self.sources:
+            entries["sources"] = self.sources
+        try:
+            FolderRecord(folder).write(entries)
+        except OSError as error:
+            raise _cannot_write(folder, error) from error
+
+
+def _locked(path: Path) -> contextlib.ExitStack:
     lock = contextlib.ExitStack()
     try:
         path.mkdir(parents=True, exist_ok=True)
@@ -91,58 +148,68 @@ def target_folder(
         ) from error
     except OSError as error:
         raise _cannot_write(path, error) from error
-    with lock:
-        found = _check_ours(path, wanted, marks)  # after locking: another process may have been faster
-        if not found:
-            _write_recipe(path, wanted, {}, complete=False)
-        yield path
-        known = found.get("sources", {})  # stored after a success only: a damaged file may be replaced until then
-        if not found.get("complete") or marks.keys() - known.keys():
-            _write_recipe(path, wanted, known | marks, complete=True)
+    return lock
+
+
+def _run_to_continue(path: Path, run: _Run, byproducts: Collection[str]) -> _Run | None:
+    """Return the earlier run in a folder, None if it counts as new; raise ValueError if it has other content."""
+    if path.exists() and not path.is_dir():
+        raise ValueError(f"{path}: expected a folder, got a file. Choose another name.")
+    names = os.listdir(path) if path.is_dir() else []
+    content = {name for name in names if name != LOCK and not name.startswith(f".{FOLDER_RECORD}.")}
+    content = {name for name in content if not is_litter(name)}
+    earlier = _Run.read(path)
+    if earlier is None:
+        if content:
+            raise ValueError(
+                f"{path}: expected a new or empty folder, or that of an earlier run, got one with other files "
+                f"({some(sorted(content))}). Choose another; nothing was changed."
+            )
+        return None
+    changes = changed_settings(earlier.recipe, run.recipe)
+    changed_sources = [name for name, mark in run.sources.items() if earlier.sources.get(name, mark) != mark]
+    if not changes and not changed_sources:
+        return earlier
+    results = content - {FOLDER_RECORD, *(byproducts if earlier.complete else ())}
+    if not results:
+        return None
+    if changes:
+        raise ValueError(
+            f"{path}: expected a folder that was started with the same arguments, but it has {changes}. "
+            "Use these, or choose another folder."
+        )
+    raise ValueError(
+        f"{path}: expected the files that it was made from, but {len(changed_sources)} have changed since: "
+        f"{some(_source_paths(path, changed_sources))}. Choose another folder, or remove this one."
+    )
+
+
+def _warn_of_removed_sources(path: Path, earlier: _Run, run: _Run) -> None:
+    unused = _source_paths(path, [name for name in earlier.sources if name not in run.sources])
+    if removed := [file for file in unused if not os.path.exists(file)]:
+        log.warning(
+            "%s: still has what was made from %s that no longer exist: %s. To drop that, remove the folder and run "
+            "the command again", path, amount(len(removed), "file"), some(removed),
+        )  # fmt: skip
+
+
+def _source_paths(folder: Path, names: Iterable[str]) -> list[str]:
+    home = folder.resolve()
+    return [os.path.normpath(home / name) for name in names]
+
+
+def _remove(paths: Iterable[Path]) -> None:
+    for path in paths:
+        if path.is_dir():
+            shutil.rmtree(path)
+        else:
+            path.unlink(missing_ok=True)
 
 
 def images_in(folder: Path) -> tuple[str, ...]:
     """Return the names with the suffix of an image in a folder, in order, without hidden ones."""
     names = [name for name in os.listdir(folder) if not name.startswith(".")]
     return in_order([name for name in names if os.path.splitext(name)[1].lower() in IMAGE_SUFFIXES])
-
-
-def _check_ours(path: Path, recipe: Mapping[str, Any], marks: Mapping[str, str]) -> dict[str, Any]:
-    """Return an earlier run's ``vsr.json``, {} for a new folder; raise ValueError if the folder has other content."""
-    if path.exists() and not path.is_dir():
-        raise ValueError(f"{path}: expected a folder, got a file. Choose another name.")
-    names = {entry.name for entry in path.iterdir()} if path.is_dir() else set()
-    found = FolderRecord(path).read()
-    if not isinstance(begun := found.get("recipe"), dict):
-        others = sorted(n for n in names if n != LOCK and not n.startswith(f".{FOLDER_RECORD}.") and not is_litter(n))
-        if others:
-            raise ValueError(
-                f"{path}: expected a new or empty folder, or that of an earlier run, got one with other files "
-                f"({some(others)}). Choose another; nothing was changed."
-            )
-        return {}
-    if changes := changed_settings(begun, recipe):
-        raise ValueError(
-            f"{path}: expected a folder that was started with the same arguments, but it has {changes}. "
-            "Use these, or choose another folder."
-        )
-    if changed := [name for name, mark in marks.items() if found.get("sources", {}).get(name, mark) != mark]:
-        files = [os.path.normpath(path.resolve() / name) for name in changed]
-        raise ValueError(
-            f"{path}: expected the files that it was made from, but {len(changed)} have changed since: "
-            f"{some(files)}. Choose another folder, or remove this one."
-        )
-    return found
-
-
-def _write_recipe(path: Path, recipe: Mapping[str, Any], marks: Mapping[str, str], *, complete: bool) -> None:
-    entries = {"recipe": recipe, "complete": complete}
-    if marks:
-        entries["sources"] = marks
-    try:
-        FolderRecord(path).write(entries)
-    except OSError as error:
-        raise _cannot_write(path, error) from error
 
 
 def _cannot_write(path: Path, error: OSError) -> OSError:

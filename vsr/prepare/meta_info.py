@@ -10,7 +10,7 @@ from pathlib import Path
 
 from vsr.data.files.folders import noted
 from vsr.data.files.images import Clip, Storage, existing, open_storage
-from vsr.data.files.spelling import check_listable
+from vsr.data.files.name_lists import check_list_names
 from vsr.data.files.video_cache import COUNTED, check_count, open_video
 from vsr.utils.files import atomic_write
 from vsr.utils.parallel_map import map_files
@@ -44,10 +44,10 @@ def meta_info(root: str, *, kind: str = "auto", first: int = 0, every: int = 1) 
         if (first, every) != (0, 1):
             raise ValueError("every: expected a list of images (kind: images), got one of clips. Remove it.")
         clips = storage.clips(root, "root")
-        check_listable(clips, root)
+        check_list_names(clips, root)
         return [_clip_line(clip, storage) for clip in clips.values()]
     names = storage.images(root, "root")
-    check_listable(names, root)
+    check_list_names(names, root)
     if (first, every) != (0, 1):
         names = _every(names, first, every)
         if not names:

@@ -77,3 +77,23 @@ def test_a_wrong_list_is_refused(film: dict[str, Any], text: str, message: str) 
     Path(film["meta_info_file"]).write_text(text)
     with pytest.raises(ValueError, match=message):
         VideoRecurrentTestDataset(**film)
+
+
+def test_the_bars_of_a_resized_film_are_cropped_where_they_are_now(film: dict[str, Any]) -> None:
+    small = [imresize(frame, 0.75) for frame in FRAMES]
+    write_video(Path(film["dataroot_gt"]), small, codec="ffv1", pix_fmt="bgr0")
+    gt = pixels(VideoRecurrentTestDataset(**film)[0]["gt"])
+    assert np.array_equal(gt[0], small[0][10:56, 4:])  # rows 9 to 56, within whole LQ pixels
+
+
+def test_a_list_is_refused_for_a_film_of_other_proportions(film: dict[str, Any]) -> None:
+    write_video(Path(film["dataroot_gt"]), [frame[BAR:-BAR].copy() for frame in FRAMES], codec="ffv1", pix_fmt="bgr0")
+    with pytest.raises(ValueError, match=r"expected frames of 88x96, .* found 64x96\. Scan it again"):
+        VideoRecurrentTestDataset(**film)
+
+
+@pytest.mark.parametrize("start", ["my film 20 (88,96)", "my film 20", "my film"])
+def test_a_typed_shot_without_its_shape_is_refused(film: dict[str, Any], start: str) -> None:
+    Path(film["meta_info_file"]).write_text(f"{start} frames 2-5 rows 8-39 columns 0-63\n")
+    with pytest.raises(ValueError, match=r"shots\.txt:1: expected 'clip n \(h,w,c\) frames"):
+        VideoRecurrentTestDataset(**film)

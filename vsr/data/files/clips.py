@@ -22,7 +22,7 @@ from vsr.data.files.names import (
 from vsr.data.files.pairs import Bars, Pair, PairReader
 from vsr.data.files.pairs import ClipPair as ClipPair
 from vsr.data.files.short_clips import require_frames, require_used
-from vsr.data.files.shots import Shot, read_shots, selected_shots, shot_names
+from vsr.data.files.shots import Shot, check_unchanged, read_shots, selected_shots, shot_names
 from vsr.data.files.spelling import keyed_as, spelled_as
 from vsr.data.files.video_cache import frames_of_video, list_frames, reserve_videos
 from vsr.utils.text import and_more
@@ -108,6 +108,8 @@ class ClipSet:
         if gt and lq:
             chosen = set(names) if counts or clips or exclude_clips else set(lq)  # only selected clips must match
             same_names(names, chosen & set(lq), "clips")
+        if shots and meta_info_file is not None:
+            check_unchanged(meta_info_file, [side[name] for side in (gt, lq) for name in names if name in side])
         self.videos = self.reader.videos
         self._look_ahead(names, gt, lq, counts, None if shots else frames)
         self.clips: list[ClipPair] = []
@@ -259,15 +261,13 @@ class ClipSet:
 
     def _shots(self, whole: ClipPair, shots: Sequence[Shot], frames: Sequence[int] | None) -> list[ClipPair]:
         """Return the shots of a clip, without their bars; ``frames`` selects of each those that it has."""
-        if total := next((shot.total for shot in shots if shot.total != len(whole)), 0):
-            raise ValueError(
-                f"meta_info_file: clip '{whole.name}': expected {total} frames, found {len(whole)}. Scan it again, "
-                "with the data set's deinterlace."
-            )
+        for shot in shots:
+            shot.check_length(whole.name, len(whole))
         used = [(shot, part) for shot in shots if (part := shot.used(frames))]
         clips = [self._cut(whole, slice(part.start, part.stop)) for _, part in used]
         self._decode(clips)
         for number, ((shot, _), clip) in enumerate(zip(used, clips, strict=True)):
+            shot.check_size(whole.name, self.storage.size(clip.main.path(0)))
             size = self.reader.pair(*clip.pair(0)[:2]).size
             top, left, height, width = shot.region_in(size)
             bars = Bars(size, top, left) if (height, width) != size else None

@@ -12,7 +12,7 @@ from collections.abc import Set as AbstractSet
 from typing import NamedTuple, TypeAlias
 
 from vsr.data.files.images import existing, stem
-from vsr.data.files.spelling import spelled_as
+from vsr.data.files.spelling import check_listable, spelled_as
 from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES
 from vsr.utils.files import read_text
 
@@ -138,8 +138,8 @@ def list_lines(path: str, argument: str) -> list[tuple[int, str]]:
 def match_names(names: Iterable[str], known: Collection[str], *, roots: Roots = ()) -> list[str]:
     """Return names in the spelling of ``known``; unknown names unchanged.
 
-    Ignored differences: Unicode form, '.\\a\\b' for 'a/b/', the suffix of an image or video, and folders up to one with
-    the name of a root.
+    Ignored differences: Unicode form, '.\\a\\b' for 'a/b/', the suffix of an image or video, spaces at the ends, and
+    folders up to one with the name of a root.
     """
     there = known if isinstance(known, Mapping | AbstractSet) else set(known)
     given = list(names)
@@ -148,12 +148,15 @@ def match_names(names: Iterable[str], known: Collection[str], *, roots: Roots = 
     given = spelled_as(given, there)
     if all(name in there for name in given):
         return given
-    stems: dict[str, str] = {}
+    stems: dict[str, str] = {}  # the known names by the shorter forms that lists may have
     for name in there:
         if _has_suffix(name):
             stems.setdefault(stem(name), name)
+        if name != name.strip():
+            stems.setdefault(name.strip(), name)
     plain = [_plain(name) for name in given]
     whole = spelled_as(plain, there)
+    whole = [name if name in there else stems.get(name, name) for name in whole]
     bare = [stem(name) if _has_suffix(name) else name for name in plain]
     short, of_stem = spelled_as(bare, there), spelled_as(bare, stems)
     matched = [
@@ -165,6 +168,18 @@ def match_names(names: Iterable[str], known: Collection[str], *, roots: Roots = 
         return matched
     below = match_names([_below(name, folders) for name in matched], there)
     return [name if name in there or other not in there else other for name, other in zip(matched, below, strict=True)]
+
+
+def check_list_names(names: Collection[str], root: object) -> None:
+    """Raise ValueError for a name that would not be found again in a list."""
+    check_listable(names, root)
+    stripped: dict[str, str] = {}
+    for name in names:
+        if not name.strip() or stripped.setdefault(name.strip(), name) != name:
+            raise ValueError(
+                f"{root}: expected names that differ by more than spaces at their ends, which lists do not keep, "
+                f"got '{name}'. Rename the file or folder."
+            )
 
 
 def _below(name: str, folders: Collection[str]) -> str:

@@ -8,9 +8,10 @@ from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 
 from vsr.data.files.images import DiskStorage, existing, holds_lmdb
+from vsr.data.files.name_lists import check_list_names
 from vsr.data.files.names import gaps
 from vsr.data.files.roots import absolute
-from vsr.data.files.spelling import check_listable
+from vsr.data.files.shots import scanned_line
 from vsr.prepare.jobs import run_jobs, target_folder
 from vsr.prepare.outputs import write_lines
 from vsr.prepare.scan.frames import PART, Frames, Measured
@@ -67,7 +68,7 @@ def scan(
     if holds_lmdb(path):
         raise ValueError(f"{root}: expected videos or frames, got an LMDB. Scan its source: the list fits both.")
     found = DiskStorage().clips(root, "root")
-    check_listable(found, root)
+    check_list_names(found, root)
     with target_folder(folder, {"scan": path.name}, dry_run=dry_run) as target:
         if dry_run:
             return [f"would scan {len(found)} clips into {folder}"]
@@ -83,7 +84,7 @@ def scan(
             log.warning("%s It is left out of the list", error)
         jobs = [job for job, error in zip(jobs, errors, strict=True) if not error]
         clips = list(zip(jobs, find_stretches(list(map(_frames, jobs)), keep=keep), strict=True))
-        write_lines(target / LIST, _lines(clips, deinterlace))
+        write_lines(target / LIST, _lines(clips, target, deinterlace))
         with atomic_write(target / SHEET, "w") as file:
             file.write(_PAGE)
             file.writelines(line for clip in clips for line in _figures(*clip))
@@ -102,13 +103,15 @@ def _frames(job: Measured) -> Frames:
     return frames
 
 
-def _lines(clips: Sequence[tuple[Measured, Sequence[Stretch]]], deinterlace: str | None) -> Iterator[str]:
+def _lines(clips: Sequence[tuple[Measured, Sequence[Stretch]]], folder: Path, deinterlace: str | None) -> Iterator[str]:
     yield "# Shots for meta_info_file, found by vsr data scan. Only lines without # at their start are used."
     if deinterlace:
         yield DEINTERLACE + deinterlace
     for job, stretches in clips:
         for kind, shot in stretches:
             yield shot.line(job.clip.name) if kind == "shot" else f"# {shot.line(job.clip.name)} # {kind}"
+    for job, _ in clips:
+        yield scanned_line(job.clip, folder)
 
 
 def _summary(stretches: Sequence[Stretch]) -> str:
