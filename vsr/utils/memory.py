@@ -1,6 +1,8 @@
 """Recognise out-of-memory errors on any device, and measure free memory."""
 
+import contextlib
 import gc
+import platform
 import re
 from collections.abc import Iterator
 from pathlib import Path
@@ -16,6 +18,7 @@ _TEXTS = re.compile(
     r"|(can't|cannot|could not|unable to) allocate"
     r"|(not enough|insufficient|no) (memory|workspace)"
     r"|std::bad_alloc"
+    r"|invalid buffer size"  # Apple's GPUs, for one tensor that is too large
     # cuDNN tries its algorithms one by one; in practice all of them only fail if there is no memory for their
     # workspaces
     r"|unable to find (a valid cudnn algorithm|an engine to execute)",
@@ -51,7 +54,39 @@ def free_memory(device: torch.device) -> int:
     if device.type == "cuda":
         cached = torch.cuda.memory_reserved(device) - torch.cuda.memory_allocated(device)
         return torch.cuda.mem_get_info(device)[0] + cached
-    return min([int(psutil.virtual_memory().available), *_left_in_groups()])
+    if device.type == "xpu":
+        cached = torch.xpu.memory_reserved(device) - torch.xpu.memory_allocated(device)
+        return torch.xpu.mem_get_info(device)[0] + cached
+    on_host = min([int(psutil.virtual_memory().available), *_left_in_groups()])
+    if device.type == "mps":  # it uses the machine's memory, up to a limit of the system
+        allocated = torch.mps.current_allocated_memory()
+        cached = torch.mps.driver_allocated_memory() - allocated
+        return max(0, min(on_host + cached, torch.mps.recommended_max_memory() - allocated))
+    return on_host
+
+
+def has_own_memory(device: torch.device) -> bool:
+    """Return whether moving tensors to the CPU makes room on a device. Apple's GPUs share the CPU's memory."""
+    return device.type not in ("cpu", "mps")
+
+
+@contextlib.contextmanager
+def without_spilling(device: torch.device) -> Iterator[None]:
+    """Let a GPU raise an error in this block when its memory is full.
+
+    On Windows NVIDIA's driver would continue in system memory instead, many times slower.
+    """
+    if device.type != "cuda" or platform.system() != "Windows":
+        yield
+        return
+    before = torch.cuda.get_per_process_memory_fraction(device)
+    free, total = torch.cuda.mem_get_info(device)
+    usable = (free + torch.cuda.memory_reserved(device)) / total
+    torch.cuda.set_per_process_memory_fraction(min(before, usable), device)
+    try:
+        yield
+    finally:
+        torch.cuda.set_per_process_memory_fraction(before, device)
 
 
 def _left_in_groups(groups: Path = Path("/proc/self/cgroup"), root: Path = Path("/sys/fs/cgroup")) -> Iterator[int]:
@@ -81,8 +116,15 @@ def _left(group: Path, limit: str, usage: str, cache: str) -> Iterator[int]:
         yield max(0, int(most) - int(used) + int(counts.get(cache, 0)))  # cached files can be evicted
 
 
-def give_back() -> None:
+def empty_cache() -> None:
     """Free unused memory of the device, so that smaller allocations may fit."""
     gc.collect()
     if torch.cuda.is_available():
         torch.cuda.empty_cache()
+    if torch.xpu.is_available():
+        torch.xpu.empty_cache()
+    if torch.backends.mps.is_available():
+        torch.mps.empty_cache()
+
+
+give_back = empty_cache  # its earlier name

@@ -77,6 +77,19 @@ def tf32_allowed() -> dict[str, bool]:
     return {"products": products, "convolutions": convolutions, "kernels": os.environ.get(KERNELS) in ("1", "on")}
 
 
+def has_tf32(device: torch.device) -> bool:
+    """Return whether a device computes in TF32 if it may: NVIDIA's GPUs from capability 8 on (RTX 30, A100)."""
+    return device.type == "cuda" and torch.version.hip is None and torch.cuda.get_device_capability(device) >= (8, 0)
+
+
+def half_precision(device: torch.device) -> str:
+    """Return the type of 16 bits to recommend on a device. Older NVIDIA GPUs (T4, V100) only emulate bfloat16."""
+    is_nvidia = device.type == "cuda" and torch.version.hip is None
+    if is_nvidia and torch.cuda.get_device_capability(device) < (8, 0):
+        return "float16"
+    return "bfloat16"
+
+
 def _flag(owner: Any) -> bool | None:
     return _asked(lambda: bool(owner.allow_tf32))
 
