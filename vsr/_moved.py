@@ -285,6 +285,7 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
         "warn_of_lagging_average": "vsr.reports.ema_lag:warn_of_lagging_average",
     },
     "vsr.engine.resume": {"resume": "vsr._old_functions:resume"},
+    "vsr.engine.sweep": {"KEYS": "vsr.engine.sweep_file:KEYS", "LONGEST": "vsr.engine.sweep_file:LONGEST"},
     "vsr.engine.test": {"with_weights": "vsr.engine.stages:with_weights"},
     "vsr.inference.chunks": {"chunks": "vsr._old_functions:chunks"},
     "vsr.inference.exact": {"PassingNetwork": ":Loop"},

@@ -1,14 +1,17 @@
 """Sweeps: the runs that a file defines, which of them are trained, and the arguments for SLURM."""
 
 import os
+import re
 import shlex
+import sys
+import threading
 from pathlib import Path
 
 import pytest
 
 from vsr.cli.main import main
 from vsr.config import load_options
-from vsr.engine import sweep
+from vsr.engine import free_gpus, sweep
 from vsr.engine.train import train
 
 
@@ -96,3 +99,88 @@ def test_a_wrong_option_is_found_before_anything_runs(file: Path, capsys: pytest
     file.write_text("opt: x.yml\n", encoding="utf-8")
     assert main(["sweep", str(file)]) == 1
     assert "expected opt (the option file) and grid or runs" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("baseline", ["{train.optim_g.lr: 2e-3}", "tiny_lr=0.002", "lr=0.002", "0.002"])
+def test_each_variant_is_trained_with_each_seed(file: Path, tiny: Path, baseline: str) -> None:
+    text = f"opt: {tiny}\ngrid: {{train.optim_g.lr: [1e-3, 2e-3]}}\nseeds: [3, 5]\nbaseline: {baseline}\n"
+    file.write_text(text, encoding="utf-8")
+    runs = sweep.read_sweep(file)
+    assert [run.options.name for run in runs[:2]] == ["tiny_lr=0.001_seed=3", "tiny_lr=0.002_seed=3"]
+    assert [run.options.manual_seed for run in runs] == [3, 3, 5, 5]
+    assert [run.membership.baseline for run in runs] == [False, True, False, True]
+
+
+def test_the_unchanged_option_file_can_be_the_baseline(file: Path, tiny: Path) -> None:
+    file.write_text(
+        f"opt: {tiny}\nruns: [{{name: wide, network_g.width: 16}}]\nseeds: [0]\nbaseline: {{}}\n", encoding="utf-8"
+    )
+    assert [run.options.name for run in sweep.read_sweep(file)] == ["tiny_seed=0", "wide_seed=0"]
+
+
+@pytest.mark.parametrize(
+    ("lines", "message"),
+    [
+        ("seeds: 3", "expected a list of distinct numbers"),
+        ("seeds: [1, 1]", "expected a list of distinct numbers"),
+        ("baseline: tiny", "expected seeds for a baseline"),
+        ("seeds: [0]\nbaseline: other", "which fits 0"),
+        ("seeds: [0]\nbaseline: {scale: 2}", "which fits 2"),
+    ],
+)
+def test_wrong_seeds_and_baselines_are_refused(file: Path, lines: str, message: str) -> None:
+    file.write_text(f"{file.read_text(encoding='utf-8')}{lines}\n", encoding="utf-8")
+    with pytest.raises(ValueError, match=message):
+        sweep.read_sweep(file)
+
+
+def test_free_gpus_take_runs_side_by_side(file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("CUDA_VISIBLE_DEVICES", "4,6,7")
+    monkeypatch.delenv("VSR_DEVICE", raising=False)
+    monkeypatch.setattr("torch.cuda.device_count", lambda: 3)
+    gib = 2**30
+    monkeypatch.setattr(
+        free_gpus, "_free_and_total_bytes", lambda: [[23 * gib, 24 * gib], [gib, 24 * gib], [8 * gib] * 2]
+    )
+    both, used = threading.Barrier(2), []
+
+    def train_on(run: sweep.SweepRun, gpu: str) -> int:
+        used.append(gpu)
+        both.wait(timeout=60)
+        return 1
+
+    monkeypatch.setattr(sweep, "_train_on", train_on)
+    runs = sweep.read_sweep(file)
+    assert sweep.train_all(runs) == runs
+    assert sorted(used) == ["4", "4", "7", "7"]
+
+
+def test_a_run_beside_others_sees_one_gpu_and_shows_why_it_failed(
+    file: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    program = "import os, sys; sys.exit('sees ' + os.environ['CUDA_VISIBLE_DEVICES'])"
+    monkeypatch.setattr(sweep, "TRAIN", (sys.executable, "-c", program))
+    assert sweep._train_on(sweep.read_sweep(file)[0], "7") == 1
+    assert "sees 7" in caplog.text
+
+
+@pytest.mark.slow
+def test_the_table_of_a_sweep_has_a_row_for_each_variant(
+    file: Path, tiny: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    grid = "{train.total_iter: [2], network_g.width: [4, 8]}"
+    file.write_text(f"opt: {tiny}\ngrid: {grid}\nseeds: [0, 1]\nbaseline: width=8\n", encoding="utf-8")
+
+    def train_here(run: sweep.SweepRun) -> int:
+        train(run.options)
+        return 0
+
+    monkeypatch.setattr(sweep, "_train", train_here)
+    assert main(["sweep", str(file)]) == 0
+    assert "<h2>Variants</h2>" in file.with_suffix(".html").read_text(encoding="utf-8")
+    capsys.readouterr()
+    assert main(["table", str(file)]) == 0
+    of_file = capsys.readouterr().out
+    assert main(["table", *sorted(str(run.root) for run in sweep.read_sweep(file))]) == 0
+    assert capsys.readouterr().out == of_file
+    assert re.findall(r"^\| (tiny\S+) \|.*\| 2 \|", of_file, re.MULTILINE) == ["tiny_width=8", "tiny_width=4"]

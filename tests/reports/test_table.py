@@ -1,15 +1,21 @@
 """Tables for papers: the values of tests, marked, defined, and safe in each format."""
 
 import csv
+import functools
 import io
+import json
 import logging
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
+import torch
 from run_folders import write_frames, write_run
 
 from vsr.cli.main import main
+from vsr.config import load_options
+from vsr.engine import test as engine_test
+from vsr.engine.train import train
 from vsr.reports.runs import read_runs
 from vsr.reports.table import MACS, PARAMETERS, SPEED, make_table
 
@@ -56,8 +62,6 @@ def test_values_of_other_definitions_are_not_ranked(tests: list[Path]) -> None:
 
 
 def test_costs_are_those_of_the_network(tmp_path: Path, tiny: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    import torch
-
     write_frames(tmp_path / "test", {"x/0": 21.0})
     (tmp_path / "test" / "options.yml").write_text(tiny.read_text(encoding="utf-8"), encoding="utf-8")
     monkeypatch.setattr("vsr.reports.table.SECONDS", 0.01)
@@ -85,3 +89,33 @@ def test_without_results_the_error_says_what_to_do(tmp_path: Path, capsys: pytes
     run = write_run(tmp_path / "a", [20.0])
     assert main(["table", str(run)]) == 1
     assert "Run `vsr test` first" in capsys.readouterr().err
+
+
+@pytest.mark.slow
+def test_costs_stay_those_of_the_measured_weights_when_the_code_changes(
+    tiny: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    from tiny_networks import WindowNet
+
+    options = load_options(tiny, ["train.total_iter=1"])
+    train(options)
+    engine_test.test(options)
+    folder = Path(options.path.results_root) / options.name
+    before = make_table(read_runs([folder])).rows[-1].costs
+    written = WindowNet.__init__
+
+    @functools.wraps(written)
+    def with_another_layer(self, **arguments):
+        written(self, **arguments)
+        self.extra = torch.nn.Linear(9, 9)
+
+    monkeypatch.setattr(WindowNet, "__init__", with_another_layer)
+    assert make_table(read_runs([folder])).rows[-1].costs == before
+    other_size = make_table(read_runs([folder]), size=(8, 8))
+    assert other_size.rows[-1].costs == {PARAMETERS: before[PARAMETERS]}
+    assert "the code of its network has changed" in other_size.caption[-1]
+
+    about = json.loads((folder / "measured.json").read_text(encoding="utf-8"))
+    del about["cost"]  # as earlier versions wrote it
+    (folder / "measured.json").write_text(json.dumps(about), encoding="utf-8")
+    assert make_table(read_runs([folder])).rows[-1].costs == {}

@@ -1,4 +1,4 @@
-"""Train an option file with several overrides, one run after another, and compare the runs.
+"""Train an option file with several overrides and seeds, and compare the runs.
 
 A sweep file:
   opt: train/EDVR/edvr_m_x4_reds      an option file or a recipe
@@ -7,12 +7,16 @@ A sweep file:
     network_g.num_feat: [64, 128]
   runs:                               instead of a grid or with it: a list of overrides
     - {train.ema_decay: 0}
+  seeds: [0, 1, 2]                    trains each variant with each seed, for error bars
+  baseline: {train.optim_g.lr: 2e-4, network_g.num_feat: 64}      default: the first variant
 
-The same command continues an interrupted sweep. The run folders in experiments/ are named after the differences.
+Runs train side by side if several GPUs are free. The same command continues an interrupted sweep.
+The run folders in experiments/ are named after the differences.
 
 examples:
   vsr sweep rates.yml
   vsr sweep rates.yml --list
+  vsr table rates.yml                 means, differences to the baseline, and whether they are noise
   vsr sweep rates.yml --slurm="--gres=gpu:1 --time=24:00:00"
 """
 
@@ -51,8 +55,10 @@ def run(given: argparse.Namespace) -> int:
     if given.only is not None:
         if not 1 <= given.only <= len(runs):
             raise argparse.ArgumentError(None, f"--only: expected 1 to {len(runs)}, got {given.only}.")
-        check_runs([runs[given.only - 1]], fresh=given.fresh)
-        return run_command("train", runs[given.only - 1].arguments)
+        chosen = runs[given.only - 1]
+        check_runs([chosen], fresh=given.fresh)
+        chosen.store_membership()
+        return run_command("train", chosen.arguments)
     earlier_page(page)  # refuse another file now, not after the training
     check_runs(runs, fresh=given.fresh)
     if given.slurm is not None:

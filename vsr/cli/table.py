@@ -1,41 +1,89 @@
 """Print results of runs as a table for a paper: PSNR, SSIM ... on each set, parameters, multiply-adds, time.
 
-A RUN is a test folder (results/NAME), or the folder of a training run: then its test is used, or its newest validation.
+A RUN is a test folder (results/NAME), a sweep file, or the folder of a training run: then its test is used, or its
+newest validation. Runs that differ only in their seed share a row, with their mean and their difference to a baseline.
 
 examples:
   vsr table results/edvr results/basicvsr --format latex > table.tex
   vsr table results/edvr results/basicvsr --names EDVR BasicVSR --size 180 320
   vsr table results/edvr --device cuda              with the time per frame on this device
+  vsr table rates.yml                               the variants of a sweep
+  vsr table results/edvr --quote papers.yml         with rows from papers
 """
 
 import argparse
+import logging
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING, TypeVar
+
+if TYPE_CHECKING:  # these import PyTorch
+    from vsr.reports.runs import Run
+    from vsr.reports.variants import Variant
+
+Named = TypeVar("Named", "Run", "Variant")
+log = logging.getLogger(__name__)
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("runs", nargs="+", metavar="RUN", help="folders of tests or runs")
+    parser.add_argument("runs", nargs="+", metavar="RUN", help="folders of tests or runs, or sweep files")
     parser.add_argument("--format", choices=["latex", "markdown", "csv"], default="markdown", help="%(default)s")
     parser.add_argument("--names", nargs="+", metavar="NAME", help="labels of the rows; default: the folders' names")
     parser.add_argument(
         "--size", nargs=2, type=int, metavar=("HEIGHT", "WIDTH"), help="input size for multiply-adds and time"
     )
     parser.add_argument("--device", help="measure the time per frame on cpu, cuda ...; default: no time")
+    parser.add_argument(
+        "--baseline",
+        metavar="NAME",
+        help="the variant that the others are compared with; default: the sweep's, or the first",
+    )
+    parser.add_argument("--quote", type=Path, metavar="FILE", help="add the rows of this YAML file, marked as quoted")
 
 
 def run(given: argparse.Namespace) -> int:
-    from dataclasses import replace
-
     from vsr.processes import logs
     from vsr.reports.runs import read_runs
     from vsr.reports.table import make_table
+    from vsr.reports.variants import variants_of
     from vsr.utils.devices import choose_device
 
     logs.setup()
-    if given.names and len(given.names) != len(given.runs):
-        expected = f"--names: expected {len(given.runs)}, a name for each run, got {len(given.names)}."
-        raise argparse.ArgumentError(None, expected)
-    runs = read_runs(given.runs)
-    if given.names:
-        runs = [replace(run, name=name) for run, name in zip(runs, given.names, strict=True)]
+    runs = read_runs([folder for name in given.runs for folder in _folders(Path(name))])
+    variants = variants_of(runs, given.baseline)
+    if given.baseline and not variants:
+        log.warning("ignored: --baseline, as no two runs differ only in their seed")
+    if given.names and variants and len(given.names) != len(runs):
+        variants = _renamed(variants, given.names, "variant, the baseline first")
+    elif given.names:  # a row for each run
+        runs = _renamed(runs, given.names, "run")
+        variants = []
     device = None if given.device is None else choose_device(given.device)
-    print(make_table(runs, size=given.size, device=device).text(given.format))
+    table = make_table(runs, size=given.size, device=device, variants=variants, quoted=given.quote)
+    print(table.text(given.format))
     return 0
+
+
+def _folders(path: Path) -> list[Path]:
+    """Return the folders of the runs that a sweep file has started; for anything but a file, the path itself."""
+    if not path.is_file():
+        return [path]
+    from vsr.engine.sweep import check_runs, read_sweep
+
+    runs = read_sweep(path)
+    started = [run for run in runs if (run.root / "options.yml").is_file()]
+    if not started:
+        raise FileNotFoundError(f"{path}: expected runs such as {runs[0].root}, found none. Run `vsr sweep` first.")
+    if len(started) < len(runs):
+        log.warning("%s: %d of %d runs have not started", path, len(runs) - len(started), len(runs))
+    check_runs(started, fresh=False)
+    for run in started:
+        run.store_membership()  # the file may name another baseline by now
+    return [run.root for run in started]
+
+
+def _renamed(rows: Sequence[Named], names: Sequence[str], what: str) -> list[Named]:
+    if len(names) != len(rows):
+        raise argparse.ArgumentError(None, f"--names: expected {len(rows)}, a name for each {what}, got {len(names)}.")
+    return [replace(row, name=name) for row, name in zip(rows, names, strict=True)]

@@ -1,36 +1,36 @@
-"""Sweeps: train one option file with several overrides, one run after another or as a SLURM array."""
+"""Sweeps: train one option file with several overrides, on this machine or as a SLURM array."""
 
-import itertools
 import logging
+import os
+import queue
 import re
 import shlex
 import subprocess
 import sys
-from collections.abc import Iterator, Mapping, Sequence
+import tempfile
+from collections import deque
+from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
-from typing import Any
-
-import yaml
 
 from vsr.config import OptionError, Options, load_options
-from vsr.config.dump import TextDumper
-from vsr.config.reader import plain, read_file
-from vsr.config.rules import MAX_NAME
 from vsr.engine import states
+from vsr.engine.free_gpus import VISIBLE, free_gpus
 from vsr.engine.resume import changed_options
 from vsr.engine.run_folder import RunFolder, run_root
 from vsr.engine.scaling import samples_a_step, scale_iterations
+from vsr.engine.sweep_file import plan_runs
 from vsr.engine.validation import should_validate
 from vsr.reports.best import read_memory, stopped_early
-from vsr.reports.origin import digest_of
+from vsr.reports.variants import Membership, write_membership
 from vsr.utils.text import and_more
 
 log = logging.getLogger(__name__)
 
-KEYS = ("opt", "grid", "runs")
-LONGEST = 100  # characters of a run's name
+TRAIN = (sys.executable, "-m", "vsr", "train")
+LAST_LINES = 12  # of the output of a failed run
 # Options that a run may change without becoming another one: it continues, or validates again.
 MEASURING = re.compile(r"val\.|datasets\.(val|test)")
 HARMLESS = re.compile(
@@ -41,15 +41,22 @@ HARMLESS = re.compile(
 
 @dataclass(frozen=True)
 class SweepRun:
-    """One run: its options, and its arguments for ``vsr train``."""
+    """One run: its options, its arguments for ``vsr train``, and its variant if the sweep has seeds."""
 
     options: Options
     arguments: list[str]
+    membership: Membership | None = None
 
     @property
     def root(self) -> Path:
         """The run folder."""
         return run_root(self.options)
+
+    def store_membership(self) -> None:
+        """Write the variant into the run folder, where tables and pages find it."""
+        if self.membership is not None:
+            self.root.mkdir(parents=True, exist_ok=True)
+            write_membership(self.root, self.membership)
 
     def finished(self) -> bool:
         """Whether the run has saved and validated its last step, or has stopped early."""
@@ -87,28 +94,16 @@ def read_sweep(path: Path) -> list[SweepRun]:
 
     ``opt`` names the option file or recipe; ``grid`` has lists of values by key path, and every combination is
     trained; ``runs`` is a list of overrides by key path, instead of the grid or for each of its combinations.
+    Each of these variants is trained with each of ``seeds``; ``baseline`` is the name or the overrides of one.
 
     Raises:
         OptionError: The file or an option of a run is invalid.
         FileNotFoundError: The file does not exist.
     """
-    given: dict[str, Any] = plain(read_file(path))
-    if unknown := [key for key in given if key not in KEYS]:
-        raise OptionError([f"{path}: expected {', '.join(KEYS)}, got {', '.join(unknown)}."])
-    grid, listed = given.get("grid") or {}, given.get("runs") or [{}]
-    lists = isinstance(grid, Mapping) and all(isinstance(values, list) and values for values in grid.values())
-    if not lists or not isinstance(listed, list) or not all(isinstance(entry, Mapping) for entry in listed):
-        raise OptionError([
-            f"{path}: expected grid: {{KEY: [VALUE, ...]}} and runs: [{{KEY: VALUE}}, ...]. "
-            "For example: grid: {train.optim_g.lr: [1e-4, 2e-4]}"
-        ])  # fmt: skip
-    if not isinstance(given.get("opt"), str) or not (grid or given.get("runs")):
-        raise OptionError([f"{path}: expected opt (the option file) and grid or runs, got only one. Add the other."])
-    combinations = [dict(zip(grid, values, strict=True)) for values in itertools.product(*grid.values())]
-    base = load_options(given["opt"]).name
-    if overruled := [key for key in grid if any(key in entry for entry in listed)]:
-        log.warning("%s: the values of %s in runs replace those in grid", path, and_more(overruled))
-    runs = list(_runs(given["opt"], base, [{**each, **entry} for each in combinations for entry in listed]))
+    runs = []
+    for planned in plan_runs(path):
+        options = load_options(planned.option_file, planned.overrides)
+        runs.append(SweepRun(options, ["-opt", planned.option_file, "--set", *planned.overrides], planned.membership))
     if len({run.root for run in runs}) < len(runs):
         raise OptionError([f"{path}: expected distinct names of runs, got one twice. Remove one, or add name."])
     if any(run.options.train is None for run in runs):
@@ -127,28 +122,65 @@ def check_runs(runs: Sequence[SweepRun], *, fresh: bool) -> None:
         lines = "".join(f"\n  {run.root}: {and_more(conflicts, 3)}" for run, conflicts in found)
         raise ValueError(
             f"expected runs that were trained with the options of this sweep, got others:{lines}\nUndo the change, "
-            "or add --fresh, which archives these runs and trains them again."
+            "or run the sweep with --fresh, which archives these runs and trains them again."
         )
     for run, _ in found:
         RunFolder(run.options, fresh=True).close()
 
 
 def train_all(runs: Sequence[SweepRun]) -> list[SweepRun]:
-    """Train the runs one after another, each in a separate process; return those that did not finish.
+    """Train each run in a separate process, side by side if several GPUs are free; return those that did not finish.
 
     Finished runs are skipped, and an interrupted run continues: the same command resumes the sweep.
     """
-    failed = []
+    waiting: dict[str, SweepRun] = {}  # by the label in the log
     for number, run in enumerate(runs, start=1):
+        label = f"run {number} of {len(runs)}: {run.root}"
+        run.store_membership()
         if run.finished() and not any(map(MEASURING.match, run.saved()[1])):
-            log.info("run %d of %d: %s is finished", number, len(runs), run.root)
-            continue
-        log.info("run %d of %d: %s", number, len(runs), run.root)
-        if (status := _train(run)) or not run.finished():
-            what = "failed" if status else "stopped before its end"
-            log.warning("%s %s; the sweep continues. See %s", run.root, what, run.root / "train.log")
+            log.info("%s is finished", label)
+        else:
+            waiting[label] = run
+
+    if gpus := free_gpus():
+        return _train_side_by_side(waiting, gpus)
+    failed = []
+    for label, run in waiting.items():
+        log.info("%s", label)
+        if not _succeeded(run, _train(run)):
             failed.append(run)
     return failed
+
+
+def _train_side_by_side(waiting: Mapping[str, SweepRun], gpus: Sequence[str]) -> list[SweepRun]:
+    """Give each GPU the next run as soon as it is idle; return the runs that did not finish."""
+    idle: queue.SimpleQueue[str] = queue.SimpleQueue()
+    for gpu in gpus:
+        idle.put(gpu)
+
+    def train(label: str) -> bool:
+        gpu = idle.get()
+        log.info("%s, on GPU %s", label, gpu)
+        try:
+            return _succeeded(waiting[label], _train_on(waiting[label], gpu))
+        finally:
+            idle.put(gpu)
+
+    pool = ThreadPoolExecutor(len(gpus))
+    try:
+        succeeded = list(pool.map(train, waiting))
+    finally:
+        pool.shutdown(cancel_futures=True)  # after Ctrl-C the active runs save their states, and no other one starts
+    return [run for run, success in zip(waiting.values(), succeeded, strict=True) if not success]
+
+
+def _succeeded(run: SweepRun, status: int) -> bool:
+    """Return whether a run that exited with this status is finished; warn if it is not."""
+    if status == 0 and run.finished():
+        return True
+    what = "failed" if status else "stopped before its end"
+    log.warning("%s %s; the sweep continues. See %s", run.root, what, run.root / "train.log")
+    return False
 
 
 def submit(path: Path, runs: Sequence[SweepRun], page: Path, arguments: Sequence[str]) -> list[str]:
@@ -189,7 +221,7 @@ def _sbatch(arguments: Sequence[str], command: str) -> str:
 
 def _train(run: SweepRun) -> int:
     """Train in a separate process; return its exit status. After Ctrl-C it may save its state first."""
-    process = subprocess.Popen([sys.executable, "-m", "vsr", "train", *run.arguments])
+    process = subprocess.Popen([*TRAIN, *run.arguments])
     try:
         return process.wait()
     except KeyboardInterrupt:  # the run received it, too
@@ -197,28 +229,12 @@ def _train(run: SweepRun) -> int:
         raise
 
 
-def _runs(option_file: str, base: str, overrides: Sequence[Mapping[str, Any]]) -> Iterator[SweepRun]:
-    """Yield a run for each set of overrides, named after the overrides that differ."""
-    texts = [{key: _text(value) for key, value in changes.items()} for changes in overrides]
-    keys = dict.fromkeys(key for changes in texts for key in changes)
-    differ = [key for key in keys if len({changes.get(key) for changes in texts}) > 1] or list(keys)
-    parts = [[f"{key.rpartition('.')[2]}={changes[key]}" for key in differ if key in changes] for changes in texts]
-    names = [_name(base, each) for each in parts]
-    for changes, name in zip(texts, names, strict=True):
-        given = [f"{key}={text}" for key, text in changes.items()]
-        if "name" not in changes:  # long values, or ones that differ in signs alone, may give the same name
-            unique = name if names.count(name) == 1 else f"{name}_{digest_of(changes)[:8]}"
-            given.append(f"name={_text(unique)}")
-        yield SweepRun(load_options(option_file, given), ["-opt", option_file, "--set", *given])
-
-
-def _name(base: str, parts: Sequence[str]) -> str:
-    """Return a folder name that states the differences: edvr_lr=0.0002."""
-    name = re.sub(r"[^\w.=+-]+", "-", "_".join([base, *parts]))[:LONGEST]
-    return name.encode()[: MAX_NAME - 9].decode(errors="ignore").strip("-.")
-
-
-def _text(value: Any) -> str:
-    """Return a value in the syntax of ``--set``, on one line."""
-    text: str = yaml.dump(value, Dumper=TextDumper, default_flow_style=True, width=10**6)
-    return text.removesuffix("\n").removesuffix("\n...")
+def _train_on(run: SweepRun, gpu: str) -> int:
+    """Train on one GPU beside other runs; return the exit status. The output is shown only if the run fails."""
+    with tempfile.TemporaryFile("w+", errors="replace") as output:
+        environment = {**os.environ, VISIBLE: gpu}
+        status = subprocess.run([*TRAIN, *run.arguments], env=environment, stdout=output, stderr=output).returncode
+        if status:
+            output.seek(0)
+            log.warning("%s:\n%s", run.root, "".join(deque(output, maxlen=LAST_LINES)).rstrip())
+    return status

@@ -21,6 +21,7 @@ from vsr.models.restoration import OnFrame, RestorationModel
 from vsr.processes import dist, logs
 from vsr.registry import MODELS
 from vsr.reports.best import step_of
+from vsr.reports.costs import cost_to_store
 from vsr.reports.ema_lag import warn_of_lagging_average
 from vsr.reports.file_names import frame_file
 from vsr.reports.measured import write_about
@@ -84,6 +85,7 @@ def _test(
 
     records, reports, data = {}, [], {}
     digest, step = weights_digest(model.inference_network.state_dict()), step_of(Path(weights))
+    cost = cost_to_store(options.network_g.as_option(), model.network_g)
     for part, results in evaluate(model, test_sets, save):
         records[part.key] = list(results.records)
         log.info("\n%s", results.table())
@@ -94,7 +96,9 @@ def _test(
             write_table(root / f"{results.name}.csv", results, part.fingerprint)
             examples = examples_of(part, model, results, pictures_of(part, root))
             reports.append(replace(results, examples=examples, origin=part.origin(model, digest)))
-            write_about(root, reports, device=device_name(model.device), step=step, checkpoint=Path(weights).name)
+            write_about(
+                root, reports, device=device_name(model.device), step=step, checkpoint=Path(weights).name, cost=cost
+            )
     if step is not None and options.val.weights == "ema" and options.path.param_key_g != "params":
         decay = run_options(Path(weights).absolute().parent.parent).get("train.ema_decay", 0)
         warn_of_lagging_average(float(decay), step, "this test has measured")

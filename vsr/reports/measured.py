@@ -9,6 +9,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
+from vsr.reports.costs import Cost
 from vsr.reports.origin import Origin, read_origin
 from vsr.reports.results import BESIDE, Record, totals, write_csv
 from vsr.reports.summary import Results
@@ -52,9 +53,21 @@ class Measured:
 
 
 def write_about(
-    folder: Path, sets: Sequence[Results], *, device: str, step: int | None = None, checkpoint: str = ""
+    folder: Path,
+    sets: Sequence[Results],
+    *,
+    device: str,
+    step: int | None = None,
+    checkpoint: str = "",
+    cost: Cost | None = None,
+    restored_by: str = "",
 ) -> None:
-    """Write what the csv files of a folder lack: definitions, directions, seconds per frame, origins."""
+    """Write what the csv files of a folder lack: definitions, directions, seconds per frame, origins.
+
+    Args:
+        cost: Of the measured network.
+        restored_by: Where the frames were, if another program has restored them.
+    """
     about = {
         "step": step,
         "device": device,
@@ -63,6 +76,8 @@ def write_about(
         "totals": "frames" if any(record.pooled for part in sets for record in part.records) else "clips",
         "seconds": {part.name: part.seconds for part in sets},
         "checkpoint": checkpoint,
+        "cost": asdict(cost) if cost else None,
+        "restored_by": restored_by,
         "origins": {
             part.name: {**asdict(part.origin), "csv": sha256(folder / f"{part.name}.csv")}
             for part in sets
@@ -73,12 +88,12 @@ def write_about(
         json.dump(about, file, indent=1)
 
 
-def write_newest(folder: Path, sets: Sequence[Results], *, device: str, step: int) -> None:
+def write_newest(folder: Path, sets: Sequence[Results], *, device: str, step: int, cost: Cost | None = None) -> None:
     """Write every frame's values of the newest validation, replacing the previous ones."""
     folder.mkdir(exist_ok=True)
     for part in sets:
         write_csv(folder / f"{part.name}.csv", part.records, part.baseline, beside=part.beside)
-    write_about(folder, sets, device=device, step=step)
+    write_about(folder, sets, device=device, step=step, cost=cost)
 
 
 def read_about(folder: Path) -> dict[str, Any]:

@@ -8,6 +8,7 @@ from html import escape
 from pathlib import Path
 from typing import Any
 
+from vsr.reports.ablation import compare_variants
 from vsr.reports.checks import caveats, ranked
 from vsr.reports.file_names import archived_name
 from vsr.reports.measured import finite
@@ -24,9 +25,14 @@ from vsr.reports.runs import (
     metrics_of,
     worst_frames,
 )
+from vsr.reports.table_text import ablation_table, shown_columns
+from vsr.reports.variants import Variant, variants_of
 from vsr.utils.files import atomic_write
+from vsr.utils.provenance import Seal
 
 log = logging.getLogger(__name__)
+
+SEAL = Seal("<!-- {} -->\n", digest=lambda page: digest_of(page.decode(errors="replace")))
 
 DATA = '<script type="application/json" id="data">'
 MOST_POINTS = 1000  # per line; neighbours are averaged above that
@@ -56,20 +62,22 @@ def write_page(path: Path, runs: Sequence[Run], pictures: Sequence[SetOfPictures
         "frames": frames,
         "pictures": [{"number": number, **part.data()} for number, part in enumerate(pictures)],
     }
+    variants = variants_of(runs)
     title = " and ".join(run.name for run in runs) if len(runs) < 3 else f"{len(runs)} runs"
     embedded = json.dumps(data, separators=(",", ":")).replace("<", "\\u003c")
     text = "".join([
         start_page(title, script=SCRIPT, style=STYLE, images="data: file: 'self'", refresh=refresh),
         _choice_of_runs(runs),
-        best_table(runs),
+        variants_table(variants) if variants else "",
+        best_table(runs, bold=not variants),
         _curves(curves) if curves else "",
         *(_pictures(number, part, len(runs)) for number, part in enumerate(pictures)),
         *(_frames(chart, runs) for chart in frames),
         _options(runs),
         f"{DATA}{embedded}</script>\n{END_OF_PAGE}",
     ])  # fmt: skip
-    with atomic_write(path, "w") as file:
-        file.write(text + _seal(text))
+    with atomic_write(path) as file:
+        file.write(SEAL.add(text.encode()))
 
 
 def earlier_page(path: Path) -> tuple[list[str], bool] | None:
@@ -81,14 +89,14 @@ def earlier_page(path: Path) -> tuple[list[str], bool] | None:
     if not path.exists():
         return None
     whole = path.read_text(encoding="utf-8", errors="replace") if path.is_file() else ""
-    text, end, seal = whole.rpartition(END_OF_PAGE)
     try:
         runs = [run["name"] for run in json.loads(whole.rpartition(DATA)[2].partition("</script>")[0])["runs"]]
     except (ValueError, KeyError, TypeError):
         runs = []
     if DATA not in whole or not runs:
         raise ValueError(f"{path}: expected a new file or an earlier comparison, got something else. Name another: -o.")
-    return runs, seal not in ("", _seal(text + end))  # pages of earlier versions have none
+    is_unsealed = whole.endswith(END_OF_PAGE)  # as earlier versions wrote it
+    return runs, not is_unsealed and not SEAL.is_intact(whole.encode())
 
 
 def make_room(path: Path, runs: Sequence[Run]) -> None:
@@ -98,12 +106,34 @@ def make_room(path: Path, runs: Sequence[Run]) -> None:
         log.warning("%s: %s, and was kept as %s", path, "was edited" if found[1] else "compared other runs", kept)
 
 
-def _seal(text: str) -> str:
-    return f"<!-- {digest_of(text)} -->\n"
+def variants_table(variants: Sequence[Variant]) -> str:
+    """Return a table of each variant's mean over its seeds and its difference to the baseline, and the verdicts."""
+    ablation = compare_variants(variants)
+    table = ablation_table(ablation)
+    columns = shown_columns(table)
+    titles = "".join(f"<th>{escape(column.title)}<br>{escape(column.set_name)}</th>" for column in columns)
+    lines = []
+    for number, row in enumerate(table.rows):
+        cells = [f"<td>{escape(row.name)}</td>"]
+        for column in columns:
+            cell = column.cells[number]
+            mark = ' class="best"' if cell.rank else ""
+            cells.append(f"<td{mark}>{escape(cell.text)}</td>")
+        lines.append(f"<tr>{''.join(cells)}</tr>")
+    return "".join([
+        f"<h2>Variants</h2>\n{_table(f'<tr><th>variant</th>{titles}</tr>', lines)}",
+        *(f"<p>{escape(line)}.</p>\n" for line in ablation.verdicts()),
+        *(f'<p class="bad">{escape(line)}</p>\n' for line in ablation.doubts),
+        f'<p class="faint">{"<br>".join(map(escape, ablation.method))}</p>\n',
+    ])  # fmt: skip
 
 
-def best_table(runs: Sequence[Run]) -> str:
-    """Return a table of the best value of each metric, the best run in bold, and the metrics' definitions."""
+def best_table(runs: Sequence[Run], *, bold: bool = True) -> str:
+    """Return a table of the best value of each metric, and the metrics' definitions.
+
+    Args:
+        bold: Mark the best run. Among seeds that would only mark luck.
+    """
     metrics = metrics_of(runs)
     head = "<tr><th>run</th><th>step</th>" + "".join(f"<th>{escape(m)}<br>{escape(name)}</th>" for name, m in metrics)
     columns = [ranked(runs, *pair) for pair in metrics]
@@ -116,7 +146,7 @@ def best_table(runs: Sequence[Run]) -> str:
             if own is None:
                 cells.append(f"<td>{NONE}</td>")
                 continue
-            mark = ' class="best"' if own[0] == best and len(runs) > 1 else ""
+            mark = ' class="best"' if bold and own[0] == best and len(runs) > 1 else ""
             at = "" if own[1] is None else f' <span class="faint">at {own[1]}</span>'
             cells.append(f"<td{mark}>{own[0]:.{places}f}{at}</td>")
         lines.append(f"<tr>{''.join(cells)}</tr>")

@@ -12,6 +12,8 @@ from vsr.config import OptionError
 from vsr.config.dump import flatten
 from vsr.config.reader import plain, read_file
 from vsr.media.images import natural_key
+from vsr.reports.best import stopped_early
+from vsr.reports.costs import Cost, read_cost
 from vsr.reports.log import read_log
 from vsr.reports.measured import Measured, finite, read_about, read_measured
 from vsr.reports.origin import read_origin
@@ -57,6 +59,8 @@ class Run:
         samples: Per step; None: unknown.
         validations: Set and totals of every logged validation.
         course: Those by set, without the ones that a return to an earlier step has replaced.
+        cost: Of the measured network; None: an earlier version stored the results.
+        restored_by: For a test of another program's frames: where they were.
     """
 
     name: str
@@ -71,6 +75,8 @@ class Run:
     samples: int | None
     validations: Sequence[tuple[str, Measured]] = ()
     course: Mapping[str, Sequence[Measured]] = field(default_factory=dict)
+    cost: Cost | None = None
+    restored_by: str = ""
 
     def option(self, key: str) -> str | None:
         """Return the option with this key path as text; None if it is not set."""
@@ -86,6 +92,33 @@ class Run:
         """Steps of the whole run, from its options."""
         total = (self.options.get("train") or {}).get("total_iter")
         return total if type(total) is int else None
+
+    @property
+    def seed(self) -> int:
+        """manual_seed of its options."""
+        seed = self.options.get("manual_seed")
+        return seed if type(seed) is int else 0
+
+    @property
+    def is_test(self) -> bool:
+        """Whether the folder is that of a test, not of a training run."""
+        trains = (self.root / "log.jsonl").exists() or (self.root / "training_states").exists()
+        return not trains
+
+    @property
+    def weights(self) -> Path | None:
+        """The checkpoint that a test measured, or that a run started from."""
+        path = (self.options.get("path") or {}).get("pretrain_network_g")
+        return Path(path) if isinstance(path, str) else None
+
+    @property
+    def finished(self) -> bool:
+        """Whether a training run has validated its last step, or has stopped early; true for a test."""
+        if self.is_test:
+            return True
+        validated = [curve.steps[-1] for curve in self.validation.values()]
+        step = max(validated, default=self.step or 0)
+        return step >= (self.total or 0) or stopped_early(self.root, step)
 
     @cached_property
     def hours(self) -> Curve:
@@ -209,6 +242,8 @@ def read_run(root: Path, name: str | None = None) -> Run:
         samples=_samples(options, samples if type(samples) is int else None),
         validations=validations,
         course=course,
+        cost=read_cost(about.get("cost")),
+        restored_by=str(about.get("restored_by", "")),
     )
 
 
