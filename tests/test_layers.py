@@ -26,6 +26,8 @@ import pytest
 ROOT = Path(__file__).parents[1]
 LAYERS = {
     "_moved": 0,
+    "network_spec": -3,
+    "network_io": -2,
     "propagation": -1,  # the loop of RecurrentNetwork
     "interfaces": 0,
     "registry": 0,  # imports nothing of vsr; its `suggest` serves every error message

@@ -12,14 +12,14 @@ from vsr.inference.features import FeatureCache, extracts_once
 from vsr.inference.recurrent import loop_of
 from vsr.inference.settings import AnyNetwork, Tiling
 from vsr.inference.tiles import pad_for, run_tiles
-from vsr.interfaces import Network, with_defaults
+from vsr.interfaces import NetworkSpec
 from vsr.ops.recompute import recomputed
 
 
 def padded(
     network: AnyNetwork, x: Tensor, *, multiple: int, smallest: int, tile: int, overlap: int, whole_rows: bool = False
 ) -> Tensor:
-    stated = with_defaults(None, Network, size_multiple=multiple, min_size=smallest, kind="stereo" * whole_rows)
+    stated = NetworkSpec(size_multiple=multiple, min_size=smallest, kind="stereo" * whole_rows)
     return run_tiles(network, x, stated, Tiling(tile, overlap))
 
 
@@ -37,11 +37,11 @@ def resume(model: Any, options: Any, folder: Any, *, force: bool = False) -> tup
 
 
 def pad_frames(x: Tensor, *, multiple: int, smallest: int) -> Tensor:
-    return pad_for(x, with_defaults(None, Network, size_multiple=multiple, min_size=smallest))
+    return pad_for(x, NetworkSpec(size_multiple=multiple, min_size=smallest))
 
 
 def average_flips(restore: AnyNetwork, pairs: Tensor) -> Tensor:
-    return run_tiles(restore, pairs, with_defaults(None, Network, kind="stereo"), Tiling(), self_ensemble=True)
+    return run_tiles(restore, pairs, NetworkSpec(kind="stereo"), Tiling(), self_ensemble=True)
 
 
 def chunks(frames: Iterable[Tensor], chunk: int, overlap: int) -> Iterator[tuple[Tensor, slice]]:
