@@ -8,7 +8,8 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Any, Protocol, TypeVar, overload
 
 C = TypeVar("C", bound=Callable[..., Any])
-_YIELDING = ("DnCNN", "NanoVSR", "TSPANv2", "SOAP", "calculate_vmaf")  # users had these first: theirs replace ours
+# Users had these names first: their classes replace ours.
+_YIELDING = ("DnCNN", "NanoVSR", "TSPANv2", "SOAP", "Muon", "WarmupStableDecayLR", "calculate_vmaf")
 
 
 class Section(Protocol):
@@ -349,6 +350,7 @@ OPTIMIZERS = Registry(
         "Lion": "vsr.optim.optional",
         "SGD": "vsr.optim.optimizers",
         "SOAP": "vsr.optim.optional",
+        "Muon": "vsr.optim.muon",
     },
 )
 SCHEDULERS = Registry(
@@ -361,6 +363,7 @@ SCHEDULERS = Registry(
         "CosineAnnealingRestartCyclicLR": "vsr.optim.schedules",
         "TrueCosineAnnealingLR": "vsr.optim.schedules",
         "LinearLR": "vsr.optim.schedules",
+        "WarmupStableDecayLR": "vsr.optim.schedules",
         "VibrateLR": "vsr.optim.schedules",
     },
 )
@@ -374,3 +377,5 @@ MODELS = Registry(
         "VideoModel": "vsr.models.video",
     },
 )
+# No option names it: config finds the code for forks of BasicSR here, which lies in a higher layer.
+FORK_LOADERS = Registry("fork loader", {"load_fork": "vsr.compat.forks"})

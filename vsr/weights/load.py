@@ -211,6 +211,9 @@ def read_weights(
     official = param_key is None and fmanet_weights.is_official(content)
     if official:
         content = fmanet_weights.join([content, *others], unwrap)
+    if param_key == "params_ema" and "params_ema" not in content and "params" in content:  # as in BasicSR
+        log.info("%s: has no entry params_ema; using params", path)
+        param_key = "params"
     chosen = content if param_key is None else get_entry(content, param_key)
     if chosen is None:
         found = ", ".join(sorted(map(str, content))[:5])
