@@ -155,3 +155,22 @@ def test_a_list_is_refused_when_the_scanned_film_has_changed_but_fits_its_other_
         VideoRecurrentTestDataset(dataroot_gt=str(film), **arguments)
     scan(str(film), tmp_path / "scan")
     assert VideoRecurrentTestDataset(dataroot_gt=str(film), **arguments).keys == ["film@0", "film@6"]
+
+
+def test_a_flapping_wing_is_no_cut() -> None:
+    background, frames = cv2.GaussianBlur(pan(0, 1)[0], (0, 0), 2), []
+    # The wing beats between two places, and then between two others.
+    for angle in 4 * [0, 40] + 4 * [180, 220]:
+        frames.append(cv2.ellipse(background.copy(), (48, 32), (30, 10), angle, 0, 90, (250, 250, 250), -1))
+    assert find_cuts(list(map(thumbnail, frames))) == []
+
+
+def test_quiet_shots_of_a_fixed_camera_are_not_repeated(tmp_path: Path) -> None:
+    scene = cv2.resize(pan(0, 1)[0], (512, 320), interpolation=cv2.INTER_NEAREST)
+    for clip in range(2):
+        frames = [scene.copy() for _ in range(12)]
+        for number, frame in enumerate(frames):
+            frame[100 + 50 * clip, 200 + number] += 20  # an insect
+        write(tmp_path / "all" / str(clip), frames)
+    scan(str(tmp_path / "all"), tmp_path / "scan")
+    assert stretches(tmp_path / "scan") == [(0, 11, ""), (0, 11, "")]

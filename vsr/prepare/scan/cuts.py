@@ -19,6 +19,7 @@ FLASH = 4  # frames after which the picture must be back for a change to be no c
 AROUND = 6  # frames on each side of a cut with which its change is compared
 CUT = 0.35  # ``difference`` from which frames belong to different shots, however much else moves
 JUMP, JUMP_FACTOR = 0.04, 5  # smaller differences are cuts if they are this many times those around them
+FLUTTER_FACTOR = 2  # they must also be this many times the changes around them that do not last
 DISSOLVES = (2, 4, 8, 16, 32)  # half lengths to look for, in frames
 MIXED = 0.4  # distance of a dissolve's middle from the mean of its ends, relative to their distance
 UNLIKE = 0.25  # ``difference`` of the ends of a dissolve, at least
@@ -39,14 +40,30 @@ def find_cuts(thumbnails: Sequence[Thumbnail]) -> list[int]:
     changes = np.array([0, *itertools.starmap(difference, itertools.pairwise(thumbnails))], np.float32)
     lasting = changes.copy()
     for at in np.flatnonzero(changes > JUMP).tolist():
-        pairs = itertools.product(range(max(0, at - FLASH), at), range(at, min(len(changes), at + FLASH + 1)))
-        lasting[at] = min(difference(thumbnails[a], thumbnails[b]) for a, b in pairs if b - a <= FLASH + 1)
+        lasting[at] = _lasting_change(thumbnails, at)
     cuts = []
     for at in np.flatnonzero(lasting > JUMP).tolist():
-        others = np.sort(np.r_[lasting[max(0, at - AROUND) : at], lasting[at + 1 : at + AROUND + 1]])
-        if lasting[at] > min(CUT, JUMP_FACTOR * others[-2:][0]):  # the largest may be another cut
+        # The largest change nearby may be another cut, and the two largest that do not last may be a flash.
+        stands_out = lasting[at] > JUMP_FACTOR * _largest_around(lasting, at, rank=2)
+        # Wings change the picture in every frame, although few of these changes last.
+        flutters = lasting[at] < FLUTTER_FACTOR * _largest_around(changes, at, rank=3)
+        if lasting[at] > CUT or (stands_out and not flutters):
             cuts.append(at)
     return cuts
+
+
+def _lasting_change(thumbnails: Sequence[Thumbnail], at: int) -> float:
+    """Return the least ``difference`` between frames before ``at`` and frames from there on, FLASH frames between."""
+    before = range(max(0, at - FLASH), at)
+    after = range(at, min(len(thumbnails), at + FLASH + 1))
+    pairs = [(one, other) for one in before for other in after if other - one <= FLASH + 1]
+    return min(difference(thumbnails[one], thumbnails[other]) for one, other in pairs)
+
+
+def _largest_around(changes: NDArray[Any], at: int, *, rank: int) -> float:
+    """Return the ``rank``-th largest change of the frames AROUND a frame, or the smallest if there are fewer."""
+    others = np.r_[changes[max(0, at - AROUND) : at], changes[at + 1 : at + AROUND + 1]]
+    return float(np.sort(others)[-rank:][0])
 
 
 def find_dissolves(thumbnails: Sequence[Thumbnail]) -> NDArray[np.bool_]:

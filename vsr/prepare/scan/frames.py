@@ -1,8 +1,9 @@
 """Measure every frame of a clip, in parts that are stored as soon as they are complete."""
 
-import hashlib
 import itertools
-from collections.abc import Iterator, Sequence
+from collections import deque
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -18,12 +19,16 @@ from vsr.prepare.scan.cuts import BLACK, CONTEXT, Thumbnail, find_cuts, find_dis
 from vsr.utils.files import atomic_write, file_version
 from vsr.utils.parallel_map import map_ahead
 from vsr.utils.progress import Progress
-from vsr.utils.provenance import content_mark
+from vsr.utils.provenance import content_mark, short_digest
 
-VERSION = 1  # of the measures; parts of other versions are not used
+VERSION = 2  # of the measures; parts of other versions are not used
 PART = 1000  # frames
 STILL = 8  # repetitions of a frame from which they count; animation holds its drawings for up to four frames
-PREVIEW, EVERY = 128, 8  # width of the pictures for the contact sheet, and their distance in frames
+SAME_PIXEL, SAME_MEAN = 6, 0.3  # levels by which a codec changes a repeated frame: at most, and on average
+SAME_PREVIEW = 3  # the same at any pixel of its preview
+COMPARED = 360  # rows of a frame that are compared for this, at least
+PREVIEW = 128  # width of the pictures for the contact sheet
+EVERY = 8  # their distance in frames
 MEASURES = np.dtype([
     ("size", "i4", 2),  # height, width
     ("bars", "i4", (2, 2)),  # black pixels at the top and bottom, left and right
@@ -39,12 +44,34 @@ MEASURES = np.dtype([
 Frames = NDArray[Any]  # of MEASURES
 
 
-class _Look(NamedTuple):
-    """The first entries of MEASURES for a frame, and its small copies."""
+@dataclass
+class _Look:
+    """The MEASURES that a frame has by itself, and its small copies."""
 
-    measures: tuple[Any, ...]
+    size: tuple[int, int]
+    bars: tuple[tuple[int, int], tuple[int, int]]
+    black: bool
+    flat: bool
+    contrast: float
+    sharpness: float
     thumbnail: Thumbnail
     preview: NDArray[Any]
+    still: bool = False
+
+
+class _Compared(NamedTuple):
+    """The copies of a frame that tell a frozen picture from a quiet shot."""
+
+    preview: NDArray[Any]
+    pixels: NDArray[Any]
+
+    def repeats(self, other: "_Compared") -> bool:
+        return (
+            (self.preview.shape, self.pixels.shape) == (other.preview.shape, other.pixels.shape)
+            and cv2.norm(self.preview, other.preview, cv2.NORM_INF) <= SAME_PREVIEW
+            and cv2.norm(self.pixels, other.pixels, cv2.NORM_INF) <= SAME_PIXEL
+            and cv2.norm(self.pixels, other.pixels, cv2.NORM_L1) <= SAME_MEAN * self.pixels.size
+        )
 
 
 class Measured(NamedTuple):
@@ -61,9 +88,10 @@ class Measured(NamedTuple):
     @classmethod
     def below(cls, folder: Path, clip: Clip, deinterlace: str | None) -> "Measured":
         """Choose a subfolder by everything that affects the measures."""
-        files = [(file, file_version(clip.folder / file)) for file in clip.files] or content_mark(clip.folder)
-        key = repr((VERSION, DECODING, PART, deinterlace, clip.name, files))
-        return cls(clip, folder / hashlib.sha256(key.encode()).hexdigest()[:16], deinterlace)
+        versions = [(file, file_version(clip.folder / file)) for file in clip.files]
+        content = content_mark(clip.folder) if clip.is_video else versions
+        key = repr((VERSION, DECODING, PART, deinterlace, clip.name, content))
+        return cls(clip, folder / short_digest(key.encode()), deinterlace)
 
     def parts(self) -> list[Path]:
         return list(itertools.takewhile(Path.exists, (self.folder / f"{n}.npz" for n in itertools.count())))
@@ -85,7 +113,8 @@ class Measured(NamedTuple):
             return ""
         done = len(parts) * PART
         before = min(done, CONTEXT)
-        looks, held = map_ahead(_look, self._pictures(done - before)), list[_Look]()
+        looks = _looks(self._pictures(done - before))
+        held: list[_Look] = []  # a part, with its context before and after it
         try:
             total = len(self.clip.files) or estimated_frames(self.clip.folder)
             progress = Progress(self.clip.name, total or None, unit="frames", done=done - before)
@@ -96,7 +125,8 @@ class Measured(NamedTuple):
                 self._store(number, held, before)
                 if len(held) < before + PART:
                     break
-                held, before = held[before + PART - CONTEXT :], CONTEXT
+                held = held[before + PART - CONTEXT :]
+                before = CONTEXT
         except ValueError as error:
             return str(error)
         return ""
@@ -111,22 +141,28 @@ class Measured(NamedTuple):
 
     def _store(self, number: int, looks: Sequence[_Look], before: int) -> None:
         """Write a part; ``looks`` has ``before`` frames before it, and some after it."""
-        small = [look.thumbnail for look in looks]
-        cuts, dissolves = set(find_cuts(small)), find_dissolves(small)
+        thumbnails = [look.thumbnail for look in looks]
+        cuts = set(find_cuts(thumbnails))
+        dissolves = find_dissolves(thumbnails)
         own = range(before, min(len(looks), before + PART))
-        signs = (cv2.resize(small[i], (4, 4), interpolation=cv2.INTER_AREA) for i in own)
-        frames = [
-            (*looks[i].measures, i in cuts, dissolves[i], _is_still(looks, i), sign)
-            for i, sign in zip(own, signs, strict=True)
-        ]
-        shown = [i for i in own if (i - before) % EVERY == 0 or i in cuts or i + 1 in cuts]
-        files = [cv2.imencode(".jpg", looks[i].preview, [cv2.IMWRITE_JPEG_QUALITY, 80])[1].tobytes() for i in shown]
+        frames = np.zeros(len(own), MEASURES)
+        for frame, at in zip(frames, own, strict=True):
+            for name in ("size", "bars", "black", "flat", "contrast", "sharpness", "still"):
+                frame[name] = getattr(looks[at], name)
+            frame["cut"] = at in cuts
+            frame["dissolve"] = dissolves[at]
+            frame["sign"] = cv2.resize(thumbnails[at], (4, 4), interpolation=cv2.INTER_AREA)
+        shown = [at for at in own if (at - before) % EVERY == 0 or at in cuts or at + 1 in cuts]
+        files = [cv2.imencode(".jpg", looks[at].preview, [cv2.IMWRITE_JPEG_QUALITY, 80])[1].tobytes() for at in shown]
         self.folder.mkdir(parents=True, exist_ok=True)
         with atomic_write(self.folder / f"{number}.npz") as file:
             np.savez(
-                file, frames=np.array(frames, MEASURES), shown=np.array(shown, int) + number * PART - before,
-                ends=np.cumsum(list(map(len, files)), dtype=int), data=np.frombuffer(b"".join(files), np.uint8),
-            )  # fmt: skip
+                file,
+                frames=frames,
+                shown=np.array(shown, int) + number * PART - before,
+                ends=np.cumsum([len(jpeg) for jpeg in files], dtype=int),
+                data=np.frombuffer(b"".join(files), np.uint8),
+            )
 
 
 def _read(part: Path, *names: str) -> list[NDArray[Any]]:
@@ -134,21 +170,51 @@ def _read(part: Path, *names: str) -> list[NDArray[Any]]:
         return [arrays[name] for name in names]
 
 
+def _looks(pictures: Iterable[Frame]) -> Iterator[_Look]:
+    """Measure consecutive frames in threads, and mark those that repeat the STILL frames before them."""
+    recent = deque[_Compared](maxlen=STILL)
+    for look, pixels in map_ahead(lambda picture: (_look(picture), _some_pixels(picture)), pictures):
+        frame = _Compared(look.preview, pixels)
+        look.still = len(recent) == STILL and all(map(frame.repeats, recent))
+        recent.append(frame)
+        yield look
+
+
+def _some_pixels(picture: Frame) -> NDArray[Any]:
+    """Return a smaller grey copy. Pixels are skipped, not averaged, so that noise and small motion remain."""
+    height, width = picture.shape[:2]
+    step = max(1, height // COMPARED)
+    smaller = cv2.resize(picture, (max(1, width // step), height // step), interpolation=cv2.INTER_NEAREST)
+    return cv2.cvtColor(smaller, cv2.COLOR_BGR2GRAY)
+
+
 def _look(picture: Frame) -> _Look:
     grey = cv2.cvtColor(picture, cv2.COLOR_BGR2GRAY)
     height, width = grey.shape
-    step = max(1, min(height, width) // 128)
-    across, down = np.ascontiguousarray(grey[::step]), cv2.transpose(np.ascontiguousarray(grey[:, ::step]))
-    (top, bottom), (left, right) = bars = _bars(down), _bars(across)
-    across, down = across[:, left : width - right or None], down[:, top : height - bottom or None]
+    step = max(1, min(height, width) // 128)  # every step-th row and column is measured, at its full resolution
+    rows = np.ascontiguousarray(grey[::step])
+    columns = cv2.transpose(np.ascontiguousarray(grey[:, ::step]))
+    top, bottom = _bars(columns)
+    left, right = _bars(rows)
+    rows = rows[:, left : width - right or None]
+    columns = columns[:, top : height - bottom or None]
     inner = grey[top : height - bottom : step, left : width - right : step]
-    shares = np.bincount((inner if inner.size else grey).ravel(), minlength=256) / (inner.size or grey.size)
-    black = np.count_nonzero(across > BLACK) < 0.02 * across.size or not inner.size  # or nothing but bars
-    flat = np.convolve(shares, np.ones(9)).max() > 0.98
-    measures = (grey.shape, bars, black, flat, across.std() if across.size else 0, min(map(_sharpness, (across, down))))
-    size = (PREVIEW, max(1, round(PREVIEW * height / width)))
-    preview = cv2.resize(picture[:: max(1, step // 2), :: max(1, step // 2)], size, interpolation=cv2.INTER_AREA)
-    return _Look(measures, thumbnail(preview), preview)
+    only_bars = inner.size == 0
+    counted = grey if only_bars else inner
+    share_of_level = np.bincount(counted.ravel(), minlength=256) / counted.size
+    preview_step = max(1, step // 2)
+    preview_size = (PREVIEW, max(1, round(PREVIEW * height / width)))
+    preview = cv2.resize(picture[::preview_step, ::preview_step], preview_size, interpolation=cv2.INTER_AREA)
+    return _Look(
+        size=(height, width),
+        bars=((top, bottom), (left, right)),
+        black=only_bars or bool(np.count_nonzero(rows > BLACK) < 0.02 * rows.size),
+        flat=bool(np.convolve(share_of_level, np.ones(9)).max() > 0.98),  # nearly all pixels within 9 levels
+        contrast=float(rows.std()) if rows.size else 0.0,
+        sharpness=min(_sharpness(rows), _sharpness(columns)),
+        thumbnail=thumbnail(preview),
+        preview=preview,
+    )
 
 
 def _bars(lines: NDArray[Any]) -> tuple[int, int]:
@@ -166,9 +232,3 @@ def _sharpness(lines: NDArray[Any]) -> float:
         return 1.0
     near, far = (cv2.absdiff(lines[:, gap:], lines[:, :-gap]).max(1).sum() for gap in (1, 16))
     return float(near / max(1, far))
-
-
-def _is_still(looks: Sequence[_Look], at: int) -> bool:
-    picture = looks[at].preview
-    earlier = (look.preview for look in looks[at - STILL : at])
-    return at >= STILL and all(o.shape == picture.shape and cv2.norm(o, picture, cv2.NORM_INF) <= 3 for o in earlier)

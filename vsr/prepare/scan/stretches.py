@@ -42,11 +42,16 @@ def find_stretches(clips: Sequence[Frames], *, keep: Collection[str] = ()) -> It
     seen: dict[tuple[int, int], list[NDArray[Any]]] = defaultdict(list)
     for frames in clips:
         size = (int(frames["size"][0, 0]), int(frames["size"][0, 1]))
-        kinds = _kinds(frames, 0 if "blurred" in keep else BLUR * usual[size], stills="repeated" not in keep)
-        bars = np.quantile(frames["bars"][kinds < FADE] if (kinds < FADE).any() else frames["bars"] * 0, 0.25, axis=0)
+        least_sharpness = 0 if "blurred" in keep else BLUR * usual[size]
+        kinds = _kinds(frames, least_sharpness, stills="repeated" not in keep)
+        has_picture = kinds < FADE
+        bars = np.zeros((2, 2))
+        if has_picture.any():
+            bars = np.quantile(frames["bars"][has_picture], 0.25, axis=0)
         stretches = []
-        for part in _runs(kinds, np.flatnonzero(frames["cut"] & (kinds < FADE)).tolist()):
-            own, kind = frames[part.start : part.stop], kinds[part.start]
+        for part in _runs(kinds, np.flatnonzero(frames["cut"] & has_picture).tolist()):
+            own = frames[part.start : part.stop]
+            kind = kinds[part.start]
             if kind == SHOT and "repeated" not in keep and _occurred(own, seen):
                 kind = REPEATED
             stretches.append(Stretch(KINDS[kind], Shot(len(frames), size, part, _picture(own, size, bars))))
@@ -91,18 +96,27 @@ def _picture(frames: Frames, size: tuple[int, int], usual: NDArray[Any]) -> Regi
 
     Dark scenery looks like a bar as well: it only counts as far as it is symmetric, or as the clip's ``usual`` bars go.
     """
-    ends = []
-    for own, common, side in zip(np.median(frames["bars"], axis=0), usual, size, strict=True):
-        choices = (np.maximum(own.min(), np.minimum(own, common)), common, 0 * common)
-        before, after = (int(bar) + EDGE * (bar >= 1) for bar in next(c for c in choices if c.sum() <= 0.75 * side))
-        ends.append((int(before), int(side - before - after)) if before + after < side else (0, side))
-    (top, height), (left, width) = ends
-    return Region(top, left, height, width)
+    own = np.median(frames["bars"], axis=0)
+    rows = _between_bars(own[0], usual[0], size[0])
+    columns = _between_bars(own[1], usual[1], size[1])
+    return Region(rows.start, columns.start, len(rows), len(columns))
+
+
+def _between_bars(own: NDArray[Any], usual: NDArray[Any], side: int) -> range:
+    """Return the rows or columns to keep, from the widths of a shot's two opposite bars and those of its clip."""
+    symmetric_or_usual = np.maximum(own.min(), np.minimum(own, usual))
+    for bars in (symmetric_or_usual, usual):
+        if bars.sum() <= 0.75 * side:  # wider ones are a dark scene
+            before, after = (int(bar) + EDGE * int(bar >= 1) for bar in bars)
+            return range(before, side - after) or range(side)
+    return range(side)
 
 
 def _occurred(frames: Frames, seen: dict[tuple[int, int], list[NDArray[Any]]]) -> bool:
     """Return whether ``seen`` has a shot with the same length and pictures; else add this one."""
     signs = frames["sign"][np.linspace(0, len(frames) - 1, 8, dtype=int)].astype(np.int16)
+    if np.ptp(signs, axis=0).max() <= 2:  # all shots of a fixed camera look alike at this size
+        return False
     level = round(signs.mean())
     alike = (other for near in (-1, 0, 1) for other in seen.get((len(frames), level + near), ()))
     if len(frames) > STILL and any(np.abs(other - signs).max() <= 1 for other in alike):
