@@ -1,5 +1,6 @@
 """srun's environment: rank and rendezvous address of a process, and invalid node lists."""
 
+import os
 import subprocess
 import sys
 from pathlib import Path
@@ -133,3 +134,27 @@ def test_a_hostile_node_list_runs_nothing(tmp_path: Path, tiny: Path) -> None:
     assert "Traceback" not in result.stderr
     assert not [path for path in calls if path.exists()]
     assert not list(tmp_path.rglob("pwned"))
+
+
+FOUR_TASKS = {"SLURM_JOB_ID": "7", "SLURM_NTASKS": "4", "SLURM_PROCID": "0", "SLURM_NODELIST": "localhost"}
+
+
+@pytest.mark.parametrize("step", ["4294967290", "-6", "4294967292"])
+def test_the_shell_of_salloc_or_ssh_is_one_process(step):
+    assert slurm.variables({**FOUR_TASKS, "SLURM_STEP_ID": step}) == {}
+
+
+@pytest.mark.parametrize(
+    ("task", "step", "processes"),
+    [
+        (["/bin/bash", "-l"], "3", "1"),
+        (["python", "-m", "vsr", "train"], "0", "4"),
+        (["bash", "job.sh"], "1", "4"),
+        ([], "0", "1"),  # the task cannot be seen
+        ([], "1", "4"),
+    ],
+)
+def test_with_a_terminal_only_an_interactive_shell_is_one_process(task, step, processes, monkeypatch):
+    monkeypatch.setattr("psutil.Process.cmdline", lambda _: task)
+    terminal = {"SLURM_STEP_ID": step, "SLURM_PTY_PORT": "40001", "SLURM_TASK_PID": str(os.getpid())}
+    assert slurm.variables(FOUR_TASKS | terminal).get("WORLD_SIZE", "1") == processes

@@ -7,6 +7,9 @@ import logging
 import os
 import re
 from collections.abc import Iterator, Mapping
+from pathlib import PurePath
+
+import psutil
 
 log = logging.getLogger(__name__)
 
@@ -16,14 +19,16 @@ _RANGES = r"\[[0-9]+(?:-[0-9]+)?(?:,[0-9]+(?:-[0-9]+)?)*\]"
 _HOST = rf"[A-Za-z0-9](?:[A-Za-z0-9_.-]|{_RANGES})*|{_RANGES}(?:[A-Za-z0-9_.-]|{_RANGES})*"
 _LIST = re.compile(rf"(?:{_HOST})(?:,(?:{_HOST}))*")
 _EACH = re.compile(rf"(?:[^,\[]|{_RANGES})+")
+_SHELLS = frozenset({"sh", "bash", "zsh", "csh", "tcsh", "ksh", "dash", "fish", "tmux", "screen"})
+_FIRST_SPECIAL_STEP = 0xFFFFFFF0  # SLURM numbers the shell of salloc, a login by ssh and the batch script from here
 _LONGEST = 1 << 20  # characters; limit for a node list
 
 
 def adopt() -> bool:
     """Set torchrun's variables (RANK, WORLD_SIZE, LOCAL_RANK, MASTER_ADDR ...) from srun's environment.
 
-    Does nothing if torchrun's variables exist, nor in the batch script itself, for which SLURM also sets the variables
-    of a first task.
+    Does nothing if torchrun's variables exist, nor in the batch script itself or in an interactive shell, for which SLURM
+    also sets the variables of a first task.
 
     Returns:
         Whether this process is one of several started by srun.
@@ -49,10 +54,16 @@ def variables(environment: Mapping[str, str]) -> dict[str, str]:
     hosts = expand(environment[list_name], list_name) if list_name else []
     if tasks == 1:
         return {}
-    if "SLURM_JOB_ID" in environment and "SLURM_STEP_ID" not in environment:
+    if not _is_regular_step(environment):
         log.warning(
             "SLURM_NTASKS is %d, but this process was not started by srun: it runs alone. Put srun in front", tasks
         )
+        return {}
+    if rank == 0 and _in_interactive_shell(environment):
+        log.warning(
+            "SLURM_NTASKS is %d, but only this task has the shell of srun --pty: the process runs alone. "
+            "For several GPUs start it with torchrun", tasks,
+        )  # fmt: skip
         return {}
     if rank >= tasks:
         raise ValueError(f"SLURM_PROCID: expected less than SLURM_NTASKS, {tasks}, got {rank}.")
@@ -70,6 +81,32 @@ def variables(environment: Mapping[str, str]) -> dict[str, str]:
         "MASTER_ADDR": environment.get("MASTER_ADDR") or hosts[0],
         "MASTER_PORT": environment.get("MASTER_PORT") or str(_port(environment)),
     }
+
+
+def _is_regular_step(environment: Mapping[str, str]) -> bool:
+    """Return whether srun has started the tasks, unlike a batch script or the shell that salloc opens."""
+    step = environment.get("SLURM_STEP_ID")
+    if step is None:
+        return "SLURM_JOB_ID" not in environment
+    if re.fullmatch("-[0-9]+", step):  # some versions print the special numbers with a sign
+        return False
+    return _number(environment, "SLURM_STEP_ID") < _FIRST_SPECIAL_STEP
+
+
+def _in_interactive_shell(environment: Mapping[str, str]) -> bool:
+    """Return whether the task is the shell of ``srun --pty bash``, whose other tasks have ended.
+
+    SLURM_PTY_PORT alone does not show that: ``srun --pty python ...`` sets it too, and an srun that is typed into
+    such a shell passes it on to its own tasks.
+    """
+    if "SLURM_PTY_PORT" not in environment:
+        return False
+    try:
+        program, *arguments = psutil.Process(int(environment["SLURM_TASK_PID"])).cmdline()
+    except (KeyError, ValueError, psutil.Error):  # a container hides the task; a shell is mostly a job's first step
+        return environment.get("SLURM_STEP_ID") == "0"
+    runs_a_script = any(not argument.startswith("-") for argument in arguments)
+    return PurePath(program).name.lstrip("-") in _SHELLS and not runs_a_script
 
 
 def expand(nodes: str, name: str = "SLURM_NODELIST") -> list[str]:
