@@ -74,8 +74,10 @@ def build_optimizer(
         further = math.prod(f for parts, f in slowed if any(part in name for part in parts))
         factor = (float(lr_mul[part]) if part else 1.0) * further
         called = (part or "others") + (f" x {further:g}" if further != 1 else "")
-        group = {"params": [], "lr": lr * factor, "lr_mul": factor, "name": called}
-        groups.setdefault((part, further), group)["params"].append(parameter)
+        empty = {"params": [], "param_names": [], "lr": lr * factor, "lr_mul": factor, "name": called}
+        group = groups.setdefault((part, further), empty)
+        group["params"].append(parameter)
+        group["param_names"].append(name)
     return OPTIMIZERS.build(option, params=list(groups.values()))
 
 
@@ -126,7 +128,7 @@ def load_by_name(
     for i, name in enumerate(then):
         if moment := state["state"].get(i):
             saved = (weights or {}).get(name)
-            kept = _needed(optimizer, moment, option)
+            kept = _needed(optimizer, parameters[name], moment, option)
             moments[names.index(name)] = {key: _laid_out(v, parameters[name], saved) for key, v in kept.items()}
     groups = own["param_groups"]
     if isinstance(optimizer, Skipping):
@@ -159,7 +161,9 @@ def _dense(tensor: Tensor) -> bool:
     return sum((n - 1) * stride for n, stride in zip(tensor.shape, tensor.stride(), strict=True)) == tensor.numel() - 1
 
 
-def _needed(optimizer: torch.optim.Optimizer, moment: Mapping[str, Any], option: str) -> dict[str, Any]:
+def _needed(
+    optimizer: torch.optim.Optimizer, parameter: Tensor, moment: Mapping[str, Any], option: str
+) -> dict[str, Any]:
     """Return the saved moments that the optimiser uses; ValueError if one that it needs is missing.
 
     An optimiser of an unknown class gets all of them.
@@ -170,7 +174,7 @@ def _needed(optimizer: torch.optim.Optimizer, moment: Mapping[str, Any], option:
     elif type(optimizer) is torch.optim.SGD:
         needed = ["momentum_buffer"] if settings["momentum"] else []
     elif isinstance(optimizer, Skipping):
-        needed = list(optimizer.moments)
+        needed = list(optimizer.moments_of(parameter))
     else:
         return dict(moment)
     if missing := [name for name in needed if name not in moment]:

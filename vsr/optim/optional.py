@@ -24,6 +24,10 @@ class Skipping(torch.optim.Optimizer):
     moments: tuple[str, ...]  # state that a step needs for each parameter
     counters = ("step", "weight_sum", "lr_max")  # of a group; they are saved in the state
 
+    def moments_of(self, parameter: Tensor) -> tuple[str, ...]:
+        """Return the names of the state that a step needs for a parameter."""
+        return self.moments
+
     def step(self, closure: Any = None) -> Any:
         if self.found_inf is not None and self.found_inf.item():
             return None

@@ -15,6 +15,10 @@ from vsr.registry import SCHEDULERS
 
 Schedule = Callable[[int], float]
 
+# A key that a budget adds to a scheduler's option: [steps of the run, steps of the recipe]. It is no identifier, and so
+# cannot be the argument of any schedule.
+STRETCH = "train.budget"
+
 
 def build_schedule(option: Mapping[str, Any] | None, base_lr: float, warmup_iter: int = -1) -> Schedule:
     """Build ``{"type": name, **arguments}``; None or {} keeps the rate constant.
@@ -33,8 +37,27 @@ def build_schedule(option: Mapping[str, Any] | None, base_lr: float, warmup_iter
         raise ValueError(f"warmup_iter: expected a number of steps, or -1 for no warm-up, got {warmup_iter}")
     if option and "base_lr" in option:
         raise ValueError(f"{option.get('type')}: 'base_lr' is the optimiser's lr. Set optim_g.lr instead")
-    schedule: Schedule = SCHEDULERS.build(option or {"type": "ConstantLR"}, base_lr=base_lr)
+    option = dict(option or {"type": "ConstantLR"})
+    stretch = option.pop(STRETCH, None)
+    schedule: Schedule = SCHEDULERS.build(option, base_lr=base_lr)
+    if stretch is not None:
+        schedule = _Stretched(schedule=schedule, steps=stretch[0], recipe_steps=stretch[1])
     return _Warmup(schedule=schedule, base_lr=base_lr, steps=warmup_iter) if warmup_iter > 1 else schedule
+
+
+@dataclass(frozen=True, kw_only=True)
+class _Stretched:
+    """The curve of a schedule for ``recipe_steps``, run through in ``steps``. It needs no knowledge of the schedule."""
+
+    schedule: Callable[[Any], float]
+    steps: int
+    recipe_steps: int
+
+    def __call__(self, step: int) -> float:
+        done = (step - 1) * self.recipe_steps / self.steps
+        if type(self.schedule).__module__ == __name__:  # the schedules of this file are defined between steps, too
+            return self.schedule(done + 1)
+        return self.schedule(int(done) + 1)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -211,6 +234,53 @@ class LinearLR:
 
     def __call__(self, step: int) -> float:
         return self.base_lr * max(0.0, 1 - (step - 1) / self.total_iter)
+
+
+@SCHEDULERS.register
+@dataclass(frozen=True, kw_only=True)
+class WarmupStableDecayLR:
+    """Constant learning rate, and a linear decay in the last steps of the run; train.warmup_iter sets the warm-up.
+
+    Until the decay begins, train.total_iter may change, and `vsr train --finish` begins it at once. Source: Hägele et
+    al., Scaling Laws and Compute-Optimal Training Beyond Fixed Training Durations (arXiv:2405.18392).
+
+    Args:
+        base_lr: Learning rate before the decay.
+        decay: Share of the run's steps in which the rate falls.
+        eta_min: The learning rate at which the decay aims.
+        total_iter: The last step. In a run it is train.total_iter: leave it out.
+    """
+
+    base_lr: float
+    decay: float = 0.2
+    eta_min: float = 0.0
+    total_iter: int | None = None
+
+    def __post_init__(self) -> None:
+        _check("decay", "a share above 0 and below 1", self.decay, 0 < self.decay < 1)
+        _check("total_iter", "a number of steps > 0", self.total_iter, self.total_iter is None or self.total_iter > 0)
+        _check_eta_min(self.eta_min)
+
+    def stable_steps(self, total: int) -> int:
+        """Return how many steps of a run of ``total`` steps come before the decay."""
+        return total - max(1, round(self.decay * total))
+
+    def total_after(self, stable: int) -> int:
+        """Return the length of the longest run whose decay begins after ``stable`` steps."""
+        total = stable + 1
+        while self.stable_steps(total + 1) <= stable:
+            total += 1
+        return total
+
+    def __call__(self, step: int) -> float:
+        if self.total_iter is None:
+            return self.base_lr
+        stable = self.stable_steps(self.total_iter)
+        if step <= stable:
+            return self.base_lr
+        end = self.total_iter + 1  # the rate reaches eta_min after the last step, so that this one still learns
+        height = max(0.0, (end - step) / (end - stable))
+        return self.eta_min + (self.base_lr - self.eta_min) * height
 
 
 @SCHEDULERS.register

@@ -1,0 +1,176 @@
+"""Muon: momentum whose matrices are orthogonalised, for convolutions and linear layers; AdamW for the rest.
+
+Sources: Jordan et al., Muon: An optimizer for hidden layers in neural networks (2024); the scale of the update and the
+weight decay: Liu et al., Muon is Scalable for LLM Training (arXiv:2502.16982).
+
+``torch.optim.Muon`` has the same update with ``adjust_lr_fn="match_rms_adamw"``. It cannot be used here: it refuses
+convolutions, and it cannot skip a step on the device.
+"""
+
+import math
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+import torch
+from torch import Tensor
+from torch.optim.adamw import adamw
+from torch.optim.sgd import sgd
+
+from vsr.optim.optimizers import check_parts
+from vsr.optim.optional import Groups, Skipping
+from vsr.registry import OPTIMIZERS
+
+NEWTON_SCHULZ = (3.4445, -4.7750, 2.0315)  # coefficients of the polynomial that pushes singular values towards 1
+NEWTON_SCHULZ_STEPS = 5
+ADAMW_RMS = 0.2  # typical size of AdamW's update; Muon's is scaled to it, so that both take the same rate
+WEIGHT_NAMES = ("weight", "weight_orig")  # the second one under spectral normalisation
+
+
+def orthogonalise(matrices: Tensor) -> Tensor:
+    """Return matrices (b, rows, columns) with the same singular vectors, and singular values near 1."""
+    is_tall = matrices.shape[1] > matrices.shape[2]
+    x = matrices.mT if is_tall else matrices  # the Gram matrix of the shorter side is cheaper
+    x = x / torch.linalg.matrix_norm(x, keepdim=True).clamp(min=1e-30)  # singular values are now at most 1
+    a, b, c = NEWTON_SCHULZ
+    for _ in range(NEWTON_SCHULZ_STEPS):
+        gram = x @ x.mT
+        polynomial = torch.baddbmm(gram, gram, gram, beta=b, alpha=c)
+        x = torch.baddbmm(x, polynomial, x, beta=a)
+    return x.mT if is_tall else x
+
+
+def mixes_channels(name: str, parameter: Tensor) -> bool:
+    """Return whether a parameter is the weight of a convolution or linear layer with several inputs and outputs.
+
+    That excludes biases, norms, learned scales, tables of positions, and depthwise convolutions.
+    """
+    is_weight = name.rpartition(".")[2] in WEIGHT_NAMES
+    return is_weight and parameter.dim() >= 2 and min(parameter.shape[:2]) > 1
+
+
+class _Muon(Skipping):
+    """Every change of a weight or a moment is a fused kernel of PyTorch, which reads ``found_inf`` on the device."""
+
+    def __init__(self, groups: Groups, defaults: dict[str, Any], adamw_parts: Sequence[str] | str) -> None:
+        # With 'fused', load_state_dict keeps AdamW's counters of steps on the device.
+        super().__init__([dict(group) for group in groups], {**defaults, "fused": True})
+        names: dict[Tensor, str] = {}
+        for group in self.param_groups:
+            unnamed = ["weight"] * len(group["params"])  # a class written for BasicSR passes no names
+            names.update(zip(group["params"], group.get("param_names", unnamed), strict=True))
+        parts = check_parts(adamw_parts, names.values(), "adamw_parts")
+        self.matrices = {
+            parameter
+            for parameter, name in names.items()
+            if mixes_channels(name, parameter) and not any(part in name for part in parts)
+        }
+
+    def moments_of(self, parameter: Tensor) -> tuple[str, ...]:
+        if parameter in self.matrices:
+            return ("momentum_buffer",)
+        return ("step", "exp_avg", "exp_avg_sq")
+
+    @torch.no_grad()
+    def step(self, closure: Any = None) -> Any:
+        loss = closure and torch.enable_grad()(closure)()
+        for group in self.param_groups:
+            trained = [parameter for parameter in group["params"] if parameter.grad is not None]
+            for parameter in trained:
+                if not self.state[parameter]:
+                    self._init_state(parameter)
+            if matrices := [parameter for parameter in trained if parameter in self.matrices]:
+                self._muon_step(matrices, group)
+            if others := [parameter for parameter in trained if parameter not in self.matrices]:
+                self._adamw_step(others, group)
+        return loss
+
+    def _init_state(self, parameter: Tensor) -> None:
+        for name in self.moments_of(parameter):
+            if name == "step":
+                self.state[parameter][name] = torch.zeros((), dtype=torch.float32, device=parameter.device)
+            else:
+                self.state[parameter][name] = torch.zeros_like(parameter)
+
+    def _muon_step(self, weights: list[Any], group: Mapping[str, Any]) -> None:
+        momentum = group["momentum"]
+        gradients = [weight.grad for weight in weights]
+        buffers = [self.state[weight]["momentum_buffer"] for weight in weights]
+        # buffer += (1 - momentum) * (gradient - buffer)
+        self._descend(buffers, gradients, lr=1 - momentum, weight_decay=1, maximize=True)
+        directions = torch._foreach_lerp(gradients, buffers, momentum)  # Nesterov's look-ahead
+        updates = _orthogonal_updates(weights, directions)
+        self._descend(weights, updates, lr=group["lr"], weight_decay=group["weight_decay"], maximize=False)
+
+    def _descend(self, values: list[Tensor], directions: list[Tensor], **settings: Any) -> None:
+        """Take a step of plain SGD in place, unless ``found_inf`` is set."""
+        no_buffers: list[Tensor | None] = [None] * len(values)
+        plain: dict[str, Any] = {"momentum": 0, "dampening": 0, "nesterov": False}
+        sgd(values, directions, no_buffers, fused=True, found_inf=self.found_inf, **plain, **settings)
+
+    def _adamw_step(self, parameters: list[Any], group: Mapping[str, Any]) -> None:
+        states = [self.state[parameter] for parameter in parameters]
+        adamw(
+            params=parameters,
+            grads=[parameter.grad for parameter in parameters],
+            exp_avgs=[state["exp_avg"] for state in states],
+            exp_avg_sqs=[state["exp_avg_sq"] for state in states],
+            max_exp_avg_sqs=[],
+            state_steps=[state["step"] for state in states],
+            fused=True,
+            found_inf=self.found_inf,
+            amsgrad=False,
+            beta1=group["betas"][0],
+            beta2=group["betas"][1],
+            lr=group["lr"],
+            weight_decay=group["weight_decay"],
+            eps=group["eps"],
+            maximize=False,
+        )
+
+
+def _orthogonal_updates(weights: Sequence[Tensor], directions: Sequence[Tensor]) -> list[Tensor]:
+    """Return the update of each weight. Those of one shape are computed together, which saves kernel launches."""
+    by_shape = defaultdict[torch.Size, list[int]](list)
+    for index, weight in enumerate(weights):
+        by_shape[weight.shape].append(index)
+    updates = [torch.empty_like(weight) for weight in weights]  # fused kernels need the weight's memory format
+    for shape, indices in by_shape.items():
+        matrices = torch.stack([directions[index] for index in indices]).flatten(2)  # (b, outputs, inputs x kernel)
+        scale = ADAMW_RMS * math.sqrt(max(matrices.shape[1:]))
+        scaled = (scale * orthogonalise(matrices)).reshape(-1, *shape)
+        torch._foreach_copy_([updates[index] for index in indices], scaled.unbind())
+    return updates
+
+
+@OPTIMIZERS.register
+def Muon(  # noqa: N802
+    *,
+    params: Groups,
+    lr: float,
+    momentum: float = 0.95,
+    weight_decay: float = 0.0,
+    betas: tuple[float, float] = (0.9, 0.99),
+    eps: float = 1e-8,
+    adamw_parts: Sequence[str] | str = (),
+) -> torch.optim.Optimizer:
+    """Muon (Jordan et al., 2024) for the weights of convolutions and linear layers, AdamW for all other parameters.
+
+    Args:
+        lr: Of both. Muon's update is scaled to the size of AdamW's (Liu et al., arXiv:2502.16982).
+        momentum: Of Muon.
+        weight_decay: Decoupled, of both.
+        betas: Of AdamW.
+        eps: Of AdamW.
+        adamw_parts: Substrings of the names of further parameters for AdamW, such as embeddings or conv_last.
+    """
+    if not 0 <= momentum < 1:
+        raise ValueError(f"momentum: expected a number from 0 to below 1, got {momentum}")
+    if len(betas) != 2 or not all(0 <= beta < 1 for beta in betas):
+        raise ValueError(f"betas: expected two numbers from 0 to below 1, got {list(betas)}")
+    if not weight_decay >= 0:
+        raise ValueError(f"weight_decay: expected a number >= 0, got {weight_decay}")
+    if not eps > 0:
+        raise ValueError(f"eps: expected a number > 0, got {eps}")
+    defaults = {"lr": lr, "momentum": momentum, "weight_decay": weight_decay, "betas": tuple(betas), "eps": eps}
+    return _Muon(params, defaults, adamw_parts)
