@@ -27,8 +27,8 @@ _LONGEST = 1 << 20  # characters; limit for a node list
 def adopt() -> bool:
     """Set torchrun's variables (RANK, WORLD_SIZE, LOCAL_RANK, MASTER_ADDR ...) from srun's environment.
 
-    Does nothing if torchrun's variables exist, nor in the batch script itself or in an interactive shell, for which SLURM
-    also sets the variables of a first task.
+    Does nothing if torchrun's variables exist, nor in the batch script itself or in an interactive shell, for which
+    SLURM also sets the variables of a first task.
 
     Returns:
         Whether this process is one of several started by srun.
