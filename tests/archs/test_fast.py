@@ -1,11 +1,9 @@
-"""Fast paths compute what is written, and step back when a layer, a hook or the source differs."""
+"""Fast paths compute what is written, and step back when a layer, a hook or the result differs."""
 
 import copy
-import importlib
 import inspect
 import io
 import logging
-import pkgutil
 import runpy
 from collections.abc import Callable
 from pathlib import Path
@@ -14,11 +12,12 @@ from typing import Any
 import pytest
 import torch
 import torch.nn.functional as F
-from test_contracts import SMALL
+from test_contracts import SMALL, build, inputs
 from torch import Tensor, nn
+from torch.nn.utils.parametrize import is_parametrized
 
-from vsr.archs import fast, nafnet, swinir
-from vsr.ops import Conv2d, accelerate, fusion, naf_block
+from vsr.archs import nafnet, swinir
+from vsr.ops import Conv2d, accelerate, accelerated, comparison, fast_paths, naf_block
 from vsr.ops.folding import Reparameterized, folded
 from vsr.registry import NETWORKS
 
@@ -34,6 +33,7 @@ SHAPES = {"FMANet": (1, 3, 3, 16, 16), "NAFSSR": (1, 6, 16, 16), "BiPAM": (1, 6,
 @pytest.fixture(autouse=True)
 def small_parts(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("vsr.archs.fast.fmanet.TILE", 8)
+    monkeypatch.setattr("vsr.archs.fast.blocks.TILE", 8)
     monkeypatch.setattr("vsr.archs.fast.stereo_fusion.WEIGHTS", 999)
 
 
@@ -60,16 +60,6 @@ def assert_near(found: Tensor, expected: Tensor) -> None:
 def assert_runs_as_written(network: nn.Module, x: Tensor) -> None:
     with torch.no_grad():
         assert_near(run(accelerate(copy.deepcopy(network)), x), run(network, x))
-
-
-def test_each_fast_path_knows_the_code_as_it_is() -> None:
-    modules = [
-        importlib.import_module(f"{fast.__name__}.{found.name}") for found in pkgutil.iter_modules(fast.__path__)
-    ]
-    sources = {f"{m.__name__}.{k}": v for m in modules for k, v in vars(m).items() if isinstance(v, fusion.Source)}
-    assert len(sources) > 10
-    changed = {name: source.digest() for name, source in sources.items() if not source.unchanged()}
-    assert not changed, "make these fast paths agree with the edited code, then enter these digests"
 
 
 @pytest.mark.parametrize("name", OPTIONS)
@@ -163,29 +153,116 @@ def test_code_that_is_replaced_at_run_time_runs(
     assert_runs_as_written(network, x)
 
 
-@pytest.mark.parametrize(
-    ("old", "new", "fused"),
-    [("first * second", "first * second.clamp(max=1e9)", False), ("first * second", "first * second  # a note", True)],
-)
+EDITS = {  # of the line ``return first * second`` in NAFNet's gate
+    "another function": "return first * second.tanh()",
+    "a clamp": "return (first * second).clamp(-100, 100)",
+    "no gradient": "return first * second.detach()",
+    "rare noise": "return first * second * (torch.rand(()) > 1e-9)",
+    "a note": "return first * second  # the same",
+}
+
+
+@pytest.mark.parametrize("edit", EDITS)
 def test_an_edited_file_turns_the_fusion_off_with_one_line(
-    old: str, new: str, fused: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+    edit: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     network, x = written("NAFNet")
     if not naf_block.usable(x):
         pytest.skip("no compiled CPU kernels")
+    accelerate(network.train())(x)
+    fast_paths._FAST_PATHS[nafnet.NAFBlock]["forward"][0]._by_fingerprint.clear()  # as in a new process
+    source = inspect.getsource(nafnet.simple_gate).replace("return first * second", EDITS[edit])
     file = tmp_path / "edited.py"
-    file.write_text("from torch import Tensor\n" + inspect.getsource(nafnet.simple_gate).replace(old, new))
+    file.write_text(f"import torch\nfrom torch import Tensor\n{source}")
     monkeypatch.setattr(nafnet, "simple_gate", runpy.run_path(str(file))["simple_gate"])
+    with caplog.at_level(logging.INFO, fast_paths.log.name):
+        assert is_fused(network, x, monkeypatch) == (edit == "a note")
+    assert caplog.text.count("runs as written") == (edit != "a note")
+
+
+def is_fused(network: nn.Module, x: Tensor, monkeypatch: pytest.MonkeyPatch) -> bool:
     calls, mix = [], naf_block.mix
-    monkeypatch.setattr(naf_block, "mix", lambda *given: calls.append(1) or mix(*given))
-    with caplog.at_level(logging.INFO, fusion.log.name):
-        accelerate(network)(x)
-    assert bool(calls) == fused
-    assert caplog.text.count("run as written") == (not fused)
+    with monkeypatch.context() as patch:
+        patch.setattr(naf_block, "mix", lambda *given: calls.append(comparison.is_running()) or mix(*given))
+        network(x)
+    return False in calls
 
 
-def test_a_function_that_an_edit_has_removed_counts_as_a_change() -> None:
-    assert not fusion.Source(nafnet, "NAFBlock.forward", "gone", digest="").unchanged()
+def test_an_edit_that_a_setting_switches_on_later_runs(monkeypatch: pytest.MonkeyPatch) -> None:
+    block, x = accelerate(nafnet.NAFBlock(8)), torch.rand(1, 8, 6, 6)
+    if not naf_block.usable(x):
+        pytest.skip("no compiled CPU kernels")
+    forward = nafnet.NAFBlock.forward
+    monkeypatch.setattr(nafnet.NAFBlock, "forward", lambda self, x: forward(self, x) * getattr(self, "gain", 1))
+    assert is_fused(block, x, monkeypatch)
+    block.gain = 2
+    torch.testing.assert_close(block(x), 2 * x)
+
+
+def test_a_subclass_reaches_the_fast_path_through_super(monkeypatch: pytest.MonkeyPatch) -> None:
+    class Shifted(nafnet.NAFBlock):
+        def forward(self, x: Tensor) -> Tensor:
+            return super().forward(x) + 1
+
+    block, x = accelerate(Shifted(8)), torch.rand(1, 8, 6, 6)
+    assert is_fused(block, x, monkeypatch) == naf_block.usable(x)
+    torch.testing.assert_close(block(x), x + 1)
+
+
+WITH_FAST_PATHS = (
+    *("EDSR", "EDVR", "FMANet", "LKVSR", "NAFNet", "NAFSSR"),
+    *("RealBasicVSRNet", "RealViformer", "SPAN", "SwinIR", "TSPANv2"),
+)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", WITH_FAST_PATHS)
+def test_every_fast_path_agrees_with_the_code_as_it_is(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    refused, applies = set(), fast_paths.FastPath.applies
+
+    def compared_also_if_not_needed(path: Any, method: Any, module: nn.Module, args: Any) -> bool:
+        for_inference = path.title in ("RDB.forward", "Conv3XC.fused") and torch.is_grad_enabled()
+        if path.example and not comparison.is_running() and not for_inference:
+            verdict = path._judge(path.example, method, module, args)
+            refused.update([] if verdict.agrees else [path.title])
+        return applies(path, method, module, args)
+
+    network = build(name)
+    monkeypatch.setattr(fast_paths.FastPath, "applies", compared_also_if_not_needed)
+    for training in (False, True):
+        with torch.set_grad_enabled(training):
+            network.train(training)(*inputs(network))
+    assert not refused
+
+
+@pytest.mark.parametrize("name", ["NAFNet", "FMANet", "SwinIR"])
+def test_the_first_call_draws_no_random_numbers_and_changes_no_class(name: str) -> None:
+    network, x = written(name)
+    methods = {type(layer): dict(vars(type(layer))) for layer in network.modules()}
+    state = torch.get_rng_state()
+    accelerated(network)(x)
+    assert torch.equal(torch.get_rng_state(), state)
+    for layer in network.modules():
+        assert methods[type(layer)].items() <= vars(type(layer)).items()
+
+
+@pytest.mark.parametrize("name", sorted(SMALL))
+def test_counters_find_every_layer_by_its_exact_class(name: str) -> None:
+    counted = (nn.Conv1d, nn.Conv2d, nn.Conv3d, nn.Linear, nn.BatchNorm2d, nn.BatchNorm3d, nn.LayerNorm)
+    with torch.device("meta"):
+        network = NETWORKS.build({"type": name, **SMALL[name]})
+    layers = [layer for layer in network.modules() if isinstance(layer, counted)]
+    assert all(type(layer) in counted or is_parametrized(layer) for layer in layers)
+
+
+def test_an_accelerated_network_is_saved_and_copied_with_its_fast_paths() -> None:
+    network, x = written("NAFNet")
+    file = io.BytesIO()
+    torch.save(accelerate(network), file)
+    file.seek(0)
+    for each in (copy.deepcopy(network), torch.load(file, weights_only=False)):
+        assert [type(layer) for layer in each.modules()] == [type(layer) for layer in network.modules()]
+        assert torch.equal(each(x), network(x))
 
 
 @pytest.mark.parametrize("name", ["SPAN", "DO-Conv"])

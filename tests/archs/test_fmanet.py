@@ -72,7 +72,7 @@ def build(name: str, m: Mapping[str, Any]) -> tuple[nn.Module, Any]:
         return upsampler, upsampler
     if name == "rrdb_tiny":
         rrdb = RRDB(m["dim"], m["num_RDB"], m["growth_rate"], m["num_dense_layer"], m["bias"])
-        return rrdb, lambda x: to_clip(rrdb(to_frames(x)), 3)
+        return rrdb, rrdb
     attention = {"num_heads": "heads", "ffn_expansion_factor": "ffn"} if name.startswith("mab") else {}
     same = {
         "dim": m["dim"],
@@ -241,6 +241,7 @@ def test_tiles_restore_what_the_whole_frame_does(scale: int, tile: int, monkeypa
     expected = network(x)["output"]  # with gradients: whole
     accelerate(network)
     monkeypatch.setattr("vsr.archs.fast.fmanet.TILE", tile)
+    monkeypatch.setattr("vsr.archs.fast.blocks.TILE", tile)
     with torch.no_grad():
         torch.testing.assert_close(network(x)["output"], expected, rtol=1e-5, atol=1e-6)
 

@@ -9,7 +9,7 @@ import torch.nn.functional as F
 from golden.verify import build, check_outputs, manifest, model_ids, state_of
 from torch import nn
 
-from vsr.archs.nafssr import NAFSSR, SCAM, DropPath, NAFNetSR
+from vsr.archs.nafssr import NAFSSR, SCAM, NAFNetSR, StochasticDepth
 from vsr.inference.complexity import peak_memory
 from vsr.ops import accelerate
 
@@ -93,8 +93,9 @@ def test_rows_are_taken_by_their_weights_where_no_gradient_is_wanted(monkeypatch
     views = torch.randn(2, 2, 4, 5, 9)
     whole = accelerate(scam)(*views)
     assert sizes == [5, 5]
-    sizes.clear()
     with torch.no_grad():
+        scam(*views)  # the first call also compares both ways
+        sizes.clear()
         torch.testing.assert_close(scam(*views), tuple(whole))
     assert sizes == [2, 2, 2, 2, 1, 1]
     sizes.clear()
@@ -187,7 +188,7 @@ class Doubled(nn.Module):
 
 def test_a_block_is_dropped_for_whole_samples_and_strengthened_otherwise() -> None:
     torch.manual_seed(0)
-    drop, x = DropPath(Doubled(), drop_rate=0.25, views=2), torch.ones(2000, 1, 2, 2)
+    drop, x = StochasticDepth(Doubled(), drop_rate=0.25, views=2), torch.ones(2000, 1, 2, 2)
     out = drop(x)  # x, or x + x / 0.75
     values = out[:, 0, 0, 0]
     assert torch.equal(out, values.view(-1, 1, 1, 1).expand_as(out))

@@ -65,7 +65,8 @@ def test_rows_are_taken_a_few_at_a_time_with_the_same_result(monkeypatch: pytest
     whole = block(*views)
     monkeypatch.setattr("vsr.archs.fast.stereo_fusion.WEIGHTS", 6 * 2 * 2 * 7 * 7)  # two rows of two pairs, six times
     taken: list[int] = []
-    accelerate(block)
+    with torch.no_grad():
+        accelerate(block)(*views)  # the first call also compares both ways
     pool = torch.nn.functional.avg_pool2d
     monkeypatch.setattr(
         "torch.nn.functional.avg_pool2d", lambda x, *a, **k: taken.append(x.shape[1]) or pool(x, *a, **k)

@@ -39,6 +39,7 @@ class ResidualBlockNoBN(nn.Module):
         if not pytorch_init:
             scaled_kaiming_((self.conv1, self.conv2), 0.1)
 
+    # Fast path: _residual_block in fast/blocks.py
     def forward(self, x: Tensor) -> Tensor:
         return torch.add(x, self.conv2(F.relu(self.conv1(x))), alpha=self.res_scale)
 
@@ -46,6 +47,46 @@ class ResidualBlockNoBN(nn.Module):
 def residual_blocks(number: int, num_feat: int) -> nn.Sequential:
     """Return ``number`` ResidualBlockNoBN in a row; none of them: the identity."""
     return nn.Sequential(*(ResidualBlockNoBN(num_feat) for _ in range(number)))
+
+
+class FeedForward(nn.Module):
+    """Restormer's gated feed-forward network: two depthwise branches, one of which gates the other.
+
+    Args:
+        dim: Channels of the input and of the output.
+        ffn_expansion_factor: Channels of a branch / dim.
+        bias: Of the convolutions.
+    """
+
+    def __init__(self, dim: int, ffn_expansion_factor: float, bias: bool) -> None:
+        super().__init__()
+        hidden = int(dim * ffn_expansion_factor)
+        self.project_in = nn.Conv2d(dim, 2 * hidden, 1, bias=bias)
+        self.dwconv = nn.Conv2d(2 * hidden, 2 * hidden, 3, padding=1, groups=2 * hidden, bias=bias)
+        self.project_out = nn.Conv2d(hidden, dim, 1, bias=bias)
+
+    # Fast path: _feed_forward in fast/blocks.py
+    def forward(self, x: Tensor) -> Tensor:
+        gate, value = self.dwconv(self.project_in(x)).chunk(2, 1)
+        out: Tensor = self.project_out(F.gelu(gate) * value)
+        return out
+
+
+class DropPath(nn.Module):
+    """Drop a residual branch in training, separately for each sample, and scale up the remaining ones.
+
+    Source: stochastic depth, Huang et al., ECCV 2016.
+    """
+
+    def __init__(self, probability: float) -> None:
+        super().__init__()
+        self.probability = probability
+
+    def forward(self, x: Tensor) -> Tensor:
+        if not self.training or self.probability == 0:
+            return x
+        keep = 1 - self.probability
+        return x * (x.new_empty(len(x), *[1] * (x.dim() - 1)).bernoulli_(keep) / keep)
 
 
 def bilinear_base(image: Tensor, channels: int, scale: int) -> Tensor:
@@ -65,6 +106,7 @@ class Upsample(nn.Sequential):
         num_feat: Channels.
     """
 
+    # Fast path of ``forward``: _upsample in fast/blocks.py
     def __init__(self, scale: int, num_feat: int) -> None:
         if scale != 3 and (scale < 1 or scale & (scale - 1)):
             raise ValueError(f"upscale: expected 3 or a power of 2, got {scale}.")

@@ -8,8 +8,8 @@ from torch import Tensor, nn
 
 from vsr.archs.blocks import check_counts, check_images, check_positive
 from vsr.interfaces import Network
+from vsr.ops.fast_paths import is_conv
 from vsr.ops.folding import Reparameterized
-from vsr.ops.fusion import is_conv
 from vsr.registry import NETWORKS
 
 Activation = Literal["prelu", "relu", "rrelu", "softplus", "linear"]

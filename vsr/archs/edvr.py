@@ -210,6 +210,7 @@ class AlignedFeatures(nn.Module):
         level3 = lrelu(self.conv_l3_2(lrelu(self.conv_l3_1(level2))))
         return [level1, level2, level3]
 
+    # Fast path: _align in fast/edvr.py
     def _align(self, pyramid: Sequence[Tensor]) -> Tensor:
         """Move all frames of a window's pyramid of (b, t, c, ...) levels onto the centre: (b, t, c, h, w)."""
         frames = [level.flatten(0, 1) for level in pyramid]  # all frames as one batch, each beside its reference

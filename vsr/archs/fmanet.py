@@ -19,12 +19,12 @@ from vsr.archs.blocks import check_positive
 from vsr.archs.fmanet_blocks import (
     RDB,
     RRDB,
-    ClipConv,
-    FrameConv,
     FRMABlock,
     MultiAttentionBlock,
     Upsampler,
+    frame_conv,
     lrelu,
+    per_frame,
     two_convs,
 )
 from vsr.interfaces import Network
@@ -54,6 +54,8 @@ class _Net(nn.Module):
         others: See FMANet.
     """
 
+    channels_last = True
+
     def __init__(
         self,
         *,
@@ -75,7 +77,7 @@ class _Net(nn.Module):
         super().__init__()
         self.num_seq = num_seq
         self.feature_extractor = nn.Sequential(
-            FrameConv(in_channels, dim, bias=bias),
+            frame_conv(in_channels, dim, bias=bias),
             nn.LeakyReLU(0.2, inplace=True),
             RRDB(dim, num_RDB, growth_rate, num_dense_layer, bias),
         )
@@ -100,7 +102,7 @@ class _Net(nn.Module):
 
     def refine(self, frames: Tensor, flows: Tensor | None, kernels: Tensor | None) -> tuple[Tensor, Tensor, Tensor]:
         """Return the features (b*t, c, h, w), fused features (b, c, h, w) and f of frames (b*t, in_channels, h, w)."""
-        features = self.feature_extractor(frames)
+        features = per_frame(self.feature_extractor, frames)
         center = features.unflatten(0, (-1, self.num_seq))[:, self.num_seq // 2]
         fused = None
         for block in self.FRMA_blocks:
@@ -140,8 +142,8 @@ class NetD(_Net):
             large frames (b, 3, t, h, w), f, and sharp small frames (b, in_channels, t, h, w).
         """
         features, fused, flows = self.refine(to_frames(x), None, None)
-        kernels = self.d_conv(self.regrouped(fused))
-        known = (features, kernels, self.f_conv(flows), flows, self.a_conv(features))
+        kernels = per_frame(self.d_conv, self.regrouped(fused))
+        known = (features, kernels, per_frame(self.f_conv, flows), flows, per_frame(self.a_conv, features))
         features, kernels, image_flow, flows, sharp = (to_clip(frames, self.num_seq) for frames in known)
         return features, kernels, image_flow, flows, sharp
 
@@ -173,7 +175,9 @@ class NetR(_Net):
         flows = 3 * num_flow
         self.f_conv1 = two_convs(flows, flows, flows, bias)
         self.d_conv = nn.Sequential(
-            ClipConv(ds_kernel_size**2, dim, bias=bias), nn.LeakyReLU(0.2, inplace=True), ClipConv(dim, dim, bias=bias)
+            nn.Conv3d(ds_kernel_size**2, dim, 3, padding=1, bias=bias),
+            nn.LeakyReLU(0.2, inplace=True),
+            nn.Conv3d(dim, dim, 3, padding=1, bias=bias),
         )
         self.res_conv1 = nn.Conv2d(dim, dim, 3, padding=1, bias=bias)
         self.res_conv2 = nn.Conv2d(dim, in_channels, 3, padding=1, bias=bias)
@@ -191,24 +195,27 @@ class NetR(_Net):
             frames, both (b, in_channels, t, h, w).
         """
         frames = to_frames(torch.cat((x, features), 1))
-        degradation = self.d_conv(kernels.transpose(1, 2)).flatten(0, 1)
-        features, fused, flows = self.refine(frames, self.f_conv1(to_frames(flows)), degradation)
+        degradation = to_frames(self.d_conv(kernels))
+        features, fused, flows = self.refine(frames, per_frame(self.f_conv1, to_frames(flows)), degradation)
         warped = self._onto_center(x, flows)
         restored = self.filtered(warped, fused) + self.detail(lrelu(self.res_conv1(fused)))
-        return restored, warped, to_clip(self.a_conv(features), self.num_seq)
+        return restored, warped, to_clip(per_frame(self.a_conv, features), self.num_seq)
 
     def _onto_center(self, x: Tensor, flows: Tensor) -> Tensor:
         """Warp the frames of x by an initial flow, and then by one that was refined using the result."""
         t = self.num_seq
-        warped = to_frames(image_warp(x, to_clip(self.f_conv2(flows), t))[1])
+        warped = to_frames(image_warp(x, to_clip(per_frame(self.f_conv2, flows), t))[1])
         center = to_frames(x[:, :, t // 2 : t // 2 + 1].expand_as(x))
-        return image_warp(x, to_clip(self.f_conv3(torch.cat((flows, warped, center), 1)), t))[1]
+        refined = per_frame(self.f_conv3, torch.cat((flows, warped, center), 1))
+        return image_warp(x, to_clip(refined, t))[1]
 
+    # Fast path: _filtered in fast/fmanet.py
     def filtered(self, warped: Tensor, fused: Tensor) -> Tensor:
         """Upscale the warped frames by kernels that are predicted from the fused features."""
-        kernels = to_clip(self.r_conv(self.regrouped(fused)), self.num_seq)
+        kernels = to_clip(per_frame(self.r_conv, self.regrouped(fused)), self.num_seq)
         return up_filter(warped, kernels, kernel_size=self.us_kernel_size, scale=self.scale)
 
+    # Fast path: _detail in fast/fmanet.py
     def detail(self, features: Tensor) -> Tensor:
         """Predict the high frequencies of the large frame."""
         return self.res_conv2(self.upsample(features))

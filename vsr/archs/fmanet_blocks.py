@@ -10,6 +10,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
+from vsr.archs.blocks import FeedForward as FeedForward
 from vsr.ops.dynamic_filter import multi_flow_warp
 
 
@@ -18,44 +19,32 @@ def lrelu(x: Tensor) -> Tensor:
     return F.leaky_relu_(x, 0.2)
 
 
-class FrameConv(nn.Conv3d):
-    """A convolution of each frame (n, channels, h, w); the weight has the official shape, with 1 in time."""
-
-    def __init__(self, in_channels: int, out_channels: int, kernel_size: int = 3, *, bias: bool) -> None:
-        sides = (1, kernel_size, kernel_size)
-        super().__init__(in_channels, out_channels, sides, padding=(0, kernel_size // 2, kernel_size // 2), bias=bias)
-
-    def forward(self, input: Tensor) -> Tensor:
-        if self.padding_mode != "zeros" or isinstance(self.padding, str):
-            return super().forward(input[:, :, None])[:, :, 0]
-        settings = self.stride[-2:], self.padding[-2:], self.dilation[-2:], self.groups
-        return F.conv2d(input, self.weight.squeeze(2), self.bias, *settings)
+def frame_conv(in_channels: int, out_channels: int, kernel_size: int = 3, *, bias: bool) -> nn.Conv3d:
+    """Return a convolution of each frame of a clip; the weight has the official shape, with 1 in time."""
+    padding = (0, kernel_size // 2, kernel_size // 2)
+    return nn.Conv3d(in_channels, out_channels, (1, kernel_size, kernel_size), padding=padding, bias=bias)
 
 
-class ClipConv(nn.Conv3d):
-    """A 3x3x3 convolution of a clip (b, t, channels, h, w)."""
-
-    def __init__(self, in_channels: int, out_channels: int, *, bias: bool) -> None:
-        super().__init__(in_channels, out_channels, 3, padding=1, bias=bias)
-
-    def forward(self, input: Tensor) -> Tensor:
-        return super().forward(input.transpose(1, 2)).transpose(1, 2)
+def per_frame(layers: nn.Module, frames: Tensor) -> Tensor:
+    """Apply layers that are made of ``frame_conv`` to frames (n, channels, h, w), as n clips of one frame."""
+    out: Tensor = layers(frames.unsqueeze(2))
+    return out.squeeze(2)
 
 
 def two_convs(in_channels: int, hidden: int, out_channels: int, bias: bool) -> nn.Sequential:
     return nn.Sequential(
-        FrameConv(in_channels, hidden, bias=bias),
+        frame_conv(in_channels, hidden, bias=bias),
         nn.LeakyReLU(0.2, inplace=True),
-        FrameConv(hidden, out_channels, bias=bias),
+        frame_conv(hidden, out_channels, bias=bias),
     )
 
 
 class DenseLayer(nn.Module):
-    """Append ``growth_rate`` channels to images."""
+    """Append ``growth_rate`` channels to clips."""
 
     def __init__(self, in_channels: int, growth_rate: int, bias: bool) -> None:
         super().__init__()
-        self.conv = FrameConv(in_channels, growth_rate, bias=bias)
+        self.conv = frame_conv(in_channels, growth_rate, bias=bias)
 
     def forward(self, x: Tensor) -> Tensor:
         return torch.cat((x, lrelu(self.conv(x))), 1)
@@ -69,8 +58,9 @@ class RDB(nn.Module):
         self.layer = nn.Sequential(
             *(DenseLayer(dim + i * growth_rate, growth_rate, bias) for i in range(num_dense_layer))
         )
-        self.conv = FrameConv(dim + num_dense_layer * growth_rate, dim, 1, bias=True)  # whatever the option ``bias``
+        self.conv = frame_conv(dim + num_dense_layer * growth_rate, dim, 1, bias=True)  # whatever the option ``bias``
 
+    # Fast path: _dense_block in fast/fmanet.py
     def forward(self, x: Tensor) -> Tensor:
         return x + self.conv(self.layer(x))
 
@@ -81,8 +71,9 @@ class RRDB(nn.Module):
     def __init__(self, dim: int, num_RDB: int, growth_rate: int, num_dense_layer: int, bias: bool) -> None:
         super().__init__()
         self.RDBs = nn.ModuleList(RDB(dim, growth_rate, num_dense_layer, bias) for _ in range(num_RDB))
-        self.conv = nn.Sequential(FrameConv(dim * num_RDB, dim, 1, bias=bias), FrameConv(dim, dim, bias=bias))
+        self.conv = nn.Sequential(frame_conv(dim * num_RDB, dim, 1, bias=bias), frame_conv(dim, dim, bias=bias))
 
+    # Fast path: _dense_blocks in fast/fmanet.py
     def forward(self, x: Tensor) -> Tensor:
         outputs = [x]
         for block in self.RDBs:
@@ -116,22 +107,6 @@ class LayerNorm(nn.Module):
 
     def forward(self, x: Tensor) -> Tensor:
         out: Tensor = self.body(x)
-        return out
-
-
-class FeedForward(nn.Module):
-    """Two depthwise branches of int(dim * factor) channels each, one of which gates the other."""
-
-    def __init__(self, dim: int, ffn_expansion_factor: float, bias: bool) -> None:
-        super().__init__()
-        hidden = int(dim * ffn_expansion_factor)
-        self.project_in = nn.Conv2d(dim, 2 * hidden, 1, bias=bias)
-        self.dwconv = nn.Conv2d(2 * hidden, 2 * hidden, 3, padding=1, groups=2 * hidden, bias=bias)
-        self.project_out = nn.Conv2d(hidden, dim, 1, bias=bias)
-
-    def forward(self, x: Tensor) -> Tensor:
-        gate, value = self.dwconv(self.project_in(x)).chunk(2, 1)
-        out: Tensor = self.project_out(F.gelu(gate) * value)
         return out
 
 
@@ -186,6 +161,7 @@ class MultiAttentionBlock(nn.Module):
             self.norm4 = LayerNorm(dim, LayerNorm_type)
             self.ffn2 = FeedForward(dim, ffn_expansion_factor, bias)
 
+    # Fast path: recomputed_on_cpu, see fast/fmanet.py
     def forward(self, fused: Tensor, center: Tensor, degradation: Tensor | None) -> Tensor:
         fused = fused + self.co_attn(self.norm1(fused), center)
         fused = fused + self.ffn1(self.norm2(fused))
@@ -255,15 +231,15 @@ class FRMABlock(nn.Module):
             flows: f, or None in Net^D's first block.
             kernels: For Net^R: features of the degradation's kernels, (b*t, c, h, w).
         """
-        features = self.rdb(features)
+        features = per_frame(self.rdb, features)
         centers = center[:, None].expand(-1, self.num_seq, -1, -1, -1).flatten(0, 1)
         if flows is None:
-            flows = self.conv_f(torch.cat((centers, features), 1))
+            flows = per_frame(self.conv_f, torch.cat((centers, features), 1))
         else:
-            flows = flows + self.conv_f(torch.cat((centers, flows, multi_flow_warp(features, flows)), 1))
+            flows = flows + per_frame(self.conv_f, torch.cat((centers, flows, multi_flow_warp(features, flows)), 1))
         warped = self.stacked(multi_flow_warp(features, flows))
         refined: Tensor = self.conv_Fw(warped if fused is None else torch.cat((fused, warped), 1))
-        degradation = None if kernels is None else self.conv_KD(self.stacked(self.rdb_KD(kernels)))
+        degradation = None if kernels is None else self.conv_KD(self.stacked(per_frame(self.rdb_KD, kernels)))
         for block in self.multi_attn_block:
             refined = block(refined, center, degradation)
         return features, refined, flows

@@ -11,6 +11,7 @@ import torch
 from torch import Tensor, nn
 
 from vsr.archs.blocks import (
+    DropPath,
     Upsample,
     channel_mean,
     check_images,
@@ -19,7 +20,7 @@ from vsr.archs.blocks import (
 )
 from vsr.archs.edsr import check_range
 from vsr.archs.rcan import ChannelAttention
-from vsr.archs.swinir import RGB_MEAN, DropPath, Mlp, check_groups, check_shares
+from vsr.archs.swinir import RGB_MEAN, Mlp, check_groups, check_shares
 from vsr.interfaces import Network
 from vsr.ops.recompute import checkpoint_activations
 from vsr.ops.window_attention import position_bias, projection, window_attention

@@ -11,11 +11,11 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr.archs.blocks import check_counts, check_positive
+from vsr.archs.blocks import DropPath, check_counts, check_positive
 from vsr.archs.edvr import chosen_scale, conv
 from vsr.archs.recurrent import FlowGuidedNetwork, SecondOrder, chained
 from vsr.archs.spynet import SpyNet
-from vsr.archs.swinir import DropPath, Mlp
+from vsr.archs.swinir import Mlp
 from vsr.interfaces import Features
 from vsr.ops.recompute import recomputed
 from vsr.ops.window_attention import Projection, position_bias, projection, window_attention

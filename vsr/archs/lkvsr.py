@@ -106,6 +106,7 @@ class LKVSR(WindowNetwork):
         limit = contrast(center)  # black bars and flat colours stay exactly as they are
         return self.enlarge(center, self.subpixels(features).clamp(-limit, limit)).contiguous()
 
+    # Fast path: _enlarge in fast/lkvsr.py
     def enlarge(self, center: Tensor, detail: Tensor) -> Tensor:
         """Add detail (b, 3 s^2, h, w) to the bicubic enlargement of frames (b, 3, h, w)."""
         return F.interpolate(center, scale_factor=self.scale, mode="bicubic") + F.pixel_shuffle(detail, self.scale)

@@ -11,12 +11,12 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr.archs.blocks import pad_to_multiple
+from vsr.archs.blocks import DropPath, pad_to_multiple
 from vsr.archs.edvr import conv
 from vsr.archs.iart import BRANCHES, DROP_PATH, FRAMES, TransformerVSR, attend_padded, side_by_side
 from vsr.archs.recurrent import chained, has_values
 from vsr.archs.spynet import BasicModule
-from vsr.archs.swinir import DropPath, Mlp
+from vsr.archs.swinir import Mlp
 from vsr.interfaces import Chunk, Features
 from vsr.ops.warp import flow_warp
 from vsr.ops.window_attention import position_bias
@@ -120,6 +120,7 @@ class MaskSwinBlock(nn.Module):
         self.norm2 = nn.LayerNorm(dim)
         self.mlp = Mlp(dim, 2 * dim, 0)
 
+    # Fast path: recomputed_on_cpu, see fast/miavsr.py
     def forward(self, x: Tensor, others: Tensor, before: Kept | None) -> tuple[Tensor, Kept, Tensor | None]:
         """Return the features (b, h, w, c), the data for the next frame, and the mask (b, h, w, 1) or None.
 

@@ -142,6 +142,7 @@ class NAFBlock(nn.Module):
         self.norm2 = LayerNorm2d(channels)
         self.dropout = nn.Dropout(drop_out_rate) if drop_out_rate > 0 else nn.Identity()
 
+    # Fast path: _block in fast/nafnet.py
     def forward(self, x: Tensor) -> Tensor:
         """Map (b, c, h, w) to the same shape."""
         branch = simple_gate(self.conv2(self.conv1(self.norm1(x))))
@@ -199,10 +200,12 @@ class UNet(Network):
         """Return the skip connection's output for the features of an encoder level."""
         return features
 
+    # Fast path: _enlarge in fast/nafnet.py
     def enlarge(self, up: nn.Module, features: Tensor, skipped: Tensor) -> Tensor:
         """Go up a level: upsample features (b, 2c, h, w) and add those of the skip connection, (b, c, 2h, 2w)."""
         return up(features) + skipped
 
+    # Fast path: on_a_cpu in fast/nafnet.py
     def forward(self, x: Tensor) -> Tensor:
         """Map images (b, img_channel, h, w) of any size, RGB in [0, 1], to the same shape.
 

@@ -49,6 +49,7 @@ class SCAM(nn.Module):
         """Map the views (b, c, h, w) to the same shapes."""
         return self.exchange(left, right) if self.rows is None else in_rows(self.exchange, left, right, self.rows)
 
+    # Fast path: _exchange in fast/nafssr.py
     def exchange(self, left: Tensor, right: Tensor) -> tuple[Tensor, Tensor]:
         """Compute ``forward`` for all or some of the rows."""
         # Rows replace attention heads: (b, h, w, c). In channels-last format, attention is computed in blocks without
@@ -91,7 +92,7 @@ class NAFBlockSR(nn.Module):
         return x if self.fusion is None else torch.cat(self.fusion(*x.chunk(2)))
 
 
-class DropPath(nn.Module):
+class StochasticDepth(nn.Module):
     """Randomly drop a residual block in training, and scale up its output otherwise.
 
     Stochastic depth (Huang et al., ECCV 2016), drawn for each sample, once for both views. (The official code
@@ -124,7 +125,7 @@ class NAFNetSR(Network):
         width: Feature channels (c).
         num_blks: Blocks.
         img_channel: Channels of a view.
-        drop_path_rate: Stochastic depth: probability of skipping a block in a training step, see ``DropPath``.
+        drop_path_rate: Stochastic depth: probability of skipping a block in a training step, see ``StochasticDepth``.
         drop_out_rate: Dropout probability of the blocks' branches.
         fusion_from, fusion_to: First and last block, from 0, after which the views exchange features; -1: none.
         dual: The input has two views, left and right, on its channels.
@@ -170,7 +171,7 @@ class NAFNetSR(Network):
         self.intro = nn.Conv2d(img_channel, width, 3, padding=1)
         self.body = nn.Sequential(
             *(
-                DropPath(
+                StochasticDepth(
                     NAFBlockSR(
                         width,
                         extraction=_named(extraction_block),
@@ -187,6 +188,7 @@ class NAFNetSR(Network):
         if any(isinstance(module, nn.AdaptiveAvgPool2d) for module in self.modules()):
             localized(self, local, self.views * img_channel)
 
+    # Fast path: on_a_cpu in fast/nafnet.py
     def forward(self, x: Tensor) -> Tensor:
         """Map images (b, n * img_channel, h, w) in [0, 1], left view first, to (b, n * img_channel, s*h, s*w).
 

@@ -16,8 +16,8 @@ from vsr.archs.blocks import bilinear_base, check_positive
 from vsr.archs.recurrent import check_clip
 from vsr.interfaces import Chunk, Features, RecurrentNetwork
 from vsr.ops import recompute
+from vsr.ops.fast_paths import is_conv, is_plain
 from vsr.ops.folding import Reparameterized
-from vsr.ops.fusion import is_conv, is_plain
 from vsr.registry import NETWORKS
 
 SLOPE = 0.1  # of the leaky ReLU after each block

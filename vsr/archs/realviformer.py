@@ -12,6 +12,7 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from vsr.archs.basicvsr import warped
+from vsr.archs.blocks import FeedForward as FeedForward
 from vsr.archs.blocks import check_counts, check_positive
 from vsr.archs.edvr import chosen_scale, conv
 from vsr.archs.head import last_step
@@ -34,6 +35,7 @@ class ChannelNorm(nn.Module):
         if kind == "WithBias":
             self.body["bias"] = torch.zeros(channels)
 
+    # Fast path: _norm in fast/realviformer.py
     def forward(self, x: Tensor) -> Tensor:
         weight, eps = self.body["weight"], 1e-5
         if "bias" in self.body:
@@ -81,22 +83,6 @@ class ChannelAttention(nn.Module):
             gate = torch.sigmoid(self.linear2(F.gelu(self.linear1(seen).squeeze(-1))))  # (b, heads, c / heads)
             weights = weights * gate[..., None]
         out: Tensor = self.project_out(mix_channels(weights, v))
-        return out
-
-
-class FeedForward(nn.Module):
-    """Two convolved halves of expanded features, one of which gates the other."""
-
-    def __init__(self, dim: int, expansion: float, *, bias: bool) -> None:
-        super().__init__()
-        hidden = int(dim * expansion)
-        self.project_in = nn.Conv2d(dim, 2 * hidden, 1, bias=bias)
-        self.dwconv = nn.Conv2d(2 * hidden, 2 * hidden, 3, padding=1, groups=2 * hidden, bias=bias)
-        self.project_out = nn.Conv2d(hidden, dim, 1, bias=bias)
-
-    def forward(self, x: Tensor) -> Tensor:
-        gate, value = self.dwconv(self.project_in(x)).chunk(2, 1)
-        out: Tensor = self.project_out(F.gelu(gate) * value)
         return out
 
 

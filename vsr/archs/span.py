@@ -10,8 +10,8 @@ from torch import Tensor, nn
 from vsr.archs.blocks import channel_mean, check_images, check_positive
 from vsr.archs.edsr import check_range
 from vsr.interfaces import Network
+from vsr.ops.fast_paths import is_conv, is_plain
 from vsr.ops.folding import Reparameterized
-from vsr.ops.fusion import is_conv, is_plain
 from vsr.registry import NETWORKS
 
 
@@ -64,6 +64,7 @@ class Conv3XC(Reparameterized):
         layers = zip((*self.conv, self.sk), (1, 3, 1, 1), strict=True)
         return all(is_conv(layer, side, padded=False) and layer.bias is not None for layer, side in layers)
 
+    # Fast path: _fused in fast/span.py
     def fused(self, least: torch.dtype = torch.float32) -> tuple[Tensor, Tensor]:
         """Return the weight and the bias of the equivalent convolution, computed in ``least`` or more bits."""
         dtype = self.sk.weight.dtype
@@ -194,6 +195,7 @@ class SPAN(Network):
             nn.Conv2d(feature_channels, upscale**2 * num_out_ch, 3, padding=1), nn.PixelShuffle(upscale)
         )
 
+    # Fast path: fused_at_once in fast/span.py
     def forward(self, x: Tensor) -> Tensor:
         """Map images (b, num_in_ch, h, w), RGB in [0, 1], to (b, num_out_ch, upscale*h, upscale*w)."""
         check_images(x, self.num_in_ch)

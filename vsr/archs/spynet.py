@@ -70,6 +70,7 @@ class SpyNet(Network):
             )
         return self._between(self._pyramid(ref), self._pyramid(supp), (ref.shape[2], ref.shape[3]))
 
+    # Fast path: _along in fast/realbasicvsr.py, for that network only
     def along(self, clip: Tensor) -> tuple[Tensor, Tensor]:
         """Return the flows between the neighbouring frames of clips (b, t, 3, h, w).
 

@@ -50,6 +50,7 @@ class BiPAM(nn.Module):
         self.fuse = nn.Conv2d(2 * channels, channels, 1)
         self.beta = nn.Parameter(torch.zeros(1, channels, 1, 1))
 
+    # Fast path: _bipam in fast/stereo_fusion.py
     def forward(self, left: Tensor, right: Tensor) -> tuple[Tensor, Tensor]:
         """Map the views (b, c, h, w) to the same shapes."""
         marks_left, marks_right = (self.match(self.norm(view)) for view in (left, right))

@@ -11,6 +11,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
+from vsr.archs.blocks import DropPath as DropPath
 from vsr.archs.blocks import (
     Upsample,
     channel_mean,
@@ -28,23 +29,6 @@ from vsr.ops.window_attention import to_windows as to_windows
 from vsr.registry import NETWORKS
 
 RGB_MEAN = (0.4488, 0.4371, 0.4040)
-
-
-class DropPath(nn.Module):
-    """Drop a residual branch in training, separately for each sample, and scale up the remaining ones.
-
-    Source: stochastic depth, Huang et al., ECCV 2016.
-    """
-
-    def __init__(self, probability: float) -> None:
-        super().__init__()
-        self.probability = probability
-
-    def forward(self, x: Tensor) -> Tensor:
-        if not self.training or self.probability == 0:
-            return x
-        keep = 1 - self.probability
-        return x * (x.new_empty(len(x), *[1] * (x.dim() - 1)).bernoulli_(keep) / keep)
 
 
 class WindowAttention(nn.Module):
@@ -151,6 +135,7 @@ class SwinTransformerBlock(nn.Module):
         x = x + self.drop_path(self.in_windows(self.norm1(x)))
         return x + self.drop_path(self.mlp(self.norm2(x)))
 
+    # Fast path: _in_windows in fast/swinir.py
     def in_windows(self, x: Tensor) -> Tensor:
         """Apply the attention to all windows of (b, h, w, c)."""
         size, shift, mask = self.window_size, self.shift, None

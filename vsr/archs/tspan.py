@@ -27,6 +27,7 @@ class TemporalSPANBlock(nn.Module):
         self.conv_post = Conv3XC(dim, dim)
         self.m_tail = nn.Sequential(nn.Conv2d(dim, dim, 3, padding=1, bias=False), nn.LeakyReLU(0.2, inplace=True))
 
+    # Fast path: fused_at_once in fast/span.py
     def forward(self, x: Tensor) -> Tensor:
         shallow = self.m_head(x)
         first, inner = self.blocks[0](shallow)

@@ -1,7 +1,7 @@
 """Operators that PyTorch lacks: defined in PyTorch, with optional compiled kernels for CPUs and NVIDIA GPUs."""
 
 from vsr.ops.deform_conv import modulated_deform_conv2d
-from vsr.ops.fusion import accelerate
+from vsr.ops.fast_paths import accelerate
 from vsr.ops.twins import accelerated, synchronized
 from vsr.ops.winograd import Conv2d
 

@@ -5,13 +5,15 @@ on the CPU and has random weights. Real weights would hide edits: many start at 
 """
 
 import copy
+import functools
 import logging
 import math
 import random
+import threading
 from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from types import FunctionType
+from types import CodeType, FunctionType
 from typing import Any
 
 import numpy as np
@@ -24,6 +26,21 @@ log = logging.getLogger(__name__)
 
 TOLERANCES = {torch.float32: 1e-4, torch.float64: 1e-9}  # of the difference, as a share of the result
 _PLAIN_VALUES = (bool, int, float, str, type(None))
+_this_thread = threading.local()
+
+
+@dataclass(frozen=True)
+class _Range:
+    """Factors of the examples and of the weights."""
+
+    inputs: float = 1.0
+    weights: float = 1.0
+
+
+_EXTREMES = (
+    _Range(inputs=1e-3),  # shows another epsilon
+    _Range(inputs=300.0, weights=8.0),  # shows a clamp; the last one, because the weights stay multiplied
+)
 
 
 def agree(
@@ -35,7 +52,8 @@ def agree(
     training: bool = False,
     gradients: bool = False,
     dtype: torch.dtype = torch.float32,
-    parts: Collection[str] | None = None,
+    extremes: bool = False,
+    kept: Sequence[Tensor] = (),
 ) -> bool | None:
     """Return whether ``shortcut(module, *example)`` does what ``written(module, *example)`` does, for each example.
 
@@ -48,22 +66,30 @@ def agree(
         training: Compare in train mode instead of eval mode.
         gradients: Also compare the gradients of the weights and the examples.
         dtype: Of the weights and the examples. In float64 rounding cannot flip the gradient of a ReLU.
-        parts: Copy only these layers of a large network.
+        extremes: Also compare with tiny and with huge values. Rounding errors of a deep network would explode.
+        kept: Parameters that keep their values, and get no gradient.
 
     Returns:
         None if that cannot be known: the module cannot be copied, or the written code refuses an example.
     """
     try:
-        trial, arguments = _copy_to_cpu(_only(module, parts), [tuple(example) for example in examples], dtype)
+        trial, arguments = _copy_to_cpu(module, [tuple(example) for example in examples], dtype, kept)
     except (TypeError, RuntimeError) as error:  # it holds a lock or an open file, or its buffers have no values
         log.debug("%s cannot be copied: %s", type(module).__name__, error)
         return None
 
     def compare() -> bool | None:
-        trial.train(training)
-        with library.without_building(), torch.set_grad_enabled(gradients):
+        _this_thread.compares = True
+        for layer in trial.modules():
+            layer.training = training  # an own ``train`` may need layers that ``reduced`` has removed
+        for factors in (_Range(), *(_EXTREMES if extremes else ())):
+            with torch.no_grad():
+                for weight in trial.parameters():
+                    weight.mul_(factors.weights)
             for example in arguments:
-                verdict = _agree_on(trial, written, shortcut, example, TOLERANCES[dtype])
+                scaled = _with_tensors(example, functools.partial(_times, factors.inputs))
+                with library.without_building(), torch.set_grad_enabled(gradients):
+                    verdict = _agree_on(trial, written, shortcut, scaled, TOLERANCES[dtype])
                 if not verdict:
                     return verdict
         return True
@@ -73,22 +99,40 @@ def agree(
         return thread.submit(compare).result()
 
 
+def is_running() -> bool:
+    """Return whether this is a call within ``agree``. A shortcut that works in parts then takes tiny ones."""
+    return getattr(_this_thread, "compares", False)
+
+
 def noise(*shape: int, seed: int = 0) -> Tensor:
     """Return uniform numbers in [-1, 1] on the CPU, without using PyTorch's global generator."""
     values = np.random.default_rng((seed, *shape)).random(shape, dtype=np.float32)
     return torch.from_numpy(np.asarray(2 * values - 1))
 
 
-def _only(module: nn.Module, parts: Collection[str] | None) -> nn.Module:
+def reduced(module: nn.Module, parts: Collection[str] | None) -> nn.Module:
+    """Return a module with only these of its layers, which is quicker to copy; None: with all."""
     if parts is None:
         return module
-    reduced = copy.copy(module)
-    vars(reduced)["_modules"] = {name: layer for name, layer in module._modules.items() if name in parts}
-    return reduced
+    smaller = copy.copy(module)
+    vars(smaller)["_modules"] = {name: layer for name, layer in module._modules.items() if name in parts}
+    return smaller
+
+
+def _with_tensors(example: Sequence[Any], convert: Callable[[Tensor], Tensor]) -> Sequence[Any]:
+    """Return arguments with converted tensors, and the same layers."""
+    replaced: dict[int, Any] = {}
+    for leaf in _leaves(example):
+        replaced[id(leaf)] = convert(leaf) if isinstance(leaf, Tensor) else leaf
+    return copy.deepcopy(example, replaced)
+
+
+def _times(factor: float, x: Tensor) -> Tensor:
+    return factor * x if x.is_floating_point() else x
 
 
 def _copy_to_cpu(
-    module: nn.Module, examples: list[tuple[Any, ...]], dtype: torch.dtype
+    module: nn.Module, examples: list[tuple[Any, ...]], dtype: torch.dtype, kept: Sequence[Tensor]
 ) -> tuple[nn.Module, list[tuple[Any, ...]]]:
     """Copy a module and the examples, which may hold layers too; parameters get random values."""
 
@@ -104,6 +148,8 @@ def _copy_to_cpu(
                 replaced[id(value)] = nn.Parameter(_random_weight(value.shape, seed=len(replaced)).to(dtype))
             elif isinstance(value, Tensor):
                 replaced[id(value)] = moved(value)
+        for weight in kept:
+            replaced[id(weight)] = nn.Parameter(moved(weight), requires_grad=False)
         return copy.deepcopy((module, examples), replaced)
 
 
@@ -144,10 +190,8 @@ def _agree_on(
 
 
 def _call(function: Callable[..., Any], module: nn.Module, example: Sequence[Any]) -> _Outcome:
-    tensors = [leaf for leaf in _leaves(example) if isinstance(leaf, Tensor)]
-    fresh = {id(x): x.clone().requires_grad_(x.is_floating_point() and torch.is_grad_enabled()) for x in tensors}
-    layers = {id(leaf): leaf for leaf in _leaves(example) if isinstance(leaf, nn.Module)}
-    arguments = copy.deepcopy(example, fresh | layers)  # the code may write into its input
+    inputs = _with_tensors(example, lambda x: x.detach().requires_grad_(x.is_floating_point()))
+    arguments = _with_tensors(inputs, torch.clone)  # the code may write into them
     before = _attributes(module)
     generators = _Generators()
     try:
@@ -158,17 +202,25 @@ def _call(function: Callable[..., Any], module: nn.Module, example: Sequence[Any
     after = _attributes(module)
     changed = {key for key, seen in after.items() if key not in before or not seen.is_same(before[key])}
     if torch.is_grad_enabled():
-        weights = [weight for layer in (module, *layers.values()) for weight in layer.parameters()]
-        values.append(_gradient(values, [x for x in (*fresh.values(), *weights) if x.requires_grad]))
+        values.append(_gradient(values, _trained([module, *_leaves(inputs)])))
     return _Outcome(values, changed, random_state)
 
 
-def _gradient(results: list[Any], sources: list[Tensor]) -> Tensor | None:
+def _trained(things: list[Any]) -> list[Tensor]:
+    """Return the tensors, and the parameters of the modules, that get a gradient."""
+    tensors: list[Tensor] = []
+    for thing in things:
+        if isinstance(thing, nn.Module):
+            tensors += thing.parameters()
+        elif isinstance(thing, Tensor):
+            tensors.append(thing)
+    return [tensor for tensor in tensors if tensor.requires_grad]
+
+
+def _gradient(results: list[Any], sources: list[Tensor]) -> Tensor:
     """Return the gradients of a random mix of the results as one vector, since some are zero but for rounding."""
     outputs = [result for result in results if isinstance(result, Tensor) and result.requires_grad]
-    if not outputs:
-        return None
-    mix = [noise(*output.shape).to(output.dtype) for output in outputs]
+    mix = [noise(*output.shape, seed=99).to(output.dtype) for output in outputs]
     gradients = torch.autograd.grad(outputs, sources, mix, materialize_grads=True)
     return torch.cat([gradient.flatten() for gradient in gradients])
 
@@ -240,10 +292,14 @@ def fingerprint(module: nn.Module, parts: Collection[str] | None = None) -> Hash
     Modules with the same fingerprint differ only in their weights and their mode, so one comparison serves them all.
     """
     layers = []
-    for layer in _only(module, parts).modules():
-        shapes = tuple(None if weight is None else weight.shape for weight in layer._parameters.values())
-        layers.append((type(layer), settings_of(layer), shapes, code_of(type(layer).forward, type(layer))))
-    return tuple(layers)
+    code: dict[type, Hashable] = {}
+    for layer in reduced(module, parts).modules():
+        kind = library.written_class(layer)
+        if kind not in code:
+            code[kind] = code_of(kind.forward, kind)
+        shapes = [None if weight is None else weight.shape for weight in layer._parameters.values()]
+        layers.append((kind, settings_of(layer), *shapes))
+    return tuple(layers), tuple(code.values())
 
 
 def settings_of(layer: nn.Module) -> Hashable:
@@ -261,22 +317,48 @@ def settings_of(layer: nn.Module) -> Hashable:
     return tuple(settings)
 
 
-def code_of(function: Any, kind: type) -> Hashable:
+def code_of(function: Any, kind: type) -> tuple[Hashable, ...]:
     """Return the code of a method of ``kind``, and of the functions, methods and constants that it names in turn."""
     found: list[Hashable] = []
     waiting = [function]
     seen = set()
     while waiting:
         current = waiting.pop()
+        if current is None:
+            continue
         if isinstance(current, _PLAIN_VALUES):
             found.append(current)
         if not isinstance(current, FunctionType) or current in seen:
             continue
         seen.add(current)
         found.append(current.__code__)
-        if current.__globals__.get("__name__", "").startswith("torch."):
+        if current.__globals__.get("__name__", "").startswith(("torch.", "vsr.ops.")):
             continue
         waiting.append(getattr(current, "__wrapped__", None))
-        for name in current.__code__.co_names:
-            waiting.append(current.__globals__.get(name, getattr(kind, name, None)))
+        for name in _names_in(current.__code__):
+            waiting.append(current.__globals__.get(name))
+            waiting.append(getattr(kind, name, None))
     return tuple(found)
+
+
+def code_object(function: Any) -> object:
+    """Return what changes when a function is replaced, also by reloading its file."""
+    return getattr(function, "__code__", function)
+
+
+def attributes_in(code: tuple[Hashable, ...], module: nn.Module) -> set[str]:
+    """Return the attributes that the result of ``code_of`` may read from a module, also those that it lacks so far."""
+    names = {name for entry in code if isinstance(entry, CodeType) for name in _names_in(entry)}
+    return names - module._modules.keys() - module._parameters.keys()
+
+
+@functools.cache
+def _names_in(code: CodeType) -> tuple[str, ...]:
+    """Return the names that code uses, also in its comprehensions and as text for ``getattr``."""
+    names = list(code.co_names)
+    for constant in code.co_consts:
+        if isinstance(constant, CodeType):
+            names += _names_in(constant)
+        elif isinstance(constant, str) and constant.isidentifier():
+            names.append(constant)
+    return tuple(names)

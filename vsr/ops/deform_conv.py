@@ -17,7 +17,7 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from vsr.ops import deform_choice, library, winograd
+from vsr.ops import deform_choice, library
 from vsr.ops.deform_definition import BACKWARD, FORWARD, Settings, format_of
 from vsr.ops.deform_definition import definition as definition
 from vsr.ops.deform_definition import definition_backward as definition_backward
@@ -265,8 +265,7 @@ class ModulatedDeformConv2dPack(ModulatedDeformConv2d):
             deform_groups=deform_groups,
             bias=bias,
         )
-        plain = self.kernel_size == (3, 3) and self.stride == self.padding == self.dilation == (1, 1)
-        self.conv_offset = (winograd.Conv2d if plain else nn.Conv2d)(
+        self.conv_offset = nn.Conv2d(
             in_channels,
             3 * deform_groups * math.prod(self.kernel_size),
             self.kernel_size,

@@ -1,6 +1,6 @@
 """Convolutions that are trained in another form than they run in: those of SPAN, ECBSR, NanoVSR and DO-Conv."""
 
-import copy
+from collections.abc import Callable
 from typing import TypeVar
 
 import torch
@@ -8,7 +8,10 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from vsr.ops import winograd
-from vsr.ops.fusion import accelerate, is_hooked
+from vsr.ops.comparison import noise
+from vsr.ops.fast_paths import Example, accelerate, is_hooked, replaces
+from vsr.ops.library import written_class
+from vsr.ops.twins import with_weights
 
 T = TypeVar("T")
 
@@ -39,9 +42,10 @@ class Reparameterized(nn.Module):
     def forward(self, x: Tensor) -> Tensor:
         if not self.can_fuse() or self.uses_batch():
             return self.branches(x)
-        weight, bias = self.exact_weights()
-        if self.groups == 1 and winograd.usable(x, weight) and "_accelerated" in vars(self):
-            return winograd.conv2d(x, weight, bias)
+        return self.convolve(x, *self.exact_weights())
+
+    # Fast path: _convolve, below
+    def convolve(self, x: Tensor, weight: Tensor, bias: Tensor) -> Tensor:
         return F.conv2d(x, weight, bias, padding=1, groups=self.groups)
 
     def exact_weights(self) -> tuple[Tensor, Tensor]:
@@ -61,10 +65,25 @@ class Reparameterized(nn.Module):
         conv = nn.Conv2d(weight.shape[1] * self.groups, len(weight), 3, padding=1, groups=self.groups, device="meta")
         learns = any(parameter.requires_grad for parameter in self.parameters())
         conv.weight, conv.bias = (nn.Parameter(x.contiguous().clone(), learns) for x in (weight, bias))
+        if written_class(self) is not type(self):
+            accelerate(conv)
         return conv.train(self.training)
 
 
 _FORWARD = Reparameterized.forward
+
+
+def _has_kernel(conv: Reparameterized, x: Tensor, weight: Tensor, _: Tensor) -> bool:
+    return conv.groups == 1 and winograd.usable(x, weight)
+
+
+def _small_convolution(_: Reparameterized, *__: Tensor) -> tuple[Tensor, ...]:
+    return noise(2, 3, 7, 8), noise(4, 3, 3, 3), noise(4)
+
+
+@replaces(Reparameterized, "convolve", when=_has_kernel, example=Example(_small_convolution, torch.float32, parts=()))
+def _convolve(_: Callable[..., Tensor], __: Reparameterized, x: Tensor, weight: Tensor, bias: Tensor) -> Tensor:
+    return winograd.conv2d(x, weight, bias)
 
 
 def fold(network: nn.Module) -> nn.Module:
@@ -96,8 +115,7 @@ def folded(network: T) -> T:
     if any(map(is_hooked, network.modules())) or not _foldable(network):
         return network
     try:
-        copied = copy.deepcopy(network, {id(weight): weight for weight in (*network.parameters(), *network.buffers())})
-    except (TypeError, RuntimeError):  # it holds something that cannot be copied, such as a lock or a result
+        copied = with_weights(network, lambda weight: weight)
+    except (TypeError, RuntimeError):  # it holds something that cannot be copied, such as a lock
         return network
-    fold(copied)
-    return accelerate(copied)
+    return fold(copied)  # type: ignore[return-value]

@@ -11,7 +11,7 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from vsr.ops import library
-from vsr.ops.fusion import is_conv
+from vsr.ops.fast_paths import is_conv
 
 LEAST_CHANNELS = 32  # each half must fill the widest vector
 

@@ -44,6 +44,7 @@ log = logging.getLogger(__name__)
 PACKAGED = Path(__file__).parent / "compiled"
 DISPATCH_KEYS = {"cpu": "CPU", "cuda": "CUDA"}
 WAIT_SECONDS = 1200.0  # for another process that is compiling
+WRITTEN_CLASS = "_written_class"  # the attribute by which a class with fast paths names the one without
 REBUILD = "rebuild with `python -m vsr.ops build --force`"
 
 
@@ -133,10 +134,19 @@ def is_plain(layer: object, *kinds: type) -> bool:
 
     Hooks, parametrizations, and a ``forward`` that was set on the layer or on one of torch's classes would.
     """
-    if not isinstance(layer, nn.Module) or type(layer) not in kinds or is_hooked(layer) or "forward" in vars(layer):
+    if not isinstance(layer, nn.Module):
         return False
-    forward = type(layer).forward
+    kind = written_class(layer)
+    if kind not in kinds or is_hooked(layer) or "forward" in vars(layer):
+        return False
+    forward = kind.forward
     return isinstance(forward, FunctionType) and forward.__globals__["__name__"].startswith(("torch.nn.", "vsr."))
+
+
+def written_class(module: nn.Module) -> type[nn.Module]:
+    """Return the class of a module as its file has it, without the subclass that ``accelerate`` may have added."""
+    kind = type(module)
+    return vars(kind).get(WRITTEN_CLASS, kind)  # type: ignore[no-any-return]
 
 
 def is_hooked(layer: nn.Module) -> bool:

@@ -10,7 +10,7 @@ from torch import Tensor, nn
 from torch.nn.modules.batchnorm import _BatchNorm
 from torch.utils.checkpoint import checkpoint
 
-from vsr.ops.fusion import is_hooked
+from vsr.ops.library import is_hooked
 
 
 def checkpoint_activations(network: nn.Module) -> None:
@@ -23,7 +23,15 @@ def checkpoint_activations(network: nn.Module) -> None:
         if type(module) in _COUNTING_ONCE:
             module.__class__ = _COUNTING_ONCE[type(module)]
         if isinstance(module, kinds) and not isinstance(module.forward, partial):
-            module.forward = partial(recomputed, module.forward)
+            if "forward" in vars(module):
+                module.forward = partial(recomputed, module.forward)
+            else:  # a twin can bind this to itself
+                module.forward = partial(recomputed_forward, module)
+
+
+def recomputed_forward(module: nn.Module, *args: Any, **kwargs: Any) -> Any:
+    """Call the ``forward`` of a module's class by ``recomputed``."""
+    return recomputed(type(module).forward, module, *args, **kwargs)
 
 
 def recomputed(forward: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
@@ -33,11 +41,16 @@ def recomputed(forward: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
     return checkpoint(forward, *args, use_reentrant=False, **kwargs)
 
 
+def may_recompute_on_cpu(block: nn.Module, x: Tensor, *_: Any) -> bool:
+    """Whether a block trains on a CPU, and no hook and no batch norm would notice a second call."""
+    already = "forward" in vars(block)  # by ``checkpoint_activations``
+    if not (x.is_cpu and torch.is_grad_enabled()) or already:
+        return False
+    return not any(is_hooked(part) or isinstance(part, _BatchNorm) for part in block.modules())
+
+
 def recomputed_on_cpu(written: Callable[..., Any], block: nn.Module, x: Tensor, first: Any, second: Any) -> Any:
     """A fast path for blocks that take most of the memory of training and little of its time."""
-    already = "forward" in vars(block)  # by ``checkpoint_activations``
-    if not x.is_cpu or already or any(is_hooked(part) or isinstance(part, _BatchNorm) for part in block.modules()):
-        return written(block, x, first, second)
     return recomputed(written, block, x, first, second)
 
 

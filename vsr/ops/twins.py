@@ -3,13 +3,15 @@
 import contextlib
 import copy
 from collections.abc import Callable, Iterator
+from functools import partial
 from typing import Any, TypeVar
 
 import torch
 from torch import Tensor, nn
 
-from vsr.ops.fusion import accelerate_modules
+from vsr.ops.fast_paths import accelerate_modules
 from vsr.ops.library import is_hooked
+from vsr.ops.recompute import recomputed_forward
 
 T = TypeVar("T")
 
@@ -43,6 +45,8 @@ def _copy_modules(module: nn.Module, copies: dict[nn.Module, nn.Module]) -> nn.M
     twin = object.__new__(type(module))
     copies[module] = twin
     vars(twin).update(vars(module))
+    if _is_recomputed(module):
+        vars(twin)["forward"] = partial(recomputed_forward, twin)
     vars(twin)["_modules"] = type(module._modules)()
     for name, child in module._modules.items():
         twin._modules[name] = None if child is None else _copy_modules(child, copies)
@@ -50,8 +54,14 @@ def _copy_modules(module: nn.Module, copies: dict[nn.Module, nn.Module]) -> nn.M
 
 
 def _must_stay(module: nn.Module) -> bool:
-    bound_to_it = "forward" in vars(module) or module._compiled_call_impl is not None
-    return bound_to_it or is_hooked(module) or isinstance(module, torch.jit.ScriptModule)
+    has_own_forward = "forward" in vars(module) and not _is_recomputed(module)
+    is_compiled = module._compiled_call_impl is not None or isinstance(module, torch.jit.ScriptModule)
+    return has_own_forward or is_compiled or is_hooked(module)
+
+
+def _is_recomputed(module: nn.Module) -> bool:
+    forward = vars(module).get("forward")
+    return isinstance(forward, partial) and forward.func is recomputed_forward
 
 
 def with_weights(network: nn.Module, convert: Callable[[Tensor], Tensor]) -> nn.Module:

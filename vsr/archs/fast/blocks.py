@@ -1,4 +1,4 @@
-"""Shared blocks on a CPU: the convolution's kernel also applies the ReLU, the sum or the pixel shuffle after it."""
+"""Shared blocks: on a CPU, the convolution's kernel also applies the step after it."""
 
 from collections.abc import Callable
 from typing import Any
@@ -6,25 +6,51 @@ from typing import Any
 from torch import Tensor, nn
 
 from vsr.archs import blocks
-from vsr.ops.fusion import Source, is_plain, replaces
+from vsr.archs.fast.tiles import tiled
+from vsr.ops.fast_paths import Example, is_conv, is_plain, replaces, small_images
+from vsr.ops.gate import gated_depthwise
 from vsr.ops.winograd import Conv2d
 
-RESIDUAL = Source(blocks, "ResidualBlockNoBN.forward", digest="879e36e0")
+TILE = 96  # largest side in pixels on a CPU
 
 
-@replaces(blocks.ResidualBlockNoBN, "forward", RESIDUAL)
+def _is_plain_residual(block: Any, x: Tensor) -> bool:
+    return x.is_cpu and block.res_scale == 1 and is_plain(block.conv1, Conv2d) and is_plain(block.conv2, Conv2d)
+
+
+@replaces(blocks.ResidualBlockNoBN, "forward", when=_is_plain_residual, example=Example(small_images))
 def _residual_block(written: Callable[..., Tensor], block: Any, x: Tensor) -> Tensor:
-    if not (is_plain(block.conv1, Conv2d) and is_plain(block.conv2, Conv2d)) or block.res_scale != 1:
-        return written(block, x)
-    return block.conv2(block.conv1(x, slope=0.0), add=x)  # type: ignore[no-any-return]
+    out: Tensor = block.conv2(block.conv1(x, slope=0.0), add=x)
+    return out
 
 
-@replaces(blocks.Upsample, "forward")
+def _are_plain_steps(steps: blocks.Upsample, x: Tensor) -> bool:
+    layers = list(steps)
+    if not x.is_cpu or len(layers) % 2:
+        return False
+    convolves = all(is_plain(layer, Conv2d) for layer in layers[::2])
+    return convolves and all(is_plain(layer, nn.PixelShuffle) for layer in layers[1::2])
+
+
+@replaces(blocks.Upsample, "forward", when=_are_plain_steps, example=Example(small_images))
 def _upsample(written: Callable[..., Tensor], steps: Any, x: Tensor) -> Tensor:
     layers = list(steps)
-    plain = all(is_plain(layer, nn.PixelShuffle if i % 2 else Conv2d) for i, layer in enumerate(layers))
-    if not plain or len(layers) % 2 or written is not nn.Sequential.forward:
-        return written(steps, x)
     for conv, shuffle in zip(layers[::2], layers[1::2], strict=True):
         x = conv(x, shuffle=shuffle.upscale_factor)
     return x
+
+
+def _is_plain_feed_forward(block: blocks.FeedForward, _: Tensor) -> bool:
+    pointwise = is_conv(block.project_in, 1) and is_conv(block.project_out, 1)
+    return pointwise and is_conv(block.dwconv, 3, groups=len(block.project_in.weight))
+
+
+@replaces(blocks.FeedForward, "forward", when=_is_plain_feed_forward, example=Example(small_images))
+def _feed_forward(written: Callable[..., Tensor], block: blocks.FeedForward, x: Tensor) -> Tensor:
+    """One kernel for the depthwise convolution and the gate; in tiles, as there are five times the channels inside."""
+
+    def run(part: Tensor) -> Tensor:
+        out: Tensor = block.project_out(gated_depthwise(block.dwconv, block.project_in(part)))
+        return out
+
+    return tiled(run, x, cpu_tile=TILE, reach=1, scale=1)

@@ -7,20 +7,32 @@ import torch
 from torch import Tensor, nn
 
 from vsr.archs import edvr
-from vsr.ops import Conv2d
+from vsr.ops.comparison import noise
 from vsr.ops.deform_conv import ModulatedDeformConv2dPack
-from vsr.ops.fusion import Source, is_plain, replaces
+from vsr.ops.fast_paths import Example, is_plain, replaces
+from vsr.ops.winograd import Conv2d
 
 BATCH_PIXELS = 2**20  # a GPU is busy with so many; their offsets and masks take 0.9 GB a tensor
 LAYERS = edvr.PCDAlignment, nn.ModuleDict, Conv2d, ModulatedDeformConv2dPack  # these treat each frame by itself
-WRITTEN = Source(edvr, "AlignedFeatures._align", "PCDAlignment.forward", "lrelu", "upsample", digest="cf6cfaa2")
 
 
-@replaces(edvr.AlignedFeatures, "_align")
-def _align(written: Callable[..., Tensor], network: Any, pyramid: Sequence[Tensor]) -> Tensor:
+def _is_better_by_frames(network: Any, pyramid: Sequence[Tensor]) -> bool:
     b, t, _, h, w = pyramid[0].shape
-    wanted = pyramid[0].is_cpu or (b * t * h * w > BATCH_PIXELS and not torch.is_grad_enabled())
-    if not (wanted and all(is_plain(layer, *LAYERS) for layer in network.pcd_align.modules()) and WRITTEN.unchanged()):
-        return written(network, pyramid)
+    is_too_large = b * t * h * w > BATCH_PIXELS and not torch.is_grad_enabled()
+    if not (pyramid[0].is_cpu or is_too_large):
+        return False
+    return all(is_plain(layer, *LAYERS) for layer in network.pcd_align.modules())
+
+
+def _small_pyramid(_: Any, pyramid: Sequence[Tensor]) -> tuple[list[Tensor]]:
+    return ([noise(1, *level.shape[1:3], 4 >> i, 4 >> i) for i, level in enumerate(pyramid)],)
+
+
+EXAMPLE = Example(_small_pyramid, parts=["pcd_align"], extremes=False)
+
+
+@replaces(edvr.AlignedFeatures, "_align", when=_is_better_by_frames, example=EXAMPLE)
+def _align(written: Callable[..., Tensor], network: Any, pyramid: Sequence[Tensor]) -> Tensor:
     reference = [level[:, network.center_frame_idx] for level in pyramid]
-    return torch.stack([network.pcd_align([level[:, i] for level in pyramid], reference) for i in range(t)], 1)
+    frames = range(pyramid[0].shape[1])
+    return torch.stack([network.pcd_align([level[:, i] for level in pyramid], reference) for i in frames], 1)

@@ -1,32 +1,66 @@
 """The output layers in tiles. They have 64 channels at the output's size: 2 GB a tensor for a 4K frame."""
 
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import Any
 
-from torch import Tensor
+from torch import Tensor, nn
 
 from vsr.archs import head
 from vsr.archs.fast.tiles import tiled
-from vsr.ops.fusion import Source, is_conv, replaces
+from vsr.ops.comparison import noise
+from vsr.ops.fast_paths import Example, is_conv, replaces
 from vsr.ops.winograd import convolve
 
 TILE = 64  # largest side in pixels of the features on a CPU; four times enlarged, a tile takes 19 MB
-WRITTEN = Source(head, "OutputLayers.upsample", "last_step", digest="0a4356b9")
+LAYERS = ("upconv1", "upconv2", "conv_hr", "conv_last", "upsample1", "upsample2")  # the last two in RealBasicVSR
 
 
-@replaces(head.OutputLayers, "upsample")
+@dataclass(frozen=True)
+class _Step:
+    """A convolution, then a pixel shuffle, then a leaky ReLU."""
+
+    conv: nn.Module
+    shuffle: int = 1
+    slope: float = 0.1
+
+
+def _steps(network: Any) -> list[_Step]:
+    steps = [
+        _Step(network.upconv2, shuffle=head.last_step(network.enlarges_by)),
+        _Step(network.conv_hr),
+        _Step(network.conv_last, slope=1.0),
+    ]
+    if network.enlarges_by == 4:
+        steps.insert(0, _Step(network.upconv1, shuffle=2))
+    return steps
+
+
+def _has_plain_layers(network: Any, _: Tensor) -> bool:
+    try:
+        return all(is_conv(step.conv, 3) for step in _steps(network))
+    except AttributeError:  # an edit has replaced them
+        return False
+
+
+def _small_features(_: Any, x: Tensor) -> tuple[Tensor]:
+    return (noise(1, x.shape[1], 3, 8),)  # two tiles
+
+
+@replaces(head.OutputLayers, "upsample", when=_has_plain_layers, example=Example(_small_features, parts=LAYERS))
 def _upsample(written: Callable[..., Tensor], network: Any, x: Tensor) -> Tensor:
-    if not WRITTEN.unchanged():
-        return written(network, x).contiguous()
-    scale = network.enlarges_by
-    steps = [(network.upconv1, 0.1, 2)] if scale == 4 else []
-    steps += [(network.upconv2, 0.1, head.last_step(scale)), (network.conv_hr, 0.1, 1), (network.conv_last, 1.0, 1)]
-    if not all(is_conv(layer, 3) for layer, _, _ in steps):
-        return written(network, x).contiguous()
+    steps = _steps(network)
 
     def run(part: Tensor) -> Tensor:
-        for layer, slope, factor in steps:
-            part = convolve(layer, part, slope, shuffle=factor)
+        for step in steps:
+            part = convolve(step.conv, part, step.slope, shuffle=step.shuffle)
         return part
 
-    return tiled(run, x, cpu_tile=TILE, reach=2, scale=scale).contiguous()
+    return tiled(run, x, cpu_tile=TILE, reach=2, scale=network.enlarges_by).contiguous()
+
+
+@replaces(head.OutputLayers, "upsample", when=lambda *_: True)
+def _contiguous(written: Callable[..., Tensor], network: Any, x: Tensor) -> Tensor:
+    """The fast convolutions leave the channels last, but callers may ``view`` the picture."""
+    out = written(network, x)
+    return out.contiguous() if isinstance(out, Tensor) else out

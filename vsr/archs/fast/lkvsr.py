@@ -8,17 +8,17 @@ import torch.nn.functional as F
 from torch import Tensor
 
 from vsr.archs import lkvsr
-from vsr.ops.fusion import Source, replaces
+from vsr.ops.fast_paths import Example, replaces, small_images
 from vsr.ops.library import runs_eagerly_on_cpu
 
-WRITTEN = Source(lkvsr, "LKVSR.enlarge", digest="bdeced39")
+
+def _is_float32_on_cpu(_: lkvsr.LKVSR, center: Tensor, detail: Tensor) -> bool:
+    is_float32 = center.dtype == detail.dtype == torch.float32 and not torch.is_autocast_enabled("cpu")
+    return is_float32 and runs_eagerly_on_cpu(center) and not center.requires_grad
 
 
-@replaces(lkvsr.LKVSR, "enlarge", WRITTEN)
+@replaces(lkvsr.LKVSR, "enlarge", when=_is_float32_on_cpu, example=Example(small_images, torch.float32, parts=()))
 def _enlarge(written: Callable[..., Tensor], network: lkvsr.LKVSR, center: Tensor, detail: Tensor) -> Tensor:
-    exact = center.dtype == detail.dtype == torch.float32 and not torch.is_autocast_enabled("cpu")
-    if not runs_eagerly_on_cpu(center) or not exact or center.requires_grad:
-        return written(network, center, detail)
     planes = F.pad(center, (2, 2, 2, 2), mode="replicate").flatten(0, 1)[:, None]
     plain = F.conv2d(planes, _filters(network.scale)).reshape(detail.shape)
     return F.pixel_shuffle(plain + detail, network.scale)

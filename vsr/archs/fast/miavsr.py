@@ -1,7 +1,7 @@
 """Training MIA-VSR on a CPU: its blocks are computed twice, for a quarter of the memory."""
 
 from vsr.archs.miavsr import MaskSwinBlock
-from vsr.ops.fusion import replaces
-from vsr.ops.recompute import recomputed_on_cpu
+from vsr.ops.fast_paths import replaces
+from vsr.ops.recompute import may_recompute_on_cpu, recomputed_on_cpu
 
-replaces(MaskSwinBlock, "forward")(recomputed_on_cpu)
+replaces(MaskSwinBlock, "forward", when=may_recompute_on_cpu)(recomputed_on_cpu)

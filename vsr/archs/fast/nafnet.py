@@ -11,17 +11,20 @@ from torch import Tensor, nn
 
 from vsr.archs import nafnet
 from vsr.ops import naf_block
-from vsr.ops.fusion import Source, is_conv, is_plain, replaces
+from vsr.ops.comparison import noise
+from vsr.ops.fast_paths import Example, is_conv, is_plain, replaces, small_images
 from vsr.ops.winograd import in_layout_of
 
-BLOCK = Source(nafnet, "NAFBlock.forward", "LayerNorm2d.forward", "simple_gate", digest="99835263")
-ENLARGE = Source(nafnet, "UNet.enlarge", digest="5e34bce6")
+
+def _has_kernels(block: nafnet.NAFBlock, x: Tensor) -> bool:
+    try:
+        return naf_block.usable(x) and _has_its_layers(block, x.shape[1])
+    except AttributeError:  # an edit has removed a layer
+        return False
 
 
-@replaces(nafnet.NAFBlock, "forward", BLOCK)
+@replaces(nafnet.NAFBlock, "forward", when=_has_kernels, example=Example(small_images, torch.float32))
 def _block(written: Callable[..., Tensor], block: Any, x: Tensor) -> Tensor:
-    if not (naf_block.usable(x) and _has_its_layers(block, x.shape[1])):
-        return written(block, x)
     depthwise = _pair(block.conv2) if isinstance(block.conv2, nn.Conv2d) else block.conv2.fused()
     mixed, means = naf_block.mix(x, _norm(block.norm1), _pair(block.conv1), depthwise)
     sca, scale = block.sca, None
@@ -80,23 +83,35 @@ def _norm(norm: Any) -> naf_block.Norm:
     return norm.weight, norm.bias, norm.eps
 
 
-@replaces(nafnet.UNet, "enlarge", ENLARGE)
+def _is_plain_step(_: nn.Module, up: Any, features: Tensor, skipped: Tensor) -> bool:
+    if not (naf_block.usable(features) and is_plain(up, nn.Sequential) and len(up) == 2):
+        return False
+    conv, shuffle = up
+    if not (is_conv(conv, 1) and conv.bias is None):
+        return False
+    if not (is_plain(shuffle, nn.PixelShuffle) and shuffle.upscale_factor == 2):
+        return False
+    b, c, h, w = features.shape
+    k = len(conv.weight) // 4
+    return _are((conv.weight, (4 * k, c, 1, 1)), (skipped, (b, k, 2 * h, 2 * w)))
+
+
+def _small_step(_: nn.Module, up: nn.Module, features: Tensor, skipped: Tensor) -> tuple[nn.Module, Tensor, Tensor]:
+    return up, noise(2, features.shape[1], 2, 3), noise(2, skipped.shape[1], 4, 6)
+
+
+@replaces(nafnet.UNet, "enlarge", when=_is_plain_step, example=Example(_small_step, torch.float32, parts=()))
 def _enlarge(written: Callable[..., Tensor], network: nn.Module, up: Any, features: Tensor, skipped: Tensor) -> Tensor:
-    if naf_block.usable(features) and is_plain(up, nn.Sequential) and len(up) == 2:
-        (conv, shuffle), (b, c, h, w) = up, features.shape
-        plain = is_conv(conv, 1) and conv.bias is None and is_plain(shuffle, nn.PixelShuffle)
-        if plain and shuffle.upscale_factor == 2:
-            k = len(conv.weight) // 4
-            if _are((conv.weight, (4 * k, c, 1, 1)), (skipped, (b, k, 2 * h, 2 * w))):
-                return naf_block.up(features, conv.weight, skipped)
-    return written(network, up, features, skipped)
+    return naf_block.up(features, up[0].weight, skipped)
 
 
-@replaces(nafnet.UNet, "forward")
+def are_images_on_cpu(_: nn.Module, x: Tensor) -> bool:
+    return x.is_cpu and x.dim() == 4
+
+
+@replaces(nafnet.UNet, "forward", when=are_images_on_cpu)
 def on_a_cpu(written: Callable[..., Tensor], network: nn.Module, x: Tensor) -> Tensor:
     """Run a network of these blocks in their fastest type and memory format."""
-    if x.device.type != "cpu" or x.dim() != 4:
-        return written(network, x)
     out = avoid_emulation(lambda network, x: written(network, laid_out(x)))(network, x)
     return in_layout_of(x, out) if isinstance(out, Tensor) else out
 

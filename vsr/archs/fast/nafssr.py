@@ -7,18 +7,20 @@ from typing import Any
 from torch import Tensor
 
 from vsr.archs import nafssr
-from vsr.archs.fast.nafnet import on_a_cpu
+from vsr.archs.fast.nafnet import are_images_on_cpu, on_a_cpu
 from vsr.archs.fast.stereo_fusion import is_pointwise, rows_at_once
 from vsr.archs.stereo_fusion import Views, in_rows
-from vsr.ops.fusion import Source, replaces
+from vsr.ops.fast_paths import Example, replaces, small_images
 
-SCAM = Source(nafssr, "SCAM.exchange", "LayerNorm2d.forward", digest="c2a7e33a")
-
-replaces(nafssr.NAFNetSR, "forward")(on_a_cpu)
+replaces(nafssr.NAFNetSR, "forward", when=are_images_on_cpu)(on_a_cpu)
 
 
-@replaces(nafssr.SCAM, "exchange", SCAM)
+def _is_too_large(fusion: Any, left: Tensor, _: Tensor) -> bool:
+    if left.is_cuda or fusion.rows:
+        return False
+    return rows_at_once(left) < left.shape[2] and is_pointwise(fusion)
+
+
+@replaces(nafssr.SCAM, "exchange", when=_is_too_large, example=Example(small_images))
 def _exchange(written: Callable[..., Views], fusion: Any, left: Tensor, right: Tensor) -> Views:
-    if left.is_cuda or fusion.rows or not is_pointwise(fusion):
-        return written(fusion, left, right)
     return in_rows(partial(written, fusion), left, right, rows_at_once(left))

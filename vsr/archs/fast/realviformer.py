@@ -1,4 +1,4 @@
-"""RealViformer's feed-forward network, with the kernel for its depthwise convolution and gate."""
+"""RealViformer's norm on a CPU."""
 
 from collections.abc import Callable
 
@@ -6,25 +6,15 @@ import torch
 from torch import Tensor
 
 from vsr.archs import realviformer
-from vsr.ops.fusion import Source, replaces
-from vsr.ops.gate import gated_depthwise
-
-WRITTEN = Source(realviformer, "FeedForward.forward", digest="2cfe5078")
-NORM = Source(realviformer, "ChannelNorm.forward", digest="762a382c")
+from vsr.ops.fast_paths import Example, replaces, small_images
 
 
-@replaces(realviformer.FeedForward, "forward")
-def _feed_forward(written: Callable[..., Tensor], block: realviformer.FeedForward, x: Tensor) -> Tensor:
-    if not WRITTEN.unchanged():
-        return written(block, x)
-    out: Tensor = block.project_out(gated_depthwise(block.dwconv, block.project_in(x)))
-    return out
+def _is_bias_free_on_cpu(norm: realviformer.ChannelNorm, x: Tensor) -> bool:
+    return x.is_cpu and x.dtype == torch.float32 and "bias" not in norm.body
 
 
-@replaces(realviformer.ChannelNorm, "forward")
+@replaces(realviformer.ChannelNorm, "forward", when=_is_bias_free_on_cpu, example=Example(small_images))
 def _norm(written: Callable[..., Tensor], norm: realviformer.ChannelNorm, x: Tensor) -> Tensor:
-    if x.device.type != "cpu" or x.dtype != torch.float32 or "bias" in norm.body or not NORM.unchanged():
-        return written(norm, x)
     variance = (x - x.mean(1, keepdim=True)).square().mean(1, keepdim=True)  # var() takes ten times as long
     weight: Tensor = norm.body["weight"]
     return x * (variance + 1e-5).rsqrt() * weight[:, None, None]

@@ -8,13 +8,16 @@ from collections.abc import Callable
 from torch import Tensor
 
 from vsr.archs.recurrent import FlowGuidedNetwork
-from vsr.ops.fusion import replaces
+from vsr.ops.fast_paths import replaces
 from vsr.ops.recompute import recomputed
 
 
-@replaces(FlowGuidedNetwork, "enlarge")
+def _is_kept_on_cpu(network: FlowGuidedNetwork, feature: Tensor, _: Tensor) -> bool:
+    is_recomputed = "forward" in vars(network.run_step)  # with all of ``decode``
+    return feature.is_cpu and not is_recomputed
+
+
+@replaces(FlowGuidedNetwork, "enlarge", when=_is_kept_on_cpu)
 def _enlarge(written: Callable[..., Tensor], network: FlowGuidedNetwork, feature: Tensor, frame: Tensor) -> Tensor:
-    if feature.device.type != "cpu" or "forward" in vars(network.run_step):  # all of ``decode`` is recomputed
-        return written(network, feature, frame)
     restored: Tensor = recomputed(written, network, feature, frame)
     return restored

@@ -6,21 +6,32 @@ from typing import Any
 from torch import Tensor, nn
 
 from vsr.archs import swinir
-from vsr.ops.fusion import Source, is_plain, replaces
+from vsr.ops.comparison import noise
+from vsr.ops.fast_paths import Example, is_plain, replaces
 from vsr.ops.window_attention import position_bias, projection, window_attention
 
-HELPERS = "attend", "position_bias", "shifted_window_mask", "to_windows", "from_windows"
-WINDOWS = Source(swinir, "SwinTransformerBlock.in_windows", "WindowAttention.forward", *HELPERS, digest="629ba3eb")
+
+def _has_plain_attention(block: Any, _: Tensor) -> bool:
+    attn = block.attn
+    if not is_plain(attn, swinir.WindowAttention):
+        return False
+    if not all(is_plain(layer, nn.Linear, nn.Dropout) for layer in attn.children()):
+        return False
+    # Outside the windows, dropout would hit other pixels.
+    return not (attn.training and (attn.attn_drop or attn.proj_drop.p))
 
 
-@replaces(swinir.SwinTransformerBlock, "in_windows", WINDOWS)
+def _four_windows(block: Any, x: Tensor) -> tuple[Tensor]:
+    side = 2 * block.window_size
+    return (noise(1, side, side, x.shape[3]),)
+
+
+@replaces(
+    swinir.SwinTransformerBlock, "in_windows", when=_has_plain_attention, example=Example(_four_windows, parts=["attn"])
+)
 def _in_windows(written: Callable[..., Tensor], block: Any, x: Tensor) -> Tensor:
     attn = block.attn
-    if not (
-        is_plain(attn, swinir.WindowAttention) and all(is_plain(x, nn.Linear, nn.Dropout) for x in attn.children())
-    ):
-        return written(block, x)
     bias = position_bias(attn.relative_position_bias_table, attn.relative_position_index)
-    project, dropout = projection(attn.qkv), attn.attn_drop if attn.training else 0.0
-    out = window_attention(x, project, bias, block.window_size, shift=block.shift, scale=attn.qk_scale, dropout=dropout)
-    return attn.proj_drop(attn.proj(out))  # type: ignore[no-any-return]
+    out = window_attention(x, projection(attn.qkv), bias, block.window_size, shift=block.shift, scale=attn.qk_scale)
+    projected: Tensor = attn.proj(out)
+    return projected

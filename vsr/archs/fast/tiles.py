@@ -6,21 +6,37 @@ from collections.abc import Callable, Iterator
 import torch
 from torch import Tensor
 
+from vsr.ops import comparison
+
+TINY_TILE = 4  # side in pixels while a fast path is compared with the written code
 GPU_TILE = 384  # side in pixels of the largest tile on other devices than CPUs; it keeps them busy
 
 
+def needs_tiles(images: Tensor, *, cpu_tile: int) -> bool:
+    """Whether images (..., h, w) are larger than a tile, and no gradients keep all their features anyway."""
+    if torch.is_grad_enabled() or images.is_meta:
+        return False
+    return images.shape[-2] * images.shape[-1] > _side(images, cpu_tile) ** 2
+
+
+def _side(images: Tensor, cpu_tile: int) -> int:
+    if comparison.is_running():
+        return TINY_TILE
+    return cpu_tile if images.is_cpu else GPU_TILE
+
+
 def tiled(run: Callable[..., Tensor], *images: Tensor, cpu_tile: int, reach: int, scale: int) -> Tensor:
-    """Map images (..., h, w) to one (..., scale*h, scale*w); as a whole if gradients keep all features anyway.
+    """Map images (..., h, w) to one (..., scale*h, scale*w), in tiles if ``needs_tiles``.
 
     Args:
         run: Does that for a part of each image.
         cpu_tile: Side in pixels of the largest tile on a CPU.
         reach: Pixels of the images that ``run`` sees around each one.
     """
-    height, width = images[0].shape[-2:]
-    tile = cpu_tile if images[0].device.type == "cpu" else GPU_TILE
-    if torch.is_grad_enabled() or images[0].is_meta or height * width <= tile**2:
+    if not needs_tiles(images[0], cpu_tile=cpu_tile):
         return run(*images)
+    height, width = images[0].shape[-2:]
+    tile = _side(images[0], cpu_tile)
 
     def spans(size: int) -> Iterator[tuple[slice, slice]]:
         """Cut a side into similar parts; yield the input of each, and the part of its output to keep."""

@@ -1,0 +1,274 @@
+"""Fast paths, put on a network from outside: the fast convolution, and the methods in ``vsr.archs.fast``.
+
+``accelerate`` gives a module a subclass whose methods try the fast paths. The class in the network file stays as it is.
+A fast path runs only if it computes what is written: each call checks the layers and their hooks (``when``), and the
+first one compares both ways (``vsr.ops.comparison``). Otherwise the written method runs.
+"""
+
+import functools
+import importlib
+import importlib.util
+import inspect
+import logging
+from collections import defaultdict
+from collections.abc import Callable, Collection, Hashable, Sequence
+from dataclasses import dataclass, field
+from typing import Any, TypeVar
+from weakref import WeakKeyDictionary
+
+import torch
+from torch import Tensor, nn
+from torch.nn.utils.parametrize import is_parametrized
+
+from vsr.interfaces import Network
+from vsr.ops import comparison, conv3d, library, winograd
+from vsr.ops.library import is_hooked as is_hooked
+from vsr.ops.library import is_plain as is_plain
+from vsr.ops.library import written_class
+
+log = logging.getLogger(__name__)
+
+T = TypeVar("T")
+Method = Callable[..., Any]
+Fast = TypeVar("Fast", bound=Method)
+
+
+def accelerate(network: T) -> T:
+    """Make any network faster, in place, and return it. Its keys stay, and within rounding its results.
+
+    Every ``nn.Conv2d`` becomes a ``vsr.ops.Conv2d``, and vsr's own modules get their fast paths. In a network with
+    ``channels_last = True`` the features on a CPU are in that memory format. Calling it again does no harm.
+
+    Tools that look layers up by their exact class, such as thop, no longer find them. ``accelerated`` leaves the
+    network as it is.
+    """
+    if isinstance(network, nn.Module):
+        accelerate_modules(list(network.modules()))
+    return network
+
+
+def accelerate_modules(modules: Sequence[nn.Module]) -> None:
+    """Give their fast paths to exactly these modules, in place."""
+    for module in modules:
+        fast_class = _fast_class(type(module))
+        if fast_class is not type(module) and not is_parametrized(module):  # a parametrization lives in its own class
+            object.__setattr__(module, "__class__", fast_class)
+    given = set(modules)
+    for module in modules:
+        if module._modules and getattr(module, "channels_last", False) is True:
+            for layer in given.intersection(module.modules()):
+                if isinstance(layer, winograd.Conv2d):
+                    vars(layer)["channels_last"] = True
+                elif type(layer) is nn.Conv3d:
+                    layer.__class__ = conv3d.Conv3d
+
+
+@dataclass(frozen=True)
+class Example:
+    """How a fast path is compared with the written method.
+
+    Attributes:
+        arguments: Maps the module and the arguments of a real call to small ones, see ``comparison.noise``.
+        dtype: float32 for compiled kernels.
+        parts: For a method of a whole network: the layers that it uses. None: all.
+        extremes: Also with tiny and huge values; False if the fast path calls the written layers, only in parts.
+        kept: Maps the module to the parameters whose real values the fast path relies on.
+    """
+
+    arguments: Callable[..., tuple[Any, ...]]
+    dtype: torch.dtype = torch.float64
+    parts: Collection[str] | None = None
+    extremes: bool = True
+    kept: Callable[[Any], Sequence[Tensor]] = lambda _: ()
+
+
+def small_images(_: nn.Module, *images: Tensor) -> tuple[Tensor, ...]:
+    """Return examples with the channels of images (b, c, h, w), and enough pixels for four tiles."""
+    return tuple(comparison.noise(2, image.shape[1], 7, 8, seed=i) for i, image in enumerate(images))
+
+
+def replaces(
+    kind: type, name: str, *, when: Callable[..., object], example: Example | None = None
+) -> Callable[[Fast], Fast]:
+    """Decorate ``fast(written, module, *args)``, which accelerated modules of a class then run for a method.
+
+    Whatever is compiled or traced runs the written method. Of several fast paths for a method, the first one that
+    applies runs.
+
+    Args:
+        kind, name: The class and its method, which ``fast`` gets as ``written``.
+        when: ``when(module, *args)`` returns whether the fast path is worth it, and knows these layers.
+        example: None only if ``fast`` runs the written method on the whole input, so that every edit takes effect.
+    """
+
+    def register(fast: Fast) -> Fast:
+        argument_count = len(inspect.signature(fast).parameters) - 2
+        _FAST_PATHS[kind][name].append(FastPath(f"{kind.__name__}.{name}", fast, argument_count, when, example))
+        return fast
+
+    return register
+
+
+@dataclass(frozen=True)
+class _Verdict:
+    """The result of the comparison for one module, and what it was made for."""
+
+    agrees: bool
+    code: tuple[Hashable, ...]
+    settings: dict[str, Any]  # the module's attributes that this code names
+    layer_code: dict[type[nn.Module], object]  # ``forward`` of the classes of its layers
+
+    def holds_for(self, module: nn.Module, code: Hashable) -> bool:
+        if code != self.code:
+            return False
+        if any(comparison.code_object(kind.forward) is not seen for kind, seen in self.layer_code.items()):
+            return False
+        if not self.agrees:  # a counter that the edit reads would cause a new comparison at each step
+            return True
+        attributes = vars(module)
+        return all(attributes.get(name) is value for name, value in self.settings.items())
+
+
+@dataclass(frozen=True)
+class FastPath:
+    """A faster way to compute a method; see ``replaces``."""
+
+    title: str
+    fast: Method
+    argument_count: int
+    when: Callable[..., object]
+    example: Example | None
+    _by_fingerprint: dict[Hashable, bool] = field(default_factory=dict)
+    _by_module: WeakKeyDictionary[nn.Module, dict[Hashable, _Verdict]] = field(default_factory=WeakKeyDictionary)
+
+    def applies(self, written: Method, module: nn.Module, args: tuple[Any, ...]) -> bool:
+        """Return whether this call may take the fast path."""
+        if len(args) != self.argument_count or not self.when(module, *args):
+            return False
+        if self.example is None:
+            return True
+        if comparison.is_running():  # of an outer module: its layers get their own comparison
+            return False
+        given_layers = tuple(arg for arg in args if isinstance(arg, nn.Module))
+        situation = (module.training, torch.is_grad_enabled(), given_layers)
+        verdicts = self._by_module.setdefault(module, {})
+        code = comparison.code_of(written, written_class(module))
+        if situation not in verdicts or not verdicts[situation].holds_for(module, code):
+            verdicts[situation] = self._judge(self.example, written, module, args)
+        return verdicts[situation].agrees
+
+    def _judge(self, example: Example, written: Method, module: nn.Module, args: tuple[Any, ...]) -> _Verdict:
+        """Compare both ways, unless that was done for a module that differs only in its weights."""
+        code = comparison.code_of(written, written_class(module))
+        layers = [comparison.fingerprint(arg) for arg in args if isinstance(arg, nn.Module)]
+        fingerprint = comparison.fingerprint(module, example.parts)
+        key = (module.training, torch.is_grad_enabled(), code, fingerprint, *layers)
+        if key not in self._by_fingerprint:
+            agrees = self._compare(example, written, module, args)
+            if not agrees and all(self._by_fingerprint.values()):
+                log.info("%s runs as written, because its fast path does something else", self.title)
+            self._by_fingerprint[key] = agrees
+        settings = {name: vars(module).get(name) for name in comparison.attributes_in(code, module)}
+        kinds = {written_class(layer) for layer in comparison.reduced(module, example.parts).modules()}
+        layer_code = {kind: comparison.code_object(kind.forward) for kind in kinds}
+        return _Verdict(self._by_fingerprint[key], code, settings, layer_code)
+
+    def _compare(self, example: Example, written: Method, module: nn.Module, args: tuple[Any, ...]) -> bool:
+        agrees = comparison.agree(
+            comparison.reduced(module, example.parts),
+            written,
+            functools.partial(self.fast, written),
+            [example.arguments(module, *args)],
+            training=module.training,
+            gradients=torch.is_grad_enabled(),
+            dtype=example.dtype,
+            extremes=example.extremes,
+            kept=example.kept(module),
+        )
+        return agrees is True
+
+
+_FAST_PATHS: dict[type, dict[str, list[FastPath]]] = defaultdict(lambda: defaultdict(list))  # by class and method
+
+
+@functools.cache
+def _fast_class(kind: type) -> type:
+    """Return the class that modules of this class have when they are accelerated; itself if nothing is faster."""
+    if kind is nn.Conv2d:
+        return winograd.Conv2d
+    if hasattr(kind, library.WRITTEN_CLASS):
+        return kind
+    for ancestor in kind.__mro__:
+        _load_fast_paths(ancestor)
+    # Each of these comes directly before its written class, so that ``super().forward`` finds the fast path too.
+    fast_ancestors = [_fast_class(ancestor) for ancestor in kind.__mro__[1:] if ancestor in _FAST_PATHS]
+    if not fast_ancestors and kind not in _FAST_PATHS:
+        return kind
+    members: dict[str, Any] = {
+        library.WRITTEN_CLASS: kind,
+        "__module__": kind.__module__,
+        "__qualname__": kind.__qualname__,
+        "__doc__": kind.__doc__,
+        "__reduce_ex__": _reduce,
+    }
+    for name, paths in _FAST_PATHS.get(kind, {}).items():
+        members[name] = _choosing_method(kind, name, paths)
+    return type(kind)(kind.__name__, (kind, *fast_ancestors), members)
+
+
+def _choosing_method(kind: type, name: str, paths: list[FastPath]) -> Method:
+    """Return a method that runs the first fast path that applies, or else the method of ``kind``."""
+
+    @functools.wraps(getattr(kind, name))
+    def method(module: nn.Module, *args: Any, **kwargs: Any) -> Any:
+        written = getattr(kind, name)  # at each call: it may have been replaced
+        if torch.compiler.is_compiling() or torch.jit.is_tracing():  # type: ignore[attr-defined]
+            return written(module, *args, **kwargs)
+        if kwargs:
+            bound = inspect.signature(written).bind(module, *args, **kwargs)
+            args = bound.args[1:]
+            kwargs = bound.kwargs
+        for path in paths:
+            if not kwargs and path.applies(written, module, args):
+                return path.fast(written, module, *args)
+        return written(module, *args, **kwargs)
+
+    return method
+
+
+def _reduce(module: nn.Module, _: int) -> tuple[Any, ...]:
+    """Let ``copy`` and ``torch.save`` handle a module whose class no file contains."""
+    return _new_module, (written_class(module),), module.__getstate__()  # type: ignore[no-untyped-call]
+
+
+def _new_module(kind: type) -> object:
+    return object.__new__(_fast_class(kind))
+
+
+@functools.cache
+def _load_fast_paths(kind: type) -> None:
+    """For a class from a file ``vsr/archs/NAME.py``, import ``vsr/archs/fast/NAME.py`` if it exists."""
+    package, _, name = kind.__module__.rpartition(".")
+    if package != "vsr.archs":
+        return
+    try:
+        if importlib.util.find_spec(f"{package}.fast.{name}"):
+            importlib.import_module(f"{package}.fast.{name}")
+    except (ImportError, AttributeError) as error:  # an edit has renamed or removed something
+        log.info("%s runs as written, without its fast paths: %s", kind.__name__, error)
+    if issubclass(kind, Network) and kind.channels_last and kind.temporal == "image" and "forward" in vars(kind):
+        replaces(kind, "forward", when=_are_images_on_cpu)(_in_channels_last)
+
+
+def _are_images_on_cpu(_: nn.Module, x: Any) -> bool:
+    return isinstance(x, Tensor) and x.dim() == 4 and library.runs_eagerly_on_cpu(x)
+
+
+def _in_channels_last(written: Method, network: nn.Module, x: Tensor) -> Any:
+    out = written(network, winograd.last_in_eval(x, network))
+    return winograd.in_layout_of(x, out) if isinstance(out, Tensor) else out
+
+
+def is_conv(layer: Any, side: int, groups: int = 1, padded: bool = True) -> bool:
+    """Whether a layer is a plain convolution with side x side weights; see ``winograd.has_settings``."""
+    return is_plain(layer, winograd.Conv2d, nn.Conv2d) and winograd.has_settings(layer, side, groups, padded)
