@@ -152,10 +152,15 @@ def test_lq_made_from_16_bits_keeps_them_until_a_codec_rounds(tmp_path: Path) ->
 
     reader = PairReader(storage=open_storage(None), scale=2)
     pair = reader.pair(str(save(tmp_path / "a.png", deep())), None)
-    blurred = Degradations([{"type": "Resize"}], scale=2).testing(reader, [[pair]], "", ["a"])[0]
+
+    def lq(*stages: str) -> np.ndarray:
+        degradations = Degradations([{"type": stage} for stage in stages], scale=2)
+        return degradations.degrade_whole(reader.gt, [[pair]], pair.size, "", ["a"])[0].lq
+
+    blurred = lq("Resize")
     assert blurred.dtype == np.uint16
     np.testing.assert_allclose(blurred, reader.lq(pair), atol=1)
-    compressed = Degradations([{"type": "Resize"}, {"type": "JPEG"}], scale=2).testing(reader, [[pair]], "", ["a"])[0]
+    compressed = lq("Resize", "JPEG")
     assert (compressed % 257 == 0).all()
 
 

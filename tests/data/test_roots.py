@@ -114,7 +114,10 @@ def test_a_root_that_is_one_clip_gives_it_its_name(folder: Path) -> None:
     [
         ({"dataroot_lq": ["x"]}, "dataroot_lq: expected one root for each of dataroot_gt, got 1 for 2"),
         ({"dataroot_gt": []}, "dataroot: expected at least one folder, got none"),
-        ({"dataroot_gt": ["reds", "reds"]}, "dataroot_gt: expected each root once, got .*MixedDataset"),
+        (
+            {"dataroot_gt": ["reds"] * 2, "dataroot_lq": ["own"] * 2},
+            "dataroot_gt: expected each root once, got .*MixedDataset",
+        ),
         ({"dataroot_gt": ["reds", "nowhere"]}, r"dataroot_gt\[1\]: expected an existing"),
     ],
 )

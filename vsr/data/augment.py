@@ -1,12 +1,13 @@
 """Random crops, flips and rotations, applied consistently to frames, flow fields and stereo pairs."""
 
-from typing import Any, NamedTuple, TypeAlias, cast
+from typing import Any, Literal, NamedTuple, TypeAlias, cast
 
 import numpy as np
 import numpy.typing as npt
 
 Planes: TypeAlias = npt.NDArray[np.unsignedinteger[Any]]  # (..., h, w), uint8 or uint16
 Flow: TypeAlias = npt.NDArray[np.float32]  # (..., 2, h, w): pixel (y, x) of a frame is (y + dy, x + dx) of the other
+GtSize: TypeAlias = int | list[int] | Literal["whole"]  # the option gt_size: a side, [height, width], or no crop
 
 
 class Region(NamedTuple):
@@ -17,9 +18,17 @@ class Region(NamedTuple):
     height: int
     width: int
 
+    @property
+    def is_square(self) -> bool:
+        return self.height == self.width
+
     def scaled(self, factor: int) -> "Region":
         """Return the same rectangle in an image that is larger by ``factor``."""
         return Region(*(factor * side for side in self))
+
+    def within(self, outer: "Region") -> "Region":
+        """Return the same rectangle, measured from the corner of a larger one."""
+        return Region(self.top - outer.top, self.left - outer.left, self.height, self.width)
 
     def of(self, image: Planes) -> Planes:
         """Return a view of this rectangle in an image (..., h, w)."""
@@ -76,19 +85,39 @@ class StereoFlips(NamedTuple):
         return left, right
 
 
-def draw_region(rng: np.random.Generator, size: tuple[int, int], crop: int) -> Region:
-    """Draw a square of ``crop`` pixels within (height, width), with uniform probability."""
-    top, left = (int(rng.integers(0, side - crop + 1)) for side in size)
-    return Region(top, left, crop, crop)
+def crop_size(gt_size: GtSize, scale: int) -> tuple[int, int] | None:
+    """Return the (height, width) of the LQ crop; None for whole pictures. Raise ValueError if gt_size is invalid."""
+    if gt_size == "whole":
+        return None
+    sides = [gt_size, gt_size] if isinstance(gt_size, int | np.integer) else gt_size
+    if isinstance(sides, str) or len(sides) != 2:
+        raise ValueError(f"gt_size: expected a side, [height, width] or whole, got {gt_size}.")
+    if any(side < scale or side % scale for side in sides):
+        raise ValueError(f"gt_size: expected a multiple of scale ({scale}), got {gt_size}.")
+    return sides[0] // scale, sides[1] // scale
 
 
-def draw_flips(rng: np.random.Generator, *, use_hflip: bool, use_rot: bool) -> Flips:
+def holds(size: tuple[int, int], crop: tuple[int, int] | None) -> bool:
+    """Return whether a picture of (height, width) is large enough for a crop; None is the whole picture."""
+    return crop is None or (crop[0] <= size[0] and crop[1] <= size[1])
+
+
+def draw_region(rng: np.random.Generator, size: tuple[int, int], crop: int | tuple[int, int]) -> Region:
+    """Draw a crop within (height, width), with uniform probability; ``crop`` is its side, or its (height, width)."""
+    height, width = (crop, crop) if isinstance(crop, int) else crop
+    top = int(rng.integers(0, size[0] - height + 1))
+    left = int(rng.integers(0, size[1] - width + 1))
+    return Region(top, left, height, width)
+
+
+def draw_flips(rng: np.random.Generator, *, use_hflip: bool, use_rot: bool, square: bool = True) -> Flips:
     """Draw each allowed flip with probability one half; ``use_rot`` allows the vertical flip and transposition.
 
-    Always draws three numbers, so that changing one option does not affect the other draws.
+    Crops that are not ``square`` are never transposed, as the samples of a batch must have one shape. Always draws
+    three numbers, so that changing one option does not affect the other draws.
     """
     horizontal, vertical, transposed = (bool(draw < 0.5) for draw in rng.random(3))
-    return Flips(use_hflip and horizontal, use_rot and vertical, use_rot and transposed)
+    return Flips(use_hflip and horizontal, use_rot and vertical, use_rot and square and transposed)
 
 
 def reverse_flows(forward: Flow, backward: Flow) -> tuple[Flow, Flow]:

@@ -1,12 +1,15 @@
 """Build the data sets of an option file."""
 
+import dataclasses
 import logging
+from collections.abc import Mapping
 from typing import Any
 
 from vsr.config.dump import to_data
-from vsr.config.schema import DatasetOptions
+from vsr.config.schema import Component, DatasetOptions
 from vsr.data.fingerprint import compared
 from vsr.data.grey import GreyDataset, with_grey_noise
+from vsr.data.known_files import known_files, parts_of
 from vsr.data.loading.bad_samples import ReplacingDataset
 from vsr.data.plain import completed
 from vsr.interfaces import DataSet, with_defaults
@@ -16,20 +19,24 @@ from vsr.registry import DATASETS, parameters_of
 log = logging.getLogger(__name__)
 
 
-def build_dataset(options: DatasetOptions, *, scale: int, seed: int, key: str, color: str = "rgb") -> Any:
+def build_dataset(
+    options: DatasetOptions | Mapping[str, Any], *, scale: int, seed: int, key: str, color: str = "rgb"
+) -> Any:
     """Build a data set; with on_bad_sample: skip, wrap it into ``ReplacingDataset``.
 
     Args:
-        options: A section of ``datasets``.
+        options: A section of ``datasets``: of loaded options, or a dict with ``type`` and the other keys.
         scale: GT size / LQ size, from the option file.
         seed: manual_seed from the option file.
-        key: Key of the section, such as 'train', for error messages.
+        key: Key of the section: 'train' for a training set, any other, such as 'val', for a test set.
         color: color from the option file: 'gray' for images with one channel.
 
     Raises:
         ValueError, FileNotFoundError: As raised by the data set's constructor, with the section's name.
     """
     try:
+        if isinstance(options, Mapping):
+            options = _section_of(options)
         stages = [stage.as_option() for stage in options.degradations]
         if stages and "degradations" not in parameters_of(DATASETS.get(options.dataset.type)):
             raise ValueError(
@@ -43,6 +50,8 @@ def build_dataset(options: DatasetOptions, *, scale: int, seed: int, key: str, c
         dataset = DATASETS.build(option, scale=scale, seed=seed, degradations=stages, dataset_section=section)
         if options.dataset.type not in DATASETS.table and not getattr(dataset, "complete", False):
             dataset = completed(dataset, seed=seed, train=key == "train")
+        if key == "train":
+            _check_one_size(dataset, options.batch_size_per_gpu)
     except FileNotFoundError as error:
         raise FileNotFoundError(f"datasets.{key}: {error}") from error
     except ValueError as error:
@@ -53,7 +62,7 @@ def build_dataset(options: DatasetOptions, *, scale: int, seed: int, key: str, c
         expected, got = kinds if for_training else kinds[::-1]
         raise ValueError(
             f"datasets.{key}: expected {expected}, got {options.dataset.type} as {got}. "
-            "Change the type, gt_size or partition."
+            f"{_kind_advice(options.dataset.type, train=for_training)}"
         )
     if options.fingerprint is not None and dist.is_main():
         compared(dataset, options.fingerprint, key)
@@ -63,3 +72,41 @@ def build_dataset(options: DatasetOptions, *, scale: int, seed: int, key: str, c
     log.info("datasets.%s: %s%s, %d samples", key, options.dataset.type, clips, len(dataset))
     dataset = GreyDataset(dataset) if color == "gray" else dataset
     return ReplacingDataset(dataset, seed=seed) if options.on_bad_sample == "skip" else dataset
+
+
+def _kind_advice(name: str, *, train: bool) -> str:
+    """Return how to turn a section with this type of data set into a training set, or into a test set."""
+    parameters = parameters_of(DATASETS.get(name))
+    if "partition" in parameters:
+        return "Set partition: train." if train else "Set partition: val or test."
+    if "gt_size" in parameters and parameters["gt_size"].default is None:  # the type can be both
+        if train:
+            return "Set gt_size to the side of the crops, or set gt_size: whole."
+        return f"Remove {', '.join(key for key in parameters if key.startswith('gt_size'))}."
+    return "Change the type: docs/datasets.md has a table of them."
+
+
+def _section_of(option: Mapping[str, Any]) -> DatasetOptions:
+    """Split a dict into the options of the loader, the degradations, and the data set with its arguments."""
+    own = {field.name for field in dataclasses.fields(DatasetOptions)} - {"dataset"}
+    section = {key: value for key, value in option.items() if key in own}
+    section["degradations"] = [_component(stage, "degradations") for stage in option.get("degradations") or ()]
+    dataset = {key: value for key, value in option.items() if key not in own}
+    return DatasetOptions(dataset=_component(dataset, "type"), **section)
+
+
+def _component(option: Any, where: str) -> Component:
+    if not isinstance(option, Mapping) or not isinstance(option.get("type"), str):
+        raise ValueError(f"{where}: expected a dict with the name of a class as 'type', got {option!r}.")
+    return Component(type=option["type"], args={key: value for key, value in option.items() if key != "type"})
+
+
+def _check_one_size(dataset: Any, batch_size: int) -> None:
+    """Raise ValueError if whole pictures of different sizes would have to share a batch."""
+    sizes = {size: name for part in parts_of(dataset).values() for size, name in known_files(part).sample_sizes.items()}
+    if batch_size > 1 and len(sizes) > 1:
+        got = " and ".join(f"{height}x{width} ({name})" for (height, width), name in list(sizes.items())[:2])
+        raise ValueError(
+            f"gt_size: expected whole pictures of one size for batches of {batch_size}, got LQ of {got}. "
+            "Set batch_size_per_gpu: 1, or set gt_size to the side of a crop."
+        )

@@ -1,6 +1,9 @@
-"""Argument checks shared by degradations and augmentations."""
+"""Argument checks shared by data sets, degradations and augmentations."""
 
 from collections.abc import Sequence
+
+# Entries that vsr itself puts into samples and batches.
+RESERVED = ("lq", "gt", "key", "frames", "interval", "flow", "lq_sharp", "disparity", "real", "replaced")
 
 
 def check_range(
@@ -32,6 +35,16 @@ def check_prob(value: float, name: str = "prob") -> float:
 def check_shares(name: str, shares: Sequence[float], count: int, of: str) -> None:
     if len(shares) != count or min(shares, default=-1) < 0 or sum(shares) <= 0:
         raise ValueError(f"{name}: expected {count} shares of 0 or more ({of}), got {list(shares)}.")
+
+
+def check_extra_name(name: str | None) -> str | None:
+    """Return the name of a further entry of samples; raise ValueError unless a network can have such an argument."""
+    if name is not None and (not str(name).isidentifier() or name in RESERVED):
+        raise ValueError(
+            f"extra: expected the name of an argument of the network, other than {', '.join(RESERVED)}, got '{name}'. "
+            "Choose another name, such as mask or sigma."
+        )
+    return name
 
 
 def check_odd(name: str, value: int) -> None:

@@ -3,10 +3,10 @@
 from typing import Any
 
 import numpy as np
-from torch import Tensor
 
 from vsr.data.plain import Wrapper
 from vsr.data.sample import Item, index_and_draw
+from vsr.interfaces import size_factor
 
 
 class CroppedDataset(Wrapper):
@@ -31,8 +31,8 @@ class CroppedDataset(Wrapper):
         # The first number separates this stream from those of the sample, of MixedDataset and of ReplacingDataset.
         corner = np.random.default_rng((3, self._seed, draw, index)).integers(size - crop + 1)
         for name, value in sample.items():
-            factor = value.shape[-1] // size[1] if isinstance(value, Tensor) and value.dim() > 1 else 0
-            if factor in (1, scale) and value.shape[-2] // size[0] == factor:
+            factor = scale if name == "gt" else size_factor(value, tuple(size), scale)  # GT may have a few more pixels
+            if factor is not None:
                 (top, left), (bottom, right) = corner * factor, (corner + crop) * factor
                 sample[name] = value[..., top:bottom, left:right]
         return sample

@@ -6,7 +6,8 @@ from typing import Any
 from torch import Tensor
 
 from vsr.data.plain import Wrapper
-from vsr.data.sample import Item
+from vsr.data.sample import Item, to_float
+from vsr.media.images import rgb_to_y
 
 IMAGES = ("lq", "gt", "lq_sharp")  # entries of a sample with images
 _SHARES = (4899, 9617, 1868)  # weights of R, G and B in luma (BT.601) / 16384, as in OpenCV; grey stays unchanged
@@ -29,11 +30,22 @@ def in_grey(sample: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def luma(images: Tensor) -> Tensor:
-    """Return the luma (..., 1, h, w) of RGB images (..., 3, h, w), in their own type; integers are rounded."""
-    red, green, blue = (images if images.is_floating_point() else images.int()).unbind(-3)
+    """Return the luma (..., 1, h, w) of RGB images (..., 3, h, w), in their own type; integers are rounded.
+
+    A stereo pair (6, h, w) becomes (2, h, w). Images with another number of channels are returned as they are.
+    """
+    if images.shape[-3] not in (3, 6):
+        return images
+    views = images.unflatten(-3, (-1, 3))
+    red, green, blue = (views if views.is_floating_point() else views.int()).unbind(-3)
     total = _SHARES[0] * red + _SHARES[1] * green + _SHARES[2] * blue
     grey = total / 16384 if images.is_floating_point() else (total + 8192) >> 14
-    return grey.to(images.dtype).unsqueeze(-3)
+    return grey.to(images.dtype)
+
+
+def studio_luma(images: Tensor) -> Tensor:
+    """Return MATLAB's Y of RGB images (..., 3, h, w), for `color: y`: float32 from 16 / 255 to 235 / 255, unrounded."""
+    return rgb_to_y(to_float(images))
 
 
 def with_grey_noise(option: Any) -> Any:

@@ -24,6 +24,7 @@ class KnownFiles(DataSet):
     gt_images: Callable[[], list[tuple[str, str]]] | None = None  # name and path of every GT image, for single images
     stored_files: Callable[[], Mapping[str, str]] | None = None  # path of every file by a name relative to the roots
     view_files: Sequence[str] | None = None  # like gt_files, for both views of stereo pairs
+    sample_sizes: Mapping[tuple[int, int], str] = {}  # the LQ sizes of training samples, each with a file or clip
     keys: Sequence[str] = ()  # the key of each sample
     # Class method: how many frames a clip must have with these arguments, and which of them require it.
     frames_needed: Callable[[Mapping[str, Any]], tuple[int, str]] | None = None

@@ -4,10 +4,9 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 import numpy as np
-import torch
 from torch.utils.data import Dataset
 
-from vsr.data.sample import Item, index_and_draw
+from vsr.data.sample import Item, as_tensor, index_and_draw
 from vsr.interfaces import EvaluationSet, with_defaults
 from vsr.utils.seeds import derive_seed, seeded
 
@@ -50,7 +49,7 @@ class PlainDataset(Wrapper):
         else:
             with seeded(derive_seed(self._seed, draw, index)):
                 sample = self.dataset[index]
-        tensors = {name: torch.from_numpy(v) if isinstance(v, np.ndarray) else v for name, v in sample.items()}
+        tensors = {name: as_tensor(value) for name, value in sample.items()}
         return {"key": self.keys[index], **tensors}
 
 

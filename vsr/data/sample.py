@@ -2,7 +2,7 @@
 
 import contextlib
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, TypeAlias, TypedDict
+from typing import Any, TypeAlias, TypedDict, cast
 
 import cv2
 import numpy as np
@@ -23,6 +23,7 @@ class Sample(TypedDict, total=False):
     """One item of a data set; RGB, uint8 or uint16 as the files are, s is the scale.
 
     With `color: gray` there is one channel instead of 3. After `Noise` with `clip: false`, lq is float32, white at 1.
+    Further entries, from the option ``extra`` of a data set or of a degradation, are laid out like lq.
 
     Args:
         lq: (3, h, w) of an image, (t, 3, h, w) of a window or clip.
@@ -76,13 +77,59 @@ def to_float(images: Tensor) -> Tensor:
     return images if white is None else images.float() / white
 
 
+def with_entries(sample: Sample, *entries: Mapping[str, Tensor]) -> Sample:
+    """Return a sample with further entries, whose names the user has chosen."""
+    joined = dict[str, Any](sample)
+    for more in entries:
+        joined.update(more)
+    return cast(Sample, joined)
+
+
 def collated(samples: Sequence[Any]) -> Any:
-    """Return a batch of samples. 8-bit images are converted if others have 16 bits: 255 becomes 65535."""
-    if isinstance(samples[0], Mapping):
-        for name, first in samples[0].items():
-            if isinstance(first, Tensor) and {sample[name].dtype for sample in samples} == WHITE.keys():
-                samples = [{**sample, name: _deep(sample[name])} for sample in samples]
-    return default_collate(list(samples))
+    """Return a batch of samples: tensors, arrays and numbers are stacked, other entries become lists.
+
+    Images of different types are converted to the widest: 255 becomes 65535 or 1.0.
+
+    Raises:
+        ValueError: The samples differ in the names or shapes of their entries.
+    """
+    if not isinstance(samples[0], Mapping):
+        return default_collate(list(samples))
+    return {name: _collated_entry(name, samples) for name in samples[0]}
+
+
+def _collated_entry(name: str, samples: Sequence[Mapping[str, Any]]) -> Any:
+    first = samples[0]
+    for sample in samples:
+        if name not in sample:
+            raise ValueError(
+                f"sample {sample.get('key')}: expected the entry '{name}' like sample {first.get('key')}, got none. "
+                "Give all samples the same entries."
+            )
+        if isinstance(first[name], Tensor | np.ndarray) and np.shape(sample[name]) != first[name].shape:
+            raise ValueError(
+                f"sample {sample.get('key')}: expected {name} of the shape {tuple(first[name].shape)} like sample "
+                f"{first.get('key')}, got {tuple(np.shape(sample[name]))}. A batch has one size: crop the samples, "
+                "or set batch_size_per_gpu: 1."
+            )
+    values = [as_tensor(sample[name]) for sample in samples]
+    types = {value.dtype for value in values if isinstance(value, Tensor)}
+    if types == WHITE.keys():
+        values = [_deep(value) for value in values]
+    elif any(kind.is_floating_point for kind in types):
+        values = [to_float(value) if isinstance(value, Tensor) else value for value in values]
+    try:
+        return default_collate(values)
+    except TypeError:  # such as None, paths and arrays of text
+        return values
+
+
+def as_tensor(value: Any) -> Any:
+    """Return an array of numbers as a tensor, and any other value as it is."""
+    if not isinstance(value, np.ndarray) or value.dtype.kind not in "biufc":
+        return value
+    is_shareable = value.flags.writeable and min(value.strides, default=0) >= 0  # a flipped view is not
+    return torch.from_numpy(value if is_shareable else value.copy())
 
 
 def _deep(images: Tensor) -> Tensor:

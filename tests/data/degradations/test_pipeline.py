@@ -72,7 +72,8 @@ def crops(degradations: Degradations, root: Path, region: Region) -> np.ndarray:
     """LQ crops (t, 3, h, w) of frames 1 to 3, always with the same draws."""
     reader, pairs = pairs_of(root)
     frames = [[pairs[i] for i in neighbours_of(p, 6, degradations.neighbours)] for p in (1, 2, 3)]
-    return np.stack(degradations.training(reader, frames, region, np.random.default_rng(8))[0])
+    degraded, _ = degradations.degrade_crop(reader.gt, frames, pairs[0].size, region, np.random.default_rng(8))
+    return np.stack([frame.lq for frame in degraded])
 
 
 @pytest.mark.parametrize("name", sorted(LOCAL))
@@ -206,9 +207,9 @@ def test_sharpened_gt_is_that_of_the_whole_frame(root: Path) -> None:
     degradations = Degradations(stages, scale=4)
     reader, pairs = pairs_of(root)
     region = Region(9, 14, 8, 10)
-    _, gt = degradations.training(reader, [[pairs[1]]], region, np.random.default_rng(0))
+    _, [gt] = degradations.degrade_crop(reader.gt, [[pairs[1]]], pairs[1].size, region, np.random.default_rng(0))
     part = whole[1][:, 36:68, 56:96].int().numpy()
-    assert np.abs(part - gt(pairs[1]).astype(int)).max() <= 1
+    assert np.abs(part - gt.astype(int)).max() <= 1
     unsharpened = DATASETS.build(
         {"type": "VideoRecurrentTestDataset", "dataroot_gt": str(root), "scale": 4}
         | {"degradations": [{"type": "USM", "radius": 6, "gt": False}]}

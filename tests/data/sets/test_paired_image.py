@@ -33,10 +33,10 @@ def test_images_are_paired_by_name(roots: dict[str, str]) -> None:
     assert dataset.gt_files[2] == str(Path(roots["dataroot_gt"]) / "more" / "a.png")
 
 
-def test_names_that_do_not_match_lead_to_the_template_that_would(roots: dict[str, str]) -> None:
-    missing = r"3 of GT are missing in LQ \(img2, img10, more/a\); 3 of LQ are missing in GT"
-    with pytest.raises(ValueError, match=rf"{missing} .*set filename_tmpl: '{{}}x4'"):
-        PairedImageDataset(**roots, scale=4)
+def test_a_template_that_does_not_match_lists_the_missing_names(roots: dict[str, str]) -> None:
+    missing = r"3 of GT are missing in LQ \(img2x2, img10x2, more/ax2\); 3 of LQ are missing in GT"
+    with pytest.raises(ValueError, match=rf"{missing} .*Correct filename_tmpl, or remove it"):
+        PairedImageDataset(**roots, scale=4, filename_tmpl="{}x2")
 
 
 def test_with_gt_size_it_is_a_training_set(roots: dict[str, str]) -> None:
@@ -135,8 +135,10 @@ def test_a_list_of_pairs_needs_no_names_in_common(roots: dict[str, str], tmp_pat
     assert dataset.keys == ["more/a", "img2"]
     assert [int(dataset[1][kind][2, 0, 0]) for kind in ("gt", "lq")] == [0, 1]  # frame numbers
     (tmp_path / "pairs.txt").write_text("img2.png, img2x4.png\nimg2.png, img10x4.png\n")
-    with pytest.raises(ValueError, match=r"pairs.txt: expected each GT image once in a test set, got 'img2.png'"):
-        PairedImageDataset(**roots, scale=4, meta_info_file=str(tmp_path / "pairs.txt"))
+    assert PairedImageDataset(**roots, scale=4, meta_info_file=str(tmp_path / "pairs.txt")).keys == [
+        "img2x4",
+        "img10x4",
+    ]
     assert len(PairedImageDataset(**roots, scale=4, gt_size=16, meta_info_file=str(tmp_path / "pairs.txt"))) == 2
 
 

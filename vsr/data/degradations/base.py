@@ -32,6 +32,7 @@ class Stage:
         of_lines: Rows and columns differ, so the result must not be transposed.
         clip: False: LQ is float32, neither clipped to black and white nor rounded.
         seed: If set, the stage does the same to every frame, which only suits tests.
+        extra_name: If set, samples get an entry of this name: a map of LQ's size, filled with ``extra_value``.
     """
 
     prob: float
@@ -42,6 +43,7 @@ class Stage:
     of_lines: bool = False
     clip: bool = True
     seed: int | None = None
+    extra_name: str | None = None
 
     def reach(self, scale: int) -> int:
         """Return the radius of the receptive field in pixels of the input."""
@@ -63,6 +65,10 @@ class Stage:
             rng: For values that are new in each frame.
             size: Size of the final LQ image.
         """
+        raise NotImplementedError
+
+    def extra_value(self, drawn: Any) -> float:
+        """Return the strength of what ``draw`` returned. Frames to which the stage is not applied get 0."""
         raise NotImplementedError
 
     def drifted(self, drawn: Any, rng: Rng) -> Any:

@@ -10,6 +10,7 @@ import numpy as np
 import numpy.typing as npt
 
 from vsr.data.augment import Planes
+from vsr.data.checks import check_extra_name
 from vsr.data.degradations import kernels
 from vsr.data.degradations.base import (
     DriftingStage,
@@ -37,11 +38,19 @@ class GaussianBlur(Stage):
         kernel_size: Side of the kernel, odd; None: 4 sigma to each side.
         prob: Probability of applying the stage.
         vary: Draw new values for each frame instead of each clip.
+        extra: Add an entry of this name to samples: a map of sigma.
     """
 
     def __init__(
-        self, *, sigma: Sequence[float], kernel_size: int | None = None, prob: float = 1.0, vary: bool = False
+        self,
+        *,
+        sigma: Sequence[float],
+        kernel_size: int | None = None,
+        prob: float = 1.0,
+        vary: bool = False,
+        extra: str | None = None,
     ) -> None:
+        self.extra_name = check_extra_name(extra)
         self.sigma = check_range("sigma", sigma, above=0)
         if kernel_size is not None:
             check_odd("kernel_size", kernel_size)
@@ -52,6 +61,9 @@ class GaussianBlur(Stage):
 
     def draw(self, rng: Rng) -> Any:
         return rng.uniform(*self.sigma)
+
+    def extra_value(self, drawn: float) -> float:
+        return drawn
 
     def apply(self, image: Image, drawn: Any, rng: Rng, size: Size) -> Image:
         return gaussian_blur(image, drawn, self.size or _gaussian_size(drawn))

@@ -6,6 +6,7 @@ drawn on the host by the stages themselves; noise is drawn on the device.
 
 import functools
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any
 
 import numpy as np
@@ -13,16 +14,26 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor
 
-from vsr.data.batch_augment import BatchAugment, check_colours
+from vsr.data.batch_augment import BatchAugment
 from vsr.data.degradations.base import Rng, Size, Stage, check_prob
 from vsr.data.degradations.blur import USM, BlurDown, GaussianBlur, RandomBlur, SincFilter
 from vsr.data.degradations.kernels import BlockBlur, Shape, kernel_of, padded
-from vsr.data.degradations.stages import JPEG, SEED_IN_TRAINING, Noise, RandomResize, Resize, Shuffle
+from vsr.data.degradations.stages import (
+    JPEG,
+    SEED_IN_TRAINING,
+    Noise,
+    RandomResize,
+    Resize,
+    Shuffle,
+    extra_names,
+    ungrouped,
+)
+from vsr.data.grey import luma as luma_of
 from vsr.registry import BATCH_AUGMENTS, DEGRADATIONS
 from vsr.utils.devices import uploaded
 from vsr.utils.resize import taps
 
-_SUPPORTED = (USM, BlurDown, GaussianBlur, RandomBlur, SincFilter, JPEG, Noise, RandomResize, Resize, Shuffle)
+_SUPPORTED = (USM, BlurDown, GaussianBlur, RandomBlur, SincFilter, JPEG, Noise, RandomResize, Resize)
 
 
 @BATCH_AUGMENTS.register
@@ -31,7 +42,8 @@ class Degrade(BatchAugment):
 
     For clips, images and stereo pairs; the crop counts as the whole picture. Factors of RandomResize and the order of
     Shuffle are those of the batch, all else that of each sample. FrameAverage, codecs and the stages of archives are
-    left to the loader. LQ is rounded to 8 bits, except after Noise with clip: false.
+    left to the loader. LQ is rounded to 8 bits, except after Noise with clip: false. Channels that LQ has beyond
+    those of GT are kept.
 
     Args:
         stages: List of degradations, as in ``datasets.train.degradations``.
@@ -40,8 +52,7 @@ class Degrade(BatchAugment):
 
     def __init__(self, *, stages: Sequence[Mapping[str, Any]], prob: float = 1.0) -> None:
         self.stages: list[Stage] = [DEGRADATIONS.build(stage) for stage in stages]
-        grouped = [s for stage in self.stages if isinstance(stage, Shuffle) for group in stage.groups for s in group]
-        for stage in [*self.stages, *grouped]:
+        for stage in ungrouped(self.stages):
             if isinstance(stage, RandomResize) and stage.drift:
                 raise ValueError("stages: expected RandomResize with drift: 0, as a batch has one size. Remove drift.")
             if not isinstance(stage, _SUPPORTED):
@@ -50,28 +61,55 @@ class Degrade(BatchAugment):
             if stage.seed is not None:
                 raise ValueError(f"stages: {SEED_IN_TRAINING}")
         self.prob = check_prob(prob)
+        self.adds = tuple(extra_names(self.stages))
+        if self.adds and prob < 1:
+            raise ValueError(
+                f"prob: expected 1, as every batch needs {self.adds[0]}, got {prob}. Set prob in the stages."
+            )
 
     def apply(self, lq: Tensor, gt: Tensor, rng: Rng) -> tuple[Tensor, Tensor]:
+        batch = self.apply_to_batch({"lq": lq, "gt": gt}, rng)
+        return batch["lq"], batch["gt"]
+
+    def apply_to_batch(self, batch: Mapping[str, Any], rng: Rng) -> dict[str, Any]:
+        """Return the batch with a new LQ, and with the maps of stages that have ``extra``."""
+        lq, gt = batch["lq"], batch["gt"]
         if gt.dim() != lq.dim():
             raise ValueError(
                 "train.batch_augment: expected a GT frame for each LQ frame for Degrade, got windows with one. "
                 "Use datasets.train.degradations."
             )
-        check_colours(gt, "Degrade")
-        generator = torch.Generator(gt.device).manual_seed(int(rng.integers(2**62)))
-        images, size = 255 * gt.reshape(-1, 3, *gt.shape[-2:]), (lq.shape[-2], lq.shape[-1])
-        frames = len(images) // len(gt)  # 2 for a stereo pair
+        channels = gt.shape[-3]
+        is_grey = channels % 3 != 0  # 1, or 2 for a stereo pair
+        images = 255 * gt.reshape(-1, 1 if is_grey else 3, *gt.shape[-2:]).expand(-1, 3, -1, -1)
+        run = _Run(
+            rng=rng,
+            generator=torch.Generator(gt.device).manual_seed(int(rng.integers(2**62))),
+            size=(lq.shape[-2], lq.shape[-1]),
+            frames=len(images) // len(gt),
+            is_grey=is_grey,
+            drawn={name: [0.0] * len(images) for name in self.adds},
+        )
+
+        def in_layout(pixels: Tensor) -> Tensor:
+            return pixels.reshape(*gt.shape[:-3], -1, *pixels.shape[-2:])
+
+        def in_batch(rgb: Tensor, *, rounded: bool) -> Tensor:
+            pixels = luma_of(rgb) if is_grey else rgb
+            return in_layout((pixels.round().clamp(0, 255) if rounded else pixels) / 255)
+
         for stage in self.stages:
             if isinstance(stage, USM):
                 images = sharpened(images, stage)
-                gt = (images.round() / 255).reshape(gt.shape) if stage.gt else gt
+                gt = in_batch(images, rounded=True) if stage.gt else gt
             else:
-                images = _applied(stage, images, rng, generator, size, frames)
-        if images.shape[-2:] != size:
-            images = resized(images, size, "antialiased")
-        if all(stage.clip for stage in self.stages):
-            images = images.round().clamp(0, 255)
-        return images.div(255).reshape(lq.shape).to(lq.dtype), gt
+                images = _applied(stage, images, run)
+        images = resized(images, run.size, "antialiased")
+        made = in_batch(images, rounded=all(stage.clip for stage in self.stages)).to(lq.dtype)
+        if lq.shape[-3] > channels:
+            made = torch.cat([made, lq[..., channels:, :, :]], -3)
+        maps = {name: in_layout(_column(values, lq).repeat(1, 1, *run.size)) for name, values in run.drawn.items()}
+        return {**batch, "lq": made, "gt": gt, **maps}
 
 
 @BATCH_AUGMENTS.register
@@ -93,12 +131,32 @@ class SharpenGT(BatchAugment):
         return lq, sharpened(255 * gt.flatten(0, -4), self.stage).div(255).reshape(gt.shape)
 
 
-def _applied(stage: Stage, x: Tensor, rng: Rng, generator: torch.Generator, size: Size, frames: int) -> Tensor:
-    """Apply a stage to a batch; each sample has ``frames`` consecutive images."""
+@dataclass(frozen=True)
+class _Run:
+    """What all stages need to degrade one batch.
+
+    Args:
+        size: Size of LQ.
+        frames: Number of consecutive images of each sample; 2 for a stereo pair.
+        is_grey: The three channels are equal, and get equal noise.
+        drawn: The value of each image by the name of an entry; stages with ``extra`` fill it in.
+    """
+
+    rng: Rng
+    generator: torch.Generator
+    size: Size
+    frames: int
+    is_grey: bool
+    drawn: dict[str, list[float]]
+
+
+def _applied(stage: Stage, x: Tensor, run: _Run) -> Tensor:
+    """Apply a stage to a batch."""
+    rng, size = run.rng, run.size
     if isinstance(stage, Shuffle):
         order = rng.permutation(len(stage.groups)) if rng.random() < stage.shuffle else range(len(stage.groups))
         for part in (part for i in order for part in stage.groups[i]):
-            x = _applied(part, x, rng, generator, size, frames)
+            x = _applied(part, x, run)
         return x
     if isinstance(stage, BlurDown):
         step = stage.step((x.shape[-2], x.shape[-1]), size)
@@ -109,14 +167,16 @@ def _applied(stage: Stage, x: Tensor, rng: Rng, generator: torch.Generator, size
         acts, (factor, mode) = rng.random() < stage.prob, stage.draw(rng)
         height, width = size if stage.relative_to == "lq" else x.shape[-2:]
         return resized(x, (max(1, round(factor * height)), max(1, round(factor * width))), mode) if acts else x
-    count = len(x) if stage.vary else len(x) // frames
+    count = len(x) if stage.vary else len(x) // run.frames
     drawn = [(rng.random() < stage.prob, stage.draw(rng)) for _ in range(count)]
     if not stage.vary:
-        drawn = [(acts, value) for acts, first in drawn for value in _of_frames(stage, first, rng, frames)]
+        drawn = [(acts, value) for acts, first in drawn for value in _of_frames(stage, first, rng, run.frames)]
+    if stage.extra_name:
+        run.drawn[stage.extra_name] = [stage.extra_value(value) if acts else 0.0 for acts, value in drawn]
     acting = [bool(act) for act, _ in drawn]
     if not any(acting):
         return x
-    changed = _changed(stage, x, [value for _, value in drawn], generator)
+    changed = _changed(stage, x, [value for _, value in drawn], run)
     return changed if all(acting) else torch.where(_column(acting, x) > 0, changed, x)
 
 
@@ -128,9 +188,10 @@ def _of_frames(stage: Stage, value: Any, rng: Rng, count: int) -> list[Any]:
     return values
 
 
-def _changed(stage: Stage, x: Tensor, drawn: Sequence[Any], generator: torch.Generator) -> Tensor:
+def _changed(stage: Stage, x: Tensor, drawn: Sequence[Any], run: _Run) -> Tensor:
     if isinstance(stage, Noise):
-        return noisy(x, drawn, generator, clip=stage.clip)
+        drawn = [(gaussian, strength, gray or run.is_grey) for gaussian, strength, gray in drawn]
+        return noisy(x, drawn, run.generator, clip=stage.clip)
     if isinstance(stage, JPEG):
         return jpeg(x, drawn)
     if isinstance(stage, GaussianBlur):

@@ -4,27 +4,50 @@ Random values only depend on the sample: on (seed, draw, index) in training, and
 otherwise, so that a frame has the same LQ in all windows.
 """
 
+import copy
 import hashlib
 import math
 from collections import OrderedDict
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any, TypeVar, cast
 
 import numpy as np
+import torch
+from torch import Tensor
 
 from vsr.data.augment import Planes, Region
 from vsr.data.degradations.base import Image, Rng, Size, Stage
 from vsr.data.degradations.blur import USM, FrameAverage
 from vsr.data.degradations.filters import resized
-from vsr.data.degradations.stages import SEED_IN_TRAINING
+from vsr.data.degradations.stages import SEED_IN_TRAINING, Shuffle, extra_names
 from vsr.data.files.pairs import Pair, PairReader
 from vsr.registry import DEGRADATIONS
 
 Root = TypeVar("Root", str | None, str | list[str] | None)
+Frame = TypeVar("Frame", bound=Hashable)  # whatever names a frame for the function that reads it
 
 # GT pixels to read around a crop if the receptive field of the following stages is unknown: this keeps most border
 # effects out of the crop, at a limited cost.
 _MARGIN = 32
+
+
+@dataclass(frozen=True)
+class Degraded:
+    """An LQ frame (3, h, w), with the values that stages with ``extra`` drew for it, by the entry's name."""
+
+    lq: Planes
+    drawn: Mapping[str, float]
+
+
+def drawn_maps(frames: Sequence[Degraded]) -> dict[str, Tensor]:
+    """Return the values that were drawn for frames as maps of LQ's size, float32 (t, 1, h, w), by name."""
+    height, width = frames[0].lq.shape[-2:]
+    maps = {}
+    for name in frames[0].drawn:
+        values = torch.tensor([frame.drawn[name] for frame in frames], dtype=torch.float32)
+        maps[name] = values.view(-1, 1, 1, 1).repeat(1, 1, height, width)
+    return maps
 
 
 class Degradations:
@@ -41,6 +64,7 @@ class Degradations:
         exact: A crop's LQ equals the crop of the whole frame's LQ, up to rounding and noise.
         neighbours: Number of frames before and after each frame that affect it.
         of_lines: Name of a stage whose result must not be transposed; '': none.
+        extra_names: Names of the entries that the stages add to samples.
 
     Raises:
         ValueError: A stage is unknown, has an invalid argument, or is at an invalid position.
@@ -60,8 +84,9 @@ class Degradations:
         self._check_order()
         self.of_lines = next((type(stage).__name__ for stage in self.stages if stage.of_lines), "")
         self.neighbours = self.average.num_frame // 2 if self.average else 0
+        self.extra_names = extra_names(self.stages)
         self._margin, self._align, self.exact = self._surroundings()
-        self._recent: OrderedDict[str, Planes] = OrderedDict()
+        self._recent: OrderedDict[str, Degraded] = OrderedDict()
         self._keep = keep if not any(stage.of_clip for stage in self.stages) else 0
 
     def _check_order(self) -> None:
@@ -104,49 +129,59 @@ class Degradations:
 
     def training(
         self, reader: PairReader, frames: Sequence[Sequence[Pair]], region: Region, rng: Rng
-    ) -> tuple[list[Planes], Callable[[Pair], Planes]]:
-        """Make the LQ crops of one sample.
+    ) -> tuple[list[Planes], list[Planes]]:
+        """Return the LQ and GT crops of ``degrade_crop`` for frames in files."""
+        degraded, gt = self.degrade_crop(reader.gt, frames, frames[0][0].size, region, rng)
+        return [frame.lq for frame in degraded], gt
+
+    def degrade_crop(
+        self,
+        read: Callable[[Frame, Region], Planes],
+        frames: Sequence[Sequence[Frame]],
+        size: Size,
+        region: Region,
+        rng: Rng,
+    ) -> tuple[list[Degraded], list[Planes]]:
+        """Return the LQ crops and the GT crops of a training sample.
 
         Args:
-            reader: Reader for GT.
+            read: Returns the GT (3, s*h, s*w) of a frame within a region that is given in LQ pixels.
             frames: For each frame the frames that affect it, with itself in the middle; see ``neighbours``.
+            size: Height and width of a whole LQ frame.
             region: The crop in LQ pixels.
             rng: Generator of the sample. It seeds a separate one for every stage and frame.
-
-        Returns:
-            LQ crops (3, h, w), and a function that returns the GT crop of a pair.
         """
         if any(stage.seed is not None for stage in self.stages):
             raise ValueError(f"degradations: {SEED_IN_TRAINING}")
         streams = rng.spawn(len(self.stages))
         noises = [stream.spawn(len(frames)) for stream in streams]
-        part = self.around(region, frames[0][0].size)
-        read = self._reading(reader, part)
-        drawn = [_draw(stage, stream) for stage, stream in zip(self.stages, streams, strict=True)]
-        images = [self._start(read, frame) for frame in frames]
-        depths = [read(frame[len(frame) // 2]).dtype for frame in frames]
-        images = self._apply(images, drawn, noises, part[2:])
-        inner = Region(region.top - part.top, region.left - part.left, region.height, region.width)
+        part = self.around(region, size)
+        inner = region.within(part)
+        gt = self._read_all(read, frames, part)
+        degraded = self._degrade(gt, streams, noises, part[2:])
+        crops = [Degraded(inner.of(frame.lq), frame.drawn) for frame in degraded]
+        return crops, [inner.scaled(self.scale).of(_middle(sources)) for sources in gt]
 
-        def gt(pair: Pair) -> Planes:
-            return inner.scaled(self.scale).of(read(pair))
+    def degrade_whole(
+        self,
+        read: Callable[[Frame, None], Planes],
+        frames: Sequence[Sequence[Frame]],
+        size: Size,
+        clip: str,
+        keys: Sequence[str],
+    ) -> list[Degraded]:
+        """Return whole LQ frames for tests, which only depend on the name of the clip and the ``keys`` of the frames.
 
-        return [inner.of(self._lq(image, depth)) for image, depth in zip(images, depths, strict=True)], gt
-
-    def testing(
-        self, reader: PairReader, frames: Sequence[Sequence[Pair]], clip: str, keys: Sequence[str]
-    ) -> list[Planes]:
-        """Make whole LQ frames (3, h, w), which only depend on the names of the clip and of the frames."""
+        The other arguments are those of ``degrade_crop``; ``read`` gets None as the region.
+        """
         missing = [i for i, key in enumerate(keys) if key not in self._recent]
-        streams = _named(clip).spawn(len(self.stages))
-        drawn = [_draw(stage, stream) for stage, stream in zip(self.stages, streams, strict=True)]
-        by_frame = [_named(keys[i]).spawn(len(self.stages)) for i in missing]
-        noises = [[streams[number] for streams in by_frame] for number in range(len(self.stages))]
-        read = self._reading(reader, None)
-        images = [self._start(read, frames[i]) for i in missing]
-        depths = [read(frames[i][len(frames[i]) // 2]).dtype for i in missing]
-        images = self._apply(images, drawn, noises, frames[0][0].size) if missing else []
-        made = {keys[i]: self._lq(image, depth) for i, image, depth in zip(missing, images, depths, strict=True)}
+        made: dict[str, Degraded] = {}
+        if missing:
+            streams = _named(clip).spawn(len(self.stages))
+            by_frame = [_named(keys[i]).spawn(len(self.stages)) for i in missing]
+            by_stage = list(zip(*by_frame, strict=True))
+            gt = self._read_all(read, [frames[i] for i in missing], None)
+            made = dict(zip([keys[i] for i in missing], self._degrade(gt, streams, by_stage, size), strict=True))
         result = [made[key] if key in made else self._recent[key] for key in keys]
         self._recent.update(made)
         while len(self._recent) > self._keep:
@@ -163,36 +198,39 @@ class Degradations:
             return _planes(image, depth)
         return cast(Planes, (image / np.float32(255)).transpose(2, 0, 1))
 
-    def _reading(self, reader: PairReader, region: Region | None) -> Callable[[Pair], Planes]:
-        """Return a function that returns a part of GT frames, reading and sharpening each only once."""
-        seen: dict[str | None, Planes] = {}
+    def _read_all(
+        self, read: Callable[[Frame, Any], Planes], frames: Sequence[Sequence[Frame]], region: Region | None
+    ) -> list[list[Planes]]:
+        """Return a part of the GT of all frames, reading and sharpening each only once."""
+        distinct = dict.fromkeys(frame for sources in frames for frame in sources)
+        pixels = {frame: self.ground_truth(read(frame, region)) for frame in distinct}
+        return [[pixels[frame] for frame in sources] for sources in frames]
 
-        def read(pair: Pair) -> Planes:
-            if pair.gt not in seen:
-                seen[pair.gt] = self.ground_truth(reader.gt(pair, region))
-            return seen[pair.gt]
+    def _degrade(
+        self, gt: Sequence[Sequence[Planes]], streams: Sequence[Rng], noises: Sequence[Sequence[Rng]], size: Size
+    ) -> list[Degraded]:
+        """Apply all stages.
 
-        return read
-
-    def _start(self, read: Callable[[Pair], Planes], frame: Sequence[Pair]) -> Image:
-        images = [read(pair) for pair in frame]
-        return _image(self.average.average(images) if self.average else images[len(images) // 2])
-
-    def _apply(
-        self, images: list[Image], drawn: Sequence[Any], noises: Sequence[Sequence[Rng]], size: Size
-    ) -> list[Image]:
-        for stage, value, streams in zip(self.stages, drawn, noises, strict=True):
+        Args:
+            gt: For each frame the GT of the frames that affect it.
+            streams: For each stage the generator of what is constant in the clip.
+            noises: For each stage a generator for each frame.
+            size: Size of LQ.
+        """
+        images = [_image(self.average.average(sources) if self.average else _middle(sources)) for sources in gt]
+        drawn = [dict.fromkeys(self.extra_names, 0.0) for _ in images]
+        for stage, stream, rngs in zip(self.stages, streams, noises, strict=True):
             if stage is self.average or stage is self.sharpen:
                 continue  # already applied while reading
             if not stage.vary:
-                acts, choice = value
-                images = stage.apply_all(images, choice, streams, size) if acts else images
+                images = _run_stage(stage, stream, images, rngs, size, drawn)
                 continue
-            for i, stream in enumerate(streams):
-                acts, choice = _draw(stage, stream)
-                if acts:
-                    images[i] = stage.apply(images[i], choice, stream, size)
-        return [resized(image, size, "antialiased") for image in images]
+            for i, rng in enumerate(rngs):
+                [images[i]] = _run_stage(stage, rng, [images[i]], [rng], size, [drawn[i]])
+        return [
+            Degraded(self._lq(resized(image, size, "antialiased"), _middle(sources).dtype), values)
+            for image, sources, values in zip(images, gt, drawn, strict=True)
+        ]
 
 
 def build_degradations(
@@ -215,9 +253,28 @@ def neighbours_of(position: int, total: int, count: int) -> list[int]:
     return [min(max(i, 0), total - 1) for i in range(position - count, position + count + 1)]
 
 
-def _draw(stage: Stage, stream: Rng) -> tuple[bool, Any]:
-    """Return whether to apply a stage, and its parameters; both are always drawn."""
-    return bool(stream.random() < stage.prob), stage.draw(stream)
+def _run_stage(
+    stage: Stage, stream: Rng, images: list[Image], rngs: Sequence[Rng], size: Size, drawn: Sequence[dict[str, float]]
+) -> list[Image]:
+    """Draw a stage's parameters from ``stream``, and apply it with its probability; note extra values in ``drawn``."""
+    applies = stream.random() < stage.prob
+    parameters = stage.draw(stream)  # always drawn, so that prob does not affect the other draws
+    if not applies:
+        return images
+    steps = parameters if isinstance(stage, Shuffle) else [(stage, parameters)]
+    for step, first in steps:
+        if step.extra_name:
+            # apply_all draws the drift of each frame first, so copies of the generators give the same values.
+            current = first
+            for i, rng in enumerate(copy.deepcopy(rngs)):
+                current = step.drifted(current, rng) if i else current
+                drawn[i][step.extra_name] = step.extra_value(current)
+        images = step.apply_all(images, first, rngs, size)
+    return images
+
+
+def _middle(sources: Sequence[Planes]) -> Planes:
+    return sources[len(sources) // 2]
 
 
 def _named(name: str) -> Rng:

@@ -5,7 +5,8 @@ from typing import Any
 
 import numpy as np
 
-from vsr.data.degradations.base import DriftingStage, Image, Rng, Size, Stage, check_prob, check_range, check_shares
+from vsr.data.checks import check_extra_name, check_prob, check_range, check_shares
+from vsr.data.degradations.base import DriftingStage, Image, Rng, Size, Stage
 from vsr.data.degradations.blur import USM, FrameAverage
 from vsr.data.degradations.filters import CV2_MODES, jpeg, poisson_noise, resized
 from vsr.registry import DEGRADATIONS
@@ -116,6 +117,7 @@ class Noise(DriftingStage):
         clip: Clip to black and white. False, as in the tables of Gaussian denoising: LQ is not clipped or rounded.
         seed: For tests: every frame gets the noise of numpy.random.seed(seed), as in KAIR's and Restormer's tests,
             which use 0; None: each frame has its own.
+        extra: Add an entry of this name to samples: a map of the deviation / 255, or of the factor on Poisson noise.
     """
 
     def __init__(
@@ -130,7 +132,14 @@ class Noise(DriftingStage):
         drift: float = 0.0,
         clip: bool = True,
         seed: int | None = None,
+        extra: str | None = None,
     ) -> None:
+        if extra is not None and gaussian_noise_prob not in (0, 1):
+            raise ValueError(
+                f"gaussian_noise_prob: expected 0 or 1 with extra, got {gaussian_noise_prob}: the levels of the two "
+                "kinds of noise have different units. Set gaussian_noise_prob: 1."
+            )
+        self.extra_name = check_extra_name(extra)
         if seed is not None and not (0 <= seed < 2**32 and gaussian_noise_prob == 1):
             raise ValueError(
                 f"seed: expected 0 to 2^32 - 1 and gaussian_noise_prob 1, got {seed} and {gaussian_noise_prob}."
@@ -146,6 +155,10 @@ class Noise(DriftingStage):
         gaussian, gray, share = rng.random() < self.gaussian, rng.random() < self.gray, rng.random()
         low, high = self.sigma if gaussian else self.factor
         return gaussian, low + share * (high - low), gray
+
+    def extra_value(self, drawn: tuple[bool, float, bool]) -> float:
+        gaussian, strength, _ = drawn
+        return strength / 255 if gaussian else strength
 
     def drifted(self, drawn: tuple[bool, float, bool], rng: Rng) -> tuple[bool, float, bool]:
         gaussian, strength, gray = drawn
@@ -174,11 +187,19 @@ class JPEG(DriftingStage):
         prob: Probability of applying the stage.
         vary: Draw new values for each frame instead of each clip.
         drift: From frame to frame the quality changes by up to 3 times this; 1 as RealBasicVSR.
+        extra: Add an entry of this name to samples: a map of 1 - quality / 100.
     """
 
     def __init__(
-        self, *, jpeg_range: Sequence[float] = (30, 95), prob: float = 1.0, vary: bool = False, drift: float = 0.0
+        self,
+        *,
+        jpeg_range: Sequence[float] = (30, 95),
+        prob: float = 1.0,
+        vary: bool = False,
+        drift: float = 0.0,
+        extra: str | None = None,
     ) -> None:
+        self.extra_name = check_extra_name(extra)
         self.range = check_range("jpeg_range", jpeg_range, least=1, most=100)
         super().__init__(drift)
         self.prob, self.vary = check_prob(prob), vary
@@ -191,6 +212,9 @@ class JPEG(DriftingStage):
 
     def draw(self, rng: Rng) -> int:
         return round(rng.uniform(*self.range))
+
+    def extra_value(self, drawn: int) -> float:
+        return 1 - drawn / 100
 
     def drifted(self, drawn: int, rng: Rng) -> int:
         return round(self.drift(drawn, 3, rng, self.range))
@@ -228,15 +252,24 @@ class Shuffle(Stage):
         self.shuffle, self.vary, self.prob = check_prob(prob), vary, 1.0
 
     def draw(self, rng: Rng) -> list[tuple[Stage, Any]]:
+        """Return the stages to apply, in order, each with its parameters; ``Degradations`` applies them."""
         shuffled, order = rng.random() < self.shuffle, rng.permutation(len(self.groups))
         drawn = [[(stage, rng.random() < stage.prob, stage.draw(rng)) for stage in group] for group in self.groups]
         groups = [drawn[i] for i in order] if shuffled else drawn
         return [(stage, value) for group in groups for stage, acts, value in group if acts]
 
-    def apply(self, image: Image, drawn: Any, rng: Rng, size: Size) -> Image:
-        return self.apply_all([image], drawn, [rng], size)[0]
 
-    def apply_all(self, images: list[Image], drawn: Any, rngs: Sequence[Rng], size: Size) -> list[Image]:
-        for stage, value in drawn:
-            images = stage.apply_all(images, value, rngs, size)
-        return images
+def extra_names(stages: Sequence[Stage]) -> list[str]:
+    """Return the names of the entries that stages add to samples; raise ValueError if two have the same."""
+    names = [stage.extra_name for stage in ungrouped(stages) if stage.extra_name]
+    if twice := [name for name in names if names.count(name) > 1]:
+        raise ValueError(f"extra: expected another name in each stage, got '{twice[0]}' twice. Rename one.")
+    return names
+
+
+def ungrouped(stages: Sequence[Stage]) -> list[Stage]:
+    """Return the stages with each ``Shuffle`` replaced by the stages of its groups."""
+    found: list[Stage] = []
+    for stage in stages:
+        found += [part for group in stage.groups for part in group] if isinstance(stage, Shuffle) else [stage]
+    return found

@@ -7,10 +7,12 @@ from typing import Any, cast
 
 import av
 import av.error
+import cv2
 import numpy as np
 from av.video.reformatter import Interpolation
 from av.video.stream import VideoStream
 
+from vsr.data.checks import check_extra_name
 from vsr.data.degradations.base import ClipStage, Image, Rng, Size, check_prob, check_range
 from vsr.data.degradations.filters import resized
 from vsr.media.colour import ONE_THREAD
@@ -19,6 +21,11 @@ from vsr.registry import DEGRADATIONS
 _FPS = 25
 # Rounded to the nearest value; ffmpeg's default is darker by 1.2 of 255.
 _EXACT = Interpolation.BICUBIC | Interpolation.ACCURATE_RND | Interpolation.FULL_CHR_H_INT
+_CPU_AVX_512F = 13  # OpenCV's number of this feature
+_HIGHEST_CRF = 51
+# x265 refuses sides below 16. For frames of at most one of its blocks of 64 across, it reads and writes memory that is
+# not its own: the frames differ from call to call, or the process crashes.
+_X265_SMALLEST = 16, 66
 
 
 @DEGRADATIONS.register
@@ -32,6 +39,7 @@ class VideoCompression(ClipStage):
         crf_range: [min, max] constant rate factor of libx264 and libx265, higher is worse.
         bitrate: [min, max] bits a second at 25 frames a second; if set, it replaces crf_range.
         prob: Probability of applying the stage.
+        extra: Add an entry of this name to samples: a map of the constant rate factor / 51.
     """
 
     vary = False
@@ -43,7 +51,11 @@ class VideoCompression(ClipStage):
         crf_range: Sequence[float] = (18, 35),
         bitrate: Sequence[float] | None = None,
         prob: float = 1.0,
+        extra: str | None = None,
     ) -> None:
+        if extra is not None and bitrate is not None:
+            raise ValueError("extra: expected crf_range with it, got bitrate. Remove extra, or bitrate.")
+        self.extra_name = check_extra_name(extra)
         for name in codec:
             if not _encodes_video(name):
                 raise ValueError(f"codec: expected a video encoder of PyAV, got '{name}'. Try libx264 or mpeg4.")
@@ -52,13 +64,17 @@ class VideoCompression(ClipStage):
         if not codec:
             raise ValueError("codec: expected at least one name, got none.")
         self.codecs = tuple(codec)
-        self.crf = check_range("crf_range", crf_range, least=0, most=51)
+        self.crf = check_range("crf_range", crf_range, least=0, most=_HIGHEST_CRF)
         self.bitrate = check_range("bitrate", bitrate, above=0) if bitrate is not None else None
         self.prob = check_prob(prob)
 
     def draw(self, rng: Rng) -> tuple[str, int]:
         codec = self.codecs[int(rng.integers(len(self.codecs)))]
         return codec, round(rng.uniform(*(self.bitrate or self.crf)))
+
+    def extra_value(self, drawn: tuple[str, int]) -> float:
+        _, crf = drawn
+        return crf / _HIGHEST_CRF
 
     def apply_clip(self, images: list[Image], drawn: Any, size: Size) -> list[Image]:
         codec, strength = drawn
@@ -235,26 +251,41 @@ def _encoded(
     container: str,
 ) -> io.BytesIO:
     """Encode the images as a video file; for the arguments see ``through``."""
-    height, width = images[0].shape[:2]
-    # 4:2:0 requires even sides; the padding is removed after decoding.
-    padding = ((0, height % 2), (0, width % 2), (0, 0))
+    height, width = _encoded_size(codec, images[0])
+    padding = _to((height, width), images[0])  # removed after decoding
     file = io.BytesIO()
     with av.open(file, "w", format=container) as out:
         stream = cast(VideoStream, out.add_stream(codec, rate=rate))
         context = stream.codec_context
-        context.height, context.width, context.pix_fmt = height + height % 2, width + width % 2, pix_fmt
+        context.height, context.width, context.pix_fmt = height, width, pix_fmt
         context.time_base = 1 / fractions.Fraction(rate)
         context.thread_count = 1
         if bitrate is not None:
             context.bit_rate = bitrate
-        context.options = dict(options)
-        if codec == "libx265":
-            context.options = {**options, "x265-params": "log-level=error"}  # or it prints a page for each clip
+        context.options = {**options, **_fixed_options(codec)}
         for image in images:
             pixels = np.pad(np.rint(image.clip(0, 255)).astype(np.uint8), padding, "edge")
             out.mux(stream.encode(av.VideoFrame.from_ndarray(pixels, format="rgb24")))
         out.mux(stream.encode(None))
     return file
+
+
+def _encoded_size(codec: str, image: Image) -> Size:
+    """Return the smallest size that holds an image and suits an encoder; 4:2:0 requires even sides."""
+    height, width = (side + side % 2 for side in image.shape[:2])
+    least_height, least_width = _X265_SMALLEST if codec == "libx265" else (0, 0)
+    return max(height, least_height), max(width, least_width)
+
+
+def _fixed_options(codec: str) -> dict[str, str]:
+    """Return the options that an encoder needs to be quiet, and to give the same frames at each call."""
+    if codec.startswith("libx264") and cv2.checkHardwareSupport(_CPU_AVX_512F):
+        # x264's code for AVX-512 reads memory that it has not written. With AVX2 it gives the frames of all other
+        # x86 processors, which cpu-independent=1 would change.
+        return {"x264-params": "asm=AVX2"}
+    if codec == "libx265":
+        return {"x265-params": "log-level=error"}  # or it prints a page for each clip
+    return {}
 
 
 def _decoded(file: io.BytesIO) -> list[Any]:

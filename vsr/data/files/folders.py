@@ -34,8 +34,15 @@ MORE_VIDEO_SUFFIXES = (
     ".mts", ".m2ts", ".ts", ".3gp", ".3g2", ".ogv", ".vob", ".mxf", ".y4m", ".m2v", ".asf", ".f4v", ".dv"
 )  # fmt: skip
 
+_RAW_VIDEO = (
+    "Raw video does not state its size and format. Convert it without loss, with the values of your file: "
+    "ffmpeg -f rawvideo -pix_fmt yuv420p -s 1920x1080 -i FILE.yuv -c:v ffv1 FILE.mkv"
+)
+_UNREAD = {**UNREAD_IMAGE_SUFFIXES, ".yuv": _RAW_VIDEO}  # advice by suffix
+
 _USUAL = dict.fromkeys(IMAGE_SUFFIXES, "image") | dict.fromkeys(VIDEO_SUFFIXES, "video")
 _EVERY = _USUAL | dict.fromkeys(MORE_IMAGE_SUFFIXES, "image") | dict.fromkeys(MORE_VIDEO_SUFFIXES, "video")
+_ARCHIVES = (".zip", ".tar", ".gz", ".tgz", ".bz2", ".xz", ".rar", ".7z")
 _NAMED = 5  # skipped folders named in a message; the others are counted
 
 _notes: ContextVar[list[str] | None] = ContextVar("notes", default=None)
@@ -52,6 +59,7 @@ class Skipped:
         kinds: Number of unused pictures and videos by suffix.
         below: Subfolders of clips, which are not searched.
         videos: Videos among images, for a data set of images.
+        others: Number of all other files by suffix.
     """
 
     root: Path
@@ -60,9 +68,10 @@ class Skipped:
     kinds: Counter[str] = field(default_factory=Counter)
     below: list[Path] = field(default_factory=list)
     videos: list[str] = field(default_factory=list)
+    others: Counter[str] = field(default_factory=Counter)
 
     def clear(self) -> None:
-        for found in (self.folders, self.system, self.kinds, self.below, self.videos):
+        for found in (self.folders, self.system, self.kinds, self.below, self.videos, self.others):
             found.clear()
 
     def lines(self) -> list[str]:
@@ -72,8 +81,8 @@ class Skipped:
             named = [f"{folder} ({reason})" for folder, reason in list(self.folders.items())[:_NAMED]]
             more = ", ..." if len(self.folders) > _NAMED else ""
             lines.append(f"skipped {amount(len(self.folders), 'unreadable folder')}: {', '.join(named)}{more}")
-        if unread := {suffix: count for suffix, count in self.kinds.items() if suffix in UNREAD_IMAGE_SUFFIXES}:
-            ways = dict.fromkeys(UNREAD_IMAGE_SUFFIXES[suffix] for suffix in unread)
+        if unread := {suffix: count for suffix, count in self.kinds.items() if suffix in _UNREAD}:
+            ways = dict.fromkeys(_UNREAD[suffix] for suffix in unread)
             lines.append(f"skipped {_of_kinds(unread)}, which vsr does not read. {' '.join(ways)}")
         if others := {suffix: count for suffix, count in self.kinds.items() if suffix not in unread}:
             lines.append(
@@ -93,7 +102,16 @@ class Skipped:
         """Return the end of an error message about finding nothing: what was skipped, and what to do."""
         system = [f"skipped the system folders {', '.join(self.system)}"] if self.system else []
         skipped = "".join(f" It {line.rstrip('.')}." for line in [*self.lines(), *system])
-        return skipped if self.kinds else f"{skipped} Check the path."  # with pictures or arrays in it, it is right
+        if self.videos:
+            return f"{skipped} Use a data set of clips, such as VideoTrainDataset, or save the frames as images."
+        if self.kinds:  # with pictures or arrays in it, the path is right
+            return skipped
+        if archives := {suffix: count for suffix, count in self.others.items() if suffix in _ARCHIVES}:
+            return f"{skipped} It has {_of_kinds(archives)}. Unpack them."
+        if self.others:
+            most = dict(self.others.most_common(_NAMED))
+            return f"{skipped} It has {_of_kinds(most)}, which vsr does not read. Convert them, or name another folder."
+        return f"{skipped} Check the path."
 
     def report(self) -> None:
         """Log what was skipped, once per process, or add it to the notes of ``noted``."""
@@ -127,9 +145,11 @@ def is_litter(name: str) -> bool:
 
 
 def unpack_hint(path: str | Path) -> str:
-    """Return the end of an error about a file where a folder is expected, if it is an archive; else ''."""
-    archive = _suffix(str(path)) in (".zip", ".tar", ".gz", ".tgz", ".bz2", ".xz", ".rar", ".7z")
-    return " Unpack the archive, and name its folder." if archive else ""
+    """Return the end of an error about a file where a folder is expected, if it is an archive or raw video."""
+    suffix = _suffix(str(path))
+    if suffix in _ARCHIVES:
+        return " Unpack the archive, and name its folder."
+    return f" {_RAW_VIDEO}" if suffix == ".yuv" else ""
 
 
 def kind_of(path: str | Path) -> str:
@@ -202,6 +222,7 @@ def _walk(
         skipped.folders |= listing.unreadable
         skipped.system.update(listing.system)
         skipped.kinds.update(listing.others)
+        skipped.others.update(listing.unknown)
         yield folder, listing.images, listing.videos
         if not listing.images or not above or descend_below_images:
             below = (*above, listing.identity)
@@ -219,7 +240,8 @@ class _Listing:
         self.folders: list[str] = []
         self.system: list[str] = []
         self.unreadable: dict[str, str] = {}
-        self.others: Counter[str] = Counter()
+        self.others: Counter[str] = Counter()  # pictures and videos that are not used, by suffix
+        self.unknown: Counter[str] = Counter()  # all other files
         state = os.stat(folder)
         self.identity = state.st_dev, state.st_ino
         with os.scandir(folder) as entries:
@@ -240,10 +262,12 @@ class _Listing:
                     self.images.append(name)
                 elif kind == "video":
                     self.videos.append(name)
-                elif suffix in _EVERY or suffix in UNREAD_IMAGE_SUFFIXES:
+                elif suffix in _EVERY or suffix in _UNREAD:
                     self.others[suffix] += 1
                 elif entry.is_symlink() and not os.path.isfile(entry.path):
                     self.unreadable[entry.path] = "a broken or unreadable link"
+                elif "." in name and not is_litter(name):
+                    self.unknown[suffix] += 1
         if one := next(iter(self.images or self.videos), None):
             os.lstat(os.path.join(folder, one))  # a folder may be listable although its files cannot be opened
         if kinds is not _USUAL:

@@ -231,10 +231,12 @@ class RootPair(NamedTuple):
 def pair_roots(dataroot_gt: Roots | None, dataroot_lq: Roots | None) -> list[RootPair]:
     """Pair the roots of GT with those of LQ.
 
-    Labels are the folder names of the GT roots (or of the LQ roots without GT) if they are distinct, else their
-    numbers.
+    One GT root may go with several of LQ. Labels are the folder names of the GT roots (of the LQ roots if there is no
+    GT, or pairs share it) if they are distinct, else their numbers.
     """
     gt, lq = ([] if roots is None else list_roots(roots) for roots in (dataroot_gt, dataroot_lq))
+    if len(gt) == 1 < len(lq):
+        gt = [gt[0]] * len(lq)
     if gt and lq and len(gt) != len(lq):
         raise ValueError(
             f"dataroot_lq: expected one root for each of dataroot_gt, got {len(lq)} for {len(gt)}. List them in pairs."
@@ -242,9 +244,13 @@ def pair_roots(dataroot_gt: Roots | None, dataroot_lq: Roots | None) -> list[Roo
     count = max(len(gt), len(lq))
     if count == 1:
         return [RootPair(gt[0] if gt else None, lq[0] if lq else None, "", None)]
-    name = "dataroot_gt" if gt else "dataroot_lq"
-    folders = [existing(root, f"{name}[{number}]") for number, root in enumerate(gt or lq)]
+    gt_folders = [existing(root, f"dataroot_gt[{number}]") for number, root in enumerate(gt)]
+    if len(set(gt_folders)) == count:
+        folders = gt_folders
+    else:
+        folders = [existing(root, f"dataroot_lq[{number}]") for number, root in enumerate(lq)]
     if len(set(folders)) < count:
+        name = "dataroot_gt" if gt else "dataroot_lq"
         raise ValueError(f"{name}: expected each root once, got {', '.join(gt or lq)}. To sample one more often, "
                          "mix data sets by weight: type MixedDataset.")  # fmt: skip
     labels = [folder.stem if folder.is_file() else folder.name.removesuffix(".lmdb") for folder in folders]

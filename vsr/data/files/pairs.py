@@ -1,10 +1,8 @@
 """Read pairs of GT and LQ frames, whole or in part; LQ is made from GT if there is no file."""
 
 import logging
-import os
 from collections import OrderedDict
 from collections.abc import Callable, Iterable
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import NamedTuple
@@ -17,6 +15,7 @@ from vsr.data.files.images import Clip, Storage, stem
 from vsr.media.images import Frame
 from vsr.processes import dist
 from vsr.utils import memory
+from vsr.utils.parallel_map import map_files
 from vsr.utils.resize import imresize, output_length, taps
 
 log = logging.getLogger(__name__)
@@ -230,9 +229,8 @@ class PairReader:
             if pair.lq is not None:
                 self._cached["lq", pair.lq] = _copied(self._read_lq(pair))
 
-        with ThreadPoolExecutor(min(8, os.cpu_count() or 1)) as pool:
-            for _ in pool.map(load, wanted):
-                pass
+        for _ in map_files(load, wanted):
+            pass
         log.info("%s: loaded %d frames into memory, %.0f MB", where, len(wanted), 3 * area / 1e6)
 
     # --- frames and their parts ----------------------------------------------------------------

@@ -8,21 +8,7 @@ from pathlib import Path
 from filelock import FileLock
 
 from vsr.utils.files import atomic_write, file_version
-
-_PART = 1 << 20  # bytes read at once
-_MOST_PARTS = 1024  # files up to 1 GB are read completely; of larger ones as many parts, evenly spaced
-
-
-def content_hash(path: Path) -> str:
-    """Return a hash of a file's size and content; above 1 GB only 1024 parts are hashed."""
-    size = path.stat().st_size
-    digest = hashlib.sha256(str(size).encode())
-    parts = min(-(-size // _PART), _MOST_PARTS)
-    with path.open("rb") as file:
-        for part in range(parts):
-            file.seek(part * (size - _PART) // (parts - 1) if parts == _MOST_PARTS else part * _PART)
-            digest.update(file.read(_PART))
-    return digest.hexdigest()
+from vsr.utils.provenance import content_hash
 
 
 def identity(path: Path, memory: Path) -> str:

@@ -8,7 +8,7 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from vsr.data.augment import Flips, Planes, Region, draw_flips
+from vsr.data.augment import Flips, GtSize, Planes, Region, draw_flips
 from vsr.data.files.clips import ClipPair, ClipSet, Deinterlace
 from vsr.data.files.flow import dis_flow
 from vsr.data.sample import Sample, prefixed, stacked
@@ -39,7 +39,7 @@ class FMANetDataset(TrainClips):
             neighbours.
         find_flow: Compute the optical flow by DIS in training if there is no dataroot_flow; about 3 ms each.
         scale: GT size / LQ size.
-        gt_size: Side of the square crop, GT pixels; a multiple of scale.
+        gt_size: Side of the crop, or [height, width], in GT pixels, multiples of scale; whole: no crop.
         num_frame: Frames of a window, odd, 3 or more; network_g.num_seq.
         val_partition: REDS clips to exclude: REDS4 (000, 011, 015, 020) or official (240 to 269); None: none.
         use_hflip: Random horizontal flips.
@@ -63,7 +63,7 @@ class FMANetDataset(TrainClips):
         dataroot_flow: str | list[str] | None = None,
         find_flow: bool = False,
         scale: int,
-        gt_size: int,
+        gt_size: GtSize,
         num_frame: int = 3,
         val_partition: Partition | None = None,
         use_hflip: bool = True,
@@ -93,7 +93,7 @@ class FMANetDataset(TrainClips):
         self._kept = partition(val_partition, take=False)
         super().__init__(
             dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq, dataroot_flow=dataroot_flow, scale=scale,
-            num_frame=num_frame, gt_size=gt_size, use_hflip=use_hflip, gt_downscale=gt_downscale,
+            num_frame=num_frame, gt_size=gt_size, use_hflip=use_hflip, use_rot=False, gt_downscale=gt_downscale,
             filename_tmpl=filename_tmpl, meta_info_file=meta_info_file, clips=clips, exclude_clips=exclude_clips,
             frames=frames, cache_data=cache_data, io_backend=io_backend, allow_gaps=allow_gaps,
             degradations=degradations, seed=seed, deinterlace=deinterlace,
@@ -113,23 +113,22 @@ class FMANetDataset(TrainClips):
         self._sharp = {clip.name: clip for clip in self.sharp.clips} if self.sharp else {}
         if self.flows is not None:
             self.flows.require(self.clips.clips, num_frame // 2)
-        self.sample_bytes += 3 * (num_frame * self.crop**2 + (num_frame - 1) * gt_size**2)
-        self.sample_bytes += 8 * num_frame * self.crop**2 * find_flow
+        self.sample_bytes += 3 * self._area * (num_frame + (num_frame - 1) * scale**2)
+        self.sample_bytes += 8 * num_frame * self._area * find_flow
         if val_partition is not None and not any((meta_info_file, clips, exclude_clips)):
             _warn_of_missing_clips(self.clips, val_partition, take=False)
 
     def _clip_set(self, **arguments: Any) -> ClipSet:
         return ClipSet(**arguments, **self._kept)
 
-    def _flips(self, rng: np.random.Generator) -> Flips:
-        drawn = draw_flips(rng, use_hflip=self.use_hflip, use_rot=self.use_vflip)
-        return drawn._replace(transposed=False)
+    def _flips(self, rng: np.random.Generator, region: Region) -> Flips:
+        return draw_flips(rng, use_hflip=self.use_hflip, use_rot=self.use_vflip, square=False)
 
     def _complete(
         self, sample: Sample, clip: ClipPair, positions: list[int], position: int, region: Region, flips: Flips
     ) -> None:
         part = _grown(region, clip.size) if self.find_flow else region
-        inner = Region(region.top - part.top, region.left - part.left, region.height, region.width)
+        inner = region.within(part)
         frames = [self._clear(clip, frame, part) for frame in positions]
         sample["lq_sharp"] = stacked([flips.apply(inner.of(frame)) for frame in frames])
         if self.find_flow:
@@ -200,7 +199,7 @@ class FMANetTestDataset(VideoTestDataset):
         ends = num_frame // 2 if drop else 0
         self._items = [(clip, i) for clip in self.clips.clips for i in range(ends, len(clip) - ends)]
         if self.all_gt:
-            self.sample_bytes += self._frame_bytes * (num_frame - 1) * self.has_gt * scale**2
+            self.sample_bytes += (num_frame - 1) * self._gt_bytes
 
     def _clip_set(self, **arguments: Any) -> ClipSet:
         return ClipSet(**arguments, **self._kept)

@@ -102,13 +102,15 @@ class MixedDataset(Dataset[Sample]):
             with prefixed(f"datasets[{number}]"):
                 sample = part[0, 0]
             shape = ", ".join(
-                f"{key} {tuple(value.shape)}" for key, value in sorted(sample.items()) if isinstance(value, Tensor)
+                f"{key} {tuple(value.shape)}" if isinstance(value, Tensor) else key
+                for key, value in sorted(sample.items())
+                if key != "key"
             )
             first = first or shape
             if shape != first:
                 raise ValueError(
                     f"datasets[{number}] ({type(part).__name__}): expected samples like those of datasets[0], {first}, "
-                    f"got {shape}. Use the same num_frame, gt_size and kind of data set."
+                    f"got {shape}. Use the same num_frame, gt_size, extra and kind of data set."
                 )
 
 
@@ -122,7 +124,8 @@ def _built(part: Mapping[str, Any], *, scale: int, seed: int) -> Any:
             "Remove them; train.batch_augment has Degrade, which works with any training set."
         )
     if not with_defaults(dataset, DataSet, is_train=False).is_train:
-        raise ValueError("expected a training set (random samples), got a test set. Change the type.")
+        advice = "Set gt_size." if "gt_size" in parameters_of(type(dataset)) else "Change the type."
+        raise ValueError(f"expected a training set (random samples), got a test set. {advice}")
     return dataset
 
 

@@ -1,7 +1,7 @@
 """Stereo pairs of images, for super-resolution of both views (Flickr1024, Middlebury, KITTI)."""
 
 import os
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 import numpy as np
@@ -9,15 +9,26 @@ import torch
 from torch import Tensor
 from torch.utils.data import Dataset
 
-from vsr.data.augment import Planes, Region, draw_stereo_flips, draw_stereo_regions
+from vsr.data.augment import (
+    GtSize,
+    Planes,
+    Region,
+    StereoFlips,
+    crop_size,
+    draw_stereo_flips,
+    draw_stereo_regions,
+    holds,
+)
 from vsr.data.files.clips import check_roots, check_seed
 from vsr.data.files.disparity import find_disparities, read_disparity
-from vsr.data.files.images import existing, open_storage
+from vsr.data.files.extra_roots import ExtraRoot
+from vsr.data.files.extras import Extra, ExtraOption, extra_bytes, open_extras
+from vsr.data.files.images import Clip, existing, open_storage, stem
 from vsr.data.files.name_lists import read_image_list
 from vsr.data.files.names import log_left_out, pick, same_names
 from vsr.data.files.pairs import Pair, PairReader
 from vsr.data.files.stereo_layouts import Views, find_views
-from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked
+from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked, with_entries
 from vsr.data.sets.paired_image import CHECKED_AT_START
 from vsr.registry import DATASETS
 
@@ -42,8 +53,12 @@ class PairedStereoImageDataset(Dataset[Sample]):
         dataroot_disparity: Folder of the left views' true disparities, x_left - x_right in GT pixels, for the metrics
             that need them, in tests: ``KEY.png`` (16 bits, times 256, 0 unknown), ``KEY.pfm`` or ``KEY.npy`` (NaN,
             infinity or 0 unknown), of GT's size, or ``KEY/disp0.pfm`` and so on; None: unknown.
+        extra: Further entries of samples, such as {mask: datasets/masks}: for each a folder or LMDB with a picture or
+            an array (.npy) for each view, named like the view or like 0001/mask0 and 0001/mask1, or an array for
+            each pair. Maps have the channels of the left view, then those of the right one.
         scale: GT size / LQ size.
-        gt_size: Side of a square crop, GT pixels, a multiple of scale; None: whole images, or gt_size_h and gt_size_w.
+        gt_size: Side of the crop, or [height, width], in GT pixels, multiples of scale; whole: train without a crop;
+            None: a test set of whole images, or gt_size_h and gt_size_w.
         gt_size_h, gt_size_w: Height and width of the crop, GT pixels, multiples of scale; instead of gt_size.
         use_hflip: Random horizontal flips that also swap the views, in training: a mirrored left view is a right one.
         use_vflip: Random vertical flips of both views, in training.
@@ -67,8 +82,9 @@ class PairedStereoImageDataset(Dataset[Sample]):
         dataroot_gt: str | None = None,
         dataroot_lq: str | None = None,
         dataroot_disparity: str | None = None,
+        extra: ExtraOption | None = None,
         scale: int,
-        gt_size: int | None = None,
+        gt_size: GtSize | None = None,
         gt_size_h: int | None = None,
         gt_size_w: int | None = None,
         use_hflip: bool = True,
@@ -90,7 +106,7 @@ class PairedStereoImageDataset(Dataset[Sample]):
         if random_offset < 0:
             raise ValueError(f"random_offset: expected a number of LQ pixels >= 0, got {random_offset}.")
         self.crop = _crop(scale, gt_size, gt_size_h, gt_size_w)  # (height, width) in LQ pixels
-        self.is_train = self.crop is not None
+        self.is_train = self.crop is not None or gt_size == "whole"
         self.reader = PairReader(storage=open_storage(io_backend), scale=scale, exact=self.is_train)
         self.scale, self.seed, self.random_offset = scale, check_seed(seed), random_offset
         self.flips = {"use_hflip": use_hflip, "use_vflip": use_vflip, "flip_RGB": flip_RGB}
@@ -105,13 +121,14 @@ class PairedStereoImageDataset(Dataset[Sample]):
                     f"dataroot_disparity: expected a test set of whole pairs with GT, got {got}. Remove it."
                 )
             self._disparities = find_disparities(dataroot_disparity, self.keys)
-        largest = self._check_sizes()
+        self.sample_sizes = self._check_sizes()
         if cache_data:
             self._pairs = [self.views(index) for index in range(len(self))]
             views = [(view, self.has_gt) for pair in self._pairs for view in pair]
             self.reader.preload(views, where=f"{len(self)} stereo pairs")
-        area = self.crop[0] * self.crop[1] if self.crop else largest
-        self.sample_bytes = 6 * area * (1 + self.has_gt * scale**2)
+        self.extras = open_extras(extra, self._extra_files, self._view, self.reader, cache_data=cache_data)
+        area = max(height * width for height, width in self.sample_sizes)
+        self.sample_bytes = 2 * area * (3 + 3 * self.has_gt * scale**2 + extra_bytes(self.extras, ()))
         if self._disparities:
             self.sample_bytes += 4 * area * scale**2
 
@@ -165,24 +182,39 @@ class PairedStereoImageDataset(Dataset[Sample]):
         index, draw = index_and_draw(item, is_train=self.is_train)
         key = self.keys[index]
         with naming(key):
-            pair, flips = self.views(index), None
+            pair, flips = self.views(index), StereoFlips()
             regions: tuple[Region | None, Region | None] = (None, None)
-            if self.crop:
+            if self.is_train:
                 self._check_crop(pair)
                 rng = np.random.default_rng((self.seed, draw, index))
-                regions = draw_stereo_regions(rng, pair[0].size, self.crop, max_shift=self.random_offset)
+                crop = self.crop or pair[0].size
+                regions = draw_stereo_regions(rng, pair[0].size, crop, max_shift=self.random_offset)
                 flips = draw_stereo_flips(rng, **self.flips)
 
-            def both(read: Any) -> Tensor:
-                views: tuple[Planes, Planes] = (read(pair[0], regions[0]), read(pair[1], regions[1]))
-                return stacked(flips.apply(*views) if flips else views).flatten(0, 1)
+            def both(read: Callable[[Pair, Region | None], Planes]) -> Tensor:
+                left, right = map(read, pair, regions)
+                return stacked(flips.apply(left, right)).flatten(0, 1)
 
             sample = Sample(lq=both(self.reader.lq), key=key)
             if self.has_gt:
                 sample["gt"] = both(self.reader.gt)
             if self._disparities:
                 sample["disparity"] = self._disparity(index, pair[0])
-        return sample
+            return with_entries(sample, {extra.name: _of_views(extra, index, regions, flips) for extra in self.extras})
+
+    def _view(self, index: int, side: int) -> Pair:
+        return self.views(index)[side]
+
+    def _extra_files(self, roots: Sequence[ExtraRoot]) -> list[Clip]:
+        """Return the files of a further entry for each pair: one for each view, or one for both."""
+        [root] = roots
+        if root.has(self.keys[0]):
+            return [Clip(file, root.path, (file,)) for file in root.of_images(self.keys)]
+        spellings = [[f"{key}/{root.name}{side}" for key in self.keys for side in (0, 1)]]
+        for _, views in reversed(self._files.values()):  # LQ first
+            spellings.append([stem(file) for key in self.keys for file in views.of(key)])
+        files = root.of_images(*spellings)
+        return [Clip(key, root.path, (files[2 * i], files[2 * i + 1])) for i, key in enumerate(self.keys)]
 
     def _disparity(self, index: int, left: Pair) -> Tensor:
         """Return the true disparity (s*h, s*w) of a left view, cropped like its GT."""
@@ -233,26 +265,27 @@ class PairedStereoImageDataset(Dataset[Sample]):
             lq = found[1] if meta_info_file is None else [key for key in found[1] if key in chosen]
             same_names(self.keys, lq, "pairs", "Complete the folders, or select by meta_info_file.")
 
-    def _check_sizes(self) -> int:
-        """Compare the sizes of up to CHECKED_AT_START pairs; return the largest LQ area in pixels."""
-        largest = widest = 0
+    def _check_sizes(self) -> dict[tuple[int, int], str]:
+        """Compare the sizes of up to CHECKED_AT_START pairs; return each LQ size of samples with a file that has it."""
+        sizes = {}
+        widest = 0
         for index in range(0, len(self), -(-len(self) // CHECKED_AT_START)):
             pair = self.views(index)
             self._check_crop(pair)
             widest = max(widest, pair[0].size[1])
             if self._disparities:
                 self._disparity(index, pair[0])
-            largest = max(largest, pair[0].size[0] * pair[0].size[1])
-        if self.crop and self.random_offset and widest == self.crop[1]:
+            sizes[self.crop or pair[0].size] = pair[0].name
+        if self.is_train and self.random_offset and (self.crop is None or widest == self.crop[1]):
             width = self.scale * widest
             raise ValueError(
                 f"random_offset: expected views wider than the crop, to shift it in them, got {width} pixels for a "
                 f"crop of {width}. Lower gt_size_w, use whole images instead of patches, or remove random_offset."
             )
-        return largest
+        return sizes
 
     def _check_crop(self, pair: tuple[Pair, Pair]) -> None:
-        if self.crop and any(side < part for side, part in zip(pair[0].size, self.crop, strict=True)):
+        if self.crop and not holds(pair[0].size, self.crop):
             wanted, got = (f"{self.scale * h}x{self.scale * w}" for h, w in (self.crop, pair[0].size))
             raise ValueError(
                 f"{pair[0].name}: expected views of {wanted} (gt_size_h x gt_size_w) or more, got {got}. "
@@ -260,9 +293,21 @@ class PairedStereoImageDataset(Dataset[Sample]):
             )
 
 
-def _crop(scale: int, size: int | None, height: int | None, width: int | None) -> tuple[int, int] | None:
+def _of_views(extra: Extra, index: int, regions: Sequence[Region | None], flips: StereoFlips) -> Tensor:
+    """Return a further entry of a pair: maps as (2c, h, w), other values of two files as (2, ...)."""
+    if not extra.per_frame:
+        return extra.of_image(index)
+    left, right = (extra.read(index, side, region) for side, region in enumerate(regions))
+    if extra.factor is None:
+        return extra.stack([right, left] if flips.horizontal else [left, right])
+    if not (extra.is_picture and len(left) == 3):
+        flips = flips._replace(order=(0, 1, 2))  # its channels are no colours
+    return extra.stack(flips.apply(left, right)).flatten(0, 1)
+
+
+def _crop(scale: int, size: GtSize | None, height: int | None, width: int | None) -> tuple[int, int] | None:
     """Return the crop's (height, width) in LQ pixels; None: whole images."""
-    given = {"gt_size": size, "gt_size_h": height, "gt_size_w": width}
+    given = {"gt_size_h": height, "gt_size_w": width}
     for name, value in given.items():
         if value is not None and (value < scale or value % scale):
             raise ValueError(f"{name}: expected a multiple of scale ({scale}), got {value}.")
@@ -272,5 +317,5 @@ def _crop(scale: int, size: int | None, height: int | None, width: int | None) -
         missing = "gt_size_h" if height is None else "gt_size_w"
         raise ValueError(f"{missing}: expected the crop's other side as well, got none. Set both, or only gt_size.")
     if size is not None:
-        return size // scale, size // scale
+        return crop_size(size, scale)
     return (height // scale, width // scale) if height and width else None

@@ -1,19 +1,21 @@
 """Training clips made of still photos: a camera moves over a photo, and cut-out layers move in front of it."""
 
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 import cv2
 import numpy as np
 import numpy.typing as npt
+from torch import Tensor
 from torch.utils.data import Dataset
 
-from vsr.data.augment import Planes, Region, draw_flips, draw_region
+from vsr.data.augment import Flips, Planes, Region, draw_flips, draw_region
 from vsr.data.checks import check_prob, check_range
-from vsr.data.degradations.pipeline import Degradations
-from vsr.data.files.pairs import Pair, PairReader
-from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked
+from vsr.data.degradations.pipeline import Degradations, drawn_maps
+from vsr.data.files.extras import Extra, ExtraOption, check_one_source, extra_bytes
+from vsr.data.files.pairs import Pair
+from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked, with_entries
 from vsr.data.sets.paired_image import PairedImageDataset
 from vsr.data.sets.train_clips import check_window
 from vsr.registry import DATASETS
@@ -49,33 +51,67 @@ class Motion(NamedTuple):
         return cv2.warpAffine(picture, matrix, (side, side), flags=flags, borderMode=border)
 
 
+class Cutout(NamedTuple):
+    """A part of the photo with the number ``photo``, in LQ pixels; it is reduced by ``factor`` and flipped."""
+
+    photo: int
+    region: Region
+    factor: float
+    flips: Flips
+
+    def size(self, scale: int) -> tuple[int, int]:
+        """Return the height and width after reducing and before flipping, in GT pixels."""
+        height, width = (2 * round(scale * length / self.factor / 2) for length in self.region[2:])
+        return height, width
+
+    def picture(self, planes: Planes, scale: int) -> Picture:
+        """Return the reduced and flipped picture (h, w, c), given the planes (c, h, w) of the region."""
+        height, width = self.size(scale)
+        reduced = cv2.resize(cv2.merge(list(planes)), (width, height), interpolation=cv2.INTER_AREA)
+        flipped = self.flips.apply(reduced.reshape(height, width, -1).transpose(2, 0, 1))
+        return np.ascontiguousarray(flipped.transpose(1, 2, 0))
+
+
 class Layer(NamedTuple):
     """A moving picture; ``mask`` is its opacity from 0 to 1, float32 (h, w), or None for the background."""
 
-    picture: Picture
+    cutout: Cutout
     mask: Picture | None
     motion: Motion
 
 
-class Scene(PairReader):
-    """Renders the frame at the time that a pair has as its name, where a reader would open a file.
+class Scene(NamedTuple):
+    """The layers of one shot, or of two: before and after the time ``cut``. Frames have ``side`` GT pixels a side."""
 
-    ``shots`` are the layers of one shot, or of two: before and after the time ``cut``.
-    """
+    shots: Sequence[Sequence[Layer]]
+    cut: float
+    side: int
+    scale: int
 
-    def __init__(self, shots: Sequence[Sequence[Layer]], cut: float, side: int, scale: int) -> None:
-        self.shots, self.cut, self.side, self.scale = shots, cut, side, scale
+    def renderer(self, read: Callable[[int, Region], Planes]) -> Callable[[float, Region], Planes]:
+        """Return a function that renders a region of the frame at a time, given one that reads a region of a photo.
 
-    def gt(self, pair: Pair, region: Region | None = None) -> Planes:
-        time = float(pair.name)
-        background, *front = self.shots[0 if time < self.cut else -1]
-        frame = background.motion.view(background.picture, self.side, time)
-        for picture, mask, motion in front:
-            assert mask is not None
-            opacity = motion.view(mask, self.side, time, cv2.BORDER_CONSTANT).clip(0, 1)
-            near, far = (each.astype(np.float32) for each in (motion.view(picture, self.side, time), frame))
-            frame = np.rint(cv2.blendLinear(near, far, opacity, 1 - opacity)).astype(frame.dtype)
-        return (region or Region(0, 0, *pair.size)).scaled(self.scale).of(frame.transpose(2, 0, 1))
+        Regions are in LQ pixels, and planes are (3, h, w) or (1, h, w).
+        """
+        cutouts = [layer.cutout for layers in self.shots for layer in layers]
+        pictures = {cutout: cutout.picture(read(cutout.photo, cutout.region), self.scale) for cutout in cutouts}
+
+        def render(time: float, region: Region) -> Planes:
+            background, *front = self.shots[0 if time < self.cut else -1]
+            frame = background.motion.view(pictures[background.cutout], self.side, time)
+            for cutout, mask, motion in front:
+                assert mask is not None
+                opacity = motion.view(mask, self.side, time, cv2.BORDER_CONSTANT).clip(0, 1)
+                near = motion.view(pictures[cutout], self.side, time).astype(np.float32)
+                blended = cv2.blendLinear(near, frame.astype(np.float32), opacity, 1 - opacity)
+                frame = blended if frame.dtype.kind == "f" else np.rint(blended).astype(frame.dtype)
+            return region.scaled(self.scale).of(frame.reshape(self.side, self.side, -1).transpose(2, 0, 1))
+
+        return render
+
+
+class _Photos(PairedImageDataset):
+    other_advice = ""  # clips of photos have no enlarge_small
 
 
 @DATASETS.register
@@ -88,9 +124,11 @@ class PhotoClipDataset(Dataset[Sample]):
 
     Args:
         dataroot_gt: Folder of the photos, or a list of folders.
+        extra: Further entries of samples, such as {mask: datasets/masks}: for each a folder or LMDB with a picture or
+            an array (.npy) for each photo. Maps are moved and interpolated with their photo.
         scale: GT size / LQ size.
         num_frame: Frames of a sequence; odd for windows.
-        gt_size: Side of the square frames, GT pixels; a multiple of scale.
+        gt_size: Side of the frames, or [height, width], in GT pixels; multiples of scale.
         speed_range: [min, max] GT pixels per frame, of the camera and of each layer. Each factor of two in this range
             is equally likely.
         still_prob: Probability that the camera stands still. Layers move anyway.
@@ -118,9 +156,10 @@ class PhotoClipDataset(Dataset[Sample]):
         self,
         *,
         dataroot_gt: str | list[str],
+        extra: ExtraOption | None = None,
         scale: int,
         num_frame: int,
-        gt_size: int,
+        gt_size: int | list[int],
         speed_range: Sequence[float] = (0.1, 16.0),
         still_prob: float = 0.15,
         layer_range: Sequence[int] = (0, 2),
@@ -144,16 +183,22 @@ class PhotoClipDataset(Dataset[Sample]):
         self.layers = check_range("layer_range", layer_range, least=0, most=16)
         self.factors = check_range("downscale_range", downscale_range, least=1)
         self.still_prob, self.cut_prob = check_prob(still_prob, "still_prob"), check_prob(cut_prob, "cut_prob")
-        self.photos = PairedImageDataset(
+        self.photos = _Photos(
             dataroot_gt=dataroot_gt, dataroot_lq=dataroot_gt if scale == 1 else None, scale=scale, gt_size=gt_size,
-            meta_info_file=meta_info_file, cache_data=cache_data, io_backend=io_backend, seed=seed,
+            extra=extra, meta_info_file=meta_info_file, cache_data=cache_data, io_backend=io_backend, seed=seed,
         )  # fmt: skip
+        if self.photos.crop is None:
+            raise ValueError("gt_size: expected a side or [height, width] for clips of photos, got whole. Set a size.")
         self.degradations = Degradations(degradations, scale=scale)
+        check_one_source(extra or {}, self.degradations.extra_names)
         self.scale, self.num_frame, self.crop, self.seed = scale, num_frame, self.photos.crop, seed
         self.use_hflip, self.use_rot = use_hflip, use_rot
         self._named = self.photos.named_pairs()
         self.reader, self.stored_files = self.photos.reader, self.photos.stored_files
-        self.sample_bytes = 3 * (num_frame * self.crop**2 + (1 if self.window else num_frame) * gt_size**2)
+        self.extras = self.photos.extras
+        gt_frames = 1 if self.window else num_frame
+        lq_bytes = 3 + extra_bytes(self.extras, self.degradations.extra_names)
+        self.sample_bytes = math.prod(self.crop) * (num_frame * lq_bytes + 3 * gt_frames * scale**2)
 
     def __len__(self) -> int:
         return len(self.photos)
@@ -170,44 +215,67 @@ class PhotoClipDataset(Dataset[Sample]):
         index, draw = index_and_draw(item, is_train=self.is_train)
         rng = np.random.default_rng((self.seed, draw, index))
         # The crop lies anywhere in the blocks of a codec, as in a real frame.
-        region = draw_region(rng, (self.crop + BLOCK - 1, self.crop + BLOCK - 1), self.crop)
-        side, around = self.crop + max(region[:2]), self.degradations.neighbours
-        times = np.arange(-around, self.num_frame + around) - (self.num_frame - 1) / 2
-        frames = [Pair(str(time), None, (side, side)) for time in times]
-        made_of = [frames[i : i + 2 * around + 1] for i in range(self.num_frame)]
-        key, photo = self._named[index]
-        photos = [photo, self._named[rng.integers(len(self))][1]] if rng.random() < self.cut_prob else [photo]
+        region = draw_region(rng, (self.crop[0] + BLOCK - 1, self.crop[1] + BLOCK - 1), self.crop)
+        side = max(self.crop) + max(region.top, region.left)
+        around = self.degradations.neighbours
+        times = (np.arange(-around, self.num_frame + around) - (self.num_frame - 1) / 2).tolist()
+        sources = [times[i : i + 2 * around + 1] for i in range(self.num_frame)]
+        photos = [index, int(rng.integers(len(self)))] if rng.random() < self.cut_prob else [index]
+        key, _ = self._named[index]
         with naming(key):
-            shots = [self._shot(each, self.scale * side, times[-1], rng) for each in photos]
+            shots = [self._shot(photo, self.scale * side, times[-1], rng) for photo in photos]
             scene = Scene(shots, rng.uniform(times[0], times[-1]), self.scale * side, self.scale)
-            lq, read_gt = self.degradations.training(scene, made_of, region, rng)
-        if self.window:
-            gt = stacked([read_gt(frames[len(frames) // 2])])[0]
-        else:
-            gt = stacked([read_gt(group[around]) for group in made_of])
-        return Sample(lq=stacked(lq), gt=gt, key=key)
+            degraded, gt = self.degradations.degrade_crop(
+                scene.renderer(self._read), sources, (side, side), region, rng
+            )
+            shown = times[around : around + self.num_frame]
+            extras = {extra.name: self._moved(extra, index, scene, shown, region) for extra in self.extras}
+        target = stacked([gt[self.num_frame // 2]])[0] if self.window else stacked(gt)
+        sample = Sample(lq=stacked([frame.lq for frame in degraded]), gt=target, key=key)
+        return with_entries(sample, drawn_maps(degraded), extras)
 
-    def _shot(self, photo: Pair, side: int, time: float, rng: Rng) -> list[Layer]:
+    def _read(self, photo: int, region: Region) -> Planes:
+        _, pair = self._named[photo]
+        return self.reader.gt(pair, region)
+
+    def _moved(self, extra: Extra, index: int, scene: Scene, times: Sequence[float], region: Region) -> Tensor:
+        """Return a further entry for the frames at these times: a map is rendered like the photo, at GT's size."""
+        if extra.factor is None:
+            return extra.of_image(index)
+        repeats = self.scale // extra.factor
+        height, width = region.scaled(extra.factor)[2:]
+
+        def of_channel(channel: int) -> list[Picture]:
+            def read(photo: int, part: Region) -> Planes:
+                return extra.read(photo, 0, part)[channel : channel + 1].repeat(repeats, 1).repeat(repeats, 2)
+
+            render = scene.renderer(read)
+            return [
+                cv2.resize(render(time, region)[0], (width, height), interpolation=cv2.INTER_AREA) for time in times
+            ]
+
+        channels = [of_channel(channel) for channel in range(extra.channels)]
+        return extra.stack([np.stack(planes) for planes in zip(*channels, strict=True)])
+
+    def _shot(self, photo: int, side: int, time: float, rng: Rng) -> list[Layer]:
         """Draw a background and layers for square frames from ``-time`` to ``time``."""
         layers = []
         for number in range(1 + int(rng.integers(int(self.layers[0]), int(self.layers[1]) + 1))):
             moves = rng.random() >= self.still_prob or number > 0
             motion = Motion.draw(rng, moves * _log_uniform(rng, self.speeds), side)
-            picture = self._part(photo, 2 * motion.reach(side, time), rng)
-            layers.append(Layer(picture, _blob(picture.shape[:2], side, rng) if number else None, motion))
+            cutout = self._cutout(photo, 2 * motion.reach(side, time), rng)
+            size = cutout.size(self.scale)
+            mask = _blob(size[::-1] if cutout.flips.transposed else size, side, rng) if number else None
+            layers.append(Layer(cutout, mask, motion))
         return layers
 
-    def _part(self, photo: Pair, side: int, rng: Rng) -> Picture:
-        """Return a random square of the reduced photo, flipped; smaller than ``side`` where the photo is."""
-        factor = min(_log_uniform(rng, self.factors), max(1.0, self.scale * min(photo.size) / side))
-        sides = [min(length, math.ceil(side * factor / self.scale)) for length in photo.size]  # in LQ pixels
-        top, left = (int(rng.integers(length - part + 1)) for length, part in zip(photo.size, sides, strict=True))
-        planes = self.reader.gt(photo, Region(top, left, *sides))
-        picture = cv2.merge(list(planes))
-        size = [2 * round(length / factor / 2) for length in picture.shape[1::-1]]
-        reduced = cv2.resize(picture, size, interpolation=cv2.INTER_AREA).transpose(2, 0, 1)
-        flips = draw_flips(rng, use_hflip=self.use_hflip, use_rot=self.use_rot)
-        return np.ascontiguousarray(flips.apply(reduced).transpose(1, 2, 0))
+    def _cutout(self, photo: int, side: int, rng: Rng) -> Cutout:
+        """Draw a square of the reduced photo; it is smaller than ``side`` where the photo is."""
+        size = self._named[photo][1].size
+        factor = min(_log_uniform(rng, self.factors), max(1.0, self.scale * min(size) / side))
+        height, width = (min(length, math.ceil(side * factor / self.scale)) for length in size)  # in LQ pixels
+        region = draw_region(rng, size, (height, width))
+        return Cutout(photo, region, factor, draw_flips(rng, use_hflip=self.use_hflip, use_rot=self.use_rot))
 
 
 @DATASETS.register

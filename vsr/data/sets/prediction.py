@@ -5,7 +5,6 @@ import os
 import sys
 from collections import OrderedDict
 from collections.abc import Callable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, ClassVar
 
@@ -33,6 +32,7 @@ from vsr.data.sets.prediction_lists import (
 )
 from vsr.media.images import Frame
 from vsr.registry import DATASETS
+from vsr.utils.parallel_map import map_files
 from vsr.utils.text import require_known
 
 log = logging.getLogger(__name__)
@@ -333,8 +333,7 @@ class _NextFrames(Dataset[Sample]):
         needed = 3 * self.size[0] * self.size[1] * len(paths)
         require_memory(needed, f"{len(paths)} frames")
         make: Callable[[str], Frame] = lambda path: np.array(self._reduced(path))  # noqa: E731 (a copy: LMDBs give views)
-        with ThreadPoolExecutor(min(8, os.cpu_count() or 1)) as pool:
-            self._cached = dict(zip(paths, pool.map(make, paths), strict=True))
+        self._cached = dict(zip(paths, map_files(make, paths), strict=True))
         log.info("%s: loaded %d frames into memory, %.0f MB", self.partition, len(paths), needed / 1e6)
 
 

@@ -4,7 +4,9 @@ import logging
 from collections.abc import Mapping, Sequence
 from typing import Any, Literal
 
+from vsr.data.augment import GtSize
 from vsr.data.files.clips import ClipSet
+from vsr.data.files.extras import ExtraOption
 from vsr.data.sets.train_clips import TrainClips
 from vsr.registry import DATASETS
 from vsr.utils.text import and_more
@@ -47,9 +49,10 @@ class _REDS(TrainClips):
         dataroot_gt: str | list[str],
         dataroot_lq: str | list[str] | None = None,
         dataroot_flow: str | list[str] | None = None,
+        extra: ExtraOption | None = None,
         scale: int,
         num_frame: int,
-        gt_size: int,
+        gt_size: GtSize,
         val_partition: Literal["REDS4", "official"] | None = "REDS4",
         test_mode: bool = False,
         interval_list: list[int] = [1],  # noqa: B006 (never changed)
@@ -71,7 +74,7 @@ class _REDS(TrainClips):
             raise ValueError("test_mode: expected val_partition with the clips to use, got none. Set it.")
         self.val_partition, self.test_mode = val_partition, test_mode
         super().__init__(
-            dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq, dataroot_flow=dataroot_flow, scale=scale,
+            dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq, dataroot_flow=dataroot_flow, extra=extra, scale=scale,
             num_frame=num_frame, gt_size=gt_size, interval_list=interval_list, random_reverse=random_reverse,
             use_hflip=use_hflip, use_rot=use_rot, meta_info_file=meta_info_file, clips=clips,
             exclude_clips=exclude_clips, frames=frames, cache_data=cache_data, io_backend=io_backend,

@@ -1,19 +1,22 @@
 """Single images without ground truth: photographs and frames to restore without measuring."""
 
 import os
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal
 
 from torch.utils.data import Dataset
 
 from vsr.data.files.clips import Deinterlace
-from vsr.data.files.folders import Skipped, kind_of, walk
-from vsr.data.files.images import existing, in_order, open_storage, stem
+from vsr.data.files.extra_roots import ExtraRoot
+from vsr.data.files.extras import ExtraOption, extra_bytes, open_extras
+from vsr.data.files.folders import Skipped, kind_of, unpack_hint, walk
+from vsr.data.files.images import Clip, existing, in_order, open_storage, stem
 from vsr.data.files.names import first_duplicate, log_left_out, pick, read_image_list
 from vsr.data.files.pairs import Pair, PairReader
 from vsr.data.files.video_cache import frames_of_video, reserve_videos
-from vsr.data.sample import Sample, naming, stacked
+from vsr.data.grey import studio_luma
+from vsr.data.sample import Sample, naming, stacked, with_entries
 from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES
 from vsr.registry import DATASETS
 
@@ -27,6 +30,9 @@ class SingleImageDataset(Dataset[Sample]):
     Args:
         dataroot_lq: Folder of images and of videos, whose frames count as images, at any depth; or one image or
             video; or with io_backend lmdb an LMDB.
+        extra: Further entries of samples, such as {mask: datasets/masks}: for each a folder or LMDB with a picture or
+            an array (.npy) for each image.
+        color: y: luma of BT.601 in studio range, as in PairedImageDataset.
         meta_info_file: List of the images to use, lines ``name (h,w,c)``; a video's frames are
             ``video/00000000.png`` and so on.
         io_backend: Where the images are: {type: disk} in files, {type: lmdb} in an LMDB.
@@ -44,10 +50,13 @@ class SingleImageDataset(Dataset[Sample]):
         self,
         *,
         dataroot_lq: str,
+        extra: ExtraOption | None = None,
+        color: Literal["y"] | None = None,
         meta_info_file: str | None = None,
         io_backend: Mapping[str, Any] | None = None,
         deinterlace: Deinterlace | None = None,
     ) -> None:
+        self.color = color
         storage = open_storage(io_backend)
         self.reader = PairReader(storage=storage, scale=1)
         root = existing(dataroot_lq, "dataroot_lq")
@@ -65,7 +74,10 @@ class SingleImageDataset(Dataset[Sample]):
             self._names = pick(listed, self._files, f"meta_info_file {meta_info_file}")
             log_left_out(f"meta_info_file {meta_info_file}", self._files, self._names, "images")
         sizes = [storage.size(self._files[name]) for name in self._names[:: -(-len(self) // CHECKED_AT_START)]]
-        self.sample_bytes = 3 * max(height * width for height, width in sizes)
+        self.extras = open_extras(extra, self._extra_files, self._pair, self.reader)
+        self.sample_bytes = ((4 if color else 3) + extra_bytes(self.extras, ())) * max(
+            height * width for height, width in sizes
+        )
 
     def __len__(self) -> int:
         return len(self._names)
@@ -89,8 +101,17 @@ class SingleImageDataset(Dataset[Sample]):
             raise TypeError(f"item: expected a number, got {index!r}")
         name = self._names[index]
         with naming(stem(name)):
-            lq = self.reader.lq(self.reader.pair(None, self._files[name]))
-            return Sample(lq=stacked([lq])[0], key=stem(name))
+            lq = stacked([self.reader.lq(self._pair(index))])[0]
+            sample = Sample(lq=studio_luma(lq) if self.color else lq, key=stem(name))
+            return with_entries(sample, {extra.name: extra.of_image(index) for extra in self.extras})
+
+    def _pair(self, index: int, position: int = 0) -> Pair:
+        """Return the file of an item; it has only one ``position``, unlike a clip."""
+        return self.reader.pair(None, self._files[self._names[index]])
+
+    def _extra_files(self, roots: Sequence[ExtraRoot]) -> list[Clip]:
+        [root] = roots
+        return [Clip(file, root.path, (file,)) for file in root.of_images(self.keys)]
 
 
 def _files(root: Path, deinterlace: Deinterlace | None) -> dict[str, str]:
@@ -98,7 +119,9 @@ def _files(root: Path, deinterlace: Deinterlace | None) -> dict[str, str]:
     if root.is_file():
         kind = kind_of(root)
         if not kind:
-            raise ValueError(f"dataroot_lq: expected a folder, an image or a video, got the file '{root}'.")
+            raise ValueError(
+                f"dataroot_lq: expected a folder, an image or a video, got the file '{root}'.{unpack_hint(root)}"
+            )
         return _frames(root, root.parent, deinterlace) if kind == "video" else {root.name: str(root)}
     found: dict[str, str] = {}
     skipped, clips = Skipped(root), list[Path]()

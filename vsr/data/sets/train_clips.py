@@ -8,12 +8,13 @@ import numpy as np
 from torch import Tensor
 from torch.utils.data import Dataset
 
-from vsr.data.augment import Flips, Planes, Region, draw_flips, draw_region
-from vsr.data.degradations.pipeline import Degradations, build_degradations, neighbours_of
+from vsr.data.augment import Flips, GtSize, Planes, Region, crop_size, draw_flips, draw_region, holds
+from vsr.data.degradations.pipeline import Degradations, build_degradations, drawn_maps, neighbours_of
 from vsr.data.files.clip_flows import ClipFlows
-from vsr.data.files.clips import ClipPair, ClipSet, Deinterlace, check_crop, check_seed
+from vsr.data.files.clips import ClipPair, ClipSet, Deinterlace, check_seed
+from vsr.data.files.extras import ClipExtras, ExtraOption, extra_bytes
 from vsr.data.files.pairs import Pair
-from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked
+from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked, with_entries
 
 
 class TrainClips(Dataset[Sample]):
@@ -31,13 +32,15 @@ class TrainClips(Dataset[Sample]):
             by antialiased bicubic downscaling, of GT's bit depth.
         dataroot_flow: Root of optical flows of LQ, or such a list: clip/{centre}_{neighbour}.npy, float32 (h, w, 2),
             dx and dy in pixels, as `vsr data flow` makes them. Samples then have ``flow``.
+        extra: Further entries of samples, such as {mask: datasets/masks}: for each a folder or LMDB with a picture or
+            an array (.npy) for each frame, or one for each clip.
         scale: GT size / LQ size.
         num_frame: Frames of a sequence; odd for windows.
-        gt_size: Side of the square crop, GT pixels; a multiple of scale.
+        gt_size: Side of the crop, or [height, width], in GT pixels, multiples of scale; whole: no crop.
         interval_list: Distances between the frames of a sequence; drawn for each sample.
         random_reverse: Reverse the order of the frames of every second sequence.
         use_hflip: Random horizontal flips.
-        use_rot: Random vertical flips and transpositions (rotations by 90 degrees).
+        use_rot: Random vertical flips and transpositions (rotations by 90 degrees); oblong crops are only flipped.
         gt_downscale: Downscale the GT files by this factor first, to remove compression artefacts.
         filename_tmpl: Name of an LQ frame, without suffix, for the name {} of its GT frame.
         meta_info_file: List of the clips to use, lines ``folder n (h,w,c)``; of each the first n frames. Or
@@ -73,9 +76,10 @@ class TrainClips(Dataset[Sample]):
         dataroot_gt: str | list[str] | None,
         dataroot_lq: str | list[str] | None = None,
         dataroot_flow: str | list[str] | None = None,
+        extra: ExtraOption | None = None,
         scale: int,
         num_frame: int,
-        gt_size: int,
+        gt_size: GtSize,
         interval_list: list[int] = [1],  # noqa: B006 (never changed)
         random_reverse: bool = False,
         use_hflip: bool = True,
@@ -101,14 +105,13 @@ class TrainClips(Dataset[Sample]):
             raise ValueError(f"interval_list: expected numbers of 1 or more, got {interval_list}.")
         self.has_gt = dataroot_gt is not None
         self.scale, self.num_frame, self.seed = scale, num_frame, check_seed(seed)
-        self.crop = check_crop(gt_size, scale)  # side in LQ pixels
+        self.crop = crop_size(gt_size, scale)  # (height, width) in LQ pixels; None: whole frames
         self.interval_list, self.random_reverse = list(interval_list), random_reverse
         self.use_hflip, self.use_rot = use_hflip, use_rot
-        self.sample_bytes = 3 * (num_frame * self.crop**2 + (1 if self.window else num_frame) * gt_size**2)
         self.degradations, dataroot_lq = build_degradations(
             degradations, scale=scale, dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq
         )
-        if use_rot and self.degradations and (of_lines := self.degradations.of_lines):
+        if self._transposes() and self.degradations and (of_lines := self.degradations.of_lines):
             raise ValueError(
                 f"use_rot: expected false with {of_lines}, whose lines would become columns, got true. Set it to false."
             )
@@ -118,12 +121,19 @@ class TrainClips(Dataset[Sample]):
             frames=frames, io_backend=io_backend, exact=True, allow_gaps=allow_gaps, deinterlace=deinterlace,
         )  # fmt: skip
         needed = self.frames_needed({"num_frame": num_frame, "interval_list": interval_list})
-        self.clips.drop_shots(needed[0], self.crop)
+        self.clips.drop_shots(needed[0], min(self.crop or (1, 1)))
         self.clips.require(*needed)
-        self.clips.require_size(self.crop, gt_size)
+        self._check_sizes(gt_size)
+        self.sample_sizes = {self.crop or clip.size: clip.name for clip in self.clips.clips}
+        self._drawn_names = self.degradations.extra_names if self.degradations else []
+        self.extras = ClipExtras(extra, self.clips, drawn=self._drawn_names, cache_data=cache_data)
+        self._area = max(height * width for height, width in self.sample_sizes)  # of an LQ frame
+        gt_frames = 1 if self.window else num_frame
+        lq_bytes = 3 + extra_bytes(self.extras.entries, self._drawn_names)
+        self.sample_bytes = self._area * (num_frame * lq_bytes + 3 * gt_frames * scale**2)
         self.flows = ClipFlows(dataroot_flow, self.clips) if dataroot_flow is not None else None
         if self.flows is not None:
-            self.sample_bytes += 8 * self.crop**2 * (num_frame if self.window else 2 * (num_frame - 1))
+            self.sample_bytes += 8 * self._area * (num_frame if self.window else 2 * (num_frame - 1))
         if cache_data:
             self.clips.preload(with_gt=self.has_gt)
 
@@ -132,6 +142,19 @@ class TrainClips(Dataset[Sample]):
         """Return how many frames a clip must have with these arguments, and which of them require it."""
         num_frame, intervals = arguments["num_frame"], arguments.get("interval_list", [1])
         return (num_frame - 1) * max(intervals) + 1, f"num_frame {num_frame} with interval_list {intervals}"
+
+    def _transposes(self) -> bool:
+        """Return whether some samples may be transposed."""
+        return self.use_rot and (self.crop is None or self.crop[0] == self.crop[1])
+
+    def _check_sizes(self, gt_size: GtSize) -> None:
+        for clip in self.clips.clips:
+            if not holds(clip.size, self.crop):
+                height, width = (self.scale * side for side in clip.size)
+                raise ValueError(
+                    f"gt_size: expected a crop within the GT frames of clip '{clip.name}', {height}x{width}, "
+                    f"got {gt_size}. Lower it, or add the clip to exclude_clips."
+                )
 
     def _clip_set(self, **arguments: Any) -> ClipSet:
         """Find the clips; data sets with a special naming override this."""
@@ -156,29 +179,43 @@ class TrainClips(Dataset[Sample]):
         reverse = rng.random() < 0.5  # always drawn, so that the option does not affect the other draws
         if self.random_reverse and reverse:
             positions.reverse()
-        region = draw_region(rng, clip.size, self.crop)
-        flips = self._flips(rng)
-        key, reader = clip.key(position), self.clips.reader
-        lq: list[Planes] = []
-        gt: list[Planes] = []
+        region = draw_region(rng, clip.size, self.crop or clip.size)
+        flips = self._flips(rng, region)
+        key = clip.key(position)
         centre_only = self.window and not self.all_gt
+        with_gt = [self.has_gt and (frame == position or not centre_only) for frame in positions]
+        drawn: dict[str, Tensor] = {}
         with naming(key):
             if self.degradations:
-                made_of = sources_of(self.degradations, clip, positions)
-                made, read_gt = self.degradations.training(reader, made_of, region, rng)
-            for i, frame in enumerate(positions):
-                pair = clip.pair(frame)
-                lq.append(flips.apply(made[i] if self.degradations else reader.lq(pair, region)))
-                if self.has_gt and (frame == position or not centre_only):
-                    gt.append(flips.apply(read_gt(pair) if self.degradations else reader.gt(pair, region)))
-            sample = Sample(lq=stacked(lq), key=key)
+                sources = sources_of(self.degradations, clip, positions)
+                degraded, gt = self.degradations.degrade_crop(self.clips.reader.gt, sources, clip.size, region, rng)
+                lq = [frame.lq for frame in degraded]
+                gt = list(itertools.compress(gt, with_gt))
+                drawn = drawn_maps(degraded)
+            else:
+                lq, gt = self._read(clip, positions, with_gt, region)
+            sample = Sample(lq=stacked([flips.apply(frame) for frame in lq]), key=key)
             if gt:
-                sample["gt"] = stacked(gt)[0] if centre_only else stacked(gt)
+                frames = stacked([flips.apply(frame) for frame in gt])
+                sample["gt"] = frames[0] if centre_only else frames
             self._complete(sample, clip, positions, position, region, flips)
-        return sample
+            return with_entries(sample, drawn, self.extras.read(clip, positions, region, flips))
 
-    def _flips(self, rng: np.random.Generator) -> Flips:
-        return draw_flips(rng, use_hflip=self.use_hflip, use_rot=self.use_rot)
+    def _read(
+        self, clip: ClipPair, positions: list[int], with_gt: list[bool], region: Region
+    ) -> tuple[list[Planes], list[Planes]]:
+        """Return the LQ crops of frames, and the GT crops of those that need one."""
+        lq, gt = [], []
+        # Frame by frame, because LQ may be made from the GT frame, which the reader then still has.
+        for position, needs_gt in zip(positions, with_gt, strict=True):
+            pair = clip.pair(position)
+            lq.append(self.clips.reader.lq(pair, region))
+            if needs_gt:
+                gt.append(self.clips.reader.gt(pair, region))
+        return lq, gt
+
+    def _flips(self, rng: np.random.Generator, region: Region) -> Flips:
+        return draw_flips(rng, use_hflip=self.use_hflip, use_rot=self.use_rot, square=region.is_square)
 
     def _complete(
         self, sample: Sample, clip: ClipPair, positions: list[int], position: int, region: Region, flips: Flips

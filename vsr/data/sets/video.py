@@ -7,10 +7,11 @@ from torch import Tensor
 from torch.utils.data import Dataset
 
 from vsr.data.augment import Planes
-from vsr.data.degradations.pipeline import Degradations, build_degradations
+from vsr.data.degradations.pipeline import Degradations, build_degradations, drawn_maps
 from vsr.data.files.clips import ClipPair, ClipSet, Deinterlace
+from vsr.data.files.extras import ClipExtras, ExtraOption, extra_bytes
 from vsr.data.files.pairs import Pair
-from vsr.data.sample import Sample, naming, stacked
+from vsr.data.sample import Sample, naming, stacked, with_entries
 from vsr.data.sets.train_clips import TrainClips as TrainClips
 from vsr.data.sets.train_clips import check_window, sources_of
 from vsr.registry import DATASETS
@@ -36,10 +37,16 @@ class TestClips(Dataset[Sample]):
 
     is_train = False
 
-    def __init__(self, clips: ClipSet, degradations: Degradations | None, *, cache_data: bool) -> None:
+    def __init__(
+        self, clips: ClipSet, degradations: Degradations | None, extra: ExtraOption | None = None, *, cache_data: bool
+    ) -> None:
         self.clips, self.degradations = clips, degradations
         self.has_gt = clips.clips[0].gt is not None
-        self._frame_bytes = max(3 * clip.size[0] * clip.size[1] for clip in clips.clips)  # for LQ
+        drawn = degradations.extra_names if degradations else []
+        self.extras = ClipExtras(extra, clips, drawn=drawn, cache_data=cache_data)
+        area = max(clip.size[0] * clip.size[1] for clip in clips.clips)
+        self._lq_bytes = area * (3 + extra_bytes(self.extras.entries, drawn))  # of a frame, with its further entries
+        self._gt_bytes = 3 * area * clips.reader.scale**2 * self.has_gt
         if cache_data:
             clips.preload(with_gt=self.has_gt)
 
@@ -52,11 +59,19 @@ class TestClips(Dataset[Sample]):
         """The GT file of every frame, or its LQ file without GT."""
         return self.clips.files()
 
-    def _lq(self, clip: ClipPair, positions: Sequence[int]) -> list[Planes]:
-        if self.degradations is None:
-            return [self.clips.reader.lq(clip.pair(i)) for i in positions]
-        made_of, keys = sources_of(self.degradations, clip, positions), [clip.key(i) for i in positions]
-        return self.degradations.testing(self.clips.reader, made_of, clip.name, keys)
+    def _inputs(self, clip: ClipPair, positions: Sequence[int], key: str) -> Sample:
+        """Return a sample with the LQ and the further entries of these frames."""
+        reader = self.clips.reader
+        drawn: dict[str, Tensor] = {}
+        if self.degradations:
+            sources = sources_of(self.degradations, clip, positions)
+            keys = [clip.key(i) for i in positions]
+            degraded = self.degradations.degrade_whole(reader.gt, sources, clip.size, clip.name, keys)
+            lq = [frame.lq for frame in degraded]
+            drawn = drawn_maps(degraded)
+        else:
+            lq = [reader.lq(clip.pair(i)) for i in positions]
+        return with_entries(Sample(lq=stacked(lq), key=key), drawn, self.extras.read(clip, positions))
 
     def _gt(self, pair: Pair) -> Planes:
         gt = self.clips.reader.gt(pair)
@@ -85,6 +100,7 @@ class VideoTestDataset(TestClips):
         *,
         dataroot_gt: str | list[str] | None = None,
         dataroot_lq: str | list[str] | None = None,
+        extra: ExtraOption | None = None,
         scale: int,
         num_frame: int,
         padding: str = "reflection_circle",
@@ -113,9 +129,9 @@ class VideoTestDataset(TestClips):
         )  # fmt: skip
         found.drop_shots(needed[0])
         found.require(*needed)
-        super().__init__(found, made, cache_data=cache_data)
+        super().__init__(found, made, extra, cache_data=cache_data)
         self.num_frame, self.padding = num_frame, padding
-        self.sample_bytes = self._frame_bytes * (num_frame + self.has_gt * scale**2)
+        self.sample_bytes = num_frame * self._lq_bytes + self._gt_bytes
 
     @staticmethod
     def frames_needed(arguments: Mapping[str, Any]) -> tuple[int, str]:
@@ -140,7 +156,7 @@ class VideoTestDataset(TestClips):
         window = generate_frame_indices(position, len(clip), self.num_frame, self.padding)
         key = clip.key(position)
         with naming(key):
-            sample = Sample(lq=stacked(self._lq(clip, window)), key=key)
+            sample = self._inputs(clip, window, key)
             if self.has_gt:
                 sample["gt"] = self._window_gt(clip, position, window)
         return sample
@@ -167,6 +183,7 @@ class VideoRecurrentTestDataset(TestClips):
         *,
         dataroot_gt: str | list[str] | None = None,
         dataroot_lq: str | list[str] | None = None,
+        extra: ExtraOption | None = None,
         scale: int,
         num_frame: int = -1,
         gt_downscale: int = 1,
@@ -194,9 +211,9 @@ class VideoRecurrentTestDataset(TestClips):
         )  # fmt: skip
         found.drop_shots(num_frame)
         found.require(*self.frames_needed({"num_frame": num_frame}))
-        super().__init__(found, made, cache_data=cache_data)
+        super().__init__(found, made, extra, cache_data=cache_data)
         longest = max(found.lengths)
-        self.sample_bytes = self._frame_bytes * longest * (1 + self.has_gt * scale**2)
+        self.sample_bytes = longest * (self._lq_bytes + self._gt_bytes)
 
     @staticmethod
     def frames_needed(arguments: Mapping[str, Any]) -> tuple[int, str]:
@@ -212,25 +229,29 @@ class VideoRecurrentTestDataset(TestClips):
         return self.clip_names
 
     def __getitem__(self, index: int) -> Sample:
-        clip: ClipPair = self.clips.clips[index]
+        clip = self.clips.clips[index]
         with naming(clip.name):
-            lq: list[Planes] = self._lq(clip, range(len(clip))) if self.degradations else []
-            gt: list[Planes] = []
-            for i in range(len(clip)):  # frame by frame, because LQ may be made from the GT frame that was just read
-                if not self.degradations:
-                    lq += self._lq(clip, [i])
-                if self.has_gt:
-                    gt.append(self._gt(clip.pair(i)))
-            sample = Sample(lq=stacked(lq), key=clip.name, frames=[clip.frame(i) for i in range(len(clip))])
-            if gt:
-                sample["gt"] = stacked(gt)
-        return sample
+            return self._frames(clip, range(len(clip)))
 
     def frame(self, index: int, position: int) -> Sample:
         """Return one frame of the clip ``index``, as a clip of one frame."""
         clip = self.clips.clips[index]
         with naming(clip.key(position)):
-            sample = Sample(lq=stacked(self._lq(clip, [position])), key=clip.name, frames=[clip.frame(position)])
-            if self.has_gt:
-                sample["gt"] = stacked([self._gt(clip.pair(position))])
+            return self._frames(clip, [position])
+
+    def _frames(self, clip: ClipPair, positions: Sequence[int]) -> Sample:
+        gt: list[Planes] = []
+        if self.degradations:
+            sample = self._inputs(clip, positions, clip.name)
+            gt = [self._gt(clip.pair(i)) for i in positions]
+        else:
+            lq = []
+            for i in positions:  # frame by frame, because LQ may be made from the GT frame that was just read
+                lq.append(self.clips.reader.lq(clip.pair(i)))
+                if self.has_gt:
+                    gt.append(self._gt(clip.pair(i)))
+            sample = with_entries(Sample(lq=stacked(lq), key=clip.name), self.extras.read(clip, positions))
+        sample["frames"] = [clip.frame(i) for i in positions]
+        if gt:
+            sample["gt"] = stacked(gt)
         return sample

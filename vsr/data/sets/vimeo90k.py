@@ -10,11 +10,13 @@ from typing import Any
 import numpy as np
 import torch
 
+from vsr.data.augment import GtSize
 from vsr.data.degradations.pipeline import build_degradations
 from vsr.data.files.clips import ClipPair, ClipSet
+from vsr.data.files.extras import ExtraOption
 from vsr.data.files.images import Roots, existing, list_roots
 from vsr.data.files.short_clips import NAMED
-from vsr.data.sample import Item, Sample, naming, stacked
+from vsr.data.sample import Item, Sample, naming, stacked, with_entries
 from vsr.data.sets.train_clips import TrainClips
 from vsr.data.sets.video import TestClips
 from vsr.data.sets.vimeo90k_lr import distances
@@ -66,9 +68,10 @@ class Vimeo90KDataset(_Vimeo90K):
         dataroot_gt: str | list[str],
         dataroot_lq: str | list[str] | None = None,
         dataroot_flow: str | list[str] | None = None,
+        extra: ExtraOption | None = None,
         scale: int,
         num_frame: int = 7,
-        gt_size: int,
+        gt_size: GtSize,
         random_reverse: bool = False,
         use_hflip: bool = True,
         use_rot: bool = True,
@@ -85,7 +88,7 @@ class Vimeo90KDataset(_Vimeo90K):
             num_frame=len(middle_frames(num_frame)), gt_size=gt_size, random_reverse=random_reverse,
             use_hflip=use_hflip, use_rot=use_rot, meta_info_file=meta_info_file, clips=clips,
             exclude_clips=exclude_clips, cache_data=cache_data, io_backend=io_backend,
-            degradations=degradations, seed=seed,
+            extra=extra, degradations=degradations, seed=seed,
         )  # fmt: skip
 
 
@@ -107,9 +110,10 @@ class Vimeo90KRecurrentDataset(_Vimeo90K):
         *,
         dataroot_gt: str | list[str],
         dataroot_lq: str | list[str] | None = None,
+        extra: ExtraOption | None = None,
         scale: int,
         num_frame: int = -1,
-        gt_size: int,
+        gt_size: GtSize,
         flip_sequence: bool = False,
         random_reverse: bool = False,
         use_hflip: bool = True,
@@ -127,7 +131,7 @@ class Vimeo90KRecurrentDataset(_Vimeo90K):
             num_frame=FRAMES if num_frame == -1 else len(middle_frames(num_frame)), gt_size=gt_size,
             random_reverse=random_reverse, use_hflip=use_hflip, use_rot=use_rot, meta_info_file=meta_info_file,
             clips=clips, exclude_clips=exclude_clips, cache_data=cache_data, io_backend=io_backend,
-            degradations=degradations, seed=seed,
+            extra=extra, degradations=degradations, seed=seed,
         )  # fmt: skip
         self.flip_sequence = flip_sequence
         if flip_sequence:
@@ -135,10 +139,12 @@ class Vimeo90KRecurrentDataset(_Vimeo90K):
 
     def __getitem__(self, item: Item) -> Sample:
         sample = super().__getitem__(item)
-        if self.flip_sequence:
-            sample["lq"] = torch.cat([sample["lq"], sample["lq"].flip(0)])
-            sample["gt"] = torch.cat([sample["gt"], sample["gt"].flip(0)])
-        return sample
+        if not self.flip_sequence:
+            return sample
+        of_frames = ["lq", "gt", *self._drawn_names, *(extra.name for extra in self.extras.entries if extra.per_frame)]
+        return with_entries(
+            sample, {name: _there_and_back(value) for name, value in sample.items() if name in of_frames}
+        )
 
 
 @DATASETS.register
@@ -157,6 +163,7 @@ class VideoTestVimeo90KDataset(TestClips):
         *,
         dataroot_gt: str | list[str] | None = None,
         dataroot_lq: str | list[str] | None = None,
+        extra: ExtraOption | None = None,
         scale: int,
         num_frame: int = 7,
         meta_info_file: str | None = None,
@@ -175,8 +182,8 @@ class VideoTestVimeo90KDataset(TestClips):
             "frames": None, "io_backend": io_backend, "exact": False,
         }  # fmt: skip
         self.num_frame = len(middle_frames(num_frame))
-        super().__init__(_septuplets(arguments, train=False, single_gt=CENTRE), made, cache_data=cache_data)
-        self.sample_bytes = self._frame_bytes * (num_frame + self.has_gt * scale**2)
+        super().__init__(_septuplets(arguments, train=False, single_gt=CENTRE), made, extra, cache_data=cache_data)
+        self.sample_bytes = num_frame * self._lq_bytes + self._gt_bytes
 
     def __len__(self) -> int:
         return len(self.clips.clips)
@@ -195,7 +202,7 @@ class VideoTestVimeo90KDataset(TestClips):
         clip = self.clips.clips[index]
         key = f"{clip.name}/im{CENTRE + 1}"
         with naming(key):
-            sample = Sample(lq=stacked(self._lq(clip, middle_frames(self.num_frame))), key=key)
+            sample = self._inputs(clip, middle_frames(self.num_frame), key)
             if self.has_gt:
                 sample["gt"] = stacked([self._gt(clip.pair(CENTRE))])[0]
         return sample
@@ -209,11 +216,17 @@ def middle_frames(num_frame: int) -> list[int]:
     return list(range(first, first + num_frame))
 
 
+def _there_and_back(frames: Any) -> torch.Tensor:
+    """Append the reversed frames; by numpy, as torch cannot flip images of 16 bits."""
+    return torch.from_numpy(np.concatenate([frames.numpy(), frames.numpy()[::-1]]))
+
+
 def _septuplets(arguments: dict[str, Any], *, train: bool, single_gt: int | None) -> ClipSet:
     """Find the septuplets, restricted to the archive's own list if it exists; reject clips of other lengths."""
     arguments["meta_info_file"] = _list(
         arguments["meta_info_file"], arguments["dataroot_gt"] or arguments["dataroot_lq"], train=train
     )
+    arguments["allow_gaps"] = True  # a missing frame is reported below, with advice that these sets can follow
     found = ClipSet(**arguments, depth=2, single_gt=single_gt)
     other = [clip for clip in found.clips if len(clip) != FRAMES]
     if other:

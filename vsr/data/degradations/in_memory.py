@@ -1,0 +1,91 @@
+"""Degradations as a function of images in memory, for one's own data sets and loops."""
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+import numpy as np
+import torch
+from torch import Tensor
+
+from vsr.data.augment import Planes, Region
+from vsr.data.degradations.pipeline import Degradations, drawn_maps, neighbours_of
+from vsr.data.grey import luma, with_grey_noise
+from vsr.data.sample import WHITE, as_tensor, stacked, to_float
+
+
+def degrade(
+    images: Any, stages: Sequence[Mapping[str, Any]] = (), *, scale: int = 1, seed: int | None = None
+) -> dict[str, Any]:
+    """Make LQ from an image or a clip, as the option ``degradations`` of a data set does.
+
+    Args:
+        images: An array (h, w, c) or (t, h, w, c), or a tensor (c, h, w) or (t, c, h, w); RGB or one channel; uint8,
+            uint16, or floating point in [0, 1]. The t images are the frames of one clip, and share what is drawn.
+        stages: Each with ``type`` and its arguments; none: antialiased bicubic downscaling.
+        scale: GT size / LQ size.
+        seed: The same seed gives the same result; None: one from torch's random generator.
+
+    Returns:
+        'lq' and 'gt' in the layout, type and device of ``images``; GT is cropped to a multiple of the scale, and
+        sharpened by a stage USM. A stage with ``extra`` adds its map. Maps are float32, and so is the LQ of integers
+        after ``Noise`` with ``clip: false``, with white at 1.
+
+    Raises:
+        ValueError: The images or a stage are not as described.
+    """
+    frames = _as_frames(images, scale)
+    is_grey = frames.shape[1] == 1
+    degradations = Degradations(with_grey_noise(stages) if is_grey else stages, scale=scale)
+    planes = _rgb_levels(frames)
+
+    def read(position: int, region: Region) -> Planes:
+        return region.scaled(scale).of(planes[position])
+
+    size = planes.shape[-2] // scale, planes.shape[-1] // scale
+    sources = [neighbours_of(position, len(planes), degradations.neighbours) for position in range(len(planes))]
+    rng = np.random.default_rng(int(torch.randint(2**62, ())) if seed is None else seed)
+    degraded, gt = degradations.degrade_crop(read, sources, size, Region(0, 0, *size), rng)
+    entries = {"lq": stacked([frame.lq for frame in degraded]), "gt": stacked(gt)}
+    if frames.is_floating_point():
+        entries = {name: to_float(value).to(frames.dtype) for name, value in entries.items()}
+    if is_grey:
+        entries = {name: luma(value) for name, value in entries.items()}
+    return {name: _laid_out_like(images, value) for name, value in (entries | drawn_maps(degraded)).items()}
+
+
+def _as_frames(images: Any, scale: int) -> Tensor:
+    """Return images as a tensor (t, c, h, w) on the CPU, after checking them."""
+    if scale < 1:
+        raise ValueError(f"scale: expected 1 or more, got {scale}.")
+    expected = "images: expected an array (h, w, c) or (t, h, w, c), or a tensor (c, h, w) or (t, c, h, w), c 1 or 3"
+    frames = as_tensor(images)
+    if not isinstance(frames, Tensor):
+        raise ValueError(f"{expected}, got {type(images).__name__}. Convert it with numpy.asarray.")
+    if isinstance(images, np.ndarray) and frames.dim() > 2:
+        frames = frames.movedim(-1, -3)
+    if frames.dim() not in (3, 4) or frames.shape[-3] not in (1, 3) or not frames.numel():
+        raise ValueError(f"{expected}, got the shape {tuple(images.shape)}.")
+    if min(frames.shape[-2:]) < scale:
+        raise ValueError(f"images: expected {scale} pixels or more a side, got the shape {tuple(images.shape)}.")
+    frames = frames.detach().cpu()
+    if frames.is_floating_point():
+        if not 0 <= frames.min() <= frames.max() <= 1:
+            got = f"{float(frames.min()):g} to {float(frames.max()):g}"
+            raise ValueError(f"images: expected floats in [0, 1], got {got}. Divide by 255, or clamp them.")
+    elif frames.dtype not in WHITE:
+        raise ValueError(f"images: expected uint8, uint16 or floating point, got {images.dtype}. Convert them.")
+    return frames if frames.dim() == 4 else frames[None]
+
+
+def _rgb_levels(frames: Tensor) -> Planes:
+    """Return frames as the stages read them from files: (t, 3, h, w), with 16 bits for floats."""
+    if frames.is_floating_point():
+        frames = (frames.float() * WHITE[torch.uint16]).round().to(torch.uint16)
+    return frames.expand(-1, 3, -1, -1).numpy()
+
+
+def _laid_out_like(images: Any, frames: Tensor) -> Any:
+    result = frames if images.ndim == 4 else frames[0]
+    if isinstance(images, Tensor):
+        return result.to(images.device)
+    return np.ascontiguousarray(np.moveaxis(result.numpy(), -3, -1))

@@ -1,0 +1,310 @@
+"""Read further entries of samples, such as masks, depth or events: the option ``extra`` of data sets."""
+
+import logging
+import os
+from collections import Counter
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from functools import partial
+from typing import Any, TypeAlias
+
+import numpy as np
+import numpy.typing as npt
+import torch
+from torch import Tensor
+
+from vsr.data.augment import Flips, Region
+from vsr.data.checks import check_extra_name
+from vsr.data.files.clips import ClipSet
+from vsr.data.files.extra_roots import ARRAY_SUFFIX, ExtraRoot
+from vsr.data.files.images import Clip, RootStorage, list_roots
+from vsr.data.files.pairs import ClipPair, Pair, PairReader, require_memory
+from vsr.data.sample import prefixed, stacked
+from vsr.data.worker_status import note_file
+from vsr.utils.drives import read_again
+from vsr.utils.resize import imresize, output_length
+
+log = logging.getLogger(__name__)
+
+Array: TypeAlias = npt.NDArray[Any]
+ExtraOption: TypeAlias = Mapping[str, str | list[str]]  # by the name of the entry: a root, or one for each dataroot
+
+CHECKED_AT_START = 16  # evenly spaced files of each entry that are read before the first step
+
+
+class Extra:
+    """One further entry of the samples of a data set.
+
+    A file of the size of LQ or GT is a map (c, h, w), which is cropped and flipped with its image. Any other file is
+    passed on as it is. Pictures keep their bit depth, like LQ; arrays become float32 with the same values.
+
+    Args:
+        name: Name of the entry.
+        files: The files of each image, stereo pair or clip: one for each view or frame, or one for all of them.
+        pair_of: Returns the GT and LQ at a position of one of these.
+        reader: The reader of the data set's images.
+        storage: Reads the entry's pictures.
+
+    Attributes:
+        factor: Size of a map relative to LQ, 1 or the scale; None: the files are no maps.
+        per_frame: Whether the entry has a value for each frame, along its first dimension.
+
+    Raises:
+        ValueError: A file cannot be read, or differs from the first in size or channels.
+    """
+
+    def __init__(
+        self,
+        name: str,
+        files: Sequence[Clip],
+        pair_of: Callable[[int, int], Pair],
+        reader: PairReader,
+        storage: RootStorage,
+    ) -> None:
+        self.name, self.files = name, files
+        self._pair_of, self._storage = pair_of, storage
+        self._scale, self._downscale = reader.scale, reader.gt_downscale
+        self._cached: dict[str, Array] = {}
+        checked = range(0, len(files), -(-len(files) // CHECKED_AT_START))
+        self._first = files[0].path(0)
+        self.is_picture = not _is_array(self._first)
+        with prefixed(f"extra.{name}"):
+            # Files and LMDBs do not keep reliably whether a picture is grey, so its pixels decide.
+            self._grey = self.is_picture and all(_is_grey(self._load(files[item].path(0))) for item in checked)
+            self.factor, first = self._as_map(self._load(self._first), pair_of(0, 0))
+        self._shape = first.shape
+        for item in checked:
+            sample = self.read(item, 0)
+        self.per_frame = self.factor is not None or any(len(clip.files) > 1 for clip in files)
+        self.channels = len(sample) if self.factor else 0
+        self.bytes_per_lq_pixel = sample.itemsize * self.channels * (self.factor or 0) ** 2
+        self._log(sample)
+
+    def read(self, item: int, position: int, region: Region | None = None) -> Array:
+        """Return the value for a frame or view of an item: a map (c, h, w) within ``region``, in LQ pixels."""
+        files = self.files[item]
+        path = files.path(position if len(files.files) > 1 else 0)
+        pair = self._pair_of(item, position)
+        with prefixed(f"extra.{self.name}"):
+            stored = self._cached[path] if self._cached else self._load(path)
+            factor, value = self._as_map(stored, pair)
+            self._check_like_first(path, factor, value, pair)
+            if factor is not None:
+                value = self._part(value, factor, pair, region)
+            if not self.is_picture:
+                return np.array(value, np.float32)
+            if self._grey and not _is_grey(value):
+                raise ValueError(
+                    f"{path}: expected a grey picture like {self._first}, got colours. Make it grey, or save all files "
+                    f"of this entry as arrays ({ARRAY_SUFFIX})."
+                )
+            return value[:1] if self._grey else value
+
+    def of_image(self, item: int, region: Region | None = None, flips: Flips | None = None) -> Tensor:
+        """Return the entry of a single image: (c, h, w) for a map."""
+        value = self.of_frames(item, [0], region, flips)
+        return value[0] if self.per_frame else value
+
+    def of_frames(
+        self, item: int, positions: Sequence[int], region: Region | None = None, flips: Flips | None = None
+    ) -> Tensor:
+        """Return the entry of a sample with these frames: (t, c, h, w) for maps, (t, 1, 1, 1) for numbers."""
+        if not self.per_frame:
+            return torch.from_numpy(np.array(self.read(item, 0)))
+        if len(self.files[item].files) == 1:
+            values = [self.read(item, positions[0], region)] * len(positions)
+        else:
+            values = [self.read(item, position, region) for position in positions]
+        if self.factor is None and values[0].size == 1:  # in this layout they are windowed and chunked with the frames
+            values = [value.reshape(1, 1, 1) for value in values]
+        elif self.factor is not None and flips is not None:
+            values = [flips.apply(value) for value in values]
+        return self.stack(values)
+
+    def stack(self, values: Sequence[Array]) -> Tensor:
+        """Copy values of this entry, which may be views, into one tensor."""
+        return stacked(values) if self.is_picture else torch.from_numpy(np.ascontiguousarray(np.stack(values)))
+
+    def places(self) -> Iterator[tuple[int, int]]:
+        """Yield the item and the position of every file."""
+        for item, clip in enumerate(self.files):
+            for position in range(len(clip.files)):
+                yield item, position
+
+    def preload(self) -> None:
+        """Load all files into memory; processes forked afterwards share them."""
+        paths = dict.fromkeys(self.files[item].path(position) for item, position in self.places())
+        require_memory(len(paths) * self._load(self._first).nbytes, f"the files of extra.{self.name}")
+        with prefixed(f"extra.{self.name}"):
+            self._cached = {path: np.array(self._load(path)) for path in paths}
+
+    def _load(self, path: str) -> Array:
+        """Return a picture as (3, h, w), an array as it is stored."""
+        if _is_array(path) == self.is_picture:
+            raise ValueError(f"{path}: expected files of one kind, got this and {self._first}. Convert one of them.")
+        return self._storage.read(path).transpose(2, 0, 1) if self.is_picture else _read_array(path)
+
+    def _as_map(self, stored: Array, pair: Pair) -> tuple[int | None, Array]:
+        """Return the size relative to LQ and the planes (c, h, w) of a map; None and the file's content for others."""
+        if stored.ndim == 2:
+            layouts = [stored[None]]
+        elif stored.ndim == 3:
+            layouts = [stored] if self.is_picture else [stored.transpose(2, 0, 1), stored]
+        else:
+            layouts = []
+        whole, _ = pair.in_whole()
+        for planes in sorted(layouts, key=len):  # if both fit, the shorter axis is that of the channels
+            if planes.shape[1:] == whole.size:
+                return 1, planes
+            reduced = [output_length(side, 1 / self._downscale) for side in planes.shape[1:]]
+            if (reduced[0] // self._scale, reduced[1] // self._scale) == whole.size:  # GT may have a few more pixels
+                return self._scale, planes
+        return None, stored
+
+    def _part(self, planes: Array, factor: int, pair: Pair, region: Region | None) -> Array:
+        whole, part = pair.in_whole(region)
+        part = part.scaled(factor)
+        if self._downscale == 1 or planes.shape[1:] == whole.size:
+            return part.of(planes)
+        pixels = planes if self.is_picture else planes.astype(np.float32)
+        return imresize(pixels.transpose(1, 2, 0), 1 / self._downscale, region=part).transpose(2, 0, 1)
+
+    def _check_like_first(self, path: str, factor: int | None, value: Array, pair: Pair) -> None:
+        if self.factor is None:
+            if value.shape != self._shape:
+                raise ValueError(
+                    f"{path}: expected the shape of {self._first}, {self._shape}, got {value.shape}. Give all files "
+                    "one shape, or the size of their LQ or GT."
+                )
+        elif factor != self.factor:
+            height, width = (self.factor * side for side in pair.in_whole()[0].size)
+            raise ValueError(
+                f"{path}: expected the size of its {'LQ' if self.factor == 1 else 'GT'}, {height}x{width}, as in "
+                f"{self._first}, got the shape {value.shape}. Make the file again."
+            )
+        elif len(value) != self._shape[0]:
+            raise ValueError(
+                f"{path}: expected {self._shape[0]} channels like {self._first}, got {len(value)}. Make the file again."
+            )
+
+    def _log(self, sample: Array) -> None:
+        if self.factor is not None:
+            size = "LQ" if self.factor == 1 else "GT"
+            log.info("extra.%s: maps of the size of %s, channels: %d", self.name, size, len(sample))
+            return
+        level = logging.WARNING if self.is_picture else logging.INFO  # such a picture is more often a mistake
+        log.log(
+            level, "extra.%s: %s has the shape %s, not the size of its LQ or GT: it is neither cropped nor flipped",
+            self.name, self._first, sample.shape,
+        )  # fmt: skip
+
+
+def open_extras(
+    option: ExtraOption | None,
+    find: Callable[[Sequence[ExtraRoot]], Sequence[Clip]],
+    pair_of: Callable[[int, int], Pair],
+    reader: PairReader,
+    *,
+    roots: int = 1,
+    drawn: Collection[str] = (),
+    cache_data: bool = False,
+) -> list[Extra]:
+    """Open the entries of the option ``extra``.
+
+    Args:
+        find: Returns the files of each item, given the entry's root for each of the data set's roots.
+        pair_of, reader: As for ``Extra``.
+        roots: Number of the data set's roots.
+        drawn: Names of the entries that its degradations add.
+        cache_data: Keep the files in memory.
+    """
+    check_one_source(option or {}, drawn)
+    extras = []
+    for name, given in (option or {}).items():
+        check_extra_name(name)
+        paths = list_roots(given)
+        if len(paths) not in (1, roots):
+            raise ValueError(
+                f"extra.{name}: expected one root, or one for each of the set's {roots}, got {len(paths)}. "
+                "Name them in the order of the dataroots."
+            )
+        storage = RootStorage()
+        opened = [ExtraRoot(path, name, storage) for path in paths]
+        files = find(opened * (roots // len(opened)))
+        extras.append(Extra(name, files, pair_of, reader, storage))
+        if cache_data:
+            extras[-1].preload()
+    return extras
+
+
+class ClipExtras:
+    """The further entries of a set of clips; the arguments are those of ``open_extras``."""
+
+    def __init__(
+        self, option: ExtraOption | None, clips: ClipSet, *, drawn: Collection[str] = (), cache_data: bool = False
+    ) -> None:
+        self._clips = clips
+        self._items = {clip.name: item for item, clip in enumerate(clips.clips)}
+        self.entries = open_extras(
+            option, self._find, self._pair, clips.reader, roots=len(clips.roots), drawn=drawn, cache_data=cache_data
+        )
+
+    def read(
+        self, clip: ClipPair, positions: Sequence[int], region: Region | None = None, flips: Flips | None = None
+    ) -> dict[str, Tensor]:
+        """Return the entries of a sample with these frames of a clip."""
+        item = self._items[clip.name]
+        return {extra.name: extra.of_frames(item, positions, region, flips) for extra in self.entries}
+
+    def _pair(self, item: int, position: int) -> Pair:
+        return self._clips.clips[item].pair(position)
+
+    def _find(self, roots: Sequence[ExtraRoot]) -> list[Clip]:
+        sources = [clip.source or clip.name for clip in self._clips.clips]  # a shot has the files of its clip
+        numbers = {source: self._root_of(source) for source in sources}
+        counts = Counter(numbers.values())
+        files = []
+        for source, clip in zip(sources, self._clips.clips, strict=True):
+            number = numbers[source]
+            name = self._clips.roots[number].below(source)
+            files.append(roots[number].of_clip(name, clip, alone=counts[number] == 1))
+        return files
+
+    def _root_of(self, clip: str) -> int:
+        labels = [roots.label for roots in self._clips.roots]
+        first_folder = clip.partition("/")[0]
+        return labels.index(first_folder) if first_folder in labels else 0
+
+
+def check_one_source(option: ExtraOption, drawn: Collection[str]) -> None:
+    """Raise ValueError if an entry is read from files and also added by a degradation."""
+    for name in option:
+        if name in drawn:
+            raise ValueError(f"extra.{name}: expected one source, got files and a degradation. Rename one of them.")
+
+
+def extra_bytes(extras: Sequence[Extra], drawn: Collection[str]) -> int:
+    """Return the bytes that the maps of files and of degradations add to a sample, for each pixel of LQ."""
+    return sum(extra.bytes_per_lq_pixel for extra in extras) + 4 * len(drawn)
+
+
+def _is_array(path: str) -> bool:
+    return os.path.splitext(path)[1].lower() == ARRAY_SUFFIX
+
+
+def _is_grey(planes: Array) -> bool:
+    return bool((planes[0] == planes[1:]).all())
+
+
+def _read_array(path: str) -> Array:
+    """Map an array into memory, so that a crop reads only its part of the file."""
+    note_file(path)
+    try:
+        array = read_again(partial(np.load, path, mmap_mode="r", allow_pickle=False), path)
+    except (ValueError, EOFError) as error:
+        raise ValueError(
+            f"{path}: expected an array of numbers from numpy.save, but it cannot be read ({error}). Save it again."
+        ) from error
+    if not isinstance(array, np.ndarray) or array.dtype.kind not in "biuf" or not array.size:
+        got = f"{array.dtype} {array.shape}" if isinstance(array, np.ndarray) else "an archive of arrays"
+        raise ValueError(f"{path}: expected an array of real numbers, got {got}. Save one with numpy.save.")
+    return array
