@@ -10,8 +10,8 @@ import pytest
 import torch
 
 from vsr.data import build_dataset, to_device
+from vsr.data.loading.verify import every_sample
 from vsr.data.sample import collated
-from vsr.data.verify import every_sample
 from vsr.registry import BATCH_AUGMENTS
 
 FRAMES = [f"im{number}" for number in range(1, 8)]

@@ -252,11 +252,19 @@ class Shuffle(Stage):
         self.shuffle, self.vary, self.prob = check_prob(prob), vary, 1.0
 
     def draw(self, rng: Rng) -> list[tuple[Stage, Any]]:
-        """Return the stages to apply, in order, each with its parameters; ``Degradations`` applies them."""
+        """Return the stages to apply, in order, each with its parameters."""
         shuffled, order = rng.random() < self.shuffle, rng.permutation(len(self.groups))
         drawn = [[(stage, rng.random() < stage.prob, stage.draw(rng)) for stage in group] for group in self.groups]
         groups = [drawn[i] for i in order] if shuffled else drawn
         return [(stage, value) for group in groups for stage, acts, value in group if acts]
+
+    def apply(self, image: Image, drawn: Any, rng: Rng, size: Size) -> Image:
+        return self.apply_all([image], drawn, [rng], size)[0]
+
+    def apply_all(self, images: list[Image], drawn: Any, rngs: Sequence[Rng], size: Size) -> list[Image]:
+        for stage, value in drawn:
+            images = stage.apply_all(images, value, rngs, size)
+        return images
 
 
 def extra_names(stages: Sequence[Stage]) -> list[str]:

@@ -8,6 +8,7 @@ from collections.abc import Collection, Sequence
 
 import numpy as np
 
+from vsr.data.files.affixes import find_affixes
 from vsr.data.files.images import stem
 from vsr.data.files.name_lists import match_names
 from vsr.data.files.name_lists import read_clip_list as read_clip_list
@@ -69,6 +70,13 @@ def template_hint(wanted: Sequence[str], found: Sequence[str]) -> str:
     if other.startswith(first) and not other[len(first) : len(first) + 1].isdigit() and other != first:
         return f"If '{other}' belongs to '{first}', set filename_tmpl: '{{}}{other[len(first) :]}'."
     return ""
+
+
+def paired_names(gt: Sequence[str], lq: Collection[str], filename_tmpl: str = "{}") -> list[str]:
+    """Return the name that the LQ of each GT name must have: by the template, or else by affixes that are found."""
+    if filename_tmpl != "{}":
+        return [filename_tmpl.format(name) for name in gt]
+    return list(map(find_affixes(gt, lq).lq_name, gt))
 
 
 def first_duplicate(files: Sequence[str]) -> str:

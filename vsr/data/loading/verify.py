@@ -4,7 +4,6 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from vsr.data.files.clips import ClipSet
-from vsr.data.known_files import known_files
 from vsr.data.loading.loader import share_of
 
 
@@ -17,7 +16,7 @@ def every_sample(dataset: Any, *, rank: int = 0, world_size: int = 1) -> Iterato
     Raises:
         ValueError, OSError: A sample cannot be read; the message names it and its file.
     """
-    clips = known_files(dataset).clips
+    clips = getattr(dataset, "clips", None)
     by_frame = hasattr(dataset, "frame") and not getattr(dataset, "degradations", None)
     for index in share_of(len(dataset), rank, world_size):
         if by_frame and isinstance(clips, ClipSet):
