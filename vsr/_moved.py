@@ -198,6 +198,7 @@ _ROOMS = {  # new package: {old name: new name in that package}
     },
     "vsr.ops": {
         "vsr.archs.memory": "memory_reads",
+        "vsr.ops.fusion": "fast_paths",
     },
     "vsr.prepare": {
         "vsr.data.archive_sources": "downloads",
@@ -265,10 +266,13 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
         "multiplies_bfloat16": "vsr.archs.fast.nafnet:multiplies_bfloat16",
         "recomputed": "vsr.ops.recompute:recomputed",
     },
-    "vsr.archs.fmanet_blocks": {name: f"vsr._old_functions:{name}" for name in ("bands", "frame_by_frame", "joined")},
+    "vsr.archs.fmanet_blocks": {
+        name: f"vsr._old_functions:{name}" for name in ("ClipConv", "FrameConv", "bands", "frame_by_frame", "joined")
+    },
     "vsr.archs.head": {"TILE": "vsr.archs.fast.head:TILE"},
     "vsr.archs.iart": {"State": "vsr.archs.recurrent:SecondOrder"},
     "vsr.archs.nafnet": {"laid_out": "vsr.archs.fast.nafnet:laid_out"},
+    "vsr.archs.nafssr": {"DropPath": ":StochasticDepth"},
     "vsr.archs.realviformer": {"KeptStep": "vsr.propagation:Step"},
     "vsr.archs.spynet": {"PAIR_PIXELS": "vsr.ops.warp:PAIR_PIXELS"},
     "vsr.archs.stereo_fusion": {"rows_at_once": "vsr.archs.fast.stereo_fusion:rows_at_once"},

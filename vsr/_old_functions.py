@@ -81,6 +81,27 @@ def thrifty_block(block: nn.Module, x: Tensor) -> Any:
     return thrifty(block, x)
 
 
+class FrameConv(nn.Conv3d):
+    """A convolution of each frame (n, channels, h, w); the weight has 1 in time."""
+
+    def __init__(self, in_channels: int, out_channels: int, kernel_size: int = 3, *, bias: bool) -> None:
+        padding = (0, kernel_size // 2, kernel_size // 2)
+        super().__init__(in_channels, out_channels, (1, kernel_size, kernel_size), padding=padding, bias=bias)
+
+    def forward(self, input: Tensor) -> Tensor:
+        return super().forward(input.unsqueeze(2)).squeeze(2)
+
+
+class ClipConv(nn.Conv3d):
+    """A 3x3x3 convolution of a clip (b, t, channels, h, w)."""
+
+    def __init__(self, in_channels: int, out_channels: int, *, bias: bool) -> None:
+        super().__init__(in_channels, out_channels, 3, padding=1, bias=bias)
+
+    def forward(self, input: Tensor) -> Tensor:
+        return super().forward(input.transpose(1, 2)).transpose(1, 2)
+
+
 def bands(x: Tensor, reach: int) -> Iterator[tuple[Tensor, slice, slice]]:
     """Yield images as a single band of rows, which gives the same result as several."""
     yield x, slice(0, x.shape[-2]), slice(0, x.shape[-2])
