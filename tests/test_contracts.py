@@ -25,6 +25,8 @@ SMALL: dict[str, dict[str, Any]] = {
     "ECBSR": {"num_block": 1, "num_channel": 8, "scale": 2},
     "EDSR": {"num_feat": 8, "num_block": 2},
     "EDVR": SMALL_EDVR,
+    "ESPCN": {"num_in_ch": 3, "num_feat": 8, "num_mapped": 4, "upscale": 2},
+    "FSRCNN": {"num_in_ch": 3, "num_feat": 8, "num_shrunk": 4, "num_conv": 1},
     "FMANet": {
         "dim": 12,
         "ds_kernel_size": 6,

@@ -172,7 +172,14 @@ def test_a_base_is_complete_and_in_the_same_folder() -> None:
 def test_the_parameter_counts_equal_those_of_the_official_classes() -> None:
     manifests = [json.loads(path.read_text()) for path in (ROOT / "tests" / "golden" / "models").glob("*.json")]
     official = [manifest for manifest in manifests if manifest["arch"] in COUNTS]
-    unpublished = {"DnCNN", "FMANet", "MemoryPrediction", *(name for name in COUNTS if COUNTS[name] is memory_edvr)}
+    unpublished = {
+        "DnCNN",
+        "ESPCN",
+        "FSRCNN",
+        "FMANet",
+        "MemoryPrediction",
+        *(name for name in COUNTS if COUNTS[name] is memory_edvr),
+    }
     assert {manifest["arch"] for manifest in official} == set(COUNTS) - unpublished
     published = load_options(ROOT / "options/train/FMANet/stage2_reds_x4.yml").network_g.as_option()
     assert COUNTS["FMANet"](published) == 9_766_503

@@ -9,7 +9,7 @@ from typing import Any, Protocol, TypeVar, overload
 
 C = TypeVar("C", bound=Callable[..., Any])
 # Users had these names first: their classes replace ours.
-_YIELDING = ("DnCNN", "NanoVSR", "TSPANv2", "SOAP", "Muon", "WarmupStableDecayLR", "calculate_vmaf")
+_YIELDING = ("DnCNN", "ESPCN", "FSRCNN", "NanoVSR", "TSPANv2", "SOAP", "Muon", "WarmupStableDecayLR", "calculate_vmaf")
 
 
 class Section(Protocol):
@@ -188,7 +188,9 @@ NETWORKS = Registry(
         "EDVR_PixSentence": "vsr.archs.memory_edvr",
         "EDVR_PixSim": "vsr.archs.memory_edvr",
         "EDVR_PixWise": "vsr.archs.memory_edvr",
+        "ESPCN": "vsr.archs.espcn",
         "FMANet": "vsr.archs.fmanet",
+        "FSRCNN": "vsr.archs.fsrcnn",
         "HAT": "vsr.archs.hat",
         "IART": "vsr.archs.iart",
         "IconVSR": "vsr.archs.basicvsr",

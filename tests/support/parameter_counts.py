@@ -56,6 +56,20 @@ def dncnn(a: Arguments) -> int:
     return conv(a["in_nc"], c) + (a["nb"] - 2) * (conv(c, c) + 2 * c * (a["act_mode"] == "BR")) + conv(c, a["out_nc"])
 
 
+def espcn(a: Arguments) -> int:
+    c = a["num_in_ch"]
+    return (
+        conv(c, a["num_feat"], 5) + conv(a["num_feat"], a["num_mapped"]) + conv(a["num_mapped"], c * a["upscale"] ** 2)
+    )
+
+
+def fsrcnn(a: Arguments) -> int:
+    """For x3. Without biases and slopes FSRCNN(56, 12, 4) has the paper's 12,464 weights."""
+    d, s, m = a["num_feat"], a["num_shrunk"], a["num_conv"]
+    weights = 25 * d + 2 * d * s + 9 * m * s * s + 81 * d
+    return weights + 2 * (2 * d + (m + 1) * s) + 9
+
+
 def swinir(a: Arguments) -> int:
     c, window, hidden = a["embed_dim"], a["window_size"], int(a["embed_dim"] * a["mlp_ratio"])
     attention = conv(c, 3 * c, 1) + conv(c, c, 1)
@@ -369,6 +383,8 @@ COUNTS: dict[str, Callable[[Arguments], int]] = {
     "BasicVSR": basicvsr,
     "BasicVSRPlusPlus": basicvsrpp,
     "DnCNN": dncnn,
+    "ESPCN": espcn,
+    "FSRCNN": fsrcnn,
     "EDSR": edsr,
     "EDVR": edvr,
     "FMANet": fmanet,

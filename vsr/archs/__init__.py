@@ -15,7 +15,9 @@ if TYPE_CHECKING:  # for type checkers and editors; a test compares them with th
     from vsr.archs.ecbsr import ECBSR as ECBSR
     from vsr.archs.edsr import EDSR as EDSR
     from vsr.archs.edvr import EDVR as EDVR
+    from vsr.archs.espcn import ESPCN as ESPCN
     from vsr.archs.fmanet import FMANet as FMANet
+    from vsr.archs.fsrcnn import FSRCNN as FSRCNN
     from vsr.archs.hat import HAT as HAT
     from vsr.archs.iart import IART as IART
     from vsr.archs.lkvsr import LKVSR as LKVSR

@@ -17,6 +17,8 @@ from vsr.weights.detect_clips import iart, lkvsr, miavsr, nanovsr, realbasicvsr,
 from vsr.weights.detect_images import (
     dncnn,
     edsr,
+    espcn,
+    fsrcnn,
     hat,
     msrresnet,
     rcan,
@@ -298,6 +300,8 @@ _FAMILIES: tuple[tuple[tuple[str, ...], Callable[[Shapes, Assumed], dict[str, An
     ((r"conv_first\.", r"upconv1\.", r"body\.0\.conv1\."), msrresnet),
     ((r"conv_first\.", r"conv_after_body\.", r"body\.0\.conv1\."), edsr),
     ((r"body\.0\.weight$", r"body\.2\.weight$"), srvgg),
+    ((r"extract\.0\.", r"shrink\.0\.", r"subpixels\."), fsrcnn),
+    ((r"extract\.0\.", r"mapping\.0\.weight", r"subpixels\."), espcn),
     ((r"conv1\.weight_orig$", r"conv9\."), unet_discriminator),
     ((r"conv0_0\.", r"linear1\."), vgg_discriminator),
 )

@@ -108,6 +108,30 @@ def srvgg(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
     }
 
 
+def fsrcnn(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
+    num_feat, num_in_ch, *_ = shapes["extract.0.weight"]
+    return {
+        "type": "FSRCNN",
+        "num_in_ch": num_in_ch,
+        "num_feat": num_feat,
+        "num_shrunk": shapes["shrink.0.weight"][0],
+        "num_conv": count(shapes, r"mapping\.(\d+)\."),
+        "upscale": root(shapes["subpixels.weight"][0] // num_in_ch, "channels of the last convolution / input"),
+    }
+
+
+def espcn(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
+    num_feat, num_in_ch, *_ = shapes["extract.0.weight"]
+    assume("the activation is the paper's", act_type="tanh")
+    return {
+        "type": "ESPCN",
+        "num_in_ch": num_in_ch,
+        "num_feat": num_feat,
+        "num_mapped": shapes["mapping.0.weight"][0],
+        "upscale": root(shapes["subpixels.weight"][0] // num_in_ch, "channels of the last convolution / input"),
+    }
+
+
 def dncnn(shapes: Shapes) -> dict[str, Any] | None:
     """Return the option of KAIR's DnCNN; None for its other plain networks, which have the same names."""
     convs = [shape for shape in shapes.values() if len(shape) == 4]

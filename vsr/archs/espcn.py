@@ -1,0 +1,53 @@
+"""ESPCN: the efficient sub-pixel convolutional network (Shi et al., CVPR 2016, arXiv:1609.05158)."""
+
+from typing import Literal
+
+import torch.nn.functional as F
+from torch import Tensor, nn
+
+from vsr.archs.blocks import check_images, check_positive
+from vsr.interfaces import Network
+from vsr.registry import NETWORKS
+
+ACTIVATIONS = {"tanh": nn.Tanh, "relu": nn.ReLU}
+
+
+@NETWORKS.register
+class ESPCN(Network):
+    """Image super-resolution by three convolutions at the input's size, and a pixel shuffle.
+
+    Args:
+        num_in_ch: Channels of the input and of the output; the paper uses luma.
+        num_feat: Channels after the first convolution.
+        num_mapped: Channels after the second one.
+        upscale: Output size / input size.
+        act_type: The paper prefers 'tanh', and also reports 'relu'.
+    """
+
+    checkpointed = (nn.Sequential,)
+    channels_last = True
+
+    def __init__(
+        self,
+        *,
+        num_in_ch: int = 1,
+        num_feat: int = 64,
+        num_mapped: int = 32,
+        upscale: int = 3,
+        act_type: Literal["tanh", "relu"] = "tanh",
+    ) -> None:
+        super().__init__()
+        check_positive(num_in_ch=num_in_ch, num_feat=num_feat, num_mapped=num_mapped, upscale=upscale)
+        if act_type not in ACTIVATIONS:
+            raise ValueError(f"act_type: expected 'tanh' or 'relu', got {act_type!r}.")
+        self.num_in_ch = num_in_ch
+        self.scale = upscale
+        self.extract = nn.Sequential(nn.Conv2d(num_in_ch, num_feat, 5, padding=2), ACTIVATIONS[act_type]())
+        self.mapping = nn.Sequential(nn.Conv2d(num_feat, num_mapped, 3, padding=1), ACTIVATIONS[act_type]())
+        self.subpixels = nn.Conv2d(num_mapped, num_in_ch * upscale**2, 3, padding=1)
+
+    def forward(self, x: Tensor) -> Tensor:
+        """Map images (b, num_in_ch, h, w) in [0, 1] to (b, num_in_ch, s*h, s*w)."""
+        check_images(x, self.num_in_ch)
+        features = self.mapping(self.extract(x))
+        return F.pixel_shuffle(self.subpixels(features), self.scale)
