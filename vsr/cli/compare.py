@@ -7,6 +7,7 @@ examples:
   vsr compare experiments/edvr_l1 experiments/edvr_mse
   vsr compare results/edvr results/basicvsr -o tests.html
   vsr compare experiments/edvr_l1 experiments/edvr_mse --text
+  vsr compare results/edvr results/basicvsr --figure fig.pdf --frame 000/00000042 --box 500 300 96 96
 """
 
 import argparse
@@ -14,6 +15,8 @@ import logging
 from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
+
+from vsr.cli.table import renamed
 
 if TYPE_CHECKING:  # imports PyTorch
     from vsr.reports.runs import Run
@@ -29,6 +32,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--pictures", type=int, default=PICTURES, metavar="N",
         help="frames per set with pictures, worst first; 0: none (default: %(default)s)",
     )  # fmt: skip
+    parser.add_argument("--names", nargs="+", metavar="NAME", help="labels of the runs; default: the folders' names")
+    figure = parser.add_argument_group("the figure for a paper: a frame with a box, and each run's crop with its PSNR")
+    figure.add_argument("--figure", type=Path, metavar="FILE", help="write it as PNG and PDF, instead of a page")
+    figure.add_argument("--frame", metavar="KEY", help="KEY or SET/KEY; default: the frame with the median value")
+    figure.add_argument(
+        "--box", nargs=4, type=int, metavar=("LEFT", "TOP", "WIDTH", "HEIGHT"),
+        help="in pixels of the restored frame; default: where it has the most detail",
+    )  # fmt: skip
 
 
 def run(given: argparse.Namespace) -> int:
@@ -38,9 +49,21 @@ def run(given: argparse.Namespace) -> int:
     logs.setup()
     if given.pictures < 0:
         raise argparse.ArgumentError(None, f"--pictures: expected 0 or more, got {given.pictures}.")
-    if given.text and given.output != PAGE:
-        logging.getLogger(__name__).warning("ignored: --output, as --text writes no page")
-    show(read_runs(given.runs), None if given.text else Path(given.output), pictures=given.pictures)
+    if (given.frame or given.box) and not given.figure:
+        raise argparse.ArgumentError(None, "--frame, --box: expected --figure FILE, got none. Add it.")
+    writes_page = not (given.text or given.figure)
+    if not writes_page and given.output != PAGE:
+        flag = "--text" if given.text else "--figure"
+        logging.getLogger(__name__).warning("ignored: --output, as %s writes no page", flag)
+    runs = read_runs(given.runs)
+    if given.names:
+        runs = renamed(runs, given.names, "run")
+    show(runs, Path(given.output) if writes_page else None, pictures=given.pictures)
+    if given.figure:
+        from vsr.reports.figure import Box, write_figure
+
+        box = Box(*given.box) if given.box else None
+        print("", *write_figure(given.figure, runs, frame=given.frame, box=box), sep="\n")
     return 0
 
 

@@ -55,9 +55,9 @@ def run(given: argparse.Namespace) -> int:
     if given.baseline and not variants:
         log.warning("ignored: --baseline, as no two runs differ only in their seed")
     if given.names and variants and len(given.names) != len(runs):
-        variants = _renamed(variants, given.names, "variant, the baseline first")
+        variants = renamed(variants, given.names, "variant, the baseline first")
     elif given.names:  # a row for each run
-        runs = _renamed(runs, given.names, "run")
+        runs = renamed(runs, given.names, "run")
         variants = []
     device = None if given.device is None else choose_device(given.device)
     table = make_table(runs, size=given.size, device=device, variants=variants, quoted=given.quote)
@@ -83,7 +83,8 @@ def _folders(path: Path) -> list[Path]:
     return [run.root for run in started]
 
 
-def _renamed(rows: Sequence[Named], names: Sequence[str], what: str) -> list[Named]:
+def renamed(rows: Sequence[Named], names: Sequence[str], what: str) -> list[Named]:
+    """Return runs or variants with the names of ``--names``; ``what`` says which, for the error message."""
     if len(names) != len(rows):
         raise argparse.ArgumentError(None, f"--names: expected {len(rows)}, a name for each {what}, got {len(names)}.")
     return [replace(row, name=name) for row, name in zip(rows, names, strict=True)]

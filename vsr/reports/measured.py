@@ -25,6 +25,7 @@ class Measured:
 
     Args:
         baseline: Totals of the unprocessed input, by metric; empty: not measured.
+        baseline_records: Its values for each frame.
         beside: Kind of the baseline, a key of ``results.BESIDE``.
         seconds: Per frame, to restore, measure and save it; None: unknown.
         step: Of the weights; None: unknown.
@@ -36,6 +37,7 @@ class Measured:
 
     records: Sequence[Record]
     baseline: Mapping[str, float] = field(default_factory=dict)
+    baseline_records: Sequence[Record] = ()
     beside: str = ""
     seconds: float | None = None
     device: str = ""
@@ -124,6 +126,7 @@ def read_measured(folder: Path, *, pooled: bool = False) -> dict[str, Measured]:
         found[path.stem] = Measured(
             records=records,
             baseline=totals(baseline, dict.fromkeys(name for record in baseline for name in record.metrics)),
+            baseline_records=baseline,
             beside=beside,
             seconds=seconds.get(path.stem) if isinstance(seconds, dict) else None,
             device=str(about.get("device", "")),

@@ -94,7 +94,9 @@ def _of_set(runs: Sequence[Run], name: str, most: int, made: Path) -> SetOfPictu
         taken = {max((step for step in own if step <= limit), default=None) for limit in steps}
         shown = [(step, folder) for step, folder in found.items() if step is None or step in taken]
         suffix = (run.options.get("val") or {}).get("suffix")
-        files = {key: [(step, path) for step, root in shown if (path := _picture(root, suffix, key))] for key in frames}
+        files = {
+            key: [(step, path) for step, root in shown if (path := saved_picture(root, suffix, key))] for key in frames
+        }
         part = run.measured.get(name)
         values = {r.key: r.metrics.get(metric) for r in part.records} if part else {}
         texts = {key: f"{metric} {v:.{decimals_of([v])}f}" for key in frames if (v := values.get(key)) is not None}
@@ -115,7 +117,7 @@ def _chosen(runs: Sequence[Run], name: str, metric: str, most: int) -> list[str]
     return [*worst, *(others[i] for i in spread(len(others), most - len(worst)))] if others else worst
 
 
-def _picture(folder: Path, suffix: str | None, key: str) -> Path | None:
+def saved_picture(folder: Path, suffix: str | None, key: str) -> Path | None:
     """Return the saved frame of a key (left view of a stereo pair), or None."""
     return next((path for name in (key, f"{key}_L") if (path := frame_file(folder, suffix, name)).is_file()), None)
 
