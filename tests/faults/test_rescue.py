@@ -49,8 +49,8 @@ def failing_pass(patch: pytest.MonkeyPatch, error: Exception) -> None:
     """Let the step fail after its forward and backward passes."""
     original = RestorationModel._backward
 
-    def backward(self: RestorationModel, batch: Any, step: int, count: int) -> Any:
-        terms = original(self, batch, step, count)
+    def backward(self: RestorationModel, batch: Any, step: int, count: int, **named: Any) -> Any:
+        terms = original(self, batch, step, count, **named)
         if step == FAILS:
             raise error
         return terms

@@ -48,18 +48,18 @@ def test_the_target_is_what_vsr_restore_makes_of_the_same_frames(tiny: Path, kin
     network, override = teacher_of(tiny, NETWORKS[kind])
     teacher, lq = model_of(tiny, override).frozen_teacher, torch.rand(2, frames, 3, 8, 8)
     expected = torch.stack([vsr.restore(network, clip) for clip in lq]).clamp(0, 1)
-    found = teacher.taught(teacher.with_gt({"lq": lq}))["gt"]
+    found = teacher.add_teacher_targets(teacher.with_gt({"lq": lq}))["gt"]
     torch.testing.assert_close(found, expected[:, 1] if frames == 3 else expected)
 
 
 def test_a_teacher_of_images_restores_each_view_and_one_of_long_windows_repeats_frames(tiny: Path) -> None:
     network, override = teacher_of(tiny, NETWORKS["image"])
     lq = torch.rand(2, 6, 8, 8)
-    found = model_of(tiny, override).frozen_teacher.taught({"lq": lq})["gt"]
+    found = model_of(tiny, override, "model_type=StereoModel").frozen_teacher.add_teacher_targets({"lq": lq})["gt"]
     torch.testing.assert_close(found, torch.cat([network(lq[:, :3]), network(lq[:, 3:])], 1).clamp(0, 1))
     network, override = teacher_of(tiny, NETWORKS["long window"])
     lq = torch.rand(1, 3, 3, 8, 8)
-    found = model_of(tiny, override).frozen_teacher.taught({"lq": lq, "gt": lq[:, 1]})["gt"]
+    found = model_of(tiny, override).frozen_teacher.add_teacher_targets({"lq": lq, "gt": lq[:, 1]})["gt"]
     torch.testing.assert_close(found, network(lq[:, [0, 0, 1, 2, 2]]).clamp(0, 1))
 
 

@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 import vsr.registry
 from vsr.config.check import Checker
 from vsr.config.facts import Facts
+from vsr.utils.text import amount
 
 if TYPE_CHECKING:
     from vsr.interfaces import Model
@@ -18,44 +19,67 @@ _OUT = (
     "num_out_ch", "out_chans", "out_channels", "out_nc", "out_ch", "out_channel", "output_nc", "output_channels",
 )  # fmt: skip
 _OF_ONE_VIEW = ("img_channel", "img_channels")  # NAFNet's names; in stereo networks the channels of each view
+_DATA = {
+    1: "color: gray",
+    2: "stereo pairs with color: gray",
+    3: "RGB images (grey files are converted)",
+    6: "stereo pairs of two RGB images",
+}
 
 
 def check_channels(facts: Facts, checker: Checker, model: "Model") -> None:
     """Report networks whose input or output channels do not fit the data, judged by the names of their arguments.
 
     Users' own networks may join or split channels: for them only 1 channel for RGB data and 3 for grey data are errors.
+    LQ from a user's own data set may have any number of channels.
     """
     if not facts.get("datasets") or facts.get("model_type") not in vsr.registry.MODELS.table:
         return
-    grey = facts.get("color") == "gray"
-    if grey and model.of_pairs:
-        checker.add(facts.where("color"), "expected rgb for stereo pairs, got gray. Remove it.")
-        return
     for key in ("network_g", "network_d"):
         network = facts.get(key)
-        if network is None:
+        if network is None or network.type not in vsr.registry.NETWORKS.names():
             continue
         stated = [argument for argument in (*_IN, *_OUT, *_OF_ONE_VIEW) if type(facts.get(key, argument)) is int]
-        ours = network.type in vsr.registry.NETWORKS.table
-        if grey and ours and not stated:
+        if _is_grey(facts) and network.type in vsr.registry.NETWORKS.table and not stated:
             text = f"expected a network with an argument for its channels, for color: gray, got {network.type}."
             checker.add(facts.where(key, "type"), f"{text} Remove color, or choose another network.")
-        both = model.of_pairs and (key == "network_d" or _takes_pairs(network.type))
         for argument in stated:
-            if argument in _OUT and (key == "network_d" or not model.outputs_images):
-                continue  # the output of a discriminator is no image
-            channels = 1 if grey else 6 if both and argument not in _OF_ONE_VIEW else 3
-            value = facts.get(key, argument)
-            if value == channels or (value != (3 if grey else 1) and not ours):
-                continue
-            data = {1: "color: gray", 3: "RGB images (grey files are converted)", 6: "stereo pairs of two RGB images"}
-            text = f"expected {channels} channel{'s' * (channels > 1)} for {data[channels]}, got {value}"
-            hint = ", or color: gray for the whole file" if channels == 3 and value == 1 and not model.of_pairs else ""
-            advice = f"Set it to {channels}{hint}."
-            checker.add(facts.where(key, argument), f"{text}{facts.by_default(key, argument)}. {advice}")
+            if _counts_colours(facts, key, argument, model):
+                _check_argument(facts, checker, key, argument, model)
+
+
+def _is_grey(facts: Facts) -> bool:
+    return bool(facts.get("color") == "gray")
+
+
+def _counts_colours(facts: Facts, key: str, argument: str, model: "Model") -> bool:
+    """Return whether an argument of the network ``key`` has to equal the channels of the images."""
+    if argument in _OUT:
+        return key == "network_g" and model.outputs_images  # the output of a discriminator is no image
+    if key == "network_d" or argument in _OF_ONE_VIEW:
+        return True
+    datasets = [facts.get(*path) for path in facts.matching("datasets.*.dataset")]
+    return any(dataset is None or dataset.type in vsr.registry.DATASETS.table for dataset in datasets)
+
+
+def _check_argument(facts: Facts, checker: Checker, key: str, argument: str, model: "Model") -> None:
+    name = facts.get(key).type
+    grey = _is_grey(facts)
+    of_both_views = model.of_pairs and argument not in _OF_ONE_VIEW and (key == "network_d" or _takes_pairs(name))
+    expected = (1 if grey else 3) * (2 if of_both_views else 1)
+    value = facts.get(key, argument)
+    if value == expected:
+        return
+    if name not in vsr.registry.NETWORKS.table and value != (3 if grey else 1):
+        return
+    advice = f"Set it to {expected}"
+    if expected == 3 and value == 1:
+        advice += ", or color: gray for the whole file"
+    text = f"expected {amount(expected, 'channel')} for {_DATA[expected]}, got {value}{facts.by_default(key, argument)}"
+    checker.add(facts.where(key, argument), f"{text}. {advice}.")
 
 
 def _takes_pairs(name: str) -> bool:
-    from vsr.interfaces import Network, with_defaults  # imports torch, which the network has imported already
+    from vsr.interfaces import spec_of  # imports torch, which the network has imported already
 
-    return with_defaults(vsr.registry.NETWORKS.get(name), Network).kind == "stereo"
+    return spec_of(vsr.registry.NETWORKS.get(name)).is_stereo

@@ -1,6 +1,7 @@
 """Check option files: sections by their dataclass, components by the signature of their constructor."""
 
 import dataclasses
+import difflib
 import importlib
 import inspect
 import logging
@@ -32,6 +33,8 @@ _CONTEXT = {
     "SCHEDULERS": frozenset({"base_lr"}),
 }
 _NEVER_IN_FILE = frozenset({"params", "base_lr", "channels", "slots", "center", "dataset_section"})
+# Keys that every component of a table takes beside its arguments, with their types; see vsr/losses/routes.py.
+COMMON_KEYS: dict[str, dict[str, Any]] = {"LOSSES": {"output": str | list[str] | None, "target": str | None}}
 _CHANGE_DATA = ("mean", "std", "color")  # keys that BasicSR's data sets apply, and vsr's do not
 
 
@@ -64,6 +67,7 @@ class Checker:
         self.cause: Exception | None = None  # error of the first module that could not be imported
         self.of_fork = False  # whether the file is for a fork of BasicSR, which ignores unknown keys and types
         self.own_step = False  # whether the model class has its own training step, to which fewer rules apply
+        self.unchecked: frozenset[str] = frozenset()  # tables whose components a fork's model class builds itself
         self._scale: Any = 1  # the option `scale` of the file
         self._imported: list[str] = []  # modules in `imports`
         self._missing = False  # whether one of them could not be imported
@@ -162,9 +166,12 @@ class Checker:
             at = node.where("type")
             self.add(at, f"expected the name of {one(table.kind)}, got {got}. Known: {', '.join(table.names())}.")
             return INVALID
+        if self._is_left_to_fork(table, table_name, name):
+            args = {key: plain(value) for key, value in node.items() if key not in ("type", *ignore)}
+            return Component(type=name, args=args)
         if name not in table.names():
             if not self._missing:  # its module may register the name
-                hint = self._unregistered(table_name, name) or suggest(name, table.names())
+                hint = self._unregistered(table_name, name) or suggest(name, table.names()) + self.how_to_load()
                 self.add(node.where("type"), f"expected the name of {one(table.kind)}, got {show(name)}.{hint}")
             return INVALID
         entry = self.entry(table, name, node.where("type"))
@@ -172,6 +179,20 @@ class Checker:
             return INVALID
         skip = {"type", *ignore}
         return Component(type=name, args=self._arguments(entry, table, table_name, node, mark, skip))
+
+    def _is_left_to_fork(self, table: Registry, table_name: str, name: str) -> bool:
+        """Return whether a component is kept as written; a network whose name looks mistyped is not."""
+        if table_name not in self.unchecked:
+            return False
+        if table_name != "NETWORKS":
+            return True
+        return not difflib.get_close_matches(name, table.names(), cutoff=0.85)
+
+    def how_to_load(self) -> str:
+        """Return the end of the error for an unknown class."""
+        if self.of_fork:
+            return ""
+        return " For a class of a fork of BasicSR add --basicsr FOLDER; for your own module, imports."
 
     def _unregistered(self, table_name: str, name: str) -> str:
         """Return what to do if a module in ``imports`` has a class of this name that it does not register."""
@@ -211,14 +232,18 @@ class Checker:
                     self.add(node.where(key), f"expected {expected} for {name}, got nothing. Add this key.")
             elif key not in context and _is_plain(default) and not as_written:
                 args[key] = _fit_default(hints.get(key, Any), default)
+        common = COMMON_KEYS.get(table_name, {})
         for key in [key for key in node if key not in known and key not in skip]:
+            if key in common and not self.own_step:
+                args[key] = self._fit(common[key], node[key], node.where(key))
+                continue
             if takes_any_option(entry):
                 args[key] = plain(node[key])
                 continue
             if self.of_fork and table_name in ("DATASETS", "METRICS") and key not in _CHANGE_DATA:
                 log.warning("%s: ignored: not an argument of the %s %s", node.where(key), table.kind, name)
                 continue
-            names = [*known, *(skip - {"type"})]
+            names = [*known, *(skip - {"type"}), *(() if self.own_step else common)]
             hint = self._hint(node, key) or suggest(key, names)
             self.add(node.where(key), f"not an argument of the {table.kind} {name}.{hint}")
         return args

@@ -24,16 +24,17 @@ def check_model(facts: Facts, checker: Checker) -> None:
     if name is None:
         return
     if name not in known:
-        hint = suggest(name, [*known, *MODEL_TYPES])
+        hint = suggest(name, [*known, *MODEL_TYPES]) + checker.how_to_load()
         checker.add(facts.where("model_type"), f"expected the name of a model class, got {show(name)}.{hint}")
         return
     entry = checker.entry(vsr.registry.MODELS, name, facts.where("model_type"))
     if entry is None:
         return
     model = _as_model(entry)
-    _check_network(facts, entry, checker)
     _check_sections(facts, model, checker)
-    check_channels(facts, checker, model)
+    if not checker.own_step:  # otherwise the class decides what its network gets
+        _check_network(facts, entry, checker)
+        check_channels(facts, checker, model)
     model.check_options(facts, checker)
 
 
@@ -45,12 +46,12 @@ def _as_model(entry: Any) -> "Model":
 
 def _check_network(facts: Facts, entry: Any, checker: Checker) -> None:
     """Report a network that needs another model class."""
-    from vsr.interfaces import Network, with_defaults
+    from vsr.interfaces import spec_of
 
     network = facts.get("network_g")
-    if network is None:
+    if network is None or network.type not in vsr.registry.NETWORKS.names():
         return
-    required = with_defaults(vsr.registry.NETWORKS.get(network.type), Network).model_type
+    required = spec_of(vsr.registry.NETWORKS.get(network.type)).model_type
     classes = inspect.getmro(entry) if inspect.isclass(entry) else ()
     if required is not None and required not in [cls.__name__ for cls in classes]:
         name = facts.get("model_type")

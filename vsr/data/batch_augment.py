@@ -1,9 +1,12 @@
 """Augmentation of whole batches on the device: Mixup, CutMix, CutBlur, channel shuffling.
 
-A batch has float images ``lq`` (b, ..., 3, h, w) and ``gt`` (b, ..., 3, s*h, s*w). Only a few random numbers are drawn
-on the host; pixels stay on the device. They depend only on (seed, step, rank), and so are the same after a resume.
+A batch has float images ``lq`` (b, ..., c, h, w) and ``gt`` (b, ..., 3, s*h, s*w); further entries of their sizes, such
+as masks, change with them. Only a few random numbers are drawn on the host; pixels stay on the device. They depend only
+on (seed, step, rank), and so are the same after a resume.
 """
 
+import copy
+import logging
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -13,7 +16,10 @@ import torch.nn.functional as F
 from torch import Tensor
 
 from vsr.data.checks import check_prob, check_range
+from vsr.interfaces import size_factor
 from vsr.registry import BATCH_AUGMENTS
+
+log = logging.getLogger(__name__)
 
 Rng = np.random.Generator
 
@@ -25,14 +31,47 @@ class BatchAugment:
         prob: Probability of changing a batch.
         mixes: Whether it needs other samples of the batch.
         keeps_real: The discriminator gets GT as it was before, as the entry ``real`` of the batch. It must be the last.
+        moves_pixels: Whether it flips or shifts the images. Like one that mixes, it is then applied to masks, too.
+        adds: Names of the entries that ``apply_to_batch`` adds.
     """
 
     prob: float
     mixes = False
     keeps_real = False
+    moves_pixels = False
+    adds: tuple[str, ...] = ()
 
     def apply(self, lq: Tensor, gt: Tensor, rng: Rng) -> tuple[Tensor, Tensor]:
         raise NotImplementedError
+
+    def apply_to_batch(self, batch: Mapping[str, Any], rng: Rng) -> dict[str, Any]:
+        """Return the changed batch. Further entries are changed by calling ``apply`` again with the same numbers."""
+        result = dict(batch)
+        for name in further_images(batch):
+            if self.changes(batch[name]):
+                result[name] = self._apply_to_entry(batch[name], batch["lq"], copy.deepcopy(rng))
+        result["lq"], result["gt"] = self.apply(batch["lq"], batch["gt"], rng)
+        return result
+
+    def changes(self, entry: Tensor) -> bool:
+        """Return whether a further entry of the size of LQ or GT has to change with the images."""
+        return self.mixes or self.moves_pixels
+
+    def _apply_to_entry(self, entry: Tensor, lq: Tensor, rng: Rng) -> Tensor:
+        if entry.shape[-2:] == lq.shape[-2:]:
+            return self.apply(entry, entry, rng)[0]
+        return self.apply(lq, entry, rng)[1]
+
+
+def further_images(batch: Mapping[str, Any]) -> list[str]:
+    """Return the names of the entries, other than LQ and GT, that have the size of one of these for each sample."""
+    lq = batch["lq"]
+    return [
+        name
+        for name, entry in batch.items()
+        if name not in ("lq", "gt") and isinstance(entry, Tensor)
+        if size_factor(entry, lq.shape, None, batched=True) is not None and len(entry) == len(lq)
+    ]
 
 
 @BATCH_AUGMENTS.register
@@ -53,8 +92,9 @@ class Mixup(BatchAugment):
         self.alpha, self.prob = alpha, check_prob(prob)
 
     def apply(self, lq: Tensor, gt: Tensor, rng: Rng) -> tuple[Tensor, Tensor]:
-        share, other = float(rng.beta(self.alpha, self.alpha)), _partners(rng, lq)
-        return torch.lerp(lq[other], lq, share), torch.lerp(gt[other], gt, share)
+        share = float(rng.beta(self.alpha, self.alpha))
+        other = _partners(rng, lq)
+        return _blend(lq, other, share), _blend(gt, other, share)
 
 
 @BATCH_AUGMENTS.register
@@ -76,7 +116,8 @@ class CutMix(BatchAugment):
 
     def apply(self, lq: Tensor, gt: Tensor, rng: Rng) -> tuple[Tensor, Tensor]:
         side = float(np.sqrt(1 - rng.beta(self.alpha, self.alpha)))
-        mask, other = _rectangle(rng, lq, side), _partners(rng, lq)
+        mask = _rectangle(rng, lq, side)
+        other = _partners(rng, lq)
         return torch.where(mask, lq[other], lq), torch.where(_enlarged(mask, gt, lq), gt[other], gt)
 
 
@@ -102,10 +143,12 @@ class CutMixup(BatchAugment):
     def apply(self, lq: Tensor, gt: Tensor, rng: Rng) -> tuple[Tensor, Tensor]:
         side = float(np.sqrt(1 - rng.beta(self.alpha, self.alpha)))
         share = float(rng.beta(self.mixup_alpha, self.mixup_alpha))
-        mask, other = _rectangle(rng, lq, side), _partners(rng, lq)
+        mask = _rectangle(rng, lq, side)
+        other = _partners(rng, lq)
         if rng.random() < 0.5:
             mask = ~mask
-        mixed_lq, mixed_gt = torch.lerp(lq[other], lq, share), torch.lerp(gt[other], gt, share)
+        mixed_lq = _blend(lq, other, share)
+        mixed_gt = _blend(gt, other, share)
         return torch.where(mask, mixed_lq, lq), torch.where(_enlarged(mask, gt, lq), mixed_gt, gt)
 
 
@@ -132,6 +175,7 @@ class CutBlur(BatchAugment):
                 "train.batch_augment: expected a GT frame for each LQ frame for CutBlur, got windows with one. "
                 "Use a VideoRecurrent... data set, or remove it."
             )
+        check_same_channels(lq, gt, "CutBlur")
         mask = _rectangle(rng, lq, float(np.clip(self.alpha + 0.01 * rng.standard_normal(), 0, 1)))
         if rng.random() < 0.5:
             mask = ~mask
@@ -142,6 +186,8 @@ class CutBlur(BatchAugment):
 class RGBShuffle(BatchAugment):
     """Permute the colour channels, in the same order for LQ and GT, all frames and both views of a batch.
 
+    Further entries with three channels count as RGB images.
+
     Args:
         prob: Probability of changing a batch.
     """
@@ -151,8 +197,13 @@ class RGBShuffle(BatchAugment):
 
     def apply(self, lq: Tensor, gt: Tensor, rng: Rng) -> tuple[Tensor, Tensor]:
         check_colours(gt, "RGBShuffle")
+        if lq.shape[-3] % 3:
+            check_same_channels(lq, gt, "RGBShuffle")
         order = torch.from_numpy(rng.permutation(3)).to(lq.device, non_blocking=True)
         return _reordered(lq, order), _reordered(gt, order)
+
+    def changes(self, entry: Tensor) -> bool:
+        return entry.dim() >= 4 and entry.shape[-3] in (3, 6)  # an RGB image, or two views
 
 
 def build_batch_augments(options: Sequence[Mapping[str, Any]], *, batch_size: int | None) -> list[BatchAugment]:
@@ -182,15 +233,43 @@ def build_batch_augments(options: Sequence[Mapping[str, Any]], *, batch_size: in
 
 
 def augment_batch(augments: Sequence[BatchAugment], batch: Mapping[str, Any], seeds: Sequence[int]) -> dict[str, Any]:
-    """Return a batch with new ``lq`` and ``gt``, which depend only on ``seeds`` and the batch."""
+    """Return a batch with new images, which depend only on ``seeds`` and the batch."""
     result = dict(batch)
     for number, augment in enumerate(augments):
         rng = np.random.default_rng([*seeds, number])
         if augment.keeps_real:
             result["real"] = result["gt"]
-        if rng.random() < augment.prob:
+        if rng.random() >= augment.prob:
+            continue
+        if isinstance(augment, BatchAugment):
+            result = augment.apply_to_batch(result, rng)
+        else:  # a user's class need not inherit
             result["lq"], result["gt"] = augment.apply(result["lq"], result["gt"], rng)
     return result
+
+
+def warn_of_unknown_augments(augments: Sequence[BatchAugment], extra_inputs: Sequence[str]) -> None:
+    """Warn of augmentations of the user's that do not state whether the network's extra inputs have to change too."""
+    for augment in augments if extra_inputs else ():
+        classes = [kind for kind in type(augment).__mro__ if kind is not BatchAugment]
+        is_ours = any(kind.__module__.startswith("vsr.") for kind in classes)
+        states = any(name in vars(kind) for kind in classes for name in ("mixes", "moves_pixels", "apply_to_batch"))
+        if not (is_ours or (states and isinstance(augment, BatchAugment))):
+            log.warning(
+                "train.batch_augment: %s changes LQ and GT, but not %s. Inherit from BatchAugment, and set "
+                "moves_pixels to True if they have to change too, or else to False",
+                type(augment).__name__,
+                ", ".join(extra_inputs),
+            )
+
+
+def check_same_channels(lq: Tensor, gt: Tensor, name: str) -> None:
+    """Raise ValueError if LQ has other channels than GT, for an augmentation that treats them as colours."""
+    if lq.shape[-3] != gt.shape[-3]:
+        raise ValueError(
+            f"train.batch_augment: expected LQ with the {gt.shape[-3]} channels of GT for {name}, got {lq.shape[-3]}. "
+            "Remove it, or give further channels to the network as extra_inputs."
+        )
 
 
 def check_colours(images: Tensor, name: str) -> None:
@@ -204,6 +283,13 @@ def check_colours(images: Tensor, name: str) -> None:
 
 def _partners(rng: Rng, lq: Tensor) -> Tensor:
     return torch.from_numpy(rng.permutation(lq.shape[0])).to(lq.device, non_blocking=True)
+
+
+def _blend(images: Tensor, other: Tensor, share: float) -> Tensor:
+    """Blend each sample with its partner. Labels and boolean masks cannot be blended: the larger share wins."""
+    if images.is_floating_point():
+        return torch.lerp(images[other], images, share)
+    return images if share >= 0.5 else images[other]
 
 
 def _rectangle(rng: Rng, lq: Tensor, side: float) -> Tensor:

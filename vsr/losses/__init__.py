@@ -1,8 +1,10 @@
 """Losses: ``from vsr.losses import CharbonnierLoss``, or built by their names in option files."""
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from vsr.interfaces import as_loss
+from vsr.losses.routes import split_route
 from vsr.registry import LOSSES, Option
 
 if TYPE_CHECKING:  # for type checkers and editors; a test compares this list with the registry
@@ -28,8 +30,12 @@ if TYPE_CHECKING:  # for type checkers and editors; a test compares this list wi
 
 
 def build(option: Option) -> "nn.Module":
-    """Build ``{"type": name, **arguments}``; call the result with (restored, target[, weight])."""
-    return as_loss(LOSSES.build(option))
+    """Build ``{"type": name, **arguments}``; call the result with (restored, target[, weight]).
+
+    The keys ``output`` and ``target`` of an option file select these two tensors in training, and are ignored here.
+    """
+    arguments, _ = split_route(option if isinstance(option, Mapping) else option.as_option())
+    return as_loss(LOSSES.build(arguments))
 
 
 def __getattr__(name: str) -> Any:

@@ -8,7 +8,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr.interfaces import Loss, Network, with_defaults
+from vsr.interfaces import Loss
 from vsr.losses.base import checked_pair, checked_weight
 from vsr.media.images import to_uint8
 from vsr.media.optical_flow import dis_flow
@@ -76,7 +76,7 @@ def _by_dis(clips: Tensor) -> Tensor:
 
 def _by_network(network: nn.Module, after: Tensor, before: Tensor, size: tuple[int, int]) -> Tensor:
     """Return the flows from ``after`` to ``before``, computed at ``size`` by the first flow network in ``network``."""
-    found = next((part for part in network.modules() if with_defaults(part, Network).kind == "flow"), None)
+    found = next((part for part in network.modules() if getattr(part, "kind", None) == "flow"), None)
     if found is None:
         raise ValueError(
             f"TemporalLoss: expected a network_g that contains a flow network for flow: network, got "

@@ -9,10 +9,11 @@ from torch import Tensor, nn
 
 from vsr.config import Options
 from vsr.data.sample import to_float
-from vsr.interfaces import Loss, Network, with_defaults
+from vsr.interfaces import Loss, with_defaults
 from vsr.losses.gan import gradient_penalty_loss, r1_penalty
 from vsr.models.gradients import Gradients
 from vsr.models.parallel import averaging, parallel
+from vsr.ops import accelerate
 from vsr.optim import build_optimizer, build_schedule, load_by_name, take_step
 from vsr.processes import dist
 from vsr.weights.load import build_network, fill, read_weights
@@ -40,9 +41,11 @@ class Adversary:
         assert train is not None
         assert options.network_d is not None, "the option rules require both"
         assert train.optim_d is not None, "the option rules require both"
-        self.options, self.name, self.criterion = train, name, criterion
-        self.network = build_network(options.network_d.as_option()).to(device)
-        if with_defaults(self.network, Network, kind="discriminator").kind != "discriminator":
+        self.options = train
+        self.name = name
+        self.criterion = criterion
+        self.network = accelerate(build_network(options.network_d.as_option())).to(device)
+        if getattr(self.network, "kind", "discriminator") != "discriminator":
             raise ValueError(
                 f"network_d.type: expected a discriminator, got {options.network_d.type} ({self.network.kind}). "
                 "Use VGGStyleDiscriminator or UNetDiscriminatorSN."

@@ -7,7 +7,7 @@ from vsr.optim.optional import ScheduleFree
 
 
 @torch.no_grad()
-def follow(average: nn.Module, network: nn.Module, weight: Tensor) -> None:
+def update_ema(average: nn.Module, network: nn.Module, weight: Tensor) -> None:
     """Move the parameters of ``average`` towards those of ``network`` by ``weight``, and copy the buffers.
 
     Args:
@@ -33,3 +33,6 @@ def take_average(average: nn.Module, network: nn.Module, optimizer: ScheduleFree
 def _copy_buffers(average: nn.Module, network: nn.Module) -> None:
     for mine, theirs in zip(average.buffers(), network.buffers(), strict=True):
         mine.copy_(theirs)
+
+
+follow = update_ema  # its name in earlier versions

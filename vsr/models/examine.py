@@ -78,9 +78,7 @@ class _Watch:
     """Context manager that records the first non-finite value of the forward pass, and that of the backward pass."""
 
     def __init__(self, model: RestorationModel) -> None:
-        self.networks: dict[str, nn.Module] = {"network_g": model.network_g}
-        if model.adversary:
-            self.networks["network_d"] = model.adversary.network
+        self.networks = model.trained_networks()
         self.forward: Finding | None = None
         self.backward: Finding | None = None
         self._handles = contextlib.ExitStack()

@@ -1,17 +1,19 @@
 """FMA-Net's two training stages: first learn the degradation, then the restoration as well."""
 
+import functools
 import logging
 from collections.abc import Mapping
 from typing import Any
 
 import torch
 import torch.nn.functional as F
-from torch import Tensor
+from torch import Tensor, nn
 
 from vsr.config import Options
-from vsr.interfaces import Loss, Network, with_defaults
+from vsr.interfaces import Loss, with_defaults
 from vsr.models.fmanet_options import FMANET_LOSSES, check_fmanet
 from vsr.models.restoration import Batch, RestorationModel
+from vsr.ops import accelerated
 from vsr.registry import MODELS
 
 log = logging.getLogger(__name__)
@@ -42,12 +44,12 @@ class FMANetModel(RestorationModel):
 
     def __init__(self, *, options: Options, device: torch.device, train: bool = True) -> None:
         super().__init__(options=options, device=device, train=train)
-        stage = with_defaults(self.network_g, Network, stage=None).stage
+        stage = getattr(self.network_g, "stage", None)
         if stage not in FMANET_LOSSES:
             raise ValueError(
                 f"network_g.type: expected FMANet for model_type FMANetModel, got {options.network_g.type}."
             )
-        self.stage: int = stage  # type: ignore[assignment]
+        self.stage: int = stage
         if self.stage == 1:
             self.enlarges = 1
             for metric in self.metrics.values():
@@ -97,8 +99,10 @@ class FMANetModel(RestorationModel):
 
     def losses(self, outputs: Mapping[str, Tensor], batch: Batch, step: int) -> dict[str, Tensor]:
         # the network's outputs are (b, channels, t, h, w)
-        x, y = batch["lq"].transpose(1, 2), batch["gt_frames"].transpose(1, 2)
-        sharp, flow = batch["lq_sharp"].transpose(1, 2), batch.get("flow")
+        x = batch["lq"].transpose(1, 2)
+        y = batch["gt_frames"].transpose(1, 2)
+        sharp = batch["lq_sharp"].transpose(1, 2)
+        flow = batch.get("flow")
         compared = {
             "recon": ("recon", _center(x)),
             "hr_warp": ("hr_warp", _center(y)[:, :, None].expand_as(y)),
@@ -123,12 +127,14 @@ class FMANetModel(RestorationModel):
             return super().restore(batch)  # does not use GT
         large = F.pixel_unshuffle(batch["gt_frames"], self.options.scale)  # to LQ's size, so that the same tiles fit
         joined = torch.cat((batch["lq"], large), 2)
-        return self._restored(joined, self_ensemble=False, network=self._blurred)
+        blur = functools.partial(self._blurred, accelerated(self.inference_network))
+        return self._restored(joined, self_ensemble=False, network=blur)
 
-    def _blurred(self, joined: Tensor) -> Tensor:
-        x, large = joined[:, :, :3], joined[:, :, 3:]
+    def _blurred(self, network: nn.Module, joined: Tensor) -> Tensor:
+        channels = joined.shape[2] // (1 + self.options.scale**2)
+        x, large = joined[:, :, :channels], joined[:, :, channels:]
         y = F.pixel_shuffle(large, self.options.scale)
-        recon: Tensor = self.inference_network(x.transpose(1, 2), y.transpose(1, 2))["recon"]
+        recon: Tensor = network(x.transpose(1, 2), y.transpose(1, 2))["recon"]
         return recon
 
     # --- checks --------------------------------------------------------------------------------

@@ -60,6 +60,10 @@ def _check_losses(facts: Facts, stage: int, checker: Checker) -> None:
         if name not in known:
             text = f"expected a term of FMA-Net's loss in stage {stage}, got {show(name)}.{suggest(name, known)}"
             checker.add(facts.where("train", "losses", name), text)
+        for key in ("output", "target"):
+            if facts.get("train", "losses", name, key) is not None:
+                text = "expected none for model_type FMANetModel: the name of a term says what it compares. Remove it."
+                checker.add(facts.where("train", "losses", name, key), text)
     missing = [name for name in known if name not in losses and name != "flow"]
     if losses and missing:
         text = f"expected all terms of FMA-Net's loss in stage {stage}, {', '.join(missing)} missing."

@@ -1,8 +1,9 @@
-"""Mixed precision, loss scaling and gradient clipping."""
+"""Mixed precision, loss scaling, gradient clipping, and checks that losses and parameters get gradients."""
 
 import contextlib
 import logging
 from collections.abc import Mapping
+from typing import Any
 
 import torch
 from torch import Tensor, nn
@@ -86,6 +87,67 @@ class Gradients:
         if self.scale is not None and state:
             self.scale.copy_(state["scale"])
             self._finite_steps.copy_(state["finite_steps"])
+
+
+class TermGradients:
+    """Detects loss terms that cannot train the network, such as one that is computed with NumPy.
+
+    Attributes:
+        missing: Names of the terms that have had no gradient since the first step.
+        checked: Whether there was a first step.
+    """
+
+    def __init__(self) -> None:
+        self.missing: set[str] = set()
+        self.checked = False
+
+    def check(self, terms: Mapping[str, Tensor], restored: Tensor, network: nn.Module, step: int) -> None:
+        """Check all terms in the first step, and later only those that had no gradient: a loss may set in late.
+
+        Raises:
+            ValueError: No term has a gradient.
+        """
+        if self.checked and not self.missing:
+            return
+        parameters = set(network.parameters())
+        if self.checked:
+            self.missing -= {name for name in self.missing & terms.keys() if _reaches(terms[name], parameters)}
+            return
+        self.checked = True
+        names = [name for name in terms if name != "total"]
+        missing = [name for name in names if not _reaches(terms[name], parameters)]
+        if missing and not _reaches(restored, parameters):
+            return  # not the fault of the losses: see ``check_learns``
+        advice = "Compute it with PyTorch's operations: NumPy, item(), detach() and torch.tensor() cut the gradient"
+        if missing == names:
+            raise ValueError(
+                f"train.losses: expected a loss with a gradient, got none for {', '.join(missing)}. {advice}."
+            )
+        for name in missing:
+            log.warning(
+                "the loss %s has no gradient in step %d, so it does not train network_g. %s", name, step, advice
+            )
+        self.missing.update(missing)
+
+
+def _reaches(value: Tensor, parameters: set[nn.Parameter]) -> bool:
+    """Return whether the graph of ``value`` leads to one of these parameters.
+
+    ``requires_grad`` does not show it: a loss may have parameters of its own, or set this flag on a new tensor.
+    """
+    if value.grad_fn is None:
+        return value.requires_grad and value in parameters
+    waiting: list[Any] = [value.grad_fn]
+    seen = set(waiting)
+    while waiting:
+        node = waiting.pop()
+        if getattr(node, "variable", None) in parameters:  # only the nodes of leaves have a variable
+            return True
+        for source, _ in node.next_functions:
+            if source is not None and source not in seen:
+                seen.add(source)
+                waiting.append(source)
+    return False
 
 
 def check_learns(loss: Tensor) -> None:

@@ -1,29 +1,34 @@
 """Restoration of single images."""
 
-from typing import Any
-
-from vsr.interfaces import Network, with_defaults
+from vsr.interfaces import spec_of
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.registry import MODELS
 
 
 @MODELS.register
 class ImageModel(RestorationModel):
-    """Image restoration: networks that map an image (b, 3, h, w), grey (b, 1, h, w), to ``scale`` times its size."""
+    """Image restoration: networks that map an image (b, c, h, w) to ``scale`` times its size."""
 
     def check_sample(self, sample: Batch, where: str, *, train: bool) -> None:
-        shape: Any = tuple(sample["lq"].shape)
+        shape = tuple(sample["lq"].shape)
         if len(shape) != 3:
             raise ValueError(
                 f"{where}.type: expected a data set of images (3, h, w) for model_type ImageModel, "
                 f"got samples of {shape}. Use PairedImageDataset, or model_type: VideoModel."
             )
-        if shape[0] not in (1, 3):
+        gt_channels = len(sample["gt"]) if "gt" in sample else None
+        six_without_gt = gt_channels is None and shape[0] == 6 and spec_of(self.network_g).channels != 6
+        if gt_channels == 6 or six_without_gt:
             raise ValueError(
                 f"{where}.type: expected a data set of images (3, h, w) for model_type ImageModel, "
-                + (f"got stereo pairs of {shape}. Use model_type: StereoModel." if shape[0] == 6 else f"got {shape}.")
+                f"got stereo pairs of {shape}. Use model_type: StereoModel."
             )
-        temporal = with_defaults(self.network_g, Network).temporal
+        if gt_channels not in (None, 1, 3):
+            raise ValueError(
+                f"{where}.type: expected RGB or grey GT for model_type ImageModel, got {gt_channels} channels. "
+                "Return further channels as entries of their own, which a loss can name as its target."
+            )
+        temporal = getattr(self.network_g, "temporal", "image")
         if temporal != "image":
             raise ValueError(
                 f"network_g.type: expected a network of single images for model_type ImageModel, got "

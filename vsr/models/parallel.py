@@ -1,10 +1,17 @@
-"""Average gradients over the training processes."""
+"""Keep the networks of the training processes equal: average their gradients, share statistics, compare weights."""
 
 import contextlib
+from collections.abc import Iterator
 
 import torch
-from torch import nn
+from torch import Tensor, nn
+from torch import distributed as torch_dist
 from torch.nn.parallel import DistributedDataParallel
+
+from vsr.processes import dist
+from vsr.utils.text import some
+
+TOLERANCE = 1e-5  # of a tensor's norm: GPUs of different kinds may round an update differently
 
 
 def parallel(network: nn.Module, device: torch.device, *, find_unused: bool = False) -> DistributedDataParallel:
@@ -18,3 +25,95 @@ def averaging(network: nn.Module, *, now: bool) -> contextlib.AbstractContextMan
     if now or not isinstance(network, DistributedDataParallel):
         return contextlib.nullcontext()
     return network.no_sync()
+
+
+@contextlib.contextmanager
+def averaging_afterwards(network: nn.Module, *, now: bool) -> Iterator[None]:
+    """Like ``averaging``, but the block may bypass the wrapper: it may call the network itself, or its layers.
+
+    The exchange does not overlap with the backward pass.
+    """
+    with averaging(network, now=False):
+        yield
+    if now and isinstance(network, DistributedDataParallel):
+        _average_gradients(network, find_unused=network.find_unused_parameters)
+        share_buffers(network)
+
+
+def _average_gradients(network: nn.Module, *, find_unused: bool) -> None:
+    parameters = [parameter for parameter in network.parameters() if parameter.requires_grad]
+    if find_unused:  # another process may have used a parameter that this one has not
+        used_here = torch.tensor([float(parameter.grad is not None) for parameter in parameters])
+        used = dist.mean(used_here.to(parameters[0].device)).tolist()
+        for parameter, share in zip(parameters, used, strict=True):
+            if share and parameter.grad is None:
+                parameter.grad = torch.zeros_like(parameter)
+    gradients = [parameter.grad for parameter in parameters if parameter.grad is not None]
+    for group in _by_dtype(gradients):
+        _copy_from_flat(group, dist.mean(_flatten(group)))
+
+
+@torch.no_grad()
+def share_buffers(network: nn.Module) -> None:
+    """Give every process the saved buffers of rank 0, such as the running statistics of batch norms."""
+    if dist.world_size() == 1:
+        return
+    buffers = [
+        buffer
+        for module in network.modules()
+        for name, buffer in module.named_buffers(recurse=False)
+        if name not in module._non_persistent_buffers_set
+    ]
+    for group in _by_dtype(buffers):
+        flat = _flatten(group)
+        torch_dist.broadcast(flat, src=0)
+        _copy_from_flat(group, flat)
+
+
+def _by_dtype(tensors: list[Tensor]) -> list[list[Tensor]]:
+    groups: dict[torch.dtype, list[Tensor]] = {}
+    for tensor in tensors:
+        groups.setdefault(tensor.dtype, []).append(tensor)
+    return list(groups.values())
+
+
+def _flatten(tensors: list[Tensor]) -> Tensor:
+    return torch.cat([tensor.reshape(-1) for tensor in tensors])
+
+
+def _copy_from_flat(tensors: list[Tensor], flat: Tensor) -> None:
+    parts = flat.split([tensor.numel() for tensor in tensors])
+    torch._foreach_copy_(tensors, [part.view(tensor.shape) for part, tensor in zip(parts, tensors, strict=True)])
+
+
+@torch.no_grad()
+def check_equal_weights(network: nn.Module, option: str, step: int) -> None:
+    """Raise ValueError on all processes if their parameters differ. Waits for the device.
+
+    Args:
+        network: Of this process.
+        option: 'network_g' or 'network_d', for the message.
+        step: The step that has just ended.
+    """
+    parameters = dict(network.named_parameters())
+    if dist.world_size() == 1 or not parameters:
+        return
+    checksums = torch.stack([_checksum(parameter) for parameter in parameters.values()])
+    of_ranks = torch.tensor(dist.gather_json(checksums.tolist()), dtype=torch.float64)  # (rank, parameter, 2)
+    distance = (of_ranks - of_ranks[0]).abs().amax((0, 2))
+    differs = distance > TOLERANCE * of_ranks[0, :, 1]  # false for NaN, which the guard against divergence reports
+    names = [name for name, wrong in zip(parameters, differs.tolist(), strict=True) if wrong]
+    if names:
+        raise ValueError(
+            f"{option}: expected the same weights in all processes after step {step}, got {len(names)} tensors that "
+            f"differ: {some(names)}. Each process would train its own network. A model class with its own training "
+            "step must call the network through self.parallel (net_g in a class for BasicSR), which averages the "
+            "gradients; and no code may change weights by the data of one process."
+        )
+
+
+def _checksum(parameter: Tensor) -> Tensor:
+    """Return the sum and the norm of a parameter."""
+    values = torch.view_as_real(parameter) if parameter.is_complex() else parameter
+    values = values.double()
+    return torch.stack((values.sum(), values.norm()))

@@ -11,12 +11,13 @@ import torch.nn.functional as F
 from torch import Tensor
 
 from vsr.config import Options, PredictionOptions
-from vsr.interfaces import Array, Metric, Network, with_defaults
+from vsr.interfaces import Array, Metric, outputs_of, spec_of
 from vsr.models.prediction_options import check_prediction
 from vsr.models.prediction_results import LOSS, PredictionResults, against_baselines, write_pictures
 from vsr.models.restoration import Batch, OnFrame, RestorationModel
 from vsr.models.restorer import Restore, Totals
 from vsr.models.terms import Term
+from vsr.ops import accelerated
 from vsr.ops.warp import flow_warp
 from vsr.registry import MODELS
 from vsr.utils.records import Record
@@ -71,7 +72,7 @@ class PredictionModel(RestorationModel):
         self.prediction = options.prediction or PredictionOptions()
         self.test_type = self.prediction.test_type
         name = options.network_g.type
-        if with_defaults(self.network_g, Network).kind != "prediction":
+        if spec_of(self.network_g).kind != "prediction":
             raise ValueError(
                 f"network_g.type: expected a prediction network for model_type PredictionModel, got {name}. "
                 "Use MemoryPrediction, or model_type: VideoModel."
@@ -116,7 +117,7 @@ class PredictionModel(RestorationModel):
             raise ValueError(
                 f"{where}.W and H: expected multiples of {multiple} for {name}, got {shape[-1]} and {shape[-2]}."
             )
-        size = with_defaults(self.network_g, Network, fixed_size=(0, 0)).fixed_size
+        size = getattr(self.network_g, "fixed_size", (0, 0))  # not that of its spec: input_size counts frames here
         if all(size) and shape[-2:] != size:
             raise ValueError(
                 f"{where}.W and H: expected {size[1]} and {size[0]}, the arguments of {name}, got {shape[-1]} and "
@@ -131,20 +132,21 @@ class PredictionModel(RestorationModel):
     def forward(self, batch: Batch) -> dict[str, Tensor]:
         if not self.prediction.wsupervised:
             return super().forward(batch)
-        out, weights = self.parallel(batch["lq"], with_weights=True)
+        out, weights = self.parallel(batch["lq"], with_weights=True, **self.extra_inputs_of(batch))
         if not weights.get("bottleneck"):
             raise ValueError(
                 "prediction.wsupervised: expected a network that returns weights of its 'bottleneck', got "
                 f"{self.options.network_g.type}, which returns none. Set the option to 0."
             )
         of_slots = weights["bottleneck"][-1]
-        return {"restored": out, "slots": of_slots if of_slots.dim() == 2 else of_slots.mean((2, 3))}
+        return {**outputs_of(out), "slots": of_slots if of_slots.dim() == 2 else of_slots.mean((2, 3))}
 
     def losses(self, outputs: Mapping[str, Tensor], batch: Batch, step: int) -> dict[str, Tensor]:
         target = self._target(batch)
         unit = self._unit(target)
-        terms = super().losses({"restored": outputs["restored"] / unit}, {**batch, "gt": target / unit}, step)
-        if "slots" in outputs:
+        scaled = {**outputs, "restored": outputs["restored"] / unit}
+        terms = super().losses(scaled, {**batch, "gt": target / unit}, step)
+        if self.prediction.wsupervised:
             slots = nearest_slot(batch["lq"], batch["gt"], outputs["slots"].shape[1])
             terms[SUPERVISED] = self.prediction.wsupervised * F.nll_loss(outputs["slots"].clamp_min(1e-12).log(), slots)
         return terms
@@ -170,7 +172,9 @@ class PredictionModel(RestorationModel):
 
     def restore(self, batch: Batch) -> Tensor:
         """Return the predicted frames (b, 3, h, w), not clamped."""
-        return self.as_frame(self.inference_network(batch["lq"]), batch)
+        network = accelerated(self.inference_network)
+        outputs = outputs_of(network(batch["lq"], **self.extra_inputs_of(batch)))
+        return self.as_frame(outputs["restored"], batch)
 
     def as_frame(self, output: Tensor, batch: Batch) -> Tensor:
         """Convert the network's output for a prepared batch to predicted frames."""
@@ -207,8 +211,7 @@ class PredictionModel(RestorationModel):
 
     def mean_of_memory(self, batch: Batch) -> Tensor:
         """Predict the mean of the frames in the memory, as a baseline."""
-        facts = with_defaults(self.network_g, Network, used=batch["lq"].shape[1])
-        kept: int = facts.used  # type: ignore[assignment]
+        kept: int = getattr(self.network_g, "used", batch["lq"].shape[1])
         mean: Tensor = batch["lq"][:, -kept:].mean(1)
         return mean
 

@@ -7,7 +7,7 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
-from vsr.interfaces import Network, with_defaults
+from vsr.interfaces import spec_of
 from vsr.media.images import to_uint8
 
 
@@ -25,8 +25,9 @@ def check_sizes(
         train: Whether it is a training sample, which is not padded; others are padded and cropped.
     """
     height, width = sample["lq"].shape[-2:]
-    stated = with_defaults(network, Network)
-    multiple, smallest = stated.size_multiple, stated.min_size
+    spec = spec_of(network)
+    multiple = spec.size_multiple
+    smallest = spec.min_size
     if train and (height % multiple or width % multiple):
         raise ValueError(
             f"{where}.gt_size: expected LQ crops whose sides are multiples of {multiple} for {name}, "
@@ -44,14 +45,9 @@ def check_sizes(
         )
 
 
-def check_output(output: Any, target: Tensor | None, name: str) -> None:
-    """Raise ValueError unless a network's output is a tensor, of the shape of ``target`` if there is one."""
-    if not isinstance(output, Tensor):
-        raise ValueError(
-            f"network_g: expected the restored images as the output of {name}, one tensor, got "
-            f"{type(output).__name__}. Return only the images; your own model class can use other outputs."
-        )
-    if target is not None and output.shape != target.shape:
+def check_output(output: Tensor, target: Tensor, name: str) -> None:
+    """Raise ValueError unless the restored images of the network ``name`` have the shape of ``target``."""
+    if output.shape != target.shape:
         raise ValueError(
             f"network_g: expected an output of {name} with the shape of GT, {tuple(target.shape)}, got "
             f"{tuple(output.shape)}. Check the scale and the output channels of the network."
@@ -90,4 +86,5 @@ def plain(restored: np.ndarray, target: np.ndarray | None) -> tuple[np.ndarray, 
 
 def _plain(picture: np.ndarray) -> np.ndarray:
     picture = picture if picture.dtype == np.uint8 else np.rint(picture).astype(np.uint8)
-    return picture.repeat(3, axis=2) if picture.shape[2] == 1 else picture
+    is_grey = picture.shape[2] in (1, 2)  # an image, or the views of a stereo pair
+    return picture.repeat(3, axis=2) if is_grey else picture

@@ -9,7 +9,8 @@ import torch
 from torch import Tensor
 
 from vsr.config import Options
-from vsr.interfaces import Metric, Network, with_defaults
+from vsr.interfaces import Metric, outputs_of
+from vsr.models.extra_inputs import per_view
 from vsr.models.restoration import Batch, Pictures, RestorationModel
 from vsr.registry import MODELS
 
@@ -36,16 +37,17 @@ class StereoModel(RestorationModel):
     @property
     def sees_both(self) -> bool:
         """Whether the network takes both views together."""
-        return with_defaults(self.network_g, Network).kind == "stereo"
+        return getattr(self.network_g, "kind", None) == "stereo"
 
     def check_sample(self, sample: Batch, where: str, *, train: bool) -> None:
         shape = tuple(sample["lq"].shape)
-        if len(shape) != 3 or shape[0] != 6:
+        channels = len(sample.get("gt", sample["lq"]))  # LQ may have further ones in each view
+        if len(shape) != 3 or shape[0] % 2 or channels not in (2, 6):
             raise ValueError(
                 f"{where}.type: expected a data set of stereo pairs (6, h, w) for model_type StereoModel, "
                 f"got samples of {shape}. Use PairedStereoImageDataset, or model_type: ImageModel."
             )
-        temporal = with_defaults(self.network_g, Network).temporal
+        temporal = getattr(self.network_g, "temporal", "image")
         if temporal != "image":
             raise ValueError(
                 f"network_g.type: expected a network for stereo pairs or single images for model_type StereoModel, "
@@ -75,11 +77,17 @@ class StereoModel(RestorationModel):
     def forward(self, batch: Batch) -> dict[str, Tensor]:
         if self.sees_both:
             return super().forward(batch)
-        return {"restored": _joined(self.parallel(_apart(batch["lq"])))}
+        pairs = batch["lq"]
+        outputs = outputs_of(self.parallel(_apart(pairs), **per_view(self.extra_inputs_of(batch), pairs)))
+        return {name: _joined(output) if _is_of_views(output, pairs) else output for name, output in outputs.items()}
 
     def restore(self, batch: Batch) -> Tensor:
         """Restore a batch as in the base class; self-ensemble uses the four flips that preserve a pair's geometry."""
         return self.runner.run(batch["lq"]) if self.sees_both else _joined(self.runner.run(_apart(batch["lq"])))
+
+
+def _is_of_views(output: Any, pairs: Tensor) -> bool:
+    return isinstance(output, Tensor) and output.dim() > 1 and len(output) == 2 * len(pairs)
 
 
 def _apart(pairs: Tensor) -> Tensor:

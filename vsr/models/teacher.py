@@ -8,9 +8,11 @@ import torch
 from torch import Tensor
 
 from vsr.config import Options
-from vsr.data.sample import prefixed, to_device
+from vsr.data.sample import collated, prefixed, to_device
 from vsr.inference import Runner, Settings
 from vsr.inference.inputs import check_restores
+from vsr.interfaces import has_frames, spec_of
+from vsr.models.extra_inputs import is_image, per_view, take_extra_inputs
 from vsr.utils.frame_indices import generate_frame_indices
 from vsr.weights.load import load_network
 
@@ -26,12 +28,13 @@ class Teacher:
         options: A checked option file with train.teacher.
         device: Device to compute on.
         window: Frames of network_g's window; None if it is not a window network.
+        of_pairs: The batches are stereo pairs.
 
     Attributes:
         losses: Names of the losses that compare with ``batch["teacher"]``; empty if its output replaces GT.
     """
 
-    def __init__(self, options: Options, device: torch.device, window: int | None) -> None:
+    def __init__(self, options: Options, device: torch.device, window: int | None, *, of_pairs: bool = False) -> None:
         train = options.train
         assert train is not None
         assert train.teacher is not None
@@ -41,41 +44,74 @@ class Teacher:
                 train.teacher.weights, network or None, device, param_key=train.teacher.param_key
             )
             check_restores(self.network.requires_grad_(False))
-        tf32 = train.precision == "float32" and train.tf32
-        self._runner = Runner(self.network, Settings(device=device, precision="tf32" if tf32 else train.precision))
-        self._scale, self._window, self._device = options.scale, window, device
-        self.losses = set(train.teacher.losses) if set(train.losses) - set(train.teacher.losses) else set()
-        name, of = type(self.network).__name__, ", ".join(sorted(self.losses)) or "all losses, instead of GT"
-        log.info("train.teacher: %s is the target of %s", name, of)
+        uses_tf32 = train.precision == "float32" and train.tf32
+        self._runner = Runner(self.network, Settings(device=device, precision="tf32" if uses_tf32 else train.precision))
+        self._spec = spec_of(self.network)
+        self._splits_pairs = of_pairs and not self._spec.is_stereo
+        self._scale = options.scale
+        self._window = window
+        self._device = device
+        some_compare_with_gt = bool(set(train.losses) - set(train.teacher.losses))
+        self.losses = set(train.teacher.losses) if some_compare_with_gt else set()
+        losses = ", ".join(sorted(self.losses)) or "all losses, instead of GT"
+        log.info("train.teacher: %s is the target of %s", type(self.network).__name__, losses)
 
     def with_gt(self, batch: Mapping[str, Any]) -> dict[str, Any]:
         """Return a batch with ``gt``, which augmentations need; without GT, that is the LQ to restore."""
         lq = batch["lq"]
-        return {"gt": lq[:, lq.shape[1] // 2] if lq.dim() == 5 and lq.shape[1] == self._window else lq, **batch}
+        if lq.dim() == 5 and lq.shape[1] == self._window:
+            lq = lq[:, lq.shape[1] // 2]
+        return {"gt": lq, **batch}
 
-    def taught(self, batch: Mapping[str, Any]) -> dict[str, Any]:
+    def add_teacher_targets(self, batch: Mapping[str, Any]) -> dict[str, Any]:
         """Return a prepared batch with the teacher's output, in [0, 1], for those frames that have ``gt``."""
         lq = batch["lq"]
+        extras = take_extra_inputs(batch, self._spec.extra_inputs, type(self.network).__name__)
         if lq.dim() == 5:
-            output = self._of_clips(lq, centre=batch["gt"].dim() == 4)
-        elif lq.shape[1] == 6 and self._runner.stated.kind != "stereo":
-            output = torch.cat([self._of_clips(view[:, None], centre=True) for view in lq.chunk(2, 1)], 1)
+            output = self._restore_clips(lq, extras, centre=batch["gt"].dim() == 4)
+        elif self._splits_pairs:
+            views = torch.cat(lq.chunk(2, 1))
+            output = self._restore_images(views, per_view(extras, lq))
+            output = torch.cat(output.chunk(2), 1)
         else:
-            output = self._of_clips(lq[:, None], centre=True)
+            output = self._restore_images(lq, extras)
         output = output.to(lq).clamp(0, 1)
-        return {**batch, "teacher": output} if self.losses else {**batch, "gt": output, "real": output}
+        if self.losses:
+            return {**batch, "teacher": output}
+        return {**batch, "gt": output, "real": output}
 
-    def _of_clips(self, lq: Tensor, *, centre: bool) -> Tensor:
+    taught = add_teacher_targets  # its name in earlier versions
+
+    def _restore_images(self, lq: Tensor, extras: Mapping[str, Any]) -> Tensor:
+        """Restore images (b, c, h, w) as clips of one frame."""
+        of_clips = {name: entry[:, None] if is_image(entry, lq) else entry for name, entry in extras.items()}
+        return self._restore_clips(lq[:, None], of_clips, centre=True)
+
+    def _restore_clips(self, lq: Tensor, extras: Mapping[str, Any], *, centre: bool) -> Tensor:
         """Restore all frames of clips (b, t, c, h, w), or only their centre frames."""
-        runner, length = self._runner, lq.shape[1]
-        if runner.temporal == "clip":
-            return runner.run(lq)[:, length // 2] if centre else runner.run(lq)
-        frames, padding = [], "reflection_circle" if length >= runner.num_frame else "replicate"
-        for index in [length // 2] if centre else range(length):
-            window = [lq[:, i] for i in generate_frame_indices(index, length, runner.num_frame, padding)]
-            x = torch.stack(window, 1) if runner.temporal == "window" else window[0]
-            frames.append(runner.run(x, [object() for _ in window]))  # without keys it would wait for the GPU
-        return frames[0] if centre else torch.stack(frames, 1)
+        length = lq.shape[1]
+        if self._runner.temporal == "clip":
+            clips = self._runner.run(lq, **({"extras": extras} if extras else {}))
+            return clips[:, length // 2] if centre else clips
+        if centre:
+            return self._restore_frame(lq, extras, length // 2)
+        return torch.stack([self._restore_frame(lq, extras, index) for index in range(length)], 1)
+
+    def _restore_frame(self, lq: Tensor, extras: Mapping[str, Any], index: int) -> Tensor:
+        """Restore one frame of each clip, by itself or from the window around it."""
+        runner = self._runner
+        length = lq.shape[1]
+        padding = "reflection_circle" if length >= runner.num_frame else "replicate"
+        window = generate_frame_indices(index, length, runner.num_frame, padding)
+
+        def select(clips: Tensor) -> Tensor:
+            if runner.temporal == "window":
+                return torch.stack([clips[:, i] for i in window], 1)
+            return clips[:, index]
+
+        selected = {name: select(entry) for name, entry in extras.items() if has_frames(entry, lq, batched=True)}
+        keys = [object() for _ in window]  # without keys the runner would wait for the GPU
+        return runner.run(select(lq), keys, **({"extras": {**extras, **selected}} if extras else {}))
 
     def gt_of(self, sample: Mapping[str, Any]) -> Any:
         """Check that the teacher can restore a sample; return its GT, or the teacher's output if it has none."""
@@ -84,9 +120,11 @@ class Teacher:
                 "train.teacher.losses: expected all losses, as datasets.train has no GT, got only "
                 f"{', '.join(sorted(self.losses))}. Remove this key, or set dataroot_gt."
             )
-        images = to_device({key: sample[key][None] for key in ("lq", "gt") if key in sample}, self._device)
+        entries = [name for name in ("lq", "gt", *self._spec.extra_inputs) if name in sample]
+        batch = to_device(collated([{name: sample[name] for name in entries}]), self._device)
         with prefixed("train.teacher"):
-            output = self.taught(self.with_gt(images))["teacher" if self.losses else "gt"][0].cpu()
+            batch = self.add_teacher_targets(self.with_gt(batch))
+        output = batch["teacher" if self.losses else "gt"][0].cpu()
         if (scale := output.shape[-1] / sample["lq"].shape[-1]) != self._scale:
             raise ValueError(
                 f"train.teacher.weights: expected a network of scale {self._scale}, got {type(self.network).__name__} "

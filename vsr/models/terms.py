@@ -1,7 +1,7 @@
 """Interpret the logged values of loss terms: unweighted value, share of the total, mean per value, dB."""
 
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
 
 from torch import nn
 
@@ -16,14 +16,18 @@ class Term:
         weight: The factor included in its value; None: unknown.
         values: Number of values over which it sums; 1: it is not a sum.
         decibels: Whether the unweighted value is a negative PSNR.
+        without_gradient: Names of the terms that do not train the network. The steps keep this collection up to date.
     """
 
     weight: float | None = None
     values: int = 1
     decibels: bool = False
+    without_gradient: Collection[str] = field(default=(), compare=False)
 
 
-def describe_terms(criteria: Mapping[str, nn.Module], values: int) -> dict[str, Term]:
+def describe_terms(
+    criteria: Mapping[str, nn.Module], values: int, without_gradient: Collection[str] = ()
+) -> dict[str, Term]:
     """Return the properties of each loss term, by the names of the terms in the log.
 
     Args:
@@ -31,6 +35,7 @@ def describe_terms(criteria: Mapping[str, nn.Module], values: int) -> dict[str, 
             (with parts: ``part_weights``, by part), ``reduction`` and ``decibels``; without these, properties are
             unknown.
         values: Number of values in a batch's ground truth, over which a loss with reduction 'sum' sums.
+        without_gradient: See ``Term``.
     """
     terms = {}
     for name, criterion in criteria.items():
@@ -38,7 +43,7 @@ def describe_terms(criteria: Mapping[str, nn.Module], values: int) -> dict[str, 
         summed = loss.reduction == "sum"
         parts = loss.part_weights or {name: loss.loss_weight}
         for part, weight in parts.items():
-            terms[term_name(name, part)] = Term(weight, values if summed else 1, loss.decibels)
+            terms[term_name(name, part)] = Term(weight, values if summed else 1, loss.decibels, without_gradient)
     return terms
 
 
@@ -52,7 +57,7 @@ def readings(numbers: Mapping[str, float], terms: Mapping[str, Term]) -> dict[st
 
     ====== ================================================================================================
     raw    the unweighted value; missing if the weight is 0 or unknown
-    share  share of the sum of all terms' absolute values (a share of the loss, not of the gradient)
+    share  share of the sum of the absolute values of all terms with a gradient (not a share of the gradient)
     mean   for a sum: raw divided by the number of values
     dB     for PSNRLoss, whose value is negative: the PSNR
     ====== ================================================================================================
@@ -62,7 +67,8 @@ def readings(numbers: Mapping[str, float], terms: Mapping[str, Term]) -> dict[st
         terms: Properties of the terms; those without a value in ``numbers`` are skipped.
     """
     known = {name: term for name, term in terms.items() if name in numbers}
-    whole = sum(abs(numbers[name]) for name in known)
+    training = [name for name, term in known.items() if name not in term.without_gradient]
+    whole = sum(abs(numbers[name]) for name in training)
     result: dict[str, dict[str, float]] = {}
     for name, term in known.items():
         reading = result[name] = {}
@@ -72,6 +78,6 @@ def readings(numbers: Mapping[str, float], terms: Mapping[str, Term]) -> dict[st
                 reading["mean"] = raw / term.values
             if term.decibels:
                 reading["dB"] = -raw
-        if whole:
+        if whole and name in training:
             reading["share"] = abs(numbers[name]) / whole
     return result

@@ -3,13 +3,15 @@
 import itertools
 from collections import deque
 from collections.abc import Iterable, Iterator
+from typing import Any
 
 import torch
 from torch import Tensor
 
 from vsr.data.sample import to_float
 from vsr.inference.restore import stacked
-from vsr.interfaces import Network, temporal_of, with_defaults
+from vsr.interfaces import outputs_of, spec_of
+from vsr.models.extra_inputs import per_frame
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.restorer import OnDemand
 from vsr.registry import MODELS
@@ -27,61 +29,89 @@ class VideoModel(RestorationModel):
     """
 
     def check_sample(self, sample: Batch, where: str, *, train: bool) -> None:
-        network, name, shape = self.network_g, self.options.network_g.type, tuple(sample["lq"].shape)
-        temporal = temporal_of(network)
+        shape = tuple(sample["lq"].shape)
         if len(shape) != 4:
             raise ValueError(
                 f"{where}.type: expected a data set of windows or clips (t, 3, h, w) for model_type VideoModel, "
                 f"got samples of {shape}. Use one of the Video... data sets, or model_type: ImageModel."
             )
-        stated = with_defaults(network, Network, num_frame=None, center_frame_idx=None)
-        per_frame = "gt" in sample and sample["gt"].dim() == 4
-        clip = train and per_frame  # a window network restores each of its frames
-        if clip and temporal == "window" and shape[0] < stated.num_frame:
-            raise ValueError(
-                f"{where}.num_frame: expected {stated.num_frame} or more, the window of network_g ({name}), got "
-                f"{shape[0]}. Use longer clips, or VideoTrainDataset."
-            )
-        whole_clip = "frames" in sample
-        if temporal == "window" and not whole_clip and not clip and shape[0] != stated.num_frame:
-            raise ValueError(
-                f"{where}.num_frame: expected {stated.num_frame}, the window of network_g ({name}), got {shape[0]}. "
-                "Make them equal (data sets for prediction call it input_size)."
-            )
-        middle_frame = (stated.num_frame if clip and temporal == "window" else shape[0]) // 2
-        if temporal == "window" and not whole_clip and stated.center_frame_idx not in (None, middle_frame):
-            raise ValueError(
-                f"network_g.center_frame_idx: expected {middle_frame}, a window's middle frame, which is the GT, "
-                f"got {stated.center_frame_idx}. Remove it."
-            )
-        middle = temporal == "clip" and not train and self.options.val.center_frame_only
-        if temporal != "window" and not per_frame and "gt" in sample and not middle:
-            raise ValueError(
-                f"{where}.type: expected clips with a GT frame for each LQ frame for {name}, got windows. "
-                "Use one of the VideoRecurrent... data sets"
-                + (", or val.center_frame_only." if temporal == "clip" and not train else ".")
-            )
+        temporal = spec_of(self.network_g).temporal
+        if temporal == "window":
+            self._check_window(sample, where, train=train)
+        else:
+            self._check_clip(sample, where, train=train)
         val = self.options.val
         for key, value in (("flip_seq", val.flip_seq), ("center_frame_only", val.center_frame_only)):
             if temporal != "clip" and value:
+                name = self.options.network_g.type
                 raise ValueError(f"val.{key}: expected false for {name}, which is not a clip network, got true.")
         super().check_sample(sample, where, train=train)
 
+    def _check_window(self, sample: Batch, where: str, *, train: bool) -> None:
+        """Check a sample for a window network: a window, a clip to train on, or a whole clip to restore."""
+        spec = spec_of(self.network_g)
+        name = self.options.network_g.type
+        if spec.num_frame is None:
+            raise ValueError(f"network_g: expected num_frame, the length of the window of {name}, got none. Set it.")
+        length = len(sample["lq"])
+        trains_on_clip = train and _has_gt_for_each_frame(sample)
+        if trains_on_clip and length < spec.num_frame:
+            raise ValueError(
+                f"{where}.num_frame: expected {spec.num_frame} or more, the window of network_g ({name}), got "
+                f"{length}. Use longer clips, or VideoTrainDataset."
+            )
+        if "frames" in sample:
+            return
+        if not trains_on_clip and length != spec.num_frame:
+            raise ValueError(
+                f"{where}.num_frame: expected {spec.num_frame}, the window of network_g ({name}), got {length}. "
+                "Make them equal (data sets for prediction call it input_size)."
+            )
+        middle = spec.num_frame // 2
+        if spec.center_frame_idx not in (None, middle):
+            raise ValueError(
+                f"network_g.center_frame_idx: expected {middle}, a window's middle frame, which is the GT, "
+                f"got {spec.center_frame_idx}. Remove it."
+            )
+
+    def _check_clip(self, sample: Batch, where: str, *, train: bool) -> None:
+        """Check a sample for a network that restores every frame that it gets."""
+        if "gt" not in sample or _has_gt_for_each_frame(sample):
+            return
+        can_measure_centre = spec_of(self.network_g).temporal == "clip" and not train
+        if can_measure_centre and self.options.val.center_frame_only:
+            return
+        advice = "Use one of the VideoRecurrent... data sets"
+        if can_measure_centre:
+            advice += ", or val.center_frame_only"
+        if not hasattr(self.network_g, "temporal"):
+            advice += "; or, if the network takes windows, give it the attributes temporal = 'window' and num_frame"
+        raise ValueError(
+            f"{where}.type: expected clips with a GT frame for each LQ frame for {self.options.network_g.type}, "
+            f"got windows. {advice}."
+        )
+
     def forward(self, batch: Batch) -> dict[str, Tensor]:
-        temporal, lq = temporal_of(self.network_g), batch["lq"]
-        if temporal == "clip" or (temporal == "window" and batch["gt"].dim() == 4):
+        spec = self.network_spec
+        if spec.temporal == "clip" or (spec.temporal == "window" and batch["gt"].dim() == 4):
             return super().forward(batch)
-        if temporal == "window":  # build the window of every frame: (b, t, num_frame, 3, h, w)
-            length, num_frame = lq.shape[1], with_defaults(self.network_g, Network).num_frame
-            lq = lq[:, [generate_frame_indices(i, length, num_frame, PADDING) for i in range(length)]]
-        return {"restored": self.parallel(lq.flatten(0, 1)).unflatten(0, lq.shape[:2])}
+
+        # The frames of the clips become one batch, each alone or with the window around it.
+        lq = batch["lq"]
+        clips, length = lq.shape[:2]
+        windows = None
+        if spec.temporal == "window" and spec.num_frame is not None:
+            windows = [generate_frame_indices(i, length, spec.num_frame, PADDING) for i in range(length)]
+        inputs = per_frame({"lq": lq, **self.extra_inputs_of(batch)}, lq, windows)
+        outputs = outputs_of(self.parallel(inputs.pop("lq"), **inputs))
+        return {name: _as_clips(output, clips, length) for name, output in outputs.items()}
 
     @property
     def streams(self) -> bool:
         val = self.options.val
         if type(self).restore is not VideoModel.restore:  # a subclass has its own way of restoring clips
             return False
-        return not val.flip_seq and (val.chunk > 0 or temporal_of(self.network_g) != "clip")
+        return not val.flip_seq and (val.chunk > 0 or spec_of(self.network_g).temporal != "clip")
 
     def restored(self, batches: Iterable[Batch]) -> Iterator[tuple[Batch, Tensor]]:
         """Restore a share as in the base class; clips that arrive as batches of one frame are processed as streams."""
@@ -101,7 +131,7 @@ class VideoModel(RestorationModel):
                     yield waiting.popleft(), frame.float()[None, None]
 
     def restore(self, batch: Batch) -> Tensor:
-        whole_clips = temporal_of(self.network_g) == "clip"
+        whole_clips = spec_of(self.network_g).temporal == "clip"
         if "frames" not in batch and not whole_clips:  # windows
             return self.runner.run(batch["lq"])
         clips = []
@@ -115,6 +145,17 @@ class VideoModel(RestorationModel):
         if "frames" not in batch:  # val.center_frame_only
             return torch.stack([clip[len(clip) // 2] for clip in clips])
         return torch.stack(clips) if len(clips) > 1 else clips[0][None]
+
+
+def _has_gt_for_each_frame(sample: Batch) -> bool:
+    return "gt" in sample and sample["gt"].dim() == 4
+
+
+def _as_clips(output: Any, clips: int, length: int) -> Any:
+    """Give an output for a batch of frames the axes of the clips; other outputs, such as a penalty, stay."""
+    if isinstance(output, Tensor) and output.dim() > 0 and len(output) == clips * length:
+        return output.unflatten(0, (clips, length))
+    return output
 
 
 def _bytes_or_floats(frames: Tensor) -> Tensor:

@@ -59,12 +59,16 @@ class TrainLog:
         shown = dist.is_main() and sys.stderr is not None and sys.stderr.isatty()
         self._bar = tqdm(initial=start, total=total, unit="step", disable=not shown, dynamic_ncols=True)
 
-    def begin_stage(self, last: int, later: float, terms: Mapping[str, Term]) -> None:
+    def begin_stage(self, last: int, later: float, terms: Mapping[str, Term], samples: int | None = None) -> None:
         """Begin steps of one size. Their ``last`` one is logged, so that no mean is over two sizes.
 
-        The stages after it are expected to take as long as ``later`` of these steps.
+        The stages after it are expected to take as long as ``later`` of these steps. ``samples`` is their number in a
+        step of all processes; None: each process has as many as this one.
         """
-        self._last, self._later, self._terms = last, later, terms
+        self._last = last
+        self._later = later
+        self._terms = terms
+        self._samples = samples
 
     def data_ready(self) -> None:
         """Call when a batch has arrived: the time since the last step counts as waiting for data."""
@@ -112,7 +116,8 @@ class TrainLog:
         numbers |= {f"{kind}/{name}": value for name, kinds in read.items() for kind, value in kinds.items()}
         rates = {f"lr/{group['name']}": float(group["lr"]) for group in groups} if len(groups) > 1 else {}
         entry: dict[str, Any] = {"step": step, "lr": rate, **rates, **numbers}
-        entry |= {"time": seconds, "data_time": data, "memory": memory(), "samples": len(keys) * dist.world_size()}
+        samples = self._samples or len(keys) * dist.world_size()
+        entry |= {"time": seconds, "data_time": data, "memory": memory(), "samples": samples}
         if self.options.log_keys:
             entry["keys"] = keys
         self._sums, self._counts, self._count, self._data_time, self._since = {}, {}, 0, 0.0, time.perf_counter()
@@ -151,6 +156,8 @@ class TrainLog:
             words = [f"raw {kinds['raw']:.4g}"]
         if len(read) > 1 and "share" in kinds:
             words.append(f"{kinds['share']:.0%}")
+        if name in self._terms and name in self._terms[name].without_gradient:
+            words.append("no gradient")
         return f" ({', '.join(words)})" if words else ""
 
     def pause(self) -> None:

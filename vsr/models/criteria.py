@@ -1,0 +1,154 @@
+"""Build the losses of train.losses, and compute the terms of each from the outputs and the batch."""
+
+import logging
+from collections.abc import Collection, Mapping
+from typing import Any
+
+import torch
+from torch import Tensor, nn
+
+from vsr.config import Options
+from vsr.losses.routes import ALL, Route, reduce_target
+from vsr.models.samples import check_output
+from vsr.models.terms import term_name
+
+log = logging.getLogger(__name__)
+
+
+def compute_terms(
+    name: str,
+    criterion: nn.Module,
+    route: Route,
+    outputs: Mapping[str, Tensor],
+    batch: Mapping[str, Any],
+    network: nn.Module,
+) -> dict[str, Tensor]:
+    """Return the weighted terms of one loss, each summed over the outputs of its route.
+
+    Args:
+        name: Of the loss in train.losses.
+        criterion: The loss; see ``vsr.interfaces.Loss`` for its three forms.
+        route: Its outputs.
+        outputs: All outputs of the network.
+        batch: A prepared batch, with the target of this loss as ``gt``.
+        network: network_g.
+    """
+    option = f"train.losses.{name}"
+    of_step = getattr(criterion, "of_step", None)
+    parts = getattr(criterion, "parts", None)
+    terms: dict[str, Tensor] = {}
+    for output_name in route.output_names(outputs, option):
+        output = outputs[output_name]
+        target = batch["gt"]
+        if output_name == "restored" and route.target == "gt":  # never reduced: that would hide a wrong scale
+            if of_step is None:
+                check_output(output, target, type(network).__name__)
+        elif of_step is None:
+            target = _fitting_target(output, target, option, output_name, route.target)
+        else:
+            target = reduce_target(target, output)
+
+        if of_step is not None:
+            values = {name: of_step({**outputs, "restored": output}, {**batch, "gt": target}, network)}
+        elif parts is not None:
+            values = {term_name(name, part): value for part, value in parts(output, target).items()}
+        else:
+            values = {name: criterion(output, target)}
+        for term, value in values.items():
+            terms[term] = terms[term] + value if term in terms else value
+    return terms
+
+
+def _fitting_target(output: Any, target: Any, option: str, output_name: str, target_name: str) -> Tensor:
+    """Return the target in the shape and type of the output; shapes are not broadcast."""
+    for key, entry, value in (("output", output_name, output), ("target", target_name, target)):
+        if not isinstance(value, Tensor):
+            raise ValueError(f"{option}.{key}: expected a tensor as '{entry}', got {type(value).__name__}.")
+    reduced = reduce_target(target.to(output.dtype), output)
+    if reduced.shape != output.shape:
+        raise ValueError(
+            f"{option}: expected the output '{output_name}' in the shape of the target '{target_name}', "
+            f"{tuple(target.shape)}, or with a smaller height and width, got {tuple(output.shape)}. "
+            "Change output or target of the loss."
+        )
+    return reduced
+
+
+def total_of(terms: Mapping[str, Tensor]) -> Tensor:
+    """Return the sum of the terms; raise ValueError if one is no scalar tensor."""
+    for name, term in terms.items():
+        if not isinstance(term, Tensor):
+            raise ValueError(
+                f"train.losses.{name}: expected a tensor with a gradient as the loss, got {type(term).__name__}. "
+                "Compute it with PyTorch's operations."
+            )
+        if term.dim():
+            raise ValueError(f"train.losses.{name}: expected a scalar loss. Use reduction: mean.")
+    return torch.stack(tuple(terms.values())).sum()
+
+
+def check_targets(routes: Mapping[str, Route], entries: Collection[str], where: str) -> None:
+    """Raise ValueError if a loss names a target that is not among the ``entries`` of the samples of ``where``."""
+    for name, route in routes.items():
+        if route.target != "gt" and route.target not in entries:
+            raise ValueError(
+                f"train.losses.{name}.target: expected an entry of the samples of {where} ({', '.join(entries)}), got "
+                f"'{route.target}'. Correct it, or let the data set read it: extra: {{{route.target}: FOLDER}}."
+            )
+
+
+def check_routes(options: Options, routes: Mapping[str, Route], adversarial: str | None) -> None:
+    """Raise ValueError if a loss names an output or a target that another option overrules."""
+    assert options.train is not None
+    if adversarial is not None and routes[adversarial] != Route():
+        raise ValueError(
+            f"train.losses.{adversarial}: expected no output or target for an adversarial loss, which judges the "
+            "restored images. Remove them."
+        )
+    for name in options.train.teacher.losses if options.train.teacher else ():
+        if name in routes and routes[name].target != "gt":
+            raise ValueError(
+                f"train.losses.{name}.target: expected none, as the teacher is the target of this loss, got "
+                f"'{routes[name].target}'. Remove it, or remove {name} from train.teacher.losses."
+            )
+
+
+def warn_of_parameters(criteria: Mapping[str, nn.Module]) -> None:
+    """Warn of losses with trainable parameters: the optimiser has only those of network_g."""
+    for name, criterion in criteria.items():
+        count = sum(parameter.numel() for parameter in criterion.parameters() if parameter.requires_grad)
+        if count:
+            log.warning(
+                "train.losses.%s: its %d parameters are not trained and not saved. To train them, move them into "
+                "network_g and return them as an output; to keep them fixed, call requires_grad_(False)",
+                name,
+                count,
+            )
+
+
+def warn_of_unused_losses(criteria: Collection[str], terms: Collection[str], model: str) -> None:
+    """Warn of losses of the option file that have no term in the result of a model class's own ``losses``."""
+    unused = [name for name in criteria if not any(term == name or term.startswith(f"{name}_") for term in terms)]
+    if unused:
+        log.warning(
+            "train.losses: losses of %s returns no term for %s. Add the terms of super().losses(...), or use "
+            "self.criteria",
+            model,
+            ", ".join(unused),
+        )
+
+
+def log_unused_outputs(
+    output_names: Collection[str], criteria: Mapping[str, nn.Module], routes: Mapping[str, Route]
+) -> None:
+    """Log the outputs of the network that no loss compares."""
+    if any(hasattr(criterion, "of_step") for criterion in criteria.values()):  # it may read all of them
+        return
+    compared = {"restored"}.union(*(route.outputs for route in routes.values()))
+    unused = [name for name in output_names if name not in compared]
+    if unused and ALL not in compared:
+        log.info(
+            "no loss compares these outputs of network_g: %s. A loss does with 'output: %s', or 'output: all'",
+            ", ".join(unused),
+            unused[0],
+        )

@@ -1,0 +1,81 @@
+"""Take the extra inputs of a network from a batch, and arrange them like LQ for its frames, windows and views."""
+
+from collections.abc import Collection, Mapping, Sequence
+from typing import Any
+
+import torch
+from torch import Tensor
+
+from vsr.interfaces import has_frames, size_factor
+
+
+def check_extra_inputs(names: Sequence[str], entries: Collection[str], where: str, network: str) -> None:
+    """Raise ValueError unless the ``entries`` of the samples of ``where`` include the extra inputs of ``network``."""
+    for name in names:
+        if name not in entries:
+            raise ValueError(
+                f"{where}: expected samples with '{name}', an extra input of {network}, got only "
+                f"{', '.join(entries)}. Let the data set read it (extra: {{{name}: FOLDER}}), let a degradation "
+                f"hand it on (extra: {name}), or return it from your own data set."
+            )
+
+
+def take_extra_inputs(batch: Mapping[str, Any], names: Sequence[str], network: str) -> dict[str, Any]:
+    """Return these entries of a prepared batch, as keyword arguments for ``network``."""
+    check_extra_inputs(names, batch.keys(), "datasets", network)
+    return {name: _as_float32(batch[name]) for name in names}
+
+
+def _as_float32(entry: Any) -> Any:
+    """The loader turns Python's floats into float64, which would make the features of the network float64, too."""
+    if isinstance(entry, Tensor) and entry.dtype == torch.float64:
+        return entry.float()
+    return entry
+
+
+def per_frame(extras: Mapping[str, Any], lq: Tensor, windows: list[list[int]] | None = None) -> dict[str, Any]:
+    """Arrange the extra inputs of clips ``lq`` (b, t, c, h, w) for a batch of their b * t frames.
+
+    Args:
+        extras: Entries without frames are repeated for each frame.
+        lq: The clips.
+        windows: For a window network: the indices of the window around each frame.
+    """
+    clips, length = lq.shape[:2]
+    arranged = {}
+    for name, entry in extras.items():
+        if has_frames(entry, lq, batched=True):
+            frames = entry if windows is None else entry[:, windows]
+            arranged[name] = frames.flatten(0, 1)
+        else:
+            arranged[name] = _select(entry, clips, [clip for clip in range(clips) for _ in range(length)])
+    return arranged
+
+
+def per_view(extras: Mapping[str, Any], pairs: Tensor) -> dict[str, Any]:
+    """Arrange the extra inputs of stereo pairs for a batch of their views, all left views first.
+
+    An image with an even number of channels has those of the left view, then those of the right one, like LQ. Other
+    entries hold for both views.
+    """
+    arranged = {}
+    for name, entry in extras.items():
+        if is_image(entry, pairs) and entry.shape[1] % 2 == 0:
+            arranged[name] = torch.cat(entry.chunk(2, 1))
+        else:
+            arranged[name] = _select(entry, len(pairs), 2 * list(range(len(pairs))))
+    return arranged
+
+
+def is_image(entry: Any, lq: Tensor) -> bool:
+    """Return whether an entry of a batch is (b, c, h, w), in the size of LQ or GT."""
+    return size_factor(entry, lq.shape, None, batched=True) is not None and len(entry.shape) == 4
+
+
+def _select(entry: Any, batch_size: int, samples: list[int]) -> Any:
+    """Return the values of these samples if an entry has one for each sample, and else the entry."""
+    if isinstance(entry, Tensor) and entry.dim() > 0 and len(entry) == batch_size:
+        return torch.stack([entry[sample] for sample in samples])  # an index tensor would wait for its upload
+    if isinstance(entry, list) and len(entry) == batch_size:
+        return [entry[sample] for sample in samples]
+    return entry

@@ -1,0 +1,43 @@
+"""Find out what a user's model class replaces, and warn where vsr then does not do what the options say."""
+
+import contextlib
+import logging
+from collections.abc import Iterator
+
+from torch import nn
+
+log = logging.getLogger(__name__)
+
+
+def replaces(model: object, *methods: str) -> bool:
+    """Return whether a class of the user's defines one of these methods of ``model``."""
+    users = [kind for kind in type(model).__mro__ if kind.__module__.partition(".")[0] != "vsr"]
+    return any(method in vars(kind) for kind in users for method in methods)
+
+
+def warn_of_unused_forward(model: object) -> None:
+    """Warn if training runs a ``forward`` of the user's, which validation and tests know nothing of."""
+    if replaces(model, "forward") and not replaces(model, "restore", "restored", "validate"):
+        log.warning(
+            "%s replaces forward and not restore: validation and tests do not use forward, and call the network with "
+            "LQ and its extra_inputs only. If it needs more, name these entries in extra_inputs of the network, or "
+            "replace restore too",
+            type(model).__name__,
+        )
+
+
+@contextlib.contextmanager
+def warning_of_raw_weights(model: object, trained: nn.Module, measured: nn.Module) -> Iterator[None]:
+    """Warn if the block calls the ``trained`` network, although the results are said to be those of its average."""
+    if trained is measured or not replaces(model, "restore", "restored"):
+        yield
+        return
+    calls: list[None] = []
+    with trained.register_forward_pre_hook(lambda *_: calls.append(None)):
+        yield
+    if calls:
+        log.warning(
+            "restore of %s calls self.network_g, so validation does not measure the EMA weights, as its records say. "
+            "Call self.inference_network, or set val.weights: raw",
+            type(model).__name__,
+        )
