@@ -56,7 +56,16 @@ def caveats(runs: Sequence[Run], metrics: Iterable[tuple[str, str]]) -> list[str
             if since := run.redefined_at(set_name, metric):
                 lines.append(f"{run.name}: {metric} on {set_name} was measured in another way before step {since}")
     lines += [f"{run.name}: {text}" for run in runs if (text := _outdated(run))]
-    return list(dict.fromkeys(lines))
+    return list(dict.fromkeys([*lines, *_budgets(runs)]))
+
+
+def _budgets(runs: Sequence[Run]) -> list[str]:
+    """Return a line for each way in which runs were shortened or stretched."""
+    names: dict[str, list[str]] = {}
+    for run in runs:
+        if run.budget_note:
+            names.setdefault(run.budget_note, []).append(run.name)
+    return [f"{', '.join(each)}: training {note}" for note, each in names.items()]
 
 
 def sources(runs: Sequence[Run]) -> list[str]:
@@ -64,7 +73,9 @@ def sources(runs: Sequence[Run]) -> list[str]:
     lines = []
     for run in runs:
         part = next(iter(run.measured.values()), None)
-        if part and part.origin:
+        if run.restored_by:
+            lines.append(f"{run.name}: frames of another program, from {run.restored_by}")
+        elif part and part.origin:
             step = "" if part.step is None else f"step {part.step}"
             facts = (part.checkpoint or "validation", step, f"digest {part.origin.weights}", part.origin.method)
             lines.append(f"{run.name}: {', '.join(filter(None, facts))}")

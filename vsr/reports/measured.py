@@ -63,12 +63,14 @@ def write_about(
     checkpoint: str = "",
     cost: Cost | None = None,
     restored_by: str = "",
+    budget: str = "",
 ) -> None:
     """Write what the csv files of a folder lack: definitions, directions, seconds per frame, origins.
 
     Args:
         cost: Of the measured network.
         restored_by: Where the frames were, if another program has restored them.
+        budget: How the run of the tested weights was shortened or stretched.
     """
     about = {
         "step": step,
@@ -80,6 +82,7 @@ def write_about(
         "checkpoint": checkpoint,
         "cost": asdict(cost) if cost else None,
         "restored_by": restored_by,
+        "budget": budget,
         "origins": {
             part.name: {**asdict(part.origin), "csv": sha256(folder / f"{part.name}.csv")}
             for part in sets

@@ -143,12 +143,13 @@ def model_card(
     does += f" at {scale} times their size" if scale > 1 else ""
     files = "in.mp4 out.mp4" if options["model_type"] == "VideoModel" else "in.png out.png"
     needs = ", ".join(markdown_code(module) for module in options.get("imports") or ())
+    length = f" The training was {markdown(run.budget_note)}." if run.budget_note and step is not None else ""
     front = {"license": licence, "library_name": "vsr", "tags": ["image-restoration", network]}
     lines = [
         "---", yaml.safe_dump(front, sort_keys=False).rstrip(), "---", "",
         f"# {markdown(run.name)}", "",
         f"{markdown(network)} {does}. Trained with vsr {__version__}{'' if step is None else f', {step} steps'}; "
-        f"weights: {markdown_code(weights.name)}.", "",
+        f"weights: {markdown_code(weights.name)}.{length}", "",
         "## Use", "",
         "```", f"vsr restore {files} --weights {folder}", "```", "",
         f"`--weights` names this folder; `{EXAMPLE}` does the same from Python."
@@ -173,7 +174,7 @@ def _results(results: Run | None) -> str:
     if results is None or not any(part.totals for part in results.measured.values()):
         log.warning("published without results, as these weights were not measured. `vsr test` measures them")
         return "Not measured."
-    table = make_table([replace(results, training={})])
+    table = make_table([replace(results, training={}, budget_note="")])
     return replace(table, caption=[_WITHIN.sub("", line) for line in table.caption]).text("markdown")
 
 

@@ -13,6 +13,7 @@ from vsr.config.dump import flatten
 from vsr.config.reader import plain, read_file
 from vsr.media.images import natural_key
 from vsr.reports.best import stopped_early
+from vsr.reports.budget import read_budget
 from vsr.reports.costs import Cost, read_cost
 from vsr.reports.log import read_log
 from vsr.reports.measured import Measured, finite, read_about, read_measured
@@ -61,6 +62,7 @@ class Run:
         course: Those by set, without the ones that a return to an earlier step has replaced.
         cost: Of the measured network; None: an earlier version stored the results.
         restored_by: For a test of another program's frames: where they were.
+        budget_note: How the length of the training differs from its recipe's; '': it does not.
     """
 
     name: str
@@ -77,6 +79,7 @@ class Run:
     course: Mapping[str, Sequence[Measured]] = field(default_factory=dict)
     cost: Cost | None = None
     restored_by: str = ""
+    budget_note: str = ""
 
     def option(self, key: str) -> str | None:
         """Return the option with this key path as text; None if it is not set."""
@@ -89,7 +92,9 @@ class Run:
 
     @property
     def total(self) -> int | None:
-        """Steps of the whole run, from its options."""
+        """Steps of the whole run, from its budget or else its options."""
+        if budget := read_budget(self.root):
+            return budget.last_step
         total = (self.options.get("train") or {}).get("total_iter")
         return total if type(total) is int else None
 
@@ -244,7 +249,14 @@ def read_run(root: Path, name: str | None = None) -> Run:
         course=course,
         cost=read_cost(about.get("cost")),
         restored_by=str(about.get("restored_by", "")),
+        budget_note=budget_note(root) or str(about.get("budget", "")),
     )
+
+
+def budget_note(root: Path) -> str:
+    """Return how the run in this folder was shortened or stretched; '' if it has its recipe's length."""
+    budget = read_budget(root)
+    return budget.note() if budget else ""
 
 
 def _logged(entry: Mapping[str, Any]) -> Measured:
