@@ -121,6 +121,8 @@ def _patch(section: DatasetOptions) -> str:
         return f"{arguments['input_size']} + 1 x {arguments['H']}x{arguments['W']}"
     if arguments.get("gt_size") is None:
         size = f"{arguments['gt_size_h']}x{arguments['gt_size_w']}"
+    elif not isinstance(arguments["gt_size"], int):
+        size = "whole" if arguments["gt_size"] == "whole" else "x".join(map(str, arguments["gt_size"]))
     else:
         size = f"{arguments['gt_size']}x{arguments['gt_size']}"
     frames = arguments.get("num_frame")
