@@ -2,6 +2,7 @@
 
 import json
 import logging
+import os
 import sys
 
 import pytest
@@ -117,3 +118,38 @@ def test_torchvision_gives_the_results_of_the_definition(precision):
     pytest.importorskip("torchvision", exc_type=ImportError)
     with tf32(False):  # the trial changes the setting
         assert isinstance(deform_trial.examine("torchvision", precision, deform_trial.samples(CPU)), float)
+
+
+@pytest.mark.parametrize(
+    "end",
+    [
+        "raise KeyboardInterrupt",
+        "raise RuntimeError('CUDA out of memory')",
+        *["os.kill(os.getpid(), signal.SIGTERM)", "os.kill(os.getpid(), signal.SIGKILL)"] * (sys.platform != "win32"),
+    ],
+)
+def test_a_trial_that_ends_for_other_reasons_than_the_kernel_is_not_remembered(end, tmp_path, monkeypatch):
+    child = f"import os, signal; print('{json.dumps(TIMES['definition'])}', flush=True); {end}"
+    monkeypatch.setattr(deform_choice, "TRIAL", (sys.executable, "-c", child))
+    assert deform_choice.faults(deform_choice.verdict(CPU))
+    assert not list(tmp_path.rglob("*.json"))
+
+
+def test_a_hang_is_remembered_for_a_day(tmp_path, monkeypatch):
+    results = [TIMES | {"kernel": {"float32": "it did not finish in 150 s"}}, TIMES]
+    monkeypatch.setattr(deform_choice, "_trial", lambda *_: results.pop(0))
+    assert deform_choice.verdict(CPU) == deform_choice.verdict(CPU) != TIMES
+    (file,) = tmp_path.rglob("*.json")
+    os.utime(file, (0, 0))
+    assert deform_choice.verdict(CPU) == TIMES
+
+
+def test_where_torchvision_has_no_backward_pass_the_definition_has(monkeypatch):
+    def missing(*_):
+        raise NotImplementedError("Could not run 'torchvision::_deform_conv2d_backward' with the 'MPS' backend")
+
+    monkeypatch.setitem(sys.modules, "torchvision", sys)
+    monkeypatch.setattr(torch.ops.torchvision, "_deform_conv2d_backward", missing, raising=False)
+    sample = deform_trial.samples(CPU)[-1]
+    mixed = deform_trial.Implementation(deform_trial.definition, deform_trial.IMPLEMENTATIONS["torchvision"].backward)
+    torch.testing.assert_close(sample.through(mixed), sample.through(deform_trial.IMPLEMENTATIONS["definition"]))

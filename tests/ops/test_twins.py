@@ -49,6 +49,18 @@ def test_a_synchronized_twin_follows_mode_attributes_and_layers_and_hands_back_w
     assert type(network.body[0]) is nn.Conv2d
 
 
+def test_what_is_set_on_the_layers_of_a_synchronized_twin_lasts():
+    network = Remembering()
+    twin = accelerated(network)
+    with synchronized(twin, network):
+        twin.body[1].momentum = 0.5
+        twin.body[2] = nn.Tanh()
+    with synchronized(twin, network):
+        for each in (twin, network):
+            assert each.body[1].momentum == 0.5
+            assert isinstance(each.body[2], nn.Tanh)
+
+
 def test_a_hook_gets_the_layer_that_it_was_put_on():
     network = Remembering()
     seen = []

@@ -11,7 +11,7 @@ from hub import Hub, hub  # noqa: F401  (a fixture)
 import vsr
 from vsr.cli.main import main
 from vsr.weights.find import find_weights
-from vsr.weights.hub import push
+from vsr.weights.hub import parse_address, push, refuse_imports
 from vsr.weights.load import read_weights, write_file
 
 # ruff: noqa: F811
@@ -47,6 +47,32 @@ def test_a_wrong_url_and_a_web_page_are_reported_and_not_cached(hub: Hub) -> Non
         find_weights(f"{hub.url}/net.pth")
     hub.files["net.pth"] = checkpoint()
     assert "conv_first.weight" in read_weights(f"{hub.url}/net.pth")
+
+
+@pytest.mark.parametrize(
+    "address",
+    [
+        "hf://lab/nets/x2/net.pth",
+        "hf://models/lab/nets/net.pth",
+        "hf://datasets/lab/nets@refs/pr/3/x2/net.pth",
+        "hf://spaces/lab/demo@fix%2Fcolours/net.pth",
+        "hf://models-lab/nets@v1/net.pth",
+    ],
+)
+def test_an_address_is_read_as_the_package_of_the_hub_reads_it(address: str) -> None:
+    expected = pytest.importorskip("huggingface_hub.utils").parse_hf_uri(address)
+    found = parse_address(address)
+    assert (found.repo_type, found.repo_id) == (expected.type, expected.id)
+    assert (found.revision, found.filename) == (expected.revision, expected.path_in_repo)
+
+
+@pytest.mark.parametrize("kind", ["models", "datasets", "spaces"])
+def test_options_from_any_kind_of_repository_may_not_import(kind: str, tmp_path: Path) -> None:
+    options = tmp_path / f"{kind}--lab--nets" / "snapshots" / "0123" / "options.yml"
+    options.parent.mkdir(parents=True)
+    options.write_text("imports: [their_code]")
+    with pytest.raises(ValueError, match="expected no imports"):
+        refuse_imports(options)
 
 
 def test_a_file_of_the_hub_is_downloaded_once(hub: Hub) -> None:

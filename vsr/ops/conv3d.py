@@ -19,7 +19,11 @@ class Conv3d(nn.Conv3d):
         if input.dim() != 5 or not self._is_as_in_pytorch():
             return super().forward(input)
         if input.shape[2] == self.weight.shape[2] == 1 and self.padding[0] == 0:
-            return self._one_frame(input.squeeze(2)).unsqueeze(2)
+            images = self._one_frame(input.squeeze(2))
+            n, c, h, w = images.shape
+            # After ``unsqueeze``, an activation in place would cost two copies in the backward pass.
+            clips: Tensor = torch.ops.aten._unsafe_view(images, (n, c, 1, h, w))
+            return clips
         if keeps_size(self, 3, 3, 3) and winograd.usable(input[:, :, 0], self.weight):
             return self._frame_by_frame(input)
         return super().forward(input)

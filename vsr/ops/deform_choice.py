@@ -9,8 +9,10 @@ import hashlib
 import json
 import logging
 import os
+import signal
 import subprocess
 import sys
+import time
 from pathlib import Path
 from typing import Any
 
@@ -31,6 +33,12 @@ Verdict = dict[str, dict[str, float | str]]  # {implementation: {precision: mill
 
 TRIAL = (sys.executable, "-c", "import sys; from vsr.ops.deform_trial import main; main(*sys.argv[1:])")
 SECONDS = 150.0  # after which a trial counts as hung; a driver may need a minute to translate the kernels
+HANG_SECONDS = 24 * 3600.0  # for which a hang is remembered: a suspended or overloaded machine looks the same
+INTERRUPTED = "it was interrupted"
+HUNG = "it did not finish"
+# With these signals a program ends itself. All others come from a user, a scheduler or the system.
+CRASHES = ("SIGABRT", "SIGBUS", "SIGFPE", "SIGILL", "SIGSEGV", "SIGTRAP")
+WINDOWS_CTRL_C = 0xC000013A  # an exit status
 
 
 def forward(x: Tensor, *arguments: Any) -> Tensor:
@@ -82,7 +90,7 @@ def rankings(device: torch.device) -> dict[str, list[str]]:
 
 def ranking(found: Verdict, precision: str) -> list[str]:
     """Return the implementations that are right in a precision, the fastest first; the definition always is."""
-    times = {name: time for name, results in found.items() if isinstance(time := results.get(precision), float)}
+    times = {name: took for name, results in found.items() if isinstance(took := results.get(precision), float)}
     return list(dict.fromkeys([*sorted(times, key=times.__getitem__), "definition"]))
 
 
@@ -111,15 +119,31 @@ def verdict(device: torch.device, *, again: bool = False) -> Verdict:
             file = cache_root() / "ops" / f"deform-{_key(device, names)}.json"
             file.parent.mkdir(parents=True, exist_ok=True)
             stack.enter_context(lock_file(file.with_suffix(".lock"), wait=True))
-        with contextlib.suppress(OSError, ValueError):
-            if file and not again:
-                return json.loads(file.read_text(encoding="utf-8"))
+        if file and not again and (remembered := _remembered(file)):
+            return remembered
         found = _trial(device, names)
-        # If even the definition fails, the GPU is full or admits one process only; that says nothing about the others.
-        if file and not faults({"definition": found["definition"]}):
+        if file and _is_conclusive(found):
             with contextlib.suppress(OSError), atomic_write(file, "w") as out:
                 json.dump(found, out, indent=1)
         return found
+
+
+def _remembered(file: Path) -> Verdict | None:
+    try:
+        found: Verdict = json.loads(file.read_text(encoding="utf-8"))
+        age = time.time() - file.stat().st_mtime
+    except (OSError, ValueError):
+        return None
+    has_hang = any(HUNG in fault for fault in faults(found))
+    return None if has_hang and age > HANG_SECONDS else found
+
+
+def _is_conclusive(found: Verdict) -> bool:
+    """Return whether each failure is the implementation's own, so that another trial would end the same way."""
+    if faults({"definition": found["definition"]}):  # the GPU is full, or admits one process only
+        return False
+    passing = (INTERRUPTED, "out of memory", "MemoryError", "ALLOC_FAILED")
+    return not any(cause in fault for fault in faults(found) for cause in passing)
 
 
 def _trial(device: torch.device, names: list[str]) -> Verdict:
@@ -131,18 +155,29 @@ def _trial(device: torch.device, names: list[str]) -> Verdict:
     command = [*TRIAL, str(device), str(path or ""), *names]
     try:
         run = subprocess.run(command, env=environment, capture_output=True, timeout=SECONDS, check=False)
-        output, last = run.stdout, run.stderr.decode(errors="replace").strip().splitlines()
-        errors = [line for line in last if "Error" in line]
-        reason = errors[-1] if errors else f"it crashed with status {run.returncode}"
+        output = run.stdout
+        reason = _why_it_ended(run.returncode, run.stderr.decode(errors="replace"))
     except subprocess.TimeoutExpired as error:
-        output, reason = error.stdout or b"", f"it did not finish in {SECONDS:.0f} s"
+        output = error.stdout or b""
+        reason = f"{HUNG} in {SECONDS:.0f} s"
     results = [json.loads(line) for line in output.splitlines() if line.startswith(b'{"float32"')]
     found: Verdict = dict(zip(names, results, strict=False))
     if rest := names[len(found) :]:
-        failed = rest if rest[0] == "definition" else rest[:1]
+        gives_up = rest[0] == "definition" or reason == INTERRUPTED
+        failed = rest if gives_up else rest[:1]
         found |= {name: dict.fromkeys(PRECISIONS, reason) for name in failed}
         found |= _trial(device, rest[len(failed) :])
     return found
+
+
+def _why_it_ended(status: int, stderr: str) -> str:
+    """Return why a child process has not tried all implementations; a negative status is a signal."""
+    crashes = {getattr(signal, name, None) for name in CRASHES}
+    was_signalled = status < 0 and -status not in crashes
+    if was_signalled or status == WINDOWS_CTRL_C or "KeyboardInterrupt" in stderr:
+        return INTERRUPTED
+    errors = [line for line in stderr.splitlines() if "Error" in line]
+    return errors[-1] if errors else f"it crashed with status {status}"
 
 
 def _kernels(device: torch.device) -> list[str]:

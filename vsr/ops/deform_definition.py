@@ -8,6 +8,8 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor
 
+from vsr.ops.warp import sampling_device
+
 # Size of the columns that the definition holds at a time. On a CPU they should fit into the cache (larger blocks
 # take twice the time); on a GPU every block costs kernel launches.
 BLOCK_BYTES = {"cpu": 2**24, "cuda": 2**29}
@@ -89,9 +91,10 @@ class _Sampler:
 
     def backward(self, grad: Tensor, samples: slice, grid: Tensor, rows: int) -> tuple[Tensor, Tensor]:
         """Return the gradients of the image (n, c, h, w) and of the offsets (n, 2 * g * k, r, x)."""
-        image, places = torch.ops.aten.grid_sampler_2d_backward(
-            grad.contiguous(), self._groups(samples), grid, 0, 0, False, [True, True]
-        )
+        device = sampling_device(grad.device, "bilinear", "zeros", backward=True)
+        tensors = (tensor.to(device) for tensor in (grad.contiguous(), self._groups(samples), grid))
+        gradients = torch.ops.aten.grid_sampler_2d_backward(*tensors, 0, 0, False, [True, True])
+        image, places = (gradient.to(grad.device) for gradient in gradients)
         n = image.shape[0] // self.settings.deform_groups
         image = image.view(n, -1, self.side_y, self.side_x)[:, :, : self.size[0], : self.size[1]]
         offset = torch.stack((places[..., 1] * (2 / self.side_y), places[..., 0] * (2 / self.side_x)), 2)

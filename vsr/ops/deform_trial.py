@@ -70,7 +70,11 @@ def _torchvision_backward(
     grad: Tensor, x: Tensor, offset: Tensor, mask: Tensor | None, weight: Tensor, *settings: Any
 ) -> Gradients:
     arguments = _for_torchvision(x, offset, mask, weight, *settings)
-    of_x, of_weight, of_offset, of_mask, _ = torch.ops.torchvision._deform_conv2d_backward(grad.float(), *arguments)
+    try:
+        gradients = torch.ops.torchvision._deform_conv2d_backward(grad.float(), *arguments)
+    except NotImplementedError:  # on Apple's GPUs it has only the forward pass
+        return definition_backward(grad, x, offset, mask, weight, *settings)
+    of_x, of_weight, of_offset, of_mask, _ = gradients
     of_x = of_x.to(x.dtype).contiguous(memory_format=format_of(x))
     of_mask = x.new_empty(0) if mask is None else of_mask.to(mask.dtype)
     return of_x, of_offset.to(offset.dtype), of_mask, of_weight.to(weight.dtype)

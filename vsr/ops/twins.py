@@ -2,7 +2,9 @@
 
 import contextlib
 import copy
+import operator
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from functools import partial
 from typing import Any, TypeVar
 
@@ -88,39 +90,56 @@ def synchronized(twin: object, network: object) -> Iterator[None]:
     """Let ``twin``, from ``accelerated(network)``, behave in this block as the network would.
 
     At the start the twin gets the network's present mode (train or eval), attributes and layers. At the end the
-    network gets the attributes that were set in the block, such as an attention map that ``forward`` keeps.
+    network gets the attributes and layers that were set in the block, such as a map that ``forward`` keeps.
     """
-    pairs: list[tuple[nn.Module, nn.Module]] = []
+    pairs: list[_Pair] = []
     if isinstance(twin, nn.Module) and isinstance(network, nn.Module):
         _update_twin(twin, network, pairs)
-    before = [_shared_attributes(part) for part, _ in pairs]
     try:
         yield
     finally:
-        for (part, original), old in zip(pairs, before, strict=True):
-            for name, value in _shared_attributes(part).items():
-                if name not in old or old[name] is not value:
-                    vars(original)[name] = value
+        for pair in pairs:
+            pair.hand_back()
 
 
-def _update_twin(twin: nn.Module, module: nn.Module, pairs: list[tuple[nn.Module, nn.Module]]) -> None:
-    """Give a twin the attributes and layers of its module. Add to ``pairs`` the modules that may set attributes."""
+@dataclass(frozen=True, slots=True)
+class _Pair:
+    """A module and its twin, with what the twin had at the start of a block."""
+
+    twin: nn.Module
+    original: nn.Module
+    attributes: dict[str, Any]
+    layers: dict[str, nn.Module | None]
+
+    def hand_back(self) -> None:
+        for name in _changed(vars(self.twin), self.attributes):
+            if name not in _NOT_SHARED:
+                vars(self.original)[name] = vars(self.twin)[name]
+        for name in _changed(self.twin._modules, self.layers):
+            self.original._modules[name] = self.twin._modules[name]
+
+
+def _changed(now: dict[str, Any], before: dict[str, Any]) -> list[str]:
+    if len(now) == len(before) and all(map(operator.is_, now.values(), before.values())):  # quick, and the usual case
+        return []
+    return [name for name, value in now.items() if name not in before or before[name] is not value]
+
+
+def _update_twin(twin: nn.Module, module: nn.Module, pairs: list[_Pair]) -> None:
+    """Give a twin the attributes and layers of its module, and add it and its layers to ``pairs``."""
     if twin is module:
         return
     vars(twin).update(_shared_attributes(module))
-    if not type(module).__module__.startswith("torch.nn."):
-        pairs.append((twin, module))
-    if not (module._modules or twin._modules):
-        return
-    children = type(module._modules)()
+    for name in twin._modules.keys() - module._modules.keys():
+        del twin._modules[name]
     for name, child in module._modules.items():
         part = twin._modules.get(name)
         if child is None or part is None or part._parameters is not child._parameters:  # a new layer
             part = accelerated(child)
+            twin._modules[name] = part
         if child is not None and part is not None:
             _update_twin(part, child, pairs)
-        children[name] = part
-    vars(twin)["_modules"] = children
+    pairs.append(_Pair(twin, module, vars(twin).copy(), twin._modules.copy()))
 
 
 def _shared_attributes(module: nn.Module) -> dict[str, Any]:

@@ -1,6 +1,7 @@
 """Backward warping: moving an image or features by an optical flow; and the flows between the frames of a clip."""
 
 import functools
+import logging
 from collections.abc import Callable
 
 import torch
@@ -8,11 +9,14 @@ import torch.nn.functional as F
 from torch import Tensor
 from torch._subclasses.fake_tensor import is_fake
 
+log = logging.getLogger(__name__)
+
 MODES = ("bilinear", "nearest", "bicubic")
 PADDINGS = ("zeros", "border", "reflection")
 # Of a clip, no more pairs are computed at once than have so many pixels together: on a CPU their features shall stay
 # in the cache (all at once takes three times as long), on a GPU every batch costs launches.
 PAIR_PIXELS = {"cpu": 2**16, "cuda": 2**20}
+INCOMPLETE = ("mps",)  # kinds of device on which some versions of PyTorch lack modes of grid_sample
 Estimator = Callable[[Tensor, Tensor], Tensor]  # two images to the flow that warps the second onto the first
 
 
@@ -49,7 +53,40 @@ def flow_warp(x: Tensor, flow: Tensor, interp_mode: str = "bilinear", padding_mo
     in_graph = torch.compiler.is_compiling() or torch.jit.is_tracing() or is_fake(flow)  # type: ignore[attr-defined]
     grid, step = (_grid if in_graph else _kept_grid)(height, width, at_corners, dtype, x.device)
     places = torch.addcmul(grid, flow.to(dtype), step).permute(0, 2, 3, 1)
-    return F.grid_sample(x.to(dtype), places, interp_mode, padding_mode, at_corners).to(x.dtype)
+    is_trained = torch.is_grad_enabled() and (x.requires_grad or places.requires_grad)
+    device = x.device if in_graph else sampling_device(x.device, interp_mode, padding_mode, backward=is_trained)
+    warped = F.grid_sample(x.to(device, dtype), places.to(device), interp_mode, padding_mode, at_corners)
+    return warped.to(x.device, x.dtype)
+
+
+def sampling_device(device: torch.device, interp_mode: str, padding_mode: str, *, backward: bool) -> torch.device:
+    """Return where ``grid_sample`` runs for tensors on a device: there, or on the CPU if PyTorch lacks it there.
+
+    On Apple's GPUs, PyTorch 2.10 and 2.11 have no border padding, no bicubic interpolation and no backward pass.
+    """
+    if device.type in INCOMPLETE and not _can_sample(device, interp_mode, padding_mode, backward):
+        return torch.device("cpu")
+    return device
+
+
+@functools.cache
+def _can_sample(device: torch.device, interp_mode: str, padding_mode: str, backward: bool) -> bool:
+    image = torch.zeros(1, 1, 2, 2, device=device)
+    grid = torch.zeros(1, 2, 2, 2, device=device)
+    modes = MODES.index(interp_mode), PADDINGS.index(padding_mode)  # in the order of PyTorch's numbers
+    try:
+        torch.ops.aten.grid_sampler_2d(image, grid, *modes, False)
+        if backward:
+            torch.ops.aten.grid_sampler_2d_backward(image, image, grid, *modes, False, [True, True])
+    except RuntimeError as error:
+        if "out of memory" in str(error):  # which must not be remembered
+            raise
+        log.info(
+            "PyTorch %s cannot warp on %s (%s, %s%s): the CPU does it. A newer PyTorch is faster",
+            torch.__version__, device.type, interp_mode, padding_mode, ", gradients" if backward else "",
+        )  # fmt: skip
+        return False
+    return True
 
 
 def _grid(height: int, width: int, at_corners: bool, dtype: torch.dtype, device: torch.device) -> tuple[Tensor, Tensor]:

@@ -7,8 +7,9 @@ from typing import Any
 
 import yaml
 
-from vsr.interfaces import Network, with_defaults
+from vsr.interfaces import spec_of
 from vsr.registry import NETWORKS
+from vsr.utils.optional import installed_version
 from vsr.weights.detect import deduce_option
 from vsr.weights.files import other_kind, read_file
 from vsr.weights.fmanet_weights import is_official
@@ -21,7 +22,7 @@ from vsr.weights.other_networks import IN_SPANDREL, name_other
 def describe_file(path: str | Path) -> str:
     """Return the content of a file and the option for it: 'weights of EDSR, for path.pretrain_network_g'.
 
-    Only names and shapes are read, whatever the file's size; none of its code is run.
+    Only names and shapes are read, unless spandrel must be asked; none of the file's code is run.
     """
     path = Path(path)
     if path.is_dir():
@@ -39,7 +40,7 @@ def describe_file(path: str | Path) -> str:
         return "weights of FMANet, for path.pretrain_network_g"
     if state := describe_state(content):
         return f"{state[0]}: use {state[1]} in path.pretrain_network_g"
-    return _describe_weights(content)
+    return _describe_weights(path, content)
 
 
 def describe_use(path: str | Path, content: str | None = None) -> list[str]:
@@ -58,7 +59,7 @@ def describe_use(path: str | Path, content: str | None = None) -> list[str]:
     return [*imported, f"network_g: {named}", f"vsr restore INPUT --weights {shlex.quote(str(path))}"]
 
 
-def _describe_weights(content: Any) -> str:
+def _describe_weights(path: Path, content: Any) -> str:
     found = find_network(content)
     if found is None:
         return "a file without weights of a network"
@@ -66,10 +67,22 @@ def _describe_weights(content: Any) -> str:
     try:
         option, _ = deduce_option({name: tuple(value.shape) for name, value in weights.items()})
     except ValueError:
-        network = name_other(weights)
-        what = "which the package spandrel supports" if network in IN_SPANDREL else "which vsr does not support"
-        held = f"of {network}, {what}" if network else "of a network"
-        return f"weights {held}, for path.pretrain_network_g"
-    kind = with_defaults(NETWORKS.get(option["type"]), Network).kind
+        return f"{_describe_other(path, name_other(weights))}, for path.pretrain_network_g"
+    kind = spec_of(NETWORKS.get(option["type"])).kind
     place = {"discriminator": "path.pretrain_network_d", "flow": "network_g.spynet_path"}
     return f"weights of {option['type']}, for {place.get(kind, 'path.pretrain_network_g')}"
+
+
+def _describe_other(path: Path, network: str | None) -> str:
+    """Describe weights of a network that vsr lacks. Names show only the family: spandrel may refuse this member."""
+    if network is None:
+        return "weights of a network"
+    if network not in IN_SPANDREL:
+        return f"weights of {network}, which vsr does not support"
+    if not installed_version("spandrel"):
+        return f"weights like those of {network}, which the package spandrel may load (it is not installed)"
+    try:
+        find_option(path)
+    except ValueError:
+        return f"weights like those of {network}, which the package spandrel cannot load"
+    return f"weights of {network}, which the package spandrel loads"

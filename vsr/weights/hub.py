@@ -8,8 +8,10 @@ import os
 import re
 import shlex
 import sys
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any
+from urllib.parse import unquote
 
 from vsr.config.base import read_chain
 from vsr.config.reader import read_file, show
@@ -17,24 +19,51 @@ from vsr.utils.optional import require
 
 WEIGHTS, OPTIONS = "model.safetensors", "options.yml"  # in a folder of `vsr publish`
 _REPOSITORY = r"[\w.-]+/[\w.-]+"
+_ADDRESS = re.compile(
+    r"hf://(?:(?P<kind>model|dataset|space)s/|(?!(?:models|datasets|spaces|buckets)/))"
+    rf"(?P<repository>{_REPOSITORY})"
+    r"(?:@(?P<revision>refs/(?:convert/[\w.-]+|pr/\d+)|[^/]+))?"  # other slashes in a revision are written %2F
+    r"(?:/(?P<file>.*))?"
+)
+
+
+@dataclass(frozen=True)
+class HubFile:
+    """The parts of an hf:// address, by the names of ``hf_hub_download``."""
+
+    repo_type: str
+    repo_id: str
+    revision: str | None
+    filename: str
+
+
+def parse_address(address: str) -> HubFile:
+    """Read hf://[datasets/]owner/repo[@revision][/file] as ``parse_hf_uri`` does, which older packages lack."""
+    found = _ADDRESS.fullmatch(address)
+    if not found:
+        raise ValueError(f"{address}: expected hf://owner/repo/file, or hf://owner/repo for a folder of `vsr publish`.")
+    return HubFile(
+        repo_type=found["kind"] or "model",
+        repo_id=found["repository"],
+        revision=found["revision"] and unquote(found["revision"]),
+        filename=found["file"] or WEIGHTS,
+    )
 
 
 def fetch_from_hub(address: str) -> Path:
-    """Return the cached file of hf://owner/repo[@revision]/file; without a file, the weights of `vsr publish`."""
-    found = re.fullmatch(rf"hf://({_REPOSITORY})(?:@([^/]+))?(?:/(.*))?", address)
-    if not found:
-        raise ValueError(f"{address}: expected hf://owner/repo/file, or hf://owner/repo for a folder of `vsr publish`.")
-    repository, revision, file = found[1], found[2], found[3] or WEIGHTS
+    """Return the cached file of an hf:// address; without a file, the weights of `vsr publish`."""
+    wanted = parse_address(address)
     hub = _library(address)
     try:
-        path = Path(hub.hf_hub_download(repository, file, revision=revision))
-        if file == WEIGHTS:
-            with contextlib.suppress(hub.errors.EntryNotFoundError):  # the folder of the same commit gets it
-                hub.hf_hub_download(repository, OPTIONS, revision=path.parent.name)
+        path = Path(hub.hf_hub_download(**asdict(wanted)))
+        if wanted.filename == WEIGHTS:
+            options = replace(wanted, filename=OPTIONS, revision=path.parent.name)  # the folder is named by the commit
+            with contextlib.suppress(hub.errors.EntryNotFoundError):
+                hub.hf_hub_download(**asdict(options))
     except Exception as error:  # its kinds depend on the versions of the package and of its HTTP client
         raise RuntimeError(
-            f"{address}: could not download {file}: {_reason(error)}. Check the address and the connection; a private "
-            "or gated repository needs `hf auth login`."
+            f"{address}: could not download {wanted.filename}: {_reason(error)}. Check the address and the "
+            "connection; a private or gated repository needs `hf auth login`."
         ) from error
     return path
 
@@ -53,7 +82,8 @@ def refuse_imports(options: Path) -> None:
             f"{options}: expected basicsr to be the full path of a fork in another folder, got {show(fork)}. Its code "
             "would be run: if you trust it, write that path there."
         )
-    if not any(folder.match("models--*/snapshots") for folder in options.absolute().parents):
+    snapshots = [f"{kind}--*/snapshots" for kind in ("models", "datasets", "spaces")]  # in the Hub's cache
+    if not any(folder.match(pattern) for folder in options.absolute().parents for pattern in snapshots):
         return
     modules = root["imports"] if isinstance(root.get("imports"), list) else []
     new = [name for name in map(str, modules) if name not in sys.modules and not name.startswith("vsr.archs.")]
