@@ -238,7 +238,6 @@ def test_early_names_of_mmsr_are_accepted() -> None:
     [
         ("batch_size: 32", "batch_size: 33", "train.batch_size: expected a multiple of the 8 GPUs of the file, got 33"),
         ("border_mode: false", "border_mode: true", "border_mode: expected false, got true. "),
-        ("color: RGB", "color: y", "color: expected 'RGB', got 'y'"),
         ("restarts: [50000,", "restarts: [60000,", "restarts: expected the sums of T_period"),
         ("w_TSA: true", "w_TSA: true, norm_type: instance", "norm_type: expected null or 'batch'"),
     ],

@@ -67,6 +67,7 @@ def translate_sets(root: Node, over: Node | None = None) -> None:
             if own == kind and key in dataset:
                 _, mark = dataset.take(key)
                 log.info("%s: ignored: %s", mark, instead)
+        _read_colour(root, dataset, own)
         _make_lq_of_duf(dataset)
         if own in _PAIRS:
             _drop_neutral(dataset)
@@ -101,6 +102,21 @@ def _make_lq_of_duf(dataset: Node) -> None:
         if "dataroot_lq" in dataset:
             log.info("%s: ignored: use_duf_downsampling makes LQ from GT", dataset.take("dataroot_lq")[1])
         overrule(dataset, ["degradations"], [mapping(mark, type="DUFDown")], mark)
+
+
+def _read_colour(root: Node, dataset: Node, kind: str | None) -> None:
+    """Translate the ``color`` of a data set. In vsr the number of channels is an option of the whole file."""
+    colour = str(dataset.get("color")).lower()
+    if colour not in ("y", "gray", "grey", "rgb") or is_own(DATASETS, kind):
+        return
+    mark = dataset.where("color")
+    if colour == "y":  # an argument of the data sets that have it in BasicSR
+        dataset["color"] = "y"
+    else:
+        dataset.take("color")
+    if colour != "rgb" and "color" not in root:
+        log.info("%s: sets color: gray, one channel for all images", mark)
+        root.put("color", "gray", mark)
 
 
 def _drop_neutral(dataset: Node) -> None:

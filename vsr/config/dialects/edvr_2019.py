@@ -197,13 +197,10 @@ def _sets(root: Node, problems: list[str], over: Node | None) -> None:
         if dataset.get("padding") == "new_info":
             log.info("%s: new_info is read as reflection_circle", dataset.where("padding"))
             dataset["padding"] = "reflection_circle"
-        for key, expected, instead in (
-            ("color", "RGB", "images are RGB"),
-            ("border_mode", False, "windows are padded with frames of the clip"),
-        ):
-            value, mark = dataset.take(key) if key in dataset else (expected, None)
-            if value != expected:
-                problems.append(f"{mark}: expected {show(expected)}, got {show(value)}. Remove it: {instead}.")
+        border_mode, mark = dataset.take("border_mode") if "border_mode" in dataset else (False, None)
+        if border_mode:
+            instead = "windows are padded with frames of the clip"
+            problems.append(f"{mark}: expected false, got {show(border_mode)}. Remove it: {instead}.")
         for key in ("cache_keys", "subset_file"):
             if (dataset.get(key) is None and over is None) or key == "cache_keys":
                 _drop(dataset, key, "vsr searches the dataroots for files")

@@ -52,7 +52,7 @@ _OF_SETS: dict[str, Callable[[Any, int], str]] = {
     **dict.fromkeys(("times", "repeat"), _as("dataset_enlarge_ratio")),
     **dict.fromkeys(("rotate", "rot"), _as("use_rot")),
     **dict.fromkeys(("shuffle", "dataloader_shuffle"), _text("no option: training sets are always shuffled")),
-    "n_channels": _text("no option: all images are RGB"),
+    "n_channels": _text("color: gray, at the top of the file, for one channel"),
     **dict.fromkeys(("sigma", "sigma_range", "noise_level"), _text("degradations: [{type: Noise ...}]")),
     **dict.fromkeys(
         ("gt_sizes", "mini_batch_sizes", "iters"), _text("one gt_size and batch_size_per_gpu for all steps")
