@@ -20,7 +20,7 @@ from vsr.compat import importing
 from vsr.compat.image_sets import RealESRGANDataset
 from vsr.compat.models import SwinIRModel
 from vsr.compat.registries import ARCH_REGISTRY, DATASET_REGISTRY, LOSS_REGISTRY, METRIC_REGISTRY, MODEL_REGISTRY
-from vsr.registry import OPTIMIZERS
+from vsr.registry import FORK_LOADERS, OPTIMIZERS
 
 log = logging.getLogger(__name__)
 
@@ -36,6 +36,7 @@ _COMPONENT = re.compile(r".*(_(arch|dataset|model|loss)|\.(losses|metrics)\.\w+)
 _TORCH_OPTIMIZERS = ("Adamax", "ASGD", "NAdam", "RAdam", "RMSprop", "Rprop")  # BasicSR passes these on to PyTorch
 
 
+@FORK_LOADERS.register
 def load_fork(folder: Path) -> dict[str, str]:
     """Load the fork in ``folder``, an absolute path, instead of one that was loaded before.
 

@@ -7,7 +7,6 @@ are not translated as well: otherwise both it and vsr would cut tiles or mix bat
 import copy
 import dataclasses
 import functools
-import importlib
 import logging
 import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -18,7 +17,7 @@ from vsr.config.dialects.basicsr import IGNORED, MODEL_TYPES
 from vsr.config.dialects.renames import MOVES, find_paths, is_own, put, type_of_set
 from vsr.config.reader import Mark, Node, OptionError, show
 from vsr.config.schema import LoggerOptions, Options, PathOptions, TrainOptions, ValOptions, key_of
-from vsr.registry import DATASETS, LOSSES, METRICS, MODELS, NETWORKS, suggest
+from vsr.registry import DATASETS, FORK_LOADERS, LOSSES, METRICS, MODELS, NETWORKS, suggest
 
 log = logging.getLogger(__name__)
 
@@ -45,7 +44,7 @@ def load_fork(top: Node) -> dict[str, str]:
         raise OptionError([f"{mark}: expected the folder of a fork of BasicSR, found none at {show(given)}."])
     top["basicsr"] = folder
     try:
-        lost: dict[str, str] = importlib.import_module("vsr.compat.forks").load_fork(Path(folder))
+        lost: dict[str, str] = FORK_LOADERS.get("load_fork")(Path(folder))
     except ValueError as error:
         raise OptionError([f"{mark}: {error}"]) from error
     return lost
