@@ -37,7 +37,7 @@ from torch import Tensor
 ROOT = Path(__file__).parent.parent
 sys.path.insert(0, str(ROOT))
 
-from vsr.ops import deform_conv, library, modulated_deform_conv2d  # noqa: E402
+from vsr.ops import accelerate, deform_conv, library, modulated_deform_conv2d  # noqa: E402
 from vsr.registry import NETWORKS  # noqa: E402
 
 # Name: batch, channels, height, width, deformable groups.
@@ -329,7 +329,7 @@ def network_table(arguments: argparse.Namespace, forms: dict[str, Form]) -> None
     """Time the whole EDVR-M with each form of its deformable layers; conv3x3 instead of them is the lower bound."""
     device = "cuda" if arguments.cuda else "cpu"
     torch.manual_seed(0)
-    network = NETWORKS.build({"type": "EDVR"}).to(device)
+    network = accelerate(NETWORKS.build({"type": "EDVR"})).to(device)
     for name, parameter in network.named_parameters():
         if "conv_offset.weight" in name:  # offsets that are not all zero
             torch.nn.init.normal_(parameter, std=0.05)

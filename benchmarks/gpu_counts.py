@@ -35,7 +35,7 @@ import second_device  # noqa: E402
 
 import vsr  # noqa: E402
 from vsr.inference import restore_segment  # noqa: E402
-from vsr.ops import modulated_deform_conv2d  # noqa: E402
+from vsr.ops import accelerate, modulated_deform_conv2d  # noqa: E402
 from vsr.ops.folding import folded  # noqa: E402
 from vsr.utils.memory import free_memory  # noqa: E402
 
@@ -182,7 +182,7 @@ def recipes(shapes: Shapes, names: list[str]) -> Rows:
         recipe, sizes, training, *theirs = NETWORKS[name]
         options = vsr.load_options(ROOT / "options" / "train" / f"{recipe}.yml").network_g.as_option()
         network = vsr.build_network({k: v for k, v in options.items() if not k.endswith("_path")}).train(training)
-        yield compared(name, counted(shapes, network, sizes, training=training), tuple(theirs))
+        yield compared(name, counted(shapes, accelerate(network), sizes, training=training), tuple(theirs))
 
 
 def peers(shapes: Shapes, names: list[str]) -> Rows:

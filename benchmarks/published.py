@@ -45,6 +45,7 @@ from networks import GOPRO, Work, difference, fastest  # noqa: E402
 from vsr import metrics  # noqa: E402
 from vsr.inference import Precision, computing  # noqa: E402
 from vsr.inference.complexity import allocated_by  # noqa: E402
+from vsr.ops import accelerate  # noqa: E402
 from vsr.ops.recompute import checkpoint_activations  # noqa: E402
 from vsr.weights.load import build_network, for_inference  # noqa: E402
 
@@ -169,7 +170,7 @@ def built(name: str, size: str, *, training: bool) -> dict[str, nn.Module]:
     torch.manual_seed(0)
     if name == "IART":
         arguments["use_checkpoint"] = [training] * 4  # as its option files have it
-    ours = build_network({"type": name.partition("-")[0], **arguments})
+    ours = accelerate(build_network({"type": name.partition("-")[0], **arguments}))
     with without_cuda():
         official = getattr(importlib.import_module(peer.module), peer.name)(**arguments)
     named, values = official.state_dict(), ours.state_dict()

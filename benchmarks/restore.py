@@ -22,6 +22,7 @@ from vsr.inference import restore_segment
 from vsr.jobs.clips import to_frame
 from vsr.jobs.run import restore_files
 from vsr.media.source import VideoSource
+from vsr.ops import accelerate
 from vsr.weights.find import find_weights
 
 CLIP = Path(__file__).parent.parent / "datasets" / "demo" / "bigbuckbunny.mp4"
@@ -59,7 +60,7 @@ def edvr_m(device: torch.device | str) -> torch.nn.Module:
     for parameter in network.parameters():  # as they are at first, features are so small that CPUs slow down
         if parameter.dim() == 4:
             torch.nn.init.kaiming_normal_(parameter, a=1)
-    return network
+    return accelerate(network)  # for the plain loop
 
 
 @torch.inference_mode()
@@ -109,7 +110,7 @@ def main() -> None:
     parser.add_argument("--device", default="cpu")
     given = parser.parse_args()
     if given.weights:
-        network = vsr.load_network(find_weights(given.weights), device=given.device)
+        network = accelerate(vsr.load_network(find_weights(given.weights), device=given.device))
     else:
         network = edvr_m(given.device)
     with tempfile.TemporaryDirectory() as folder:

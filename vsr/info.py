@@ -72,12 +72,20 @@ NTIRE challenges (`eval_conv`), and NanoVSR's (`rbr_reparam`).
 
 ## Editing a network
 
-A file in `vsr/archs/` holds the paper, and what it says is what runs. `vsr.ops.accelerate(network)` adds the fast
-convolution for CPUs and the fast paths of `vsr/archs/fast/`. `build_network`, `load_network`, training and `restore`
-call it, also for your own networks; call it yourself after `NAFNet(...)`.
+A file in `vsr/archs/` holds the paper, and what it says is what runs. `vsr.build_network` and `vsr.load_network` return
+networks of PyTorch's own layers, which thop, ptflops, fvcore and `fuse_modules` know. Training, validation and
+`vsr.restore` run a twin that shares the weights and has the fast convolution for CPUs and the fast paths of
+`vsr/archs/fast/`. In a loop of your own, ask for them:
 
-A fast path steps back if you replace, change or hook one of its layers. It also does if you edit or patch the code that
-it replaces, and logs one line. On a CPU the network is then slower, and may need more memory.
+```python
+fast = vsr.ops.accelerated(network)  # a twin; the network stays as it is
+vsr.ops.accelerate(network)  # or in place: thop then no longer finds its convolutions
+```
+
+A fast path steps back if you replace, change or hook one of its layers. At its first call it is also compared with the
+code that it replaces, on a small input with random weights. If results, gradients, attributes or random numbers differ,
+your code runs, and one line is logged. On a CPU the network is then slower, and may need more memory.
+The comparison misses an edit that only prints, or that acts only on large images: put a hook on one of the layers then.
 With `channels_last = True` the features are in that memory format: merge channels by `reshape`, not `view`.
 """
 

@@ -42,8 +42,8 @@ def test_a_network_gives_the_values_of_the_cpu_and_steps_in_few_launches_without
     on_gpu, uploaded = copy.deepcopy(network).cuda(), [x.cuda() for x in given]
     with torch.no_grad():
         torch.testing.assert_close(first(on_gpu(*uploaded)).cpu(), first(network(*given)), rtol=1e-3, atol=1e-4)
-    if name in ("MIAVSR", "SPAN", "SwinIR", "TSPANv2"):
-        on_gpu.train()(*uploaded)  # downloads their buffers once, to compare the fast paths on the CPU
+    if name in ("MIAVSR", "SwinIR"):
+        on_gpu.train()(*uploaded)  # downloads their indices once, to compare the fast paths on the CPU
     with gpu.counting() as counts:
         with torch.autocast("cuda", torch.bfloat16):
             out = first(on_gpu.train()(*uploaded))

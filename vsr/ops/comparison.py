@@ -134,7 +134,7 @@ def _times(factor: float, x: Tensor) -> Tensor:
 def _copy_to_cpu(
     module: nn.Module, examples: list[tuple[Any, ...]], dtype: torch.dtype, kept: Sequence[Tensor]
 ) -> tuple[nn.Module, list[tuple[Any, ...]]]:
-    """Copy a module and the examples, which may hold layers too; parameters get random values."""
+    """Copy a module and the examples, which may hold layers too; their floats get random values."""
 
     def moved(tensor: Tensor) -> Tensor:
         return tensor.detach().to("cpu", dtype if tensor.is_floating_point() else tensor.dtype, copy=True)
@@ -143,21 +143,28 @@ def _copy_to_cpu(
     layers = [layer for root in (module, *given) if isinstance(root, nn.Module) for layer in root.modules()]
     replaced: dict[int, Any] = {}
     with torch.inference_mode(False):
-        for value in (*given, *(leaf for layer in layers for leaf in _leaves(vars(layer)))):
-            if isinstance(value, nn.Parameter):
-                replaced[id(value)] = nn.Parameter(_random_weight(value.shape, seed=len(replaced)).to(dtype))
-            elif isinstance(value, Tensor):
+        for value in given:
+            if isinstance(value, Tensor):
                 replaced[id(value)] = moved(value)
+        for value in (leaf for layer in layers for leaf in _leaves(vars(layer))):
+            if isinstance(value, Tensor):
+                replaced[id(value)] = _like(value, dtype, seed=len(replaced))
         for weight in kept:
             replaced[id(weight)] = nn.Parameter(moved(weight), requires_grad=False)
         return copy.deepcopy((module, examples), replaced)
 
 
-def _random_weight(shape: torch.Size, seed: int) -> Tensor:
-    """Return weights as large as PyTorch's initial ones, so that features neither vanish nor explode."""
-    is_matrix = len(shape) > 1 and shape[0] > 1
-    fan_in = math.prod(shape[1:]) if is_matrix else 1
-    return noise(*shape, seed=seed) / math.sqrt(max(fan_in, 1))
+def _like(tensor: Tensor, dtype: torch.dtype, seed: int) -> Tensor:
+    """Return random values as large as PyTorch's initial weights, so that features neither vanish nor explode."""
+    if not tensor.is_floating_point():  # indices and counters
+        return tensor.detach().to("cpu", copy=True)
+    is_matrix = tensor.dim() > 1 and len(tensor) > 1
+    fan_in = math.prod(tensor.shape[1:]) if is_matrix else 1
+    size = 1 / math.sqrt(max(fan_in, 1))
+    values = noise(*tensor.shape, seed=seed).to(dtype)
+    if isinstance(tensor, nn.Parameter):
+        return nn.Parameter(size * values)
+    return size * (1 + values / 2)  # a buffer may be a variance
 
 
 @dataclass(frozen=True)

@@ -7,8 +7,7 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from vsr.inference.complexity import input_channels
-from vsr.interfaces import Network, temporal_of, with_defaults
+from vsr.interfaces import example_extras, outputs_of, spec_of
 from vsr.registry import NETWORKS, parameters_of
 
 log = logging.getLogger(__name__)
@@ -22,12 +21,12 @@ def state_temporal(network: nn.Module, option: Mapping[str, Any]) -> None:
 
     It was built from ``option``. Networks that state one of them, or that take images, stay as they are.
     """
-    stated: Any = with_defaults(network, Network, temporal=None, num_frame=None)
+    spec = spec_of(network)
     first = next(network.parameters(), None)
-    known = (stated.temporal, stated.num_frame) != (None, None)
-    if known or stated.kind != "restoration" or first is None or first.device.type != "cpu":
+    is_stated = getattr(network, "temporal", None) is not None or spec.num_frame is not None
+    if is_stated or spec.kind != "restoration" or first is None or first.device.type != "cpu":
         return
-    shape = (input_channels(network), _SIDE, _SIDE)
+    shape = (spec.input_channels, _SIDE, _SIDE)
     if _output(network, first.new_zeros(1, *shape)) is not None:
         return
     argument = parameters_of(NETWORKS.get(option["type"])).get("num_frame")
@@ -46,13 +45,14 @@ def state_temporal(network: nn.Module, option: Mapping[str, Any]) -> None:
 
 def state_size_multiple(network: nn.Module, option: Mapping[str, Any]) -> None:
     """Set ``size_multiple`` of an image network that fails with other sizes: BasicSR's model classes pad for it."""
-    stated: Any = with_defaults(network, Network, size_multiple=None)
-    if stated.size_multiple is not None or stated.kind != "restoration" or temporal_of(network) != "image":
+    spec = spec_of(network)
+    is_stated = getattr(network, "size_multiple", None) is not None
+    if is_stated or spec.kind != "restoration" or spec.temporal != "image":
         return
     window = option.get("window_size")
     for multiple in sorted({1, 2, 4, 8, 16, 32, 64, window if type(window) is int and window > 0 else 1}):
         count = (_SIDE // multiple) | 1  # odd, so that no larger power of two divides the sides
-        output = _output(network, torch.zeros(1, input_channels(network), multiple * count, multiple * (count + 2)))
+        output = _output(network, torch.zeros(1, spec.input_channels, multiple * count, multiple * (count + 2)))
         if output is not None and output.shape[-2] % (multiple * count) == 0:
             network.size_multiple = multiple  # type: ignore[assignment]
             log.info("network_g: %s does not state size_multiple; it takes multiples of %d", option["type"], multiple)
@@ -64,9 +64,8 @@ def _output(network: nn.Module, frames: Tensor) -> Tensor | None:
     training = network.training
     try:
         with torch.no_grad():
-            output = network.eval()(frames)
+            return outputs_of(network.eval()(frames, **example_extras(network, frames)))["restored"]
     except Exception:  # whatever code of the user's raises
         return None
     finally:
         network.train(training)
-    return output if isinstance(output, Tensor) else None

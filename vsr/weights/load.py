@@ -13,9 +13,7 @@ import torch
 from torch import Tensor, nn
 
 from vsr.config import Options, load_options
-from vsr.inference.complexity import input_channels
-from vsr.interfaces import Network, with_defaults
-from vsr.ops import accelerate
+from vsr.interfaces import spec_of
 from vsr.registry import NETWORKS, Option
 from vsr.utils.text import and_more
 from vsr.weights import fmanet_weights
@@ -46,14 +44,18 @@ def for_inference(network: nn.Module) -> nn.Module:
 
     ``channels_last`` was measured for inference on a CPU; training is slower with it.
     """
-    if with_defaults(network, Network).channels_last and next(network.parameters()).device.type == "cpu":
+    if spec_of(network).channels_last and next(network.parameters()).device.type == "cpu":
         network.to(memory_format=torch.channels_last)  # type: ignore[call-overload]
     return network.eval()
 
 
 def build_network(option: Option) -> nn.Module:
-    """Build a network from ``{"type": "EDVR", "num_feat": 64, ...}``, or from ``network_g`` of loaded options."""
-    network: Any = accelerate(NETWORKS.build(option))
+    """Build a network from ``{"type": "EDVR", "num_feat": 64, ...}``, or from ``network_g`` of loaded options.
+
+    It consists of PyTorch's own layers. For the speed of ``vsr.restore`` in a loop of your own, call
+    ``vsr.ops.accelerate`` on it.
+    """
+    network: Any = NETWORKS.build(option)
     if not isinstance(network, nn.Module):
         raise ValueError(f"{type(network).__name__}: expected a network, a torch.nn.Module, got none. Inherit from it.")
     arguments = option if isinstance(option, Mapping) else option.as_option()
@@ -70,7 +72,7 @@ def load_network(
     param_key: str | None = None,
     bgr: bool | None = None,
 ) -> nn.Module:
-    """Build a network and load a checkpoint, ready for inference.
+    """Build a network and load a checkpoint, ready for inference; see also ``build_network``.
 
     Args:
         path: A .pth or .safetensors file from vsr, BasicSR, NAFNet, KAIR, OpenMMLab (mmagic), Lightning, or from early
@@ -96,10 +98,10 @@ def load_network(
     fill(network, weights, source=str(path))
     if option["type"] not in NETWORKS.table:
         state_size_multiple(network, option)
-    channels = input_channels(network)
+    channels = spec_of(network).input_channels
     if channels not in (3, 6):
         log.info("%s: restores images with %d channel%s, not 3", path, channels, "" if channels == 1 else "s")
-    return for_inference(network.to(device))
+    return network.to(device).eval()
 
 
 def find_option(path: str | Path) -> dict[str, Any]:
