@@ -8,7 +8,7 @@ import pytest
 from kit import ROOT
 
 from vsr.config import Options, load_options
-from vsr.engine.scaling import scale_iterations
+from vsr.engine.scaling import samples_a_step, scale_iterations
 
 RECIPE = [
     "train.total_iter=400",
@@ -54,7 +54,19 @@ def test_step_numbers_with_a_special_meaning_are_not_scaled(tiny: Path) -> None:
 def test_by_default_the_factor_is_logged_and_nothing_changes(tiny: Path, caplog: pytest.LogCaptureFixture) -> None:
     given = recipe(tiny)
     assert scale_iterations(given, 8) is given
-    assert "multiply them by 4 (total_iter: 1600)" in caplog.text
+    assert "takes more steps (total_iter: 1600)" in caplog.text
+
+
+@pytest.mark.parametrize(("batch", "processes"), [(4, 1), (4, 16), (64, 1), (12, 2), (4, 3)])
+def test_each_advice_about_the_reference_batch_gives_it(tiny, caplog, monkeypatch, batch, processes):
+    monkeypatch.setattr("vsr.processes.dist.world_size", lambda: processes)
+    size = f"datasets.train.batch_size_per_gpu={batch}"
+    scale_iterations(recipe(tiny, size), batch * processes)
+    ways = caplog.messages[-1].partition("training use ")[2].partition(". ")[0].split(", or ")
+    assert len(ways) == (1 if processes == 3 else 2)
+    for way in ways:
+        assert samples_a_step(recipe(tiny, size, *way.replace(": ", "=").split(" with "))) == 32
+    assert ("scale_iterations" in caplog.text) == (batch * processes < 32)  # fewer steps would end lower
 
 
 def test_with_the_batch_of_the_recipe_nothing_is_logged(tiny: Path, caplog: pytest.LogCaptureFixture) -> None:

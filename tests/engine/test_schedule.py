@@ -72,7 +72,7 @@ def test_resuming_across_a_boundary_is_exact(
     settings = (*CLIPS, SCHEDULE, "train.accumulate=2", f"logger.save_checkpoint_freq={every}")
     train(options_of(tiny, *settings, name="whole"))
     with monkeypatch.context() as patch:
-        patch.setattr("vsr.engine.train.try_largest", lambda *_: None)  # it would meet the interruption
+        patch.setattr("vsr.engine.building.try_largest", lambda *_: None)  # it would meet the interruption
         interrupted(monkeypatch, options_of(tiny, *settings, name="parts"), before=before)
     train(options_of(tiny, *settings, name="parts"))
     assert_same_run(tmp_path / "experiments/whole", tmp_path / "experiments/parts", 8)

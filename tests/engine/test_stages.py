@@ -7,10 +7,10 @@ import pytest
 import torch
 
 from vsr.config import load_options
-from vsr.engine.run_folder import write_options
 from vsr.engine.stages import for_test, starting_weights, trained_weights
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
+from vsr.reports.budget import Budget, write_budget
 from vsr.weights.load import read_weights
 
 STILL = ["train.optim_g.lr=0.0", "train.scheduler=null", "train.total_iter=1"]
@@ -65,7 +65,7 @@ def test_a_stage_that_has_not_run_or_not_ended_is_named_with_what_to_do(
     assert "net_g_4.pth" in str(starting_weights(load_options(tiny, second(tiny))))
     assert "has train.total_iter: 8, but its run was shortened to 4 steps" in caplog.text
     assert "its weights are the moving average (EMA) of step 4, which is still 66%" in caplog.text
-    write_options(tmp_path / "experiments/tiny", load_options(tiny))  # as a run does that is stopped after step 4
+    write_budget(tmp_path / "experiments/tiny", Budget(recipe_steps=8, steps=8))  # as if it was stopped after step 4
     with pytest.raises(ValueError, match=r"step 8, found step 4"):
         starting_weights(load_options(tiny, second(tiny)))
     best = load_options(tiny, ["name=second", f"path.pretrain_network_g={{stage: {tiny}, weights: best}}"])

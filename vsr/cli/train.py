@@ -2,32 +2,73 @@
 
 examples:
   vsr train -opt demo/edvr_bunny_x4
+  vsr train -opt train/EDVR/edvr_m_x4_reds --all-stages --hours 8 --fit-batch
   torchrun --nproc_per_node=8 -m vsr train -opt options/train/EDVR/edvr_m_x4_reds.yml
 """
 
 import argparse
+import logging
+import time
 
 from vsr.cli.arguments import add_launch
 from vsr.cli.main import importing
+
+log = logging.getLogger(__name__)
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_launch(parser)
     parser.add_argument("--fresh", action="store_true", help="start over; the earlier run's folder is archived")
-    parser.add_argument("--force", action="store_true", help="continue although the learning rates have changed")
+    parser.add_argument("--force", action="store_true", help="continue although learning rates or budget differ")
+    budget = parser.add_mutually_exclusive_group()
+    budget.add_argument("--fraction", type=float, help="shorten or stretch the recipe by this factor (train.fraction)")
+    budget.add_argument("--hours", type=float, help="shorten or stretch the recipe to this time (train.hours)")
+    parser.add_argument(
+        "--fit-batch", action="store_true", help="take the recipe's batch on the GPUs at hand (train.fit_batch)"
+    )
+    parser.add_argument(
+        "--all-stages", action="store_true", help="first train the unfinished stages that the file names, in one budget"
+    )
+    parser.add_argument(
+        "--finish", action="store_true", help="let a run with WarmupStableDecayLR begin its decay now, and finish"
+    )
     parser.add_argument("--where", action="store_true", help="validate the options, print the run folder and exit")
 
 
 def run(given: argparse.Namespace) -> int:
+    began = time.monotonic()  # the imports count towards --hours
+    if given.finish and (given.fresh or given.all_stages):
+        raise argparse.ArgumentError(None, "--finish ends one run that has begun: remove --fresh and --all-stages")
+    given.overrides = [*given.overrides, *_overrides_of_flags(given)]
     with importing():
         from vsr.cli import launch
+        from vsr.engine.all_stages import RecipeStage, read_stages, train_all_stages
+        from vsr.engine.ending import request_finish
         from vsr.engine.train import train
 
     if given.where:
         return launch.print_folder(given)
     with launch.reporting() as outcome:
         options = launch.load(given)
+        if given.finish and request_finish(options):
+            log.info("%s is training in another process, which now begins the decay, and then finishes", options.name)
+            return 0
         with importing():
             import torch._dynamo  # noqa: F401  (the first optimizer would)
-        train(options, fresh=given.fresh, force=given.force)
+        if given.all_stages:
+            adapt = launch.debugging if given.debug else None
+            stages = read_stages(RecipeStage(given.opt, options), given.overrides, adapt)
+            train_all_stages(stages, fresh=given.fresh, force=given.force, began=began)
+        else:
+            train(options, fresh=given.fresh, force=given.force, began=began)
     return outcome.status
+
+
+def _overrides_of_flags(given: argparse.Namespace) -> list[str]:
+    """Return the options that the flags stand for. A budget replaces that of the file, of either kind."""
+    overrides = ["train.fit_batch=true"] if given.fit_batch else []
+    if given.fraction is not None:
+        overrides += ["train.hours=null", f"train.fraction={given.fraction!r}"]
+    if given.hours is not None:
+        overrides += ["train.fraction=null", f"train.hours={given.hours!r}"]
+    return overrides

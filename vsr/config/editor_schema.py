@@ -15,7 +15,7 @@ from typing import Any
 
 from vsr.config import schema
 from vsr.config.annotations import section_of, table_of
-from vsr.config.check import table_named
+from vsr.config.check import COMMON_KEYS, table_named
 from vsr.config.signatures import arguments, comments, documented_arguments
 
 Schema = dict[str, Any]
@@ -108,6 +108,7 @@ class _Writer:
             alike: dict[str, list[str]] = {}
             for name in names:
                 known |= dict.fromkeys(argument for argument, _, _ in arguments(table, name))
+                known |= dict.fromkeys(COMMON_KEYS.get(table, {}))
                 alike.setdefault(json.dumps(self._arguments(table, name)), []).append(name)
             for text, group in alike.items():
                 self.entries[f"{kind}.{group[0]}"] = json.loads(text)
@@ -124,6 +125,8 @@ class _Writer:
             for argument, hint, default in arguments(table, name)
             if argument not in section_keys  # a key of the section, which passes it on
         }
+        for key, hint in COMMON_KEYS.get(table, {}).items():
+            found.setdefault(key, self.value(hint))
         allowed = {"patternProperties": {f"^({'|'.join(section_keys)})$": True}} if section_keys else {}
         return {"properties": {"type": True, **found}, **allowed, "additionalProperties": False}
 

@@ -17,10 +17,18 @@ class Facts:
 
     def get(self, *path: str) -> Any:
         """Return the value at ``path``; None if it is absent or invalid."""
+        value = self._value(path)
+        return None if value is INVALID else value
+
+    def has(self, *path: str) -> bool:
+        """Return whether ``path`` is set, even if its value is invalid."""
+        return self._value(path) is not None
+
+    def _value(self, path: tuple[str, ...]) -> Any:
         value: Any = self.options
         for key in path:
             value = entries(value).get(key)
-        return None if value is INVALID else value
+        return value
 
     def where(self, *path: str) -> Mark:
         """Return the mark (file and line) of ``path``, or of the nearest section around it in the file."""

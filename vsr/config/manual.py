@@ -9,7 +9,7 @@ from typing import Any
 
 from vsr.config import schema
 from vsr.config.annotations import describe, section_of
-from vsr.config.check import table_named
+from vsr.config.check import COMMON_KEYS, table_named
 from vsr.config.editor_schema import json_schema as json_schema  # imported from here by programs for version 0.1.0
 from vsr.config.reader import one, show
 from vsr.config.signatures import arguments, comments, documented_arguments, first_paragraph
@@ -49,6 +49,9 @@ def options_page() -> str:
     for table in TABLES:
         registry = table_named(table)
         lines += ["", f"## {registry.kind}: `type`" if table != "MODELS" else "## `model_type`"]
+        if common := COMMON_KEYS.get(table):
+            keys = ", ".join(f"`{key}` ({_in_words(hint)})" for key, hint in common.items())
+            lines += ["", f"Each one also takes these keys: {keys}."]
         for name in registry.table:
             lines += ["", f"### {name}", "", first_paragraph(registry.get(name))]
             if table != "MODELS" and (rows := component_rows(table, name)):

@@ -60,7 +60,7 @@ _BOUNDS: dict[str, tuple[float | None, float | None]] = {
 }
 _ABOVE_ZERO = (
     "datasets.*.timeout", "dist.timeout", "train.clip_grad.norm", "train.clip_grad.value", "train.on_divergence.lr_mul",
-    "logger.visdom.timeout",
+    "logger.visdom.timeout", "train.fraction", "train.hours",
 )  # fmt: skip
 _UPSCALE_ARGUMENTS = ("upscale", "up_scale", "scale")  # names of this argument in published networks
 
@@ -69,7 +69,8 @@ def check_rules(options: Options, root: Node, checker: Checker) -> None:
     """Report all values that break a rule; invalid parts, which are reported already, are skipped."""
     facts = Facts(options, root)
     skipped = (_crops, _frames, _upscale, _training, _adversary) if checker.own_step else ()
-    for rule in (_numbers, _names, _sets, _crops, _schedule, _frames, _upscale, _training, _adversary, _validation):
+    rules = (_numbers, _names, _sets, _crops, _schedule, _frames, _upscale, _budget, _training, _adversary, _validation)
+    for rule in rules:
         if rule not in skipped:
             rule(facts, checker)
     check_model(facts, checker)
@@ -154,7 +155,7 @@ def _sets(facts: Facts, checker: Checker) -> None:
 
 def _crops(facts: Facts, checker: Checker) -> None:
     scale = facts.get("scale")
-    levels, sizes = ("datasets.*", "datasets.*.datasets.*"), ("gt_size", "gt_size_h", "gt_size_w")
+    levels, sizes = ("datasets.*", "datasets.*.datasets.*"), ("gt_size", "gt_size.*", "gt_size_h", "gt_size_w")
     patterns = [f"{level}.{name}" for level in levels for name in sizes]
     patterns += [f"datasets.*.{name}" for name in ("gt_sizes.*", "schedule.*.gt_size", "schedule.*.gt_size.*")]
     for path in [path for pattern in patterns for path in facts.matching(pattern)]:
@@ -222,6 +223,19 @@ def _upscale(facts: Facts, checker: Checker) -> None:
             checker.add(facts.where(*path), text)
 
 
+def _budget(facts: Facts, checker: Checker) -> None:
+    if facts.get("train", "fraction") is not None and facts.get("train", "hours") is not None:
+        text = "expected this or train.fraction, got both. Set one to null; --hours and --fraction do that."
+        checker.add(facts.where("train", "hours"), text)
+    scheduler = facts.get("train", "scheduler")
+    if scheduler is None or scheduler.type != "WarmupStableDecayLR":
+        return
+    is_ours = vsr.registry.SCHEDULERS.get(scheduler.type).__module__.startswith("vsr.")
+    if is_ours and scheduler.args.get("total_iter") not in (None, facts.get("train", "total_iter")):
+        text = "expected none, as this schedule ends with train.total_iter. Remove it."
+        checker.add(facts.where("train", "scheduler", "total_iter"), text)
+
+
 # Keys of a line of log.jsonl that are not losses.
 _LOG_COLUMNS = {"step", "lr", "total", "grad_norm", "time", "data_time", "memory", "keys", "val"}
 _LOG_COLUMNS |= {"restored", "d_real", "d_fake", "out_d_real", "out_d_fake", "r1", "gp"}
@@ -255,7 +269,7 @@ def _training(facts: Facts, checker: Checker) -> None:
         checker.add(facts.where("train", "scale_iterations"), text)
     if facts.get("train") is not None:
         pair = {"network_d": ("network_d",), "train.optim_d": ("train", "optim_d")}
-        there = [key for key, path in pair.items() if facts.get(*path) is not None]
+        there = [key for key, path in pair.items() if facts.has(*path)]
         if len(there) == 1:
             missing = next(key for key in pair if key not in there)
             text = f"expected {missing} together with {there[0]}, got none. Add it, or remove {there[0]}."
@@ -279,7 +293,7 @@ def _adversary(facts: Facts, checker: Checker) -> None:
     train = facts.get("train")
     if train is None:
         return
-    if facts.get("network_d") is None:
+    if not facts.has("network_d"):
         defaults = {
             field.name: field.default for kind in (PathOptions, TrainOptions) for field in dataclasses.fields(kind)
         }

@@ -185,6 +185,10 @@ class TrainOptions:
     """Losses, optimisers, schedule and precision of training."""
 
     total_iter: int  # Number of training steps.
+    # Shorten or stretch the recipe by this factor: total_iter, the scheduler and all other numbers of steps.
+    fraction: float | None = None
+    # Like fraction, but by time: the run measures its speed before step 1, and takes as many steps as fit these hours.
+    hours: float | None = None
     # Losses by name; their weighted sum is minimised. BasicSR's pixel_opt: {...} means losses: {pixel: {...}}.
     losses: Mapping[str, Component] = component("LOSSES", default=dict)
     teacher: TeacherOptions | None = None  # A frozen network as the target of losses (distillation); null: none.
@@ -204,6 +208,9 @@ class TrainOptions:
     accumulate: int = 1  # Gradient accumulation: batches per training step, whose gradients are averaged.
     # Samples per step (all processes together) that the numbers of steps in this file are meant for.
     reference_batch: int | None = None
+    # Choose batch and accumulation by the processes and the memory, so that a step has the samples and the gradient of
+    # reference_batch (null: of one process).
+    fit_batch: bool = False
     # Multiply all numbers of steps by reference_batch / actual samples per step.
     scale_iterations: bool = False
     precision: Literal["float32", "bfloat16", "float16"] = "float32"  # Mixed precision (autocast); float32: off.
@@ -266,6 +273,8 @@ class ValOptions:
     # Precision of validation and tests. Published results use float32.
     precision: Literal["float32", "tf32", "bfloat16", "float16"] = "float32"
     save_img: bool | None = None  # Save all restored frames; null: in tests only, not during training.
+    # Further outputs of the network to save as pictures, such as a mask: [mask].
+    save_outputs: list[str] = field(default_factory=list)
     suffix: str | None = None  # Suffix of the names of saved images.
     metrics: Mapping[str, MetricOptions] = field(default_factory=dict)  # Metrics by name: {psnr: {type: ...}}.
     # Metrics and totals of a publication. Those of this file are added, and take precedence.

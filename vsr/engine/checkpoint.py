@@ -5,6 +5,7 @@ import json
 import logging
 import shutil
 import zipfile
+from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
@@ -48,7 +49,8 @@ def save(folder: RunFolder, model: RestorationModel, options: Options, *, step: 
     """
     content = {"step": step, "draw": draw, "options": dump_options(options), "model": model.state_dict()}
     content |= {"course": course(model.options), "data": folder.data, "resumed_from": folder.resumed_from}
-    content |= {"teacher": teacher_digest(model)}
+    content |= {"teacher": teacher_digest(model), "fit_batch": folder.fitted}
+    content["budget"] = asdict(folder.budget) if folder.budget and folder.budget.option else None
     path = folder.states / f"{step}.state"
     try:
         _write(path, content)
@@ -138,7 +140,8 @@ class Saver:
                 log.warning("%d saves of this run failed; this one did not", self._failed)
             return
         self._in_a_row, self._failed = self._in_a_row + 1, self._failed + 1
-        policy, every = self.options.logger.on_save_error, self.options.logger.save_checkpoint_freq
+        policy = self.options.logger.on_save_error
+        every = self.model.options.logger.save_checkpoint_freq  # as the budget has scaled it
         if last or (policy == "stop" and self._in_a_row >= MISSES):
             raise OSError(
                 f"step {step}: could not save the state, {self._in_a_row} times in a row (logger.on_save_error: "

@@ -17,6 +17,7 @@ from vsr.engine.stages import starting_weights
 from vsr.engine.states import choose_state
 from vsr.models.restoration import RestorationModel
 from vsr.optim import build_schedule
+from vsr.optim.schedules import open_ended
 from vsr.processes import dist
 from vsr.reports.origin import listed
 
@@ -45,20 +46,27 @@ def find_state(options: Options, folder: RunFolder) -> tuple[str, dict[str, Any]
 
 
 def start_from(
-    model: RestorationModel, options: Options, folder: RunFolder, found: tuple[str, Any] | None, *, force: bool = False
+    model: RestorationModel,
+    options: Options,
+    folder: RunFolder,
+    found: tuple[str, Any] | None,
+    *,
+    force: bool = False,
+    earlier_stage: Options | None = None,
 ) -> None:
     """Load the state from ``find_state`` into a model; without one, the weights that the run starts from.
 
     Args:
         options: Of the run, unscaled.
         force: Allow learning rates that differ from the state's.
+        earlier_stage: As for ``starting_weights``.
 
     Raises:
         ValueError: The learning rates of future steps, the network or the optimiser differ from the state's.
     """
     if found is None:
         model.check_new_run(folder.states)
-        weights = starting_weights(options)
+        weights = starting_weights(options, earlier_stage)
         if weights:
             model.load_pretrained(weights)
         if model.adversary:
@@ -149,6 +157,8 @@ def _compare(
 ) -> None:
     """Raise an error if learning rates have changed, and warn if the samples per step have."""
     assert options.train is not None
+    if _is_open_ended(before, step) and _is_open_ended(now, step):  # its end may move
+        before = {**before, "scheduler": {**before["scheduler"], "total_iter": options.train.total_iter}}
     changed = changed_rates(before, now, range(step + 1, options.train.total_iter + 1))
     if changed and not force:
         raise ValueError(
@@ -163,6 +173,14 @@ def _compare(
             "a step takes %d samples now, and took %d before: no sample is repeated or skipped, "
             "but the run no longer equals one that was not interrupted", now["samples"], before["samples"],
         )  # fmt: skip
+
+
+def _is_open_ended(course: Mapping[str, Any], step: int) -> bool:
+    """Return whether a run has a WarmupStableDecayLR whose decay has not begun by ``step``."""
+    schedule = open_ended(course["scheduler"])
+    if schedule is None or schedule.total_iter is None:
+        return False
+    return step <= schedule.stable_steps(schedule.total_iter)
 
 
 def changed_rates(before: Mapping[str, Any], now: Mapping[str, Any], steps: Iterable[int]) -> str | None:

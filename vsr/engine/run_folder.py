@@ -13,6 +13,7 @@ from typing import Any
 from vsr.config import Options, dump_options
 from vsr.config.dump import flatten, to_data
 from vsr.processes import dist, logs
+from vsr.reports.budget import Budget
 from vsr.reports.file_names import archived_name
 from vsr.utils.files import atomic_write
 from vsr.utils.locks import UNPROTECTED, LockedError, NoLocksError, lock_file
@@ -41,6 +42,8 @@ class RunFolder:
         self.visualization = self.root / "visualization"
         self.data: dict[str, Any] = {}  # content of the data sets (vsr.data.inventory), by key; stored in the states
         self.resumed_from: list[dict[str, Any]] = []  # states from path.resume_state that this run continued from
+        self.budget: Budget | None = None  # the length of the run; stored in the states
+        self.fitted: dict[str, Any] | None = None  # the choice of train.fit_batch; stored in the states
         self._lock: contextlib.ExitStack | None = None
         if dist.is_main():
             if fresh:

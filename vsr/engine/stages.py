@@ -9,15 +9,20 @@ from vsr.config.dump import flatten
 from vsr.config.reader import plain, read_file
 from vsr.engine.run_folder import run_root
 from vsr.engine.states import has_description, read_about
-from vsr.reports.best import step_of, stopped_early
+from vsr.reports.best import read_memory, step_of, stopped_early
+from vsr.reports.budget import read_budget
 from vsr.reports.ema_lag import warn_of_lagging_average
 from vsr.weights.find import best_weights, newest_weights, numbered_weights
 
 log = logging.getLogger(__name__)
 
 
-def starting_weights(options: Options) -> str | None:
+def starting_weights(options: Options, earlier_stage: Options | None = None) -> str | None:
     """Return the checkpoint in path.pretrain_network_g, or the weights of the stage that it names.
+
+    Args:
+        options: A checked option file.
+        earlier_stage: The options of that stage, if they differ from those in its file.
 
     Raises:
         FileNotFoundError: The stage has no weights yet.
@@ -26,7 +31,7 @@ def starting_weights(options: Options) -> str | None:
     named = options.path.pretrain_network_g
     if not isinstance(named, StageOptions):
         return named
-    before = load_options(named.stage)
+    before = earlier_stage or load_options(named.stage)
     if options.train is not None and _models(before) == _models(options):
         raise ValueError(
             f"path.pretrain_network_g.stage: expected the option file of another run than this one "
@@ -36,25 +41,62 @@ def starting_weights(options: Options) -> str | None:
     if weights is None:
         raise FileNotFoundError(
             f"path.pretrain_network_g.stage: expected {named.weights} weights of {named.stage} in {_models(before)}, "
-            f"found none. Run that stage first: train.py -opt {named.stage}"
+            f"found none. Run that stage first: train.py -opt {named.stage}; or all stages by vsr train --all-stages"
         )
-    _check_finished(named, before, weights)
+    _check_finished(named, before, weights, has_budget=_has_budget(options))
     if options.path.param_key_g != "params":
         decay = float(run_options(run_root(before)).get("train.ema_decay", 0))
+        if budget := read_budget(run_root(before)):
+            decay = budget.ema_decay(decay)
         warn_of_lagging_average(decay, step_of(weights) or 0, "path.pretrain_network_g.stage: its weights are")
     log.info("path.pretrain_network_g: using %s of the stage %s", weights, named.stage)
     return str(weights)
 
 
-def _check_finished(named: StageOptions, before: Options, weights: Path) -> None:
+def _has_budget(options: Options) -> bool:
+    return options.train is not None and (options.train.fraction, options.train.hours) != (None, None)
+
+
+def _last_step(options: Options, done: int) -> int:
+    """Return the step with which a run finishes, as it was last started; it has weights of step ``done``."""
+    assert options.train is not None
+    root = run_root(options)
+    if budget := read_budget(root):
+        return budget.last_step
+    started = run_options(root)  # earlier versions wrote no budget
+    if started.get("train.scale_iterations", str(options.train.scale_iterations).lower()) != "true":
+        return int(started.get("train.total_iter", options.train.total_iter))
+    state = root / "training_states" / f"{done}.state"
+    return int(read_about(state).get("total", done)) if has_description(state) else done
+
+
+def is_finished(options: Options) -> bool:
+    """Return whether a run has saved and validated its last step, or has stopped early."""
+    root = run_root(options)
+    done = max(numbered_weights(_models(options)), default=None)
+    if done is None:
+        return False
+    if stopped_early(root, done):
+        return True
+    if done < _last_step(options, done):
+        return False
+    if set(options.datasets) == {"train"} or (_models(options) / "net_g_latest.pth").exists():
+        return True
+    try:
+        return bool(read_memory(root).get("step", -1) >= done)
+    except (ValueError, OSError):
+        return False
+
+
+def _check_finished(named: StageOptions, before: Options, weights: Path, *, has_budget: bool) -> None:
     """Raise ValueError if a stage has not reached the last step that it was started with; warn for best weights."""
-    root, done = run_root(before), max(numbered_weights(_models(before)), default=None)
+    root = run_root(before)
+    done = max(numbered_weights(_models(before)), default=None)
     if done is None or before.train is None or stopped_early(root, done):
         return
-    started, state = run_options(root), root / "training_states" / f"{done}.state"
-    stated = total = int(started.get("train.total_iter", before.train.total_iter))
-    if started.get("train.scale_iterations", str(before.train.scale_iterations).lower()) == "true":
-        total = read_about(state).get("total", done) if has_description(state) else done
+    total = _last_step(before, done)
+    stated = int(run_options(root).get("train.total_iter", before.train.total_iter))
+    budget = read_budget(root)
     text = f"expected {named.stage} to be finished at step {total}, found step {done}"
     if done < total and named.weights == "best":
         log.warning("path.pretrain_network_g.stage: %s. Using its best weights so far", text)
@@ -63,6 +105,9 @@ def _check_finished(named: StageOptions, before: Options, weights: Path) -> None
             f"path.pretrain_network_g.stage: {text}. Continue that run, or name a checkpoint: "
             f"path.pretrain_network_g={weights}"
         )
+    elif budget is not None and budget.note():
+        level = logging.INFO if has_budget else logging.WARNING  # a whole run on top of a trial is probably a mistake
+        log.log(level, "path.pretrain_network_g.stage: %s was %s", named.stage, budget.note())
     elif stated < before.train.total_iter:
         log.warning(
             "path.pretrain_network_g.stage: %s has train.total_iter: %d, but its run was shortened to %d steps",

@@ -4,19 +4,20 @@ import logging
 from collections.abc import Generator, Iterable, Iterator
 from contextlib import AbstractContextManager, closing, nullcontext
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 from vsr.config import Options
-from vsr.data.loading.bad_samples import BadSamples
+from vsr.data.loading.bad_samples import REPORT, BadSamples
 from vsr.data.loading.loader import build_train_loader
 from vsr.data.loading.sampler import TrainSampler
 from vsr.data.sample import prefixed
 from vsr.engine.guards.hangs import HangWatch
-from vsr.engine.schedule import Stage, stages_of
+from vsr.engine.schedule import Stage, stages_of, values_of
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.processes import dist, logs
 from vsr.reports.log import TrainLog
-from vsr.utils.memory import give_back
+from vsr.utils.memory import empty_cache
 
 log = logging.getLogger(__name__)
 
@@ -36,24 +37,52 @@ class StepBatches:
         stages: All of the run.
         left: Those after ``start``, each with one of its samples; of a finished run the last one.
         dataset: The training set of the current stage.
+        summed_terms: With train.fit_batch: the names of the loss terms that sum over a batch.
     """
 
     def __init__(self, options: Options, start: int, draw: int) -> None:
         assert options.train is not None
-        self._options, self._accumulate, self.start, self._draw = options, options.train.accumulate, start, draw
+        self.start = start
+        self.summed_terms: list[str] = []
+        self._options = options
+        self._draw = draw
+        self._fits_batch = options.train.fit_batch
         self.stages = stages_of(options)
         left = [stage for stage in self.stages if stage.last > start] or self.stages[-1:]
         later: list[tuple[Stage, dict[str, Any]]] = []
         for stage in left[1:]:  # fail now, not after days; one set at a time, as an LMDB cannot be opened twice
             with self.naming(stage), logs.muted(logging.WARNING if later else logging.NOTSET):
                 later.append((stage, self._sample(stage, stage.dataset(options, cached=False))))
-        self._stage, self.dataset = left[0], left[0].dataset(options)
+        self._stage = left[0]
+        self.dataset = self._stage.dataset(options)
         self.left = [(self._stage, self._sample(self._stage, self.dataset)), *later]
 
     def _sample(self, stage: Stage, dataset: Any) -> dict[str, Any]:
         """Return a sample of a stage, and check that the shared memory suffices for its workers."""
-        build_train_loader(dataset, stage.section, self._sampler(stage, dataset), pin_memory=False)
+        self._check_loader(stage.with_batch(1) if self._fits_batch else stage, dataset)
         return {name: value for name, value in dataset[0, 0].items() if name != "replaced"}
+
+    def _check_loader(self, stage: Stage, dataset: Any) -> None:
+        build_train_loader(dataset, stage.section, self._sampler(stage, dataset, self._steps(stage)), pin_memory=False)
+
+    def loader_fits(self, stage: Stage, size: int) -> bool:
+        """Return whether the shared memory suffices for the workers of a stage with batches of ``size``."""
+        if stage is not self._stage:  # its data set is not open; with the recipe's size its loader reports a lack
+            return size <= stage.recipe_batch
+        try:
+            self._check_loader(stage.with_batch(size), self.dataset)
+        except ValueError:
+            return False
+        return True
+
+    def set_batch(self, stage: Stage, size: int) -> Stage:
+        """Divide the samples of each step of a stage into batches of ``size``; return the changed stage."""
+        changed = stage.with_batch(size)
+        self.stages[self.stages.index(stage)] = changed
+        self.left = [(changed if each is stage else each, sample) for each, sample in self.left]
+        if self._stage is stage:
+            self._stage = changed
+        return changed
 
     def naming(self, stage: Stage) -> AbstractContextManager[None]:
         """Return a context that adds the stage to errors, if the run has several."""
@@ -61,8 +90,7 @@ class StepBatches:
 
     def samples_until(self, step: int) -> int:
         """Return the number of samples that all processes take in the steps 1 to ``step``."""
-        batches = sum(len(range(s.first, min(s.last, step) + 1)) * s.section.batch_size_per_gpu for s in self.stages)
-        return batches * self._accumulate * dist.world_size()
+        return sum(len(range(stage.first, min(stage.last, step) + 1)) * stage.samples for stage in self.stages)
 
     def draw_after(self, step: int) -> int:
         """Return the number of the first sample after ``step``."""
@@ -71,25 +99,22 @@ class StepBatches:
     def _steps(self, stage: Stage) -> range:
         return range(max(stage.first, self.start + 1), stage.last + 1)
 
-    def _sampler(self, stage: Stage, dataset: Any) -> TrainSampler:
-        steps = self._steps(stage)
-        return TrainSampler(
+    def _sampler(self, stage: Stage, dataset: Any, steps: range) -> "_Share":
+        whole = TrainSampler(
             length=len(dataset),
             enlarge_ratio=stage.section.dataset_enlarge_ratio,
             batch_size=stage.section.batch_size_per_gpu,
-            world_size=dist.world_size(),
-            rank=dist.rank(),
             seed=self._options.manual_seed,
             start_draw=self.draw_after(steps.start - 1),
-            num_batches=len(steps) * self._accumulate,
+            num_batches=len(steps) * stage.batches,
         )
+        return _Share(whole, stage.batches)
 
     def read_again(self, step: int) -> list[Batch]:
         """Load this process's batches of a step of the current stage again; each stage ends with a check of faults."""
-        first = self._steps(self._stage).index(step) * self._accumulate
-        part = self._sampler(self._stage, self.dataset).part(first, self._accumulate)
-        alone = replace(self._stage.section, num_worker_per_gpu=0)
-        with closing(build_train_loader(self.dataset, alone, part, pin_memory=False)) as batches:
+        sampler = self._sampler(self._stage, self.dataset, range(step, step + 1))
+        no_workers = replace(self._stage.section, num_worker_per_gpu=0)
+        with closing(build_train_loader(self.dataset, no_workers, sampler, pin_memory=False)) as batches:
             return list(batches)
 
     def steps(
@@ -105,25 +130,76 @@ class StepBatches:
                 hangs.pause()
                 self._enter(stage, sample)
                 progress.pause()
-            later = sum(len(self._steps(s)) * s.values(each) for s, each in self.left[number + 1 :])
-            terms = model.loss_terms(sample["gt"].numel() * stage.section.batch_size_per_gpu)
-            progress.begin_stage(stage.last, later / stage.values(sample), terms)
-            sampler, pins = self._sampler(stage, self.dataset), model.device.type == "cuda"
-            with closing(build_train_loader(self.dataset, stage.section, sampler, pin_memory=pins)) as loader:
+            terms = model.loss_terms(values_of(sample, "gt") * stage.recipe_batch)
+            progress.begin_stage(stage.last, self._work_after(number), terms, stage.samples)
+            steps = self._steps(stage)
+            with closing(self._groups(model, stage, steps, bad)) as groups:
                 hangs.go()
-                for step, group in enumerate(grouped(bad.watched(loader), self._accumulate), self._steps(stage).start):
+                for step, group in enumerate(groups, steps.start):
                     progress.data_ready()
                     yield step, group
                     progress.pause()
                     hangs.go()
-            del loader  # it holds the data set
+
+    def trial_batches(
+        self, model: RestorationModel, stage: Stage, sample: Batch, root: Path
+    ) -> Generator[list[Batch], None, None]:
+        """Return the micro-batches of any number of steps of a stage, for a trial in the run folder ``root``."""
+        if stage is not self._stage:
+            self._enter(stage, sample)
+        bad = BadSamples(root / REPORT, stage.section.max_bad_samples)
+        return self._groups(model, stage, range(stage.first, stage.first + 10**9), bad)
+
+    def _work_after(self, number: int) -> float:
+        """Return the work of the stages after ``left[number]``, in steps of that stage."""
+        work = [stage.samples * values_of(sample, "lq") for stage, sample in self.left]
+        later = sum(len(self._steps(self.left[i][0])) * work[i] for i in range(number + 1, len(work)))
+        return later / work[number]
+
+    def _groups(
+        self, model: RestorationModel, stage: Stage, steps: range, bad: BadSamples
+    ) -> Generator[list[Batch], None, None]:
+        """Yield this process's micro-batches of each step, and set the weight that the model gives them."""
+        if self._fits_batch:
+            model.batches_per_process = stage.batches / dist.world_size()
+            factor = stage.recipe_batch / stage.section.batch_size_per_gpu
+            model.loss_factors = dict.fromkeys(self.summed_terms, factor)
+        sampler = self._sampler(stage, self.dataset, steps)
+        pin_memory = model.device.type == "cuda"
+        with closing(build_train_loader(self.dataset, stage.section, sampler, pin_memory=pin_memory)) as loader:
+            yield from grouped(bad.watched(loader), sampler.per_step)
 
     def _enter(self, stage: Stage, sample: Batch) -> None:
         log.info("%s", stage.describe(sample))
-        self._stage, self.dataset = stage, None  # with cache_data, two sets may not fit
-        give_back()  # the blocks that the GPU's allocator keeps have the old sizes
+        self._stage = stage
+        self.dataset = None  # with cache_data, two sets may not fit
+        empty_cache()  # the blocks that the GPU's allocator keeps have the old sizes
         self.dataset = stage.dataset(self._options)
         dist.wait_for_all()
+
+
+class _Share(TrainSampler):
+    """This process's batches: those of a step are dealt out like cards, so the first ranks may get one more.
+
+    Args:
+        whole: The batches of all processes.
+        batches: Of one step, over all processes.
+    """
+
+    def __init__(self, whole: TrainSampler, batches: int) -> None:
+        self.batch_size = whole.batch_size
+        self._whole = whole
+        self._batches = batches
+        self._own = range(dist.rank(), batches, dist.world_size())
+        self.per_step = len(self._own)
+
+    def __len__(self) -> int:
+        return len(self._whole) // self._batches * self.per_step
+
+    def __iter__(self) -> Iterator[list[tuple[int, int]]]:
+        for number, batch in enumerate(self._whole):
+            if number % self._batches in self._own:
+                yield batch
 
 
 def grouped(batches: Iterable[Batch], count: int) -> Iterator[list[Batch]]:

@@ -3,7 +3,9 @@
 import enum
 import gc
 import logging
+import time
 from contextlib import closing
+from dataclasses import dataclass, replace
 from typing import Any
 
 import torch
@@ -14,23 +16,29 @@ from vsr.data.loading.bad_samples import REPORT, BadSamples
 from vsr.data.overlap import shared_frames
 from vsr.data.pairing.report import warn_of_faulty_pairs
 from vsr.engine import checkpoint
+from vsr.engine.budget import apply_budget, budget_by_fraction, check_same_budget, describe_budget
+from vsr.engine.building import checked_model, plan_memory
+from vsr.engine.ending import REQUEST, FinishRequest, answer_request, drop_open_request, ended_at
 from vsr.engine.evaluate import EvaluationSet
 from vsr.engine.guards.diverged import FaultWatch
 from vsr.engine.guards.hangs import HangWatch
-from vsr.engine.guards.memory import memory_advice, try_largest
+from vsr.engine.guards.memory import memory_advice
 from vsr.engine.guards.sanity_checks import warn_of_idle_steps, warn_of_random_frozen
 from vsr.engine.guards.stopping import MARKER, StopRequest
+from vsr.engine.hours import Unplanned, plan_hours, stored_budget
 from vsr.engine.rescue import EmergencyCheckpoint
 from vsr.engine.resume import find_state, start_from
 from vsr.engine.run_folder import RunFolder, write_options
 from vsr.engine.scaling import samples_a_step, scale_iterations
+from vsr.engine.stages import starting_weights
 from vsr.engine.steps import StepBatches
 from vsr.engine.steps import grouped as grouped  # import path of version 0.1.0
 from vsr.engine.validation import Validation, should_validate
 from vsr.models.algorithms import deterministic
 from vsr.models.restoration import RestorationModel
+from vsr.optim.schedules import open_ended
 from vsr.processes import dist, logs
-from vsr.registry import MODELS
+from vsr.reports.budget import Budget, write_budget
 from vsr.reports.ema_lag import warn_of_lagging_average
 from vsr.reports.log import TrainLog
 from vsr.utils.precision import set_tf32
@@ -46,39 +54,61 @@ class Outcome(enum.Enum):
     RESTART = enum.auto()  # the run has to be built again from its newest state, as after a roll-back
 
 
-def train(options: Options, *, fresh: bool = False, force: bool = False) -> None:
+@dataclass(frozen=True, kw_only=True)
+class Launch:
+    """The arguments of ``train`` that decide how a run starts."""
+
+    force: bool
+    began: float
+    earlier_stage: Options | None
+
+
+def train(
+    options: Options,
+    *,
+    fresh: bool = False,
+    force: bool = False,
+    began: float | None = None,
+    earlier_stage: Options | None = None,
+) -> Outcome:
     """Train with these options; if a run of that name was interrupted, continue it.
 
     Args:
         options: A checked option file with a ``train`` section.
         fresh: Start over; the earlier run's folder is archived.
-        force: Continue the run although its learning rates have changed.
+        force: Continue the run although its learning rates or its budget have changed.
+        began: ``time.monotonic()`` from which train.hours count; None: now.
+        earlier_stage: The options of the stage in path.pretrain_network_g, if they differ from those in its file.
+
+    Returns:
+        FINISHED, or STOPPED after a signal.
     """
     if options.train is None:
         raise ValueError("train: expected this section in the option file, found none. Add it, or use test.py.")
+    launch = Launch(force=force, began=began or time.monotonic(), earlier_stage=earlier_stage)
     device = dist.init(options.dist.timeout)
     with closing(RunFolder(options, fresh=fresh)) as folder, deterministic(options.train.deterministic):
         logs.to_file(folder.root / "train.log")
         log.info("run folder: %s", folder.root)
-        while _train(options, folder, device, force=force) is Outcome.RESTART:
+        while (outcome := _train(options, folder, device, launch)) is Outcome.RESTART:
             gc.collect()  # free the model before the next one is built
+    return outcome
 
 
-def _train(given: Options, folder: RunFolder, device: torch.device, *, force: bool = False) -> Outcome:
+def _train(given: Options, folder: RunFolder, device: torch.device, launch: Launch) -> Outcome:
     """Build the run, resume it, and train to its last step."""
-    options = scale_iterations(given, samples_a_step(given))
+    options, model, data, val_sets = build(given, folder, device, launch)
     assert options.train is not None
     total = options.train.total_iter
-    model, data, val_sets = build(given, options, folder, device, force=force)
     start = data.start
-    saver = checkpoint.Saver(folder, model, given)
+    finish_request = FinishRequest(options, folder.root)
     with (
         closing(StopRequest()) as stop,
         closing(HangWatch(options.dist.timeout)) as hangs,
         closing(BadSamples(folder.root / REPORT, options.datasets["train"].max_bad_samples)) as bad_samples,
         closing(TrainLog(options.logger, folder.root, start, total)) as progress,
         closing(data.steps(model, bad_samples, progress, hangs)) as steps,
-        EmergencyCheckpoint(saver, start, data.draw_after) as checkpoints,
+        EmergencyCheckpoint(checkpoint.Saver(folder, model, given), start, data.draw_after) as checkpoints,
     ):
         validation = Validation(options, model, val_sets, folder, progress, stop)
         validation.catch_up(start)
@@ -93,6 +123,7 @@ def _train(given: Options, folder: RunFolder, device: torch.device, *, force: bo
         for step, batches in steps:
             with memory_advice(model, batches, step):
                 terms = model.train_step(batches, step)
+            model.check_step(step, start)
 
             keys = [key for batch in batches for key in batch["key"]]
             logged = progress.step(step, terms, rate=model.rate(step), keys=keys, groups=model.optimizer.param_groups)
@@ -109,11 +140,10 @@ def _train(given: Options, folder: RunFolder, device: torch.device, *, force: bo
             if is_checkpoint_step or validation.stopped_at:
                 validation.with_state(step)
 
-            if validation.stopped_at or stop.asked():
-                if not _save_last_state(checkpoints, faults, step):
-                    return _leave(Outcome.RESTART, stop, folder, step)
-                if stop.asked():
-                    return _leave(Outcome.STOPPED, stop, folder, step)
+            if validation.stopped_at or stop.asked() or finish_request.asked(step):
+                is_saved = _save_last_state(checkpoints, faults, step)
+                if stop.asked() or not (is_saved and validation.stopped_at):
+                    return _leave(Outcome.RESTART, stop, folder, step)  # the decay begins with the restart
                 break
     return finish(options, folder, validation.stopped_at or max(start, total), validated=bool(val_sets))
 
@@ -141,6 +171,7 @@ def finish(options: Options, folder: RunFolder, step: int, *, validated: bool) -
     assert options.train is not None
     if dist.is_main():
         checkpoint.name_latest(folder, step)
+        drop_open_request(folder.root)
     if not validated or options.val.weights == "raw":  # otherwise validation has warned
         warn_of_lagging_average(options.train.ema_decay, step, "params_ema, which other commands load, is")
     log.info("finished: %d steps. Weights, logs and states: %s", step, folder.root)
@@ -153,45 +184,66 @@ def should_save(options: Options, step: int) -> bool:
     return step % options.logger.save_checkpoint_freq == 0 or step == options.train.total_iter
 
 
+def plan_steps(
+    given: Options, folder: RunFolder, found: tuple[str, Any] | None, device: torch.device, launch: Launch
+) -> Options:
+    """Set ``folder.budget``, and return the options with the numbers of steps that the run uses."""
+    assert given.train is not None
+    check_same_budget(given, found, force=launch.force)
+    recipe = scale_iterations(given, samples_a_step(given))
+    state = found[1] if found else None
+    if given.train.hours is None:
+        budget = budget_by_fraction(recipe)
+    elif stored := stored_budget(recipe, folder.root, state):
+        budget = stored
+    else:
+        with logs.muted(logging.WARNING):
+            weights = None if found else starting_weights(given, launch.earlier_stage)
+        run = Unplanned(recipe, folder.root, weights)
+        (budget,) = plan_hours([run], 3600 * given.train.hours, device, began=launch.began)
+
+    last_step = None
+    if dist.is_main():
+        answer_request(apply_budget(recipe, budget), folder.root, int(state["step"]) if state else 0)
+        last_step = ended_at(recipe, folder.root, budget.steps)
+    folder.budget = replace(budget, ended_at=dist.broadcast_json(last_step))
+    options = apply_budget(recipe, folder.budget)
+    describe_budget(recipe, options, folder.budget)
+    return options
+
+
 def build(
-    given: Options, options: Options, folder: RunFolder, device: torch.device, *, force: bool
-) -> tuple[RestorationModel, StepBatches, list[EvaluationSet]]:
-    """Build and check the data sets and the model, and resume; ``options`` are the ``given`` ones, scaled."""
+    given: Options, folder: RunFolder, device: torch.device, launch: Launch
+) -> tuple[Options, RestorationModel, StepBatches, list[EvaluationSet]]:
+    """Fix the numbers of steps, build and check the data sets and the model, and resume."""
+    found = find_state(given, folder)
+    state: dict[str, Any] = found[1] if found else {"step": 0, "draw": 0}
+    start = int(state["step"])
+    options = plan_steps(given, folder, found, device, launch)
     assert options.train is not None
     set_tf32(options.train.tf32)
-    found = find_state(given, folder)
-    start, draw = (int(found[1]["step"]), int(found[1]["draw"])) if found else (0, 0)
-    data = StepBatches(options, start, draw)
+
+    data = StepBatches(options, start, int(state["draw"]))
     val_sets = [EvaluationSet(key, options) for key in options.datasets if key != "train"]
     datasets = {"train": data.dataset, **{part.key: part.dataset for part in val_sets}}
     folder.data = inventories(datasets)
     warn_of_faulty_pairs(datasets)
 
-    def checked_model() -> RestorationModel:
-        dist.wait_for_all()  # scanning the data may take one process much longer than another
-        model: RestorationModel = MODELS.build({"type": options.model_type}, options=options, device=device)
-        for stage, sample in data.left:
-            with data.naming(stage):
-                if model.frozen_teacher and "lq" in sample:
-                    sample["gt"] = model.frozen_teacher.gt_of(sample)
-                model.check_sample(sample, "datasets.train", train=True)
-        return model
-
-    try_largest(data.left, checked_model)
-    model = checked_model()
+    folder.fitted = plan_memory(options, data, device, state.get("fit_batch"))
+    model = checked_model(options, data, device)
     for val_set in val_sets:
         model.check_sample(val_set.first_sample(model), f"datasets.{val_set.key}", train=False)
         val_set.check_memory(model)
         check_disjoint(data.dataset, val_set)
     dist.wait_for_all()
-    start_from(model, given, folder, found, force=force)
+    start_from(model, given, folder, found, force=launch.force, earlier_stage=launch.earlier_stage)
     own_code = options.imports or options.basicsr
     untried = own_code or any(entry.metric.type == "calculate_loss" for entry in options.val.metrics.values())
     for val_set in val_sets if untried and start < options.train.total_iter else ():
         val_set.try_one(model)
     record_start(model, given, folder, start)
-    describe(model, options, data)
-    return model, data, val_sets
+    describe(model, options, data, folder)
+    return options, model, data, val_sets
 
 
 def record_start(model: RestorationModel, given: Options, folder: RunFolder, start: int) -> None:
@@ -200,6 +252,8 @@ def record_start(model: RestorationModel, given: Options, folder: RunFolder, sta
         checkpoint.drop_latest(folder)
         checkpoint.set_aside(folder, start)
         write_options(folder.root, given)
+        if folder.budget is not None:
+            write_budget(folder.root, folder.budget)
         (folder.root / MARKER).unlink(missing_ok=True)
 
 
@@ -212,24 +266,29 @@ def check_disjoint(train_set: Any, val_set: EvaluationSet) -> None:
         )
 
 
-def describe(model: RestorationModel, options: Options, data: StepBatches) -> None:
+def describe(model: RestorationModel, options: Options, data: StepBatches, folder: RunFolder) -> None:
     """Log network, data and schedule at the start."""
     assert options.train is not None
-    section, count = data.left[0][0].section, sum(p.numel() for p in model.network_g.parameters())
-    accumulate, samples, start = options.train.accumulate, len(data.dataset), data.start
-    batch = section.batch_size_per_gpu * accumulate * dist.world_size()
-    epochs = data.draw_after(options.train.total_iter) / (samples * section.dataset_enlarge_ratio)
-    times = f" x {accumulate} (accumulate)" if accumulate > 1 else ""
-    log.info("network_g: %s, %s parameters, on %s", options.network_g.type, f"{count:,}", model.device)
+    start = data.start
+    total = options.train.total_iter
+    parameters = sum(parameter.numel() for parameter in model.network_g.parameters())
+    log.info("network_g: %s, %s parameters, on %s", options.network_g.type, f"{parameters:,}", model.device)
+
+    first_stage = data.left[0][0]
+    section = first_stage.section
+    accumulate = first_stage.batches / dist.world_size()
+    times = f" x {accumulate:.4g} (accumulate)" if accumulate > 1 else ""
+    epochs = data.draw_after(total) / (len(data.dataset) * section.dataset_enlarge_ratio)
     log.info(
         "data: %d samples x %d; %d processes x batch %d%s = %d samples per step; %.1f epochs in %d steps",
-        samples, section.dataset_enlarge_ratio, dist.world_size(), section.batch_size_per_gpu, times, batch,
-        epochs, options.train.total_iter,
+        len(data.dataset), section.dataset_enlarge_ratio, dist.world_size(), section.batch_size_per_gpu, times,
+        first_stage.samples, epochs, total,
     )  # fmt: skip
-    if start >= options.train.total_iter:
-        more = " and the steps of train.scheduler (with --force)" if options.train.scheduler else ""
+    if start >= total:
+        assert folder.budget is not None
         log.info(
-            "this run is already finished: raise train.total_iter%s to continue it, or start over with --fresh", more
+            "this run is already finished: %s to continue it, or start over with --fresh",
+            _how_to_continue(options, folder.budget, folder),
         )
         return
     for stage, sample in data.left if len(data.stages) > 1 else ():
@@ -239,3 +298,16 @@ def describe(model: RestorationModel, options: Options, data: StepBatches) -> No
     warn_of_idle_steps(model, start)
     if dist.is_main():
         warn_of_random_frozen(model, start)
+
+
+def _how_to_continue(options: Options, budget: Budget, folder: RunFolder) -> str:
+    assert options.train is not None
+    if budget.ended_at:
+        return f"delete {folder.root / REQUEST} (and add --force)"
+    if budget.option:
+        return f"raise {budget.option.partition(':')[0]} (with --force)"
+    if options.train.scheduler is None:
+        return "raise train.total_iter"
+    if open_ended(options.train.scheduler.as_option()):
+        return "raise train.total_iter (with --force)"
+    return "raise train.total_iter and the steps of train.scheduler (with --force)"

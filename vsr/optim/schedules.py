@@ -283,6 +283,15 @@ class WarmupStableDecayLR:
         return self.eta_min + (self.base_lr - self.eta_min) * height
 
 
+def open_ended(option: Mapping[str, Any] | None) -> WarmupStableDecayLR | None:
+    """Return the schedule of an option if it is a WarmupStableDecayLR, at a rate of 1; None for any other."""
+    name = WarmupStableDecayLR.__name__
+    if not option or option["type"] != name or SCHEDULERS.get(name) is not WarmupStableDecayLR:  # or a user's own
+        return None
+    schedule: WarmupStableDecayLR = SCHEDULERS.build(option, base_lr=1.0)
+    return schedule
+
+
 @SCHEDULERS.register
 @dataclass(frozen=True, kw_only=True)
 class VibrateLR:

@@ -13,6 +13,7 @@ import math
 import os
 import signal
 import time
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -34,6 +35,7 @@ _hosts: torch_dist.ProcessGroup | None = None  # gloo besides NCCL, for data on 
 _waiting: torch_dist.ProcessGroup | None = None  # gloo, for long waits
 _store: Store | None = None
 _timeout = math.inf  # of the process group, in seconds
+_alone = False  # see ``alone``
 
 sigterm_received = False  # SIGTERM was received and recorded, but not obeyed yet: torchrun stops processes this way
 
@@ -158,13 +160,29 @@ def agree(key: str, proposal: str) -> str:
     return proposal if _store is None else _store.compare_set(key, "", proposal).decode()
 
 
+@contextlib.contextmanager
+def alone() -> Iterator[None]:
+    """Behave as a single process in this block: nothing is exchanged, so a failure leaves no other process waiting."""
+    global _alone
+    before = _alone
+    _alone = True
+    try:
+        yield
+    finally:
+        _alone = before
+
+
+def _together() -> bool:
+    return torch_dist.is_initialized() and not _alone
+
+
 def rank() -> int:
     """This process's rank in the run; also available from the environment before ``init``."""
     return torch_dist.get_rank() if torch_dist.is_initialized() else int(os.environ.get("RANK", "0"))
 
 
 def world_size() -> int:
-    return torch_dist.get_world_size() if torch_dist.is_initialized() else 1
+    return torch_dist.get_world_size() if _together() else 1
 
 
 def local_world_size() -> int:
@@ -178,7 +196,7 @@ def is_main() -> bool:
 
 def barrier() -> None:
     """Wait until every process has called this."""
-    if torch_dist.is_initialized():
+    if _together():
         # Without device_ids NCCL guesses the GPU, incorrectly if ranks and GPUs are numbered differently.
         nccl = torch_dist.get_backend() == "nccl"
         torch_dist.barrier(device_ids=[torch.cuda.current_device()] if nccl else None)
@@ -189,7 +207,7 @@ def wait_for_all() -> None:
 
     For work that may keep one process much longer than another. Use HangWatch to stop a process that hangs there.
     """
-    if _waiting is not None:
+    if _waiting is not None and not _alone:
         torch_dist.barrier(group=_waiting)
 
 
@@ -200,7 +218,7 @@ def patience() -> float:
 
 def any_process(value: bool) -> bool:
     """Return whether ``value`` is true on any process; exchanged between hosts, without waiting for a GPU."""
-    if not torch_dist.is_initialized():
+    if not _together():
         return value
     flag = torch.tensor([int(value)], dtype=torch.int32)
     torch_dist.all_reduce(flag, torch_dist.ReduceOp.MAX, group=_hosts)
@@ -209,7 +227,7 @@ def any_process(value: bool) -> bool:
 
 def mean(values: Tensor) -> Tensor:
     """Return the mean of ``values`` (any shape, one device per process) over the processes."""
-    if not torch_dist.is_initialized():
+    if not _together():
         return values
     total = values.clone()
     torch_dist.all_reduce(total)
@@ -222,7 +240,7 @@ def gather_json(value: Any) -> list[Any]:
     The values are sent as JSON text in tensors: unlike pickled objects they cannot run code. Floats
     are exact, including infinite values and NaN.
     """
-    if not torch_dist.is_initialized():
+    if not _together():
         return [value]
     device = "cuda" if torch_dist.get_backend() == "nccl" else "cpu"
     text = torch.frombuffer(bytearray(json.dumps(value).encode()), dtype=torch.uint8).to(device)

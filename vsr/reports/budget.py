@@ -9,6 +9,7 @@ from typing import Any
 from vsr.utils.files import atomic_write
 
 FILE = "budget.json"
+EMA_SHARE = 0.1  # of a shortened run: its average looks back further only if the recipe's does
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -50,6 +51,14 @@ class Budget:
         if self.fraction is not None:
             return f"train.fraction: {self.fraction:g}"
         return ""
+
+    def ema_decay(self, decay: float) -> float:
+        """Return what the run uses for train.ema_decay: less, if the average would end near the first weights."""
+        horizon = 1 / (1 - decay)  # steps over which it averages
+        longest = max(horizon * self.steps / self.recipe_steps, EMA_SHARE * self.steps, 2)
+        if self.steps >= self.recipe_steps or horizon <= longest:
+            return decay
+        return 1 - 1 / longest
 
     def note(self) -> str:
         """Return 'shortened to 60,000 of the recipe's 600,000 steps (train.fraction: 0.1)'; empty for a whole run."""

@@ -15,7 +15,6 @@ from torch import nn
 
 from vsr.cli.launch import train_main
 from vsr.config import OptionError, load_options
-from vsr.data.loading.sampler import TrainSampler
 from vsr.engine.guards.diverged import FaultWatch
 from vsr.engine.train import train
 from vsr.models.restoration import RestorationModel
@@ -101,7 +100,7 @@ def test_a_failed_examination_of_a_step_does_not_stop_the_run(
         raise FileNotFoundError("the disk is gone")
 
     monkeypatch.setenv("BAD_DRAWS", "1")
-    monkeypatch.setattr(TrainSampler, "part", gone)
+    monkeypatch.setattr("vsr.engine.steps.StepBatches.read_again", gone)
     options = [*QUICK, *BROKEN, "logger.print_freq=2", "train.total_iter=2"]
     assert train_main(["-opt", str(tiny), "--set", *options]) == 0
     assert "step 1: the disk is gone" in capsys.readouterr().err

@@ -8,12 +8,14 @@ from collections.abc import Callable, Iterator, Sequence
 import torch
 from torch import Tensor
 
-from vsr.data.sample import collated
+from vsr.config import Options
+from vsr.engine.scaling import has_own_step
 from vsr.engine.schedule import Stage
-from vsr.interfaces import Network, with_defaults
+from vsr.interfaces import spec_of
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.processes import dist, logs
-from vsr.utils.memory import give_back, out_of_memory, usage
+from vsr.utils.memory import empty_cache, out_of_memory, usage
+from vsr.utils.precision import half_precision
 
 log = logging.getLogger(__name__)
 
@@ -38,7 +40,7 @@ def try_largest(stages: Sequence[tuple[Stage, Batch]], build: Callable[[], Resto
         stage, sample = stages[number]
         log.info("trying the memory for %s", stage.describe(sample))
         _two_steps(build(), stage, sample)
-        give_back()
+        empty_cache()
         if torch.cuda.is_available():
             log.info("they fit, with a peak of %.0f MB", torch.cuda.max_memory_allocated() / 1e6)
             torch.cuda.reset_peak_memory_stats()
@@ -49,13 +51,21 @@ def _two_steps(model: RestorationModel, stage: Stage, sample: Batch) -> None:
     """Train twice on copies of a sample: only the second step has the optimiser's state in memory."""
     options = model.options.train
     assert options is not None
-    batches = [collated([sample] * stage.section.batch_size_per_gpu)] * min(options.accumulate, 2)
-    every = math.lcm(options.net_d_iters, options.net_d_reg_every) if model.adversary else 1
-    with memory_advice(model, batches, f"{stage.first}, tried in advance"), logs.muted(logging.INFO):
+    batches = [stage.batch_of(sample)] * min(options.accumulate, 2)
+    with memory_advice(model, batches, f"{stage.first}, tried in advance"):
         for _ in range(2):
-            model.train_step(batches, math.ceil(stage.last / every) * every)  # a step in which all parts learn
+            trial_step(model, stage, batches)
     if model.compiled:
         torch.compiler.reset()  # its graphs hold memory; the compiled code stays in the cache on disk
+
+
+def trial_step(model: RestorationModel, stage: Stage, batches: list[Batch]) -> None:
+    """Take the step of a stage that needs most memory: a late one, in which all parts learn."""
+    options = model.options.train
+    assert options is not None
+    every = math.lcm(options.net_d_iters, options.net_d_reg_every) if model.adversary else 1
+    with logs.muted(logging.WARNING):  # the run repeats what applies to it
+        model.train_step(batches, math.ceil(stage.last / every) * every)
 
 
 @contextlib.contextmanager
@@ -85,21 +95,47 @@ def _sizes(model: RestorationModel, batches: list[Batch]) -> str:
 
 
 def _advice(model: RestorationModel) -> str:
+    """Return the options that this model class and this data set have, and that reduce the memory."""
     options = model.options.train
     assert options is not None
-    section = model.options.datasets["train"]
-    batch, ways, smaller = section.batch_size_per_gpu, [], "a smaller datasets.train.gt_size"
-    if section.schedule or section.iters:
-        keys = "schedule" if section.schedule else "gt_sizes or mini_batch_sizes"
-        smaller = f"smaller sizes for this step in datasets.train.{keys}"
-    elif batch > 1:
-        least = next(divisor for divisor in range(2, batch + 1) if batch % divisor == 0)
-        ways.append(
-            f"datasets.train.batch_size_per_gpu: {batch // least} with train.accumulate: {options.accumulate * least} "
-            "(the same steps)"
-        )
-    if with_defaults(model.network_g, Network).checkpointed and not options.checkpoint_activations:
+    own_step = has_own_step(model.options)
+    ways = [] if own_step else _smaller_batches(model.options)
+    if spec_of(model.network_g).checkpointed and not options.checkpoint_activations:
         ways.append("train.checkpoint_activations: true (the same steps, about a third slower)")
-    if options.precision == "float32":
-        ways.append("train.precision: bfloat16")
-    return f"Set {', or '.join([*ways, smaller])}."
+    if options.precision == "float32" and not own_step:
+        ways.append(f"train.precision: {half_precision(model.device)}")
+    if own_step and model.options.datasets["train"].batch_size_per_gpu > 1:
+        ways.append("a smaller datasets.train.batch_size_per_gpu")
+    ways.append(_smaller_samples(model.options))
+    return f"Set {', or '.join(ways)}."
+
+
+def _smaller_batches(options: Options) -> list[str]:
+    """Return the ways to take the same samples per step in smaller batches."""
+    assert options.train is not None
+    section = options.datasets["train"]
+    batch = section.batch_size_per_gpu
+    has_stages = bool(section.schedule or section.iters)
+    if options.train.fit_batch or (batch == 1 and not has_stages):
+        return []
+    ways = ["train.fit_batch: true (finds a batch that fits, and accumulates the recipe's)"]
+    if has_stages:
+        return ways
+    parts = next(divisor for divisor in range(2, batch + 1) if batch % divisor == 0)
+    if batch // parts > 1 or not options.train.batch_augment:  # Mixup refuses a batch of 1
+        accumulate = options.train.accumulate * parts
+        ways.append(f"datasets.train.batch_size_per_gpu: {batch // parts} with train.accumulate: {accumulate}")
+    return ways
+
+
+def _smaller_samples(options: Options) -> str:
+    section = options.datasets["train"]
+    if section.schedule:
+        return "smaller sizes for this step in datasets.train.schedule"
+    if section.iters:
+        return "smaller sizes for this step in datasets.train.gt_sizes or mini_batch_sizes"
+    if keys := [key for key in ("gt_size", "gt_size_h", "gt_size_w") if section.dataset.args.get(key)]:
+        return f"a smaller datasets.train.{' and '.join(keys)}"
+    if section.dataset.type == "MixedDataset":
+        return "a smaller gt_size in each of datasets.train.datasets"
+    return "datasets.train.schedule: {crops: {from_step: 1, gt_size: SIDE}}, which crops the samples of any data set"

@@ -8,6 +8,7 @@ from torch import Tensor
 
 from vsr.config import Options
 from vsr.models.restoration import RestorationModel
+from vsr.registry import NETWORKS
 from vsr.utils.text import and_more
 from vsr.weights.load import build_network
 
@@ -24,16 +25,22 @@ def warn_of_idle_steps(model: RestorationModel, start: int) -> None:
     if start >= total:
         return
     periods = train.scheduler.args.get("periods") if train.scheduler else None
+    periods_end = sum(periods or ()) * (train.fraction or 1)  # a budget stretches the schedule
     advice = f"Extend train.scheduler to train.total_iter{', and continue with --force' if start else ''}"
     if idle := steps_at_rate_zero(model.rate, start + 1, total):
         log.warning(
             "the learning rate is 0 in steps %d to %d: they change no weight. %s",
             *idle, advice if train.optim_g.args["lr"] else "Raise train.optim_g.lr",
         )  # fmt: skip
-    elif periods and sum(periods) < total:
+    elif periods and round(periods_end) < total:
         log.warning(
             "train.scheduler.periods end at step %d, before train.total_iter (%d); the rate then stays constant at "
-            "%.3g. %s", sum(periods), total, model.rate(total), advice,
+            "%.3g. %s", round(periods_end), total, model.rate(total), advice,
+        )  # fmt: skip
+    elif periods and round(periods_end) > total and train.fraction is None:
+        log.info(
+            "the run ends at a rate of %.3g, before train.scheduler.periods do (step %d). To shorten both, set "
+            "train.fraction instead of train.total_iter", model.rate(total), periods_end,
         )  # fmt: skip
     if train.warmup_iter > total:
         log.warning(
@@ -59,6 +66,8 @@ def warn_of_random_frozen(model: RestorationModel, start: int) -> None:
 
     Building the network again shows this for every way of loading weights, also in a network's own constructor.
     """
+    if model.options.network_g.type not in NETWORKS.names():  # a class written for BasicSR has built its own
+        return
     still = {id(p) for group in model.optimizer.param_groups if group.get("lr_mul") == 0 for p in group["params"]}
     chosen = model.freezing.names(start + 1)
     frozen: dict[str, Tensor] = {

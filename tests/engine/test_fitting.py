@@ -1,0 +1,123 @@
+"""train.fit_batch: the recipe's samples and gradient on any processes and memory."""
+
+import logging
+
+import pytest
+import torch
+from kit import assert_same_run, history, run
+from tiny_networks import WindowNet
+
+from vsr.config import load_options
+from vsr.engine.fitting import batch_candidates
+from vsr.engine.schedule import stages_of
+from vsr.engine.train import train
+from vsr.registry import LOSSES
+
+# Two processes with four samples each. SGD shows a wrong factor on the gradient, which Adam would hide.
+RECIPE = [
+    "datasets.train.batch_size_per_gpu=4",
+    "train.reference_batch=8",
+    "train.losses={pixel: {type: CharbonnierLoss, reduction: sum, loss_weight: 1e-3}, mean: {type: L1Loss}}",
+    "train.optim_g={type: SGD, lr: 0.05}",
+    "network_g.dropout=0",
+    "train.total_iter=4",
+]
+FIT = [*RECIPE, "train.fit_batch=true"]
+
+
+@pytest.fixture
+def memory(monkeypatch):
+    """Lets the network run out of memory above ``memory.most`` samples, and records the sizes that fit."""
+    forward = WindowNet.forward
+
+    def limited(network, x):
+        if len(x) > limited.most:
+            raise torch.OutOfMemoryError("out of memory")
+        if network.training:
+            limited.sizes.append(len(x))
+        return forward(network, x)
+
+    limited.most, limited.sizes = 99, []
+    monkeypatch.setattr(WindowNet, "forward", limited)
+    return limited
+
+
+def weights(tmp_path, name):
+    return torch.load(tmp_path / "experiments" / name / "models/net_g_latest.pth", weights_only=True)["params"]
+
+
+def assert_like_the_recipe(tiny, tmp_path, name, *more):
+    train(load_options(tiny, [*RECIPE, *more, "train.accumulate=2", "name=recipe"]))
+    torch.testing.assert_close(weights(tmp_path, name), weights(tmp_path, "recipe"), atol=1e-6, rtol=0)
+    fitted, recipe = (history(tmp_path / "experiments" / each) for each in (name, "recipe"))
+    for column in ("total", "grad_norm", "samples", "mean/pixel"):
+        assert [line[column] for line in fitted.values()] == pytest.approx([v[column] for v in recipe.values()], 1e-4)
+
+
+@pytest.mark.parametrize(("most", "chosen"), [(1, 1), (3, 2), (99, 4)])
+def test_any_memory_gives_the_recipes_weights(tiny, tmp_path, memory, most, chosen):
+    memory.most = most
+    train(load_options(tiny, FIT))
+    assert memory.sizes[-1] == chosen
+    memory.most = 99
+    assert_like_the_recipe(tiny, tmp_path, "tiny")
+
+
+def test_an_own_loss_that_sums_and_a_schedule_of_batches_keep_their_gradient(tiny, tmp_path, memory):
+    @LOSSES.register
+    class UndeclaredSum(torch.nn.Module):
+        def forward(self, restored, target):
+            return 1e-3 * (restored - target).square().sum()
+
+    more = ["train.losses.own={type: UndeclaredSum}", "datasets.train.schedule.b={from_step: 3, batch_size_per_gpu: 3}"]
+    try:
+        memory.most = 2
+        train(load_options(tiny, [*FIT, *more]))
+        memory.most = 99
+        assert_like_the_recipe(tiny, tmp_path, "tiny", *more)
+    finally:
+        LOSSES.remove("UndeclaredSum")
+
+
+def test_a_resumed_run_keeps_its_batch_although_more_memory_is_free(tiny, tmp_path, memory):
+    memory.most = 2
+    train(load_options(tiny, [*FIT, "name=whole"]))
+    train(load_options(tiny, [*FIT, "train.total_iter=2", "datasets.val=null"]))
+    memory.most = 99
+    train(load_options(tiny, FIT))
+    assert_same_run(tmp_path / "experiments/whole", tmp_path / "experiments/tiny", 4)
+
+
+def test_mixup_is_named_only_if_the_batch_differs(tiny, memory, caplog):
+    mixup = [*FIT, "train.batch_augment=[{type: Mixup}]", "train.total_iter=1", "datasets.val=null"]
+    with caplog.at_level(logging.WARNING):
+        train(load_options(tiny, mixup))
+        assert "cannot equal" not in caplog.text
+        memory.most = 2
+        train(load_options(tiny, mixup), fresh=True)
+    assert "batches of 2 instead of 4 change Mixup" in caplog.text
+
+
+def test_a_sample_that_does_not_fit_gets_other_advice(tiny, memory):
+    memory.most = 0
+    with pytest.raises(RuntimeError, match=r"batches of lq 1x3x3x8x8.*Set train\.checkpoint_activations"):
+        train(load_options(tiny, FIT))
+
+
+def test_the_sizes_keep_all_processes_busy(tiny):
+    (stage,) = stages_of(load_options(tiny, [*FIT, "train.reference_batch=32"]))
+    assert batch_candidates(stage, 2, may_grow=True) == [1, 2, 4, 8, 16]
+    assert batch_candidates(stage, 3, may_grow=True) == [1, 2, 4]
+    with pytest.raises(ValueError, match=r"32 samples of a step can be divided, got 24\. Start 16"):
+        batch_candidates(stage, 24, may_grow=True)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "processes", [pytest.param(2, marks=pytest.mark.long), 3, pytest.param(4, marks=pytest.mark.long)]
+)
+def test_a_run_moves_from_several_processes_to_one(tiny, tmp_path, processes):
+    status, output = run("train.py", "-opt", str(tiny), "--set", *FIT, "train.total_iter=2", world=processes)
+    assert status == 0, output
+    train(load_options(tiny, FIT))
+    assert_like_the_recipe(tiny, tmp_path, "tiny")

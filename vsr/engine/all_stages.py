@@ -1,0 +1,207 @@
+"""``vsr train --all-stages``: train the unfinished stages that an option file names, and then the file itself."""
+
+import contextlib
+import gc
+import json
+import logging
+import re
+import time
+from collections.abc import Callable, Sequence
+from contextlib import closing
+from dataclasses import dataclass, replace
+from typing import Any
+
+import torch
+
+from vsr.config import OptionError, Options, StageOptions, load_options
+from vsr.config.dump import to_data
+from vsr.engine.budget import check_same_budget
+from vsr.engine.guards.stopping import MARKER
+from vsr.engine.hours import Unplanned, plan_hours, stored_budget
+from vsr.engine.resume import find_state
+from vsr.engine.run_folder import RunFolder, run_root
+from vsr.engine.scaling import samples_a_step, scale_iterations
+from vsr.engine.stages import is_finished
+from vsr.engine.train import Outcome, train
+from vsr.models.algorithms import deterministic
+from vsr.processes import dist, logs
+from vsr.reports.budget import read_budget
+from vsr.utils.files import atomic_write
+from vsr.utils.memory import empty_cache
+
+log = logging.getLogger(__name__)
+
+# Overrides that only apply to the last stage: its name, what it starts from, and its discriminator.
+_OF_THE_LAST_STAGE = re.compile(
+    r"name$|path\.(pretrain_|strict_load|param_key|resume_state)|network_d"
+    r"|train\.(optim_d|net_d_|relativistic|r1_reg_weight|gp_weight|gan_opt)"
+)
+
+
+@dataclass(frozen=True)
+class RecipeStage:
+    """An option file, and its options with the overrides of the command."""
+
+    file: str
+    options: Options
+
+
+def read_stages(
+    last: RecipeStage, overrides: Sequence[str], adapt: Callable[[Options], Options] | None = None
+) -> list[RecipeStage]:
+    """Return the stages of a recipe in the order of their training. All get the budget of the last one.
+
+    Args:
+        last: The file of the command.
+        overrides: Of the command. An earlier stage gets those that are not specific to the last one.
+        adapt: Changes the options of each earlier stage, as ``--debug`` does.
+
+    Raises:
+        ValueError: A stage has invalid options, or two have the same run folder.
+    """
+    stages = [last]
+    while isinstance(named := stages[0].options.path.pretrain_network_g, StageOptions):
+        try:
+            with logs.muted(logging.INFO):
+                options = load_options(named.stage, _shared_overrides(overrides, last.file, named.stage))
+        except OptionError as error:
+            raise OptionError([f"--all-stages: in the earlier stage {named.stage}:", *error.problems]) from error
+        if adapt is not None:
+            options = adapt(options)
+        if options.train is None:
+            raise ValueError(f"{named.stage}: expected a section train in an earlier stage, found none. Name weights.")
+        if any(run_root(options) == run_root(stage.options) for stage in stages):
+            raise ValueError(
+                f"path.pretrain_network_g.stage: expected a run folder of its own for each stage, got "
+                f"{run_root(options)} again in {named.stage}. Give them different names."
+            )
+        stages.insert(0, RecipeStage(named.stage, _with_budget_of(options, last.options)))
+    return stages
+
+
+def _shared_overrides(overrides: Sequence[str], last_file: str, file: str) -> list[str]:
+    """Return the overrides for an earlier stage; not those that change a part that only the last stage has."""
+    last = _as_written(last_file)
+    earlier = _as_written(file)
+    shared = []
+    for override in overrides:
+        keys = [key.strip() for key in re.split("[.:]", override.partition("=")[0])]
+        lacks_the_part = _has_section(last, keys[:-1]) and not _has_section(earlier, keys[:-1])
+        if not _OF_THE_LAST_STAGE.match(".".join(keys)) and not (earlier and lacks_the_part):
+            shared.append(override)
+    return shared
+
+
+def _as_written(file: str) -> Any:
+    """Return the options of a file as plain data; None if they are only complete with the overrides."""
+    try:
+        with logs.muted(logging.WARNING):
+            return to_data(load_options(file))
+    except OptionError:
+        return None
+
+
+def _has_section(data: Any, keys: Sequence[str]) -> bool:
+    for key in keys:
+        data = data.get(key) if isinstance(data, dict) else None
+    return isinstance(data, dict)
+
+
+def _with_budget_of(options: Options, last: Options) -> Options:
+    assert options.train is not None
+    if last.train is None:
+        return options
+    section = replace(options.train, fit_batch=options.train.fit_batch or last.train.fit_batch)
+    if last.train.hours is not None or last.train.fraction is not None:
+        section = replace(section, hours=last.train.hours, fraction=last.train.fraction)
+    return replace(options, train=section)
+
+
+def train_all_stages(
+    stages: Sequence[RecipeStage], *, fresh: bool = False, force: bool = False, began: float | None = None
+) -> Outcome:
+    """Train the stages that are not finished, in order. The same call continues after an interruption.
+
+    Args:
+        stages: From ``read_stages``.
+        fresh: Start all of them over; their folders are archived.
+        force, began: As for ``train``.
+    """
+    began = time.monotonic() if began is None else began
+    last = stages[-1].options
+    if last.train is None:
+        raise ValueError("train: expected this section in the option file, found none. Add it, or use test.py.")
+    device = dist.init(last.dist.timeout)
+    for stage in stages if fresh else stages[-1:]:
+        RunFolder(stage.options, fresh=fresh).close()
+    if dist.is_main():
+        (run_root(last) / MARKER).unlink(missing_ok=True)
+
+    first = dist.broadcast_json(_first_needed(stages) if dist.is_main() else None)
+    for stage in stages[:first]:
+        log.info("--all-stages: skipping %s; the stage after it has its weights", stage.file)
+    if last.train.hours is not None:
+        _share_hours(stages, first, 3600 * last.train.hours, device, began=began, force=force)
+
+    for index in range(first, len(stages)):
+        stage = stages[index]
+        log.info("stage %d of %d: %s", index + 1, len(stages), stage.file)
+        earlier = stages[index - 1].options if index else None
+        if train(stage.options, force=force, earlier_stage=earlier) is Outcome.STOPPED:
+            _mark_as_preempted(last, stage)
+            return Outcome.STOPPED
+        gc.collect()
+        empty_cache()
+    return Outcome.FINISHED
+
+
+def _first_needed(stages: Sequence[RecipeStage]) -> int:
+    """Return the index of the last stage that can train: it has a state, or the stage before it is finished."""
+    for index in range(len(stages) - 1, 0, -1):
+        options = stages[index].options
+        has_state = options.path.resume_state or any((run_root(options) / "training_states").glob("*.state"))
+        if has_state or is_finished(stages[index - 1].options):
+            return index
+    return 0
+
+
+def _share_hours(
+    stages: Sequence[RecipeStage], first: int, seconds: float, device: torch.device, *, began: float, force: bool
+) -> None:
+    """Fix the steps of all stages from ``first`` on that have none yet, within the time that the others leave."""
+    last_name = stages[-1].options.name
+    unplanned = []
+    sharing = []
+    with contextlib.ExitStack() as stack:
+        for index, stage in enumerate(stages):
+            options = stage.options
+            root = run_root(options)
+            if index < first:
+                budget = read_budget(root)
+            else:
+                folder = stack.enter_context(closing(RunFolder(options, fresh=False)))
+                with logs.muted(logging.WARNING):  # the stage logs this again
+                    found = find_state(options, folder)
+                    recipe = scale_iterations(options, samples_a_step(options))
+                check_same_budget(options, found, force=force)
+                budget = stored_budget(recipe, root, found[1] if found else None)
+                if budget is None:
+                    unplanned.append(Unplanned(recipe, root))
+                    sharing.append(options.name)
+            if budget is not None and last_name in budget.shared_with:
+                seconds -= budget.seconds
+                sharing.append(options.name)
+        if unplanned:
+            seconds = max(dist.broadcast_json(seconds), 1.0)
+            section = unplanned[0].recipe.train
+            assert section is not None
+            with deterministic(section.deterministic):
+                plan_hours(unplanned, seconds, device, began=began, shared_with=sharing)
+
+
+def _mark_as_preempted(last: Options, stopped: RecipeStage) -> None:
+    """Show in the folder of the last stage, where a batch script looks, that an earlier one was stopped."""
+    marker = run_root(last) / MARKER
+    if dist.is_main() and not marker.exists():
+        with contextlib.suppress(OSError), atomic_write(marker, "w") as file:
+            json.dump({"stage": stopped.file}, file)

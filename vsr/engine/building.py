@@ -1,0 +1,59 @@
+"""Build the training data and the model, for a run and for the trials before it."""
+
+from collections.abc import Mapping
+from typing import Any
+
+import torch
+
+from vsr.config import Options
+from vsr.engine.fitting import fit_batches
+from vsr.engine.guards.memory import try_largest
+from vsr.engine.scaling import has_own_step
+from vsr.engine.steps import StepBatches
+from vsr.models.restoration import RestorationModel
+from vsr.processes import dist
+from vsr.registry import MODELS
+from vsr.utils.memory import empty_cache
+
+
+def checked_model(options: Options, data: StepBatches, device: torch.device) -> RestorationModel:
+    """Build the model, and check that it accepts the samples of all stages that are left."""
+    dist.wait_for_all()  # scanning the data may take one process much longer than another
+    model: RestorationModel = MODELS.build({"type": options.model_type}, options=options, device=device)
+    for stage, sample in data.left:
+        with data.naming(stage):
+            if model.frozen_teacher and "lq" in sample:
+                sample["gt"] = model.frozen_teacher.gt_of(sample)
+            model.check_sample(sample, "datasets.train", train=True)
+    return model
+
+
+def plan_memory(
+    options: Options, data: StepBatches, device: torch.device, before: Mapping[str, Any] | None = None
+) -> dict[str, Any] | None:
+    """Choose the batches with train.fit_batch; otherwise check that the later stages fit.
+
+    Args:
+        before: The result of an earlier start of the run.
+
+    Returns:
+        What train.fit_batch has chosen; None without it.
+    """
+    assert options.train is not None
+
+    def build() -> RestorationModel:
+        return checked_model(options, data, device)
+
+    if not options.train.fit_batch:
+        try_largest(data.left, build)
+        return None
+    if has_own_step(options):
+        raise ValueError(
+            f"train.fit_batch: expected false for {options.model_type}, whose optimize_parameters takes one batch per "
+            "step, got true. Remove it, and set datasets.train.batch_size_per_gpu."
+        )
+    chosen = fit_batches(data, build, before)
+    empty_cache()
+    if device.type == "cuda":
+        torch.cuda.reset_peak_memory_stats(device)  # the log shows the peak of the run, not that of the trials
+    return chosen
