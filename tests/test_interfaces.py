@@ -169,9 +169,10 @@ def test_what_is_no_metric_or_loss_is_refused() -> None:
         as_loss(3)
 
 
-def test_no_module_uses_getattr_for_attributes_of_the_interfaces() -> None:
-    declared = {name for kind in vars(interfaces).values() for name in getattr(kind, "__annotations__", ())}
-    assert {"temporal", "follows", "is_train"} <= declared
+def test_no_module_uses_getattr_for_attributes_of_metrics_and_data_sets() -> None:
+    kinds = (interfaces.Metric, interfaces.DataSet, interfaces.EvaluationSet)
+    declared = {name for kind in kinds for name in kind.__annotations__} - {"min_size", "parts"}  # also of others
+    assert {"follows", "is_train"} <= declared
     sources = {path: path.read_text(encoding="utf-8") for path in Path(vsr.__file__).parent.rglob("*.py")}
     found = [
         f"{path}:{node.lineno}: {ast.unparse(node)}"

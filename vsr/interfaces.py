@@ -20,6 +20,7 @@ from torch.nn.modules.module import _global_forward_hooks, _global_forward_pre_h
 from torch.utils.data import Dataset
 
 from vsr import propagation
+from vsr.network_io import check_taken, extras_for
 from vsr.network_io import example_extras as example_extras
 from vsr.network_io import has_frames as has_frames
 from vsr.network_io import outputs_of as outputs_of
@@ -32,6 +33,10 @@ from vsr.propagation import Features as Features
 
 T = TypeVar("T")
 Array = npt.NDArray[Any]
+
+# The methods that get the extra inputs which they name, each with the number of its usual arguments
+WINDOW_STEPS = {"extract": 1, "reconstruct": 2}
+RECURRENT_STEPS = {"encode": 1, "encode_clip": 3, "update": 4, "decode": 1}
 
 
 class Network(nn.Module):
@@ -71,6 +76,9 @@ class WindowNetwork(Network):
 
     Neighbouring windows share frames, so inference extracts each frame only once. A network with its own ``forward``,
     or with hooks, gets every window through ``forward`` instead.
+
+    Both methods get the ``extra_inputs`` that they name as further arguments: ``extract`` with an entry for each of its
+    frames, ``reconstruct`` as ``forward`` got them.
     """
 
     temporal = "window"
@@ -83,15 +91,29 @@ class WindowNetwork(Network):
         """Map the features of windows, tensors (b, t, ...), and their centre frames (b, c, h, w) to the output."""
         raise NotImplementedError
 
-    def forward(self, x: Tensor) -> Tensor:
+    def forward(self, x: Tensor, **extras: Any) -> Tensor:
         """Map windows (b, num_frame, c, h, w) to one frame each, (b, c, s*h, s*w)."""
-        stated = with_defaults(self, Network, num_in_ch=None, center_frame_idx=self.num_frame // 2)
-        channels = stated.num_in_ch
+        channels = getattr(self, "num_in_ch", None)
         if x.dim() != 5 or x.shape[1] != self.num_frame or channels not in (None, x.shape[2]):
             expected = f"(b, {self.num_frame}, {channels or 'c'}, h, w)"
             raise ValueError(f"x: expected {expected}, got {tuple(x.shape)}.")
-        pyramid = [level.unflatten(0, x.shape[:2]) for level in self.extract(x.flatten(0, 1))]
-        return self.reconstruct(pyramid, x[:, stated.center_frame_idx])
+        if extras:
+            check_taken(self, extras, WINDOW_STEPS)
+        for_extract = extras_for(self.extract, extras, after=1)
+        of_frames = {name: _for_each_frame(entry, x) for name, entry in for_extract.items()}
+        features = self.extract(x.flatten(0, 1), **of_frames)
+        pyramid = [level.unflatten(0, x.shape[:2]) for level in features]
+        center = x[:, getattr(self, "center_frame_idx", self.num_frame // 2)]
+        return self.reconstruct(pyramid, center, **extras_for(self.reconstruct, extras, after=2))
+
+
+def _for_each_frame(entry: Any, x: Tensor) -> Any:
+    """Return an extra input of windows x (b, t, c, h, w) for the b*t frames."""
+    if has_frames(entry, x, batched=True):
+        return entry.flatten(0, 1)
+    if isinstance(entry, Tensor) and entry.shape[:1] == x.shape[:1]:
+        return entry.repeat_interleave(x.shape[1], 0)
+    return entry
 
 
 class RecurrentNetwork(Network):
@@ -99,6 +121,9 @@ class RecurrentNetwork(Network):
 
     The loop over the frames is in ``vsr.propagation``. It trains the network, and restores videos of any length in
     chunks. A network with its own ``forward`` gets overlapping chunks through that instead.
+
+    ``encode``, ``update`` and ``decode`` get the ``extra_inputs`` that they name as further arguments: of those that
+    have frames, the entry of their frame. ``decode`` may return further outputs, as ``forward`` of any network.
     """
 
     temporal = "clip"
@@ -138,23 +163,35 @@ class RecurrentNetwork(Network):
         """Return the restored frame (b, c, s*h, s*w) from its features after the last branch."""
         raise NotImplementedError
 
-    def forward(self, x: Tensor) -> Tensor:
+    def forward(self, x: Tensor, **extras: Any) -> Tensor:
         """Map clips (b, t, c, h, w) to (b, t, c, s*h, s*w), on the CPU if t > cpu_cache_length."""
-        return propagation.stacked(self.propagate(x), on_cpu=propagation.offloads(self, x.shape[1]))
+        frames = self.propagate(x, Chunk.whole(x, extras)) if extras else self.propagate(x)
+        clips: Tensor = propagation.stacked(frames, on_cpu=propagation.offloads(self, x.shape[1]))
+        return clips
 
     def propagate(self, x: Tensor, chunk: Chunk | None = None) -> Iterator[Tensor]:
         """Yield the restored frames (b, c, s*h, s*w) of clips x, or of a chunk of them, as soon as each exists."""
+        if chunk is not None and chunk.extras:
+            steps = dict(RECURRENT_STEPS)
+            has_own_encode_clip = type(self).encode_clip is not RecurrentNetwork.encode_clip
+            del steps["encode" if has_own_encode_clip else "encode_clip"]  # that one decides what ``encode`` gets
+            check_taken(self, chunk.extras, steps)
         return propagation.propagate(self, x, chunk)
 
     def encode_clip(self, x: Tensor, frames: range, start: int) -> Iterator[Features]:
         """Yield ``encode`` of these frames of x. Override it if that needs their neighbours or numbers.
 
         x begins with frame ``start`` of the clip, and has ``context`` frames around ``frames`` unless the clip ends.
+        The extra inputs that an override names are laid out like x.
         """
         return propagation.encoded(self, x[:, frames.start : frames.stop])
 
+    def compact_state(self, state: Any) -> Any:
+        """Return the state to keep for the next chunk. Override it to drop caches that can be computed again."""
+        return self.light(state)
+
     def light(self, state: Any) -> Any:
-        """Return a state without what only saves time, to wait for the next chunk."""
+        """The earlier name of ``compact_state``; a subclass may still override it."""
         return state
 
     def stabilized(self) -> Self:

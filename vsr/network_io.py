@@ -1,6 +1,7 @@
 """The extra inputs that a network takes beside LQ, and the outputs that it returns beside the restored picture."""
 
-from collections.abc import Mapping
+import inspect
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from torch import Tensor
@@ -55,6 +56,31 @@ def example_extras(network: object, x: Tensor) -> dict[str, Any]:
     if own_examples := getattr(network, "example_inputs", None):
         examples.update(own_examples(x))
     return examples
+
+
+def extras_for(method: Callable[..., Any], extras: Extras, *, after: int) -> dict[str, Any]:
+    """Return the extra inputs that a method takes as keyword arguments, after its first ``after`` arguments."""
+    if not extras:
+        return {}
+    parameters = list(inspect.signature(method).parameters.values())
+    if any(parameter.kind is parameter.VAR_KEYWORD for parameter in parameters):
+        return dict(extras)
+    return {parameter.name: extras[parameter.name] for parameter in parameters[after:] if parameter.name in extras}
+
+
+def check_taken(network: object, extras: Extras, steps: Mapping[str, int]) -> None:
+    """Raise TypeError if an extra input would be ignored.
+
+    Args:
+        steps: The methods that may take it, each with the number of its usual arguments.
+    """
+    taken = {name for step, usual in steps.items() for name in extras_for(getattr(network, step), extras, after=usual)}
+    for name in extras:
+        if name not in taken:
+            raise TypeError(
+                f"{name}: expected an argument of this name in one of {', '.join(steps)} of {type(network).__name__}, "
+                "got none. Add it to the method that needs it, after the usual arguments."
+            )
 
 
 def outputs_of(result: Any) -> Outputs:

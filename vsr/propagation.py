@@ -3,18 +3,20 @@
 Training, whole clips, chunks and ``exact`` differ only in the ``Chunk`` that the loop gets. Shapes: b batch, t frames.
 """
 
-import contextlib
 import dataclasses
+import functools
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Protocol
 
 import torch
 from torch import Tensor, nn
-from torch.utils._pytree import tree_flatten, tree_unflatten
+from torch.utils._pytree import tree_flatten, tree_map, tree_unflatten
+
+from vsr.network_io import Extras, extras_for, has_frames
 
 Features = dict[str, Tensor]  # of one frame, by name; 'frame' is the frame itself
 FADE = 0.2  # share of its state that a stabilized network loses in each frame; see benchmarks/footage.py
-BATCH_PIXELS = 2**18  # a GPU trains ``encode`` and ``decode`` on as many frames at once as have so many pixels
+BATCH_PIXELS = 2**18  # a GPU trains ``encode`` and ``decode`` on groups of frames with up to this many pixels
 
 
 @dataclasses.dataclass
@@ -25,16 +27,17 @@ class Chunk:
         frames: The branches run over these. x has the network's ``context`` around them, as far as the clip does.
         keep: The part of ``frames`` that is restored. Earlier frames only warm up the forward branches, later ones the
             backward branches.
-        states: ``left`` of the chunk before for a forward branch, of the chunk after for a backward branch. A branch
-            without an entry starts as at the end of a clip. The loop does not change it.
+        states: For a forward branch the final state of the chunk before, for a backward branch that of the chunk
+            after. A branch without an entry starts as at the end of a clip. The loop does not change them.
         start: Number of the first frame of x in the clip.
-        depth: Run only so many branches; frames are restored only if none is missing. None: all.
-        exact: The states must reproduce the whole clip, however large they are.
+        depth: Run only the first ``depth`` branches; None: all. Frames are restored only if all branches run.
+        exact: The final states must reproduce the whole clip, however large they are.
         offload: Features wait in CPU memory.
-        resident: Those of so many frames stay on the device nevertheless.
         report: Called after each update, with the branch, the index, and (frame, state); see ``updates``.
-        left: Filled by the loop: (frame, state) of each forward branch at ``keep.stop - 1``, and of each backward
-            branch at ``frames.start``. Plain containers of tensors, which ``torch.save`` can store.
+        left: See ``final_states``.
+        resident: With ``offload``, the features of the first ``resident`` frames stay on the device.
+        extras: The network's extra inputs, laid out like x.
+        forward_only: Skip the backward branches, which is enough to warm up a network that is not ``coupled``.
     """
 
     frames: range
@@ -47,20 +50,44 @@ class Chunk:
     report: Callable[[str, int, Any], object] | None = None
     left: dict[str, Any] = dataclasses.field(default_factory=dict)
     resident: int = 0
+    extras: Extras = dataclasses.field(default_factory=dict)
+    forward_only: bool = False
+
+    @classmethod
+    def whole(cls, x: Tensor, extras: Extras | None = None) -> "Chunk":
+        """Return the chunk that restores all frames of x."""
+        frames = range(x.shape[1])
+        return cls(frames, frames, extras=extras or {})
+
+    @property
+    def final_states(self) -> dict[str, Any]:
+        """Filled by the loop: (frame, state) of each branch at the border to the next chunk in its direction.
+
+        They are plain containers of tensors, which ``torch.save`` can store.
+        """
+        return self.left
+
+    def border(self, branch: str) -> int:
+        """Return the frame after which a branch has its final state."""
+        return self.frames.start if is_backward(branch) else self.keep.stop - 1
 
     def routes(self, branches: Sequence[str]) -> dict[str, range]:
         """Return the frames that each branch visits, in its order."""
-        routes, stop = {}, self.keep.stop
-        for branch in reversed(branches[: self.depth]):
+        running = list(branches[: self.depth])
+        if self.forward_only:
+            running = [branch for branch in running if not is_backward(branch)]
+        routes = {}
+        for number, branch in enumerate(running):
             if is_backward(branch):
-                stop = self.frames.stop  # only backward branches, and those before them, need the later frames
-                routes[branch] = range(stop - 1, self.frames.start - 1, -1)
-            else:
-                routes[branch] = range(self.frames.start, stop)
-        return {branch: routes[branch] for branch in branches[: self.depth]}
+                routes[branch] = range(self.frames.stop - 1, self.frames.start - 1, -1)
+            elif any(is_backward(later) for later in running[number:]):
+                routes[branch] = range(self.frames.start, self.frames.stop)
+            else:  # no later branch reads the frames after the kept ones
+                routes[branch] = range(self.frames.start, self.keep.stop)
+        return routes
 
     def updates(self, branches: Sequence[str]) -> int:
-        """Return how often the loop calls ``report`` at most."""
+        """Return how often the loop calls ``report``."""
         return sum(len(route) for route in self.routes(branches).values())
 
 
@@ -75,7 +102,6 @@ class Recurrent(Protocol):
     """The members of ``vsr.interfaces.RecurrentNetwork`` that the loop uses."""
 
     branches: Sequence[str]
-    coupled: bool
     cpu_cache_length: int | None
     fade: float
     fades: bool
@@ -86,7 +112,7 @@ class Recurrent(Protocol):
     def encode_clip(self, x: Tensor, frames: range, start: int) -> Iterator[Features]: ...
     def update(self, branch: str, features: Features, state: Any, flow: Tensor | None) -> tuple[Features, Any]: ...
     def decode(self, features: Features) -> Tensor: ...
-    def light(self, state: Any) -> Any: ...
+    def compact_state(self, state: Any) -> Any: ...
 
 
 def is_backward(branch: str) -> bool:
@@ -96,115 +122,215 @@ def is_backward(branch: str) -> bool:
 
 def propagate(network: Recurrent, x: Tensor, chunk: Chunk | None) -> Iterator[Tensor]:
     """Run the branches of a network over a chunk of x, or over all of x; yield the restored frames in order."""
-    if chunk is not None and not (network.coupled or chunk.keep or chunk.exact):  # only the forward states are needed
-        with contextlib.suppress(KeyError):  # an edit of ``update`` has coupled the branches after all
-            return iter(list(_loop(network, x, chunk, [name for name in network.branches if not is_backward(name)])))
-    return _loop(network, x, chunk, network.branches)
+    keeps_states = chunk is not None
+    chunk = chunk or Chunk.whole(x)
+    routes = chunk.routes(network.branches)
+    last_branch_at = {i: branch for branch, route in routes.items() for i in route}
+    visited = range(chunk.frames.start, chunk.frames.start + len(last_branch_at))
+    to_restore = chunk.keep if len(routes) == len(network.branches) else range(0)
 
+    flows = _Flows(network, x, chunk, visited)
+    waiting = _WaitingFeatures(network, x, chunk, visited)
+    update = _WithExtras(network.update, x, chunk, after=4)
+    decoder = _Decoder(network, x, chunk)
 
-def _loop(network: Recurrent, x: Tensor, given: Chunk | None, branches: Sequence[str]) -> Iterator[Tensor]:
-    chunk = given or Chunk(range(x.shape[1]), range(x.shape[1]))
-    routes, frames = chunk.routes(branches), x.unbind(1)
-    seen = range(chunk.frames.start, chunk.frames.start + max(len(route) for route in routes.values()))
-    last_visit = {i: branch for branch, route in routes.items() for i in route}
-    wanted = chunk.keep if len(routes) == len(network.branches) else range(0)
-    away = seen[chunk.resident :] if chunk.offload or offloads(network, len(seen)) else ()
-    home = {i: torch.device("cpu") if i in away else x.device for i in seen}
-    flows = _flows(network, x, seen, {branch: chunk.states[branch][0] for branch in routes if branch in chunk.states})
-    waiting = {
-        i: {**_moved(own, home[i]), "frame": frames[i]}
-        for i, own in zip(seen, network.encode_clip(x, seen, chunk.start), strict=True)
-    }
-    finished: list[Features] = []
     for branch, route in routes.items():
-        backward = is_backward(branch)
-        state = chunk.states[branch][1] if branch in chunk.states else None
+        _, state = chunk.states.get(branch, (None, None))
         for i in route:
-            features = _moved(waiting[i], x.device)
-            flow = None if state is None else flows[backward].get(i)
+            features = waiting.on_device(i)
+            flow = None if state is None else flows.onto(i, branch)
             if network.fades:
-                state = _faded(state, network.fade)
-            found, state = network.run_step(network.update, branch, features, state, flow)
-            if branch != last_visit[i] or (backward and i in wanted):
-                waiting[i] = {**waiting[i], **_moved(found, home[i])}
-            else:
-                del waiting[i]
-                finished += [{**features, **found}] if i in wanted else []
-            if given is not None and i == (route[-1] if backward else chunk.keep.stop - 1):
-                chunk.left[branch] = (frames[i].clone(), state if chunk.exact else network.light(state))
+                state = _fade(state, network.fade)
+            new_features, state = network.run_step(update.at(i), branch, features, state, flow)
+
+            if keeps_states and i == chunk.border(branch):
+                final_state = state if chunk.exact else network.compact_state(state)
+                chunk.final_states[branch] = (waiting.frames[i].clone(), final_state)  # a view would hold all of x
             if chunk.report is not None:
-                chunk.report(branch, i, (frames[i], state))
-            if finished and (len(finished) == frames_at_once(x) or i == route[-1]):
-                yield from _decoded(network, finished)
-                finished = []
-    for i in sorted(waiting):  # the last branch ran backward
-        yield from _decoded(network, [_moved(waiting.pop(i), x.device)])
+                chunk.report(branch, i, (waiting.frames[i], state))
+
+            if branch != last_branch_at[i]:
+                waiting.add(i, new_features)
+            elif i not in to_restore:
+                waiting.drop(i)
+            elif is_backward(branch):  # the frames must come out in their order
+                waiting.add(i, new_features)
+            else:
+                waiting.drop(i)
+                decoder.add(i, features | new_features)
+                if decoder.is_full or i == route[-1]:
+                    yield from decoder.flush()
+
+    for i in waiting.indices():  # the last branch ran backward
+        decoder.add(i, waiting.on_device(i))
+        waiting.drop(i)
+        yield from decoder.flush()
 
 
-def stacked(frames: Iterator[Tensor], *, on_cpu: bool) -> Tensor:
-    """Return frames (b, c, h, w) as contiguous clips (b, t, c, h, w)."""
-    return torch.stack([(frame.cpu() if on_cpu else frame).contiguous() for frame in frames], 1)
+class _Flows:
+    """The optical flows between the visited frames, and from the frames at which the branches' states were left."""
+
+    def __init__(self, network: Recurrent, x: Tensor, chunk: Chunk, visited: range) -> None:
+        before: list[Tensor] = []
+        after: list[Tensor] = []
+        for branch in chunk.routes(network.branches):
+            if branch not in chunk.states:
+                continue
+            neighbour, _ = chunk.states[branch]
+            if is_backward(branch):
+                after = [neighbour[:, None]]
+            else:
+                before = [neighbour[:, None]]
+        clip = x[:, visited.start : visited.stop]
+        if before or after:
+            clip = torch.cat([*before, clip, *after], 1)
+        to_previous, to_next = network.flows(clip)
+        first = visited.start - len(before)
+        self._to_previous = self._by_frame(to_previous, first + 1)
+        self._to_next = self._by_frame(to_next, first)
+
+    @staticmethod
+    def _by_frame(flows: Tensor | None, first: int) -> dict[int, Tensor]:
+        return {} if flows is None else dict(enumerate(flows.unbind(1), first))
+
+    def onto(self, i: int, branch: str) -> Tensor | None:
+        """Return the flow that warps the frame which a branch comes from onto frame i."""
+        flows = self._to_next if is_backward(branch) else self._to_previous
+        return flows.get(i)
+
+
+class _WaitingFeatures:
+    """The features of each frame between the branches: on the device, or in CPU memory if they are offloaded."""
+
+    def __init__(self, network: Recurrent, x: Tensor, chunk: Chunk, visited: range) -> None:
+        self.frames = x.unbind(1)
+        self._device = x.device
+        self._offloaded = range(0)
+        if chunk.offload or offloads(network, len(visited)):
+            self._offloaded = visited[chunk.resident :]
+        self._features: dict[int, Features] = {i: {} for i in visited}
+        for i, features in zip(visited, _encode_chunk(network, x, chunk, visited), strict=True):
+            self.add(i, features)
+            self._features[i]["frame"] = self.frames[i]  # x is on the device anyway
+
+    def add(self, i: int, features: Features) -> None:
+        device = torch.device("cpu") if i in self._offloaded else self._device
+        self._features[i] = self._features[i] | _to(features, device)
+
+    def on_device(self, i: int) -> Features:
+        return _to(self._features[i], self._device)
+
+    def drop(self, i: int) -> None:
+        del self._features[i]
+
+    def indices(self) -> list[int]:
+        return sorted(self._features)
+
+
+class _WithExtras:
+    """A method of the network, with the extra inputs that it names."""
+
+    def __init__(self, method: Callable[..., Any], x: Tensor, chunk: Chunk, *, after: int) -> None:
+        self.extras = extras_for(method, chunk.extras, after=after)
+        self._method = method
+        self._x = x
+
+    def at(self, i: int) -> Callable[..., Any]:
+        """Return the method for frame i."""
+        if not self.extras:
+            return self._method
+        of_frame = dict(self.extras)
+        for name, entry in self.extras.items():
+            if has_frames(entry, self._x, batched=True):
+                of_frame[name] = entry[:, i]
+        return functools.partial(self._method, **of_frame)
+
+
+class _Decoder:
+    """Collects the features of finished frames, and decodes them in groups; see ``frames_at_once``."""
+
+    def __init__(self, network: Recurrent, x: Tensor, chunk: Chunk) -> None:
+        self._run_step = network.run_step
+        self._decode = _WithExtras(network.decode, x, chunk, after=1)
+        self._group_size = 1 if self._decode.extras else frames_at_once(x)
+        self._group: dict[int, Features] = {}
+
+    def add(self, i: int, features: Features) -> None:
+        self._group[i] = features
+
+    @property
+    def is_full(self) -> bool:
+        return len(self._group) == self._group_size
+
+    def flush(self) -> Sequence[Tensor]:
+        """Return the result of ``decode`` for each collected frame."""
+        group = self._group
+        self._group = {}
+        first = min(group)
+        have_same_names = all(features.keys() == group[first].keys() for features in group.values())
+        if len(group) == 1 or not have_same_names:
+            return [self._run_step(self._decode.at(i), features) for i, features in group.items()]
+        batch = {name: torch.cat([features[name] for features in group.values()]) for name in group[first]}
+        return _split(self._run_step(self._decode.at(first), batch), len(group))
+
+
+def _encode_chunk(network: Recurrent, x: Tensor, chunk: Chunk, visited: range) -> Iterator[Features]:
+    """Yield the features that each visited frame has before the first branch."""
+    for_clip = extras_for(network.encode_clip, chunk.extras, after=3)
+    encode = _WithExtras(network.encode, x, chunk, after=1)
+    if encode.extras and not for_clip:
+        return (network.run_step(encode.at(i), x[:, i]) for i in visited)
+    return network.encode_clip(x, visited, chunk.start, **for_clip)
+
+
+def encoded(network: Recurrent, x: Tensor) -> Iterator[Features]:
+    """Yield the result of ``encode`` for each frame of clips x."""
+    for group in x.split(frames_at_once(x), 1):
+        batch = group.transpose(0, 1).flatten(0, 1)  # frame by frame, so that each frame's part is contiguous
+        yield from _split(network.run_step(network.encode, batch), group.shape[1])
+
+
+def stacked(frames: Iterator[Any], *, on_cpu: bool) -> Any:
+    """Return frames (b, c, h, w) as contiguous clips (b, t, c, h, w); of dicts or lists, each output by itself."""
+
+    def collect(frame: Tensor) -> Tensor:
+        return (frame.cpu() if on_cpu else frame).contiguous()
+
+    collected = [tree_map(collect, outputs) for outputs in frames]
+    return tree_map(lambda *of_output: torch.stack(of_output, 1), *collected)
 
 
 def offloads(network: Recurrent, frames: int) -> bool:
-    """Return whether features and output of so many frames wait in CPU memory. With gradients that saves nothing."""
-    return network.cpu_cache_length is not None and frames > network.cpu_cache_length and not torch.is_grad_enabled()
+    """Return whether a clip is long enough for its features and output to wait in CPU memory."""
+    if network.cpu_cache_length is None or torch.is_grad_enabled():  # the backward pass keeps them on the device
+        return False
+    return frames > network.cpu_cache_length
 
 
 def frames_at_once(x: Tensor) -> int:
     """Return how many frames of clips x share a call of ``encode`` or ``decode``, which saves launches on a GPU."""
     if x.device.type == "cpu" or not torch.is_grad_enabled():
         return 1
-    return max(1, BATCH_PIXELS // (x.shape[0] * x.shape[3] * x.shape[4]))
+    batch, _, _, height, width = x.shape
+    return max(1, BATCH_PIXELS // (batch * height * width))
 
 
-def encoded(network: Recurrent, x: Tensor) -> Iterator[Features]:
-    """Yield the result of ``encode`` for each frame of clips x."""
-    for group in x.split(frames_at_once(x), 1):
-        found = network.run_step(network.encode, group.transpose(0, 1).flatten(0, 1))
-        parts = {name: _split(value, group.shape[1]) for name, value in found.items()}
-        for i in range(group.shape[1]):
-            yield {name: values[i] for name, values in parts.items()}
+def _split(batch: Any, frames: int) -> list[Any]:
+    """Split the result for a group of frames, a tensor or a container of tensors, into one for each frame."""
+    if frames == 1:
+        return [batch]
+    leaves, layout = tree_flatten(batch)
+    parts = [leaf.chunk(frames) for leaf in leaves]
+    return [tree_unflatten([of_leaf[i] for of_leaf in parts], layout) for i in range(frames)]
 
 
-def _decoded(network: Recurrent, group: list[Features]) -> Sequence[Tensor]:
-    """Return the result of ``decode`` for each frame."""
-    if len(group) == 1 or any(own.keys() != group[0].keys() for own in group):
-        return [network.run_step(network.decode, own) for own in group]
-    joined = {name: torch.cat([own[name] for own in group]) for name in group[0]}
-    return _split(network.run_step(network.decode, joined), len(group))
-
-
-def _split(batch: Tensor, frames: int) -> Sequence[Tensor]:
-    return batch.chunk(frames) if frames > 1 else [batch]
-
-
-def _flows(
-    network: Recurrent, x: Tensor, seen: range, neighbours: Mapping[str, Tensor]
-) -> tuple[dict[int, Tensor], dict[int, Tensor]]:
-    """Return by index the flow from each frame to the one before it, and to the one after it.
-
-    Args:
-        neighbours: For the branches that continue, the frame that they come from.
-    """
-    before = [frame[:, None] for branch, frame in neighbours.items() if not is_backward(branch)][:1]
-    after = [frame[:, None] for branch, frame in neighbours.items() if is_backward(branch)][:1]
-    clip = x[:, seen.start : seen.stop]
-    to_previous, to_next = network.flows(torch.cat([*before, clip, *after], 1) if before or after else clip)
-    first = seen.start - len(before)
-    return (
-        {} if to_previous is None else {first + 1 + i: flow for i, flow in enumerate(to_previous.unbind(1))},
-        {} if to_next is None else {first + i: flow for i, flow in enumerate(to_next.unbind(1))},
-    )
-
-
-def _faded(state: Any, fade: float) -> Any:
-    """Return a state whose first tensor, the propagated features, has lost this share."""
+def _fade(state: Any, share: float) -> Any:
+    """Return a state whose first tensor, the propagated features, has lost a share of its values."""
     leaves, layout = tree_flatten(state)
     if not leaves or not isinstance(leaves[0], Tensor):
         return state
-    return tree_unflatten([leaves[0] * (1 - fade), *leaves[1:]], layout)
+    return tree_unflatten([leaves[0] * (1 - share), *leaves[1:]], layout)
 
 
-def _moved(features: Features, device: torch.device) -> Features:
+def _to(features: Features, device: torch.device) -> Features:
     return {name: value.to(device) for name, value in features.items()}

@@ -11,7 +11,9 @@ from torch import Tensor, nn
 from vsr import propagation
 from vsr.archs.basicvsr import BasicVSR
 from vsr.archs.spynet import SpyNet
-from vsr.interfaces import Chunk, RecurrentNetwork, streams
+from vsr.inference import describe_network
+from vsr.inference.shortcuts import streams
+from vsr.interfaces import Chunk, RecurrentNetwork
 from vsr.propagation import is_backward
 from vsr.weights.load import build_network
 
@@ -93,8 +95,10 @@ def test_warming_up_skips_backward_branches_that_no_forward_branch_reads(edited:
             return super().update(branch, {"frame": frame}, state, flow)
 
     visited: list[str] = []
-    chunk = Chunk(range(2), range(2, 2))
-    assert not list(Uncoupled("backward", "forward").propagate(numbers(1, 2), chunk))
+    network = Uncoupled("backward", "forward")
+    chunk = Chunk(range(2), range(2, 2), forward_only=describe_network(network).warms_up_forward_only)
+    visited.clear()
+    assert not list(network.propagate(numbers(1, 2), chunk))
     assert (chunk.left["forward"][1].item(), "backward" in visited) == ((3 + 2, True) if edited else (3, False))
 
 

@@ -5,7 +5,7 @@ import torch
 
 from vsr.archs.basicvsr import BasicVSR
 from vsr.archs.spynet import SpyNet
-from vsr.inference import Tiling, restore, restore_segment
+from vsr.inference import Tiling, describe_network, restore, restore_segment
 from vsr.weights.load import build_network
 
 SWIN = {"mid_channels": 4, "embed_dim": 8, "depths": [1], "num_heads": [1]}
@@ -98,8 +98,10 @@ def test_progress_follows_the_work_within_a_chunk(name, how, tmp_path, monkeypat
     network, reports = build(name), []
     calls, update = [], network.update
     network.update = lambda *given: (calls.append(1), update(*given))[1]
-    clip = Frames(torch.rand(6, 3, 8, 8))
-    list(restore_segment(network, clip, 0, 4, report=lambda count: reports.append((count, len(calls))), **how))
+    clip, described = Frames(torch.rand(6, 3, 8, 8)), describe_network(network)
+    assert described.mode == "loop"
+    calls.clear()  # those of the comparison with forward
+    list(restore_segment(described, clip, 0, 4, report=lambda count: reports.append((count, len(calls))), **how))
     assert reports == [(1, pytest.approx(len(calls) * i / 4, abs=1)) for i in (1, 2, 3, 4)]
 
 

@@ -77,8 +77,8 @@ def test_tiles_take_over_when_memory_runs_out(
     whole, tiled = restore(quick, clip.frames), restore(quick, clip.frames, tile=8, tile_overlap=2)
 
     def limited(features: Any) -> Any:
-        decoded.append(features["frame"].shape[-1])
-        if decoded[-1] == 16 and decoded.count(16) > 3:
+        decoded.append(features["frame"].shape[-2:])
+        if decoded[-1] == (4, 16) and decoded.count((4, 16)) > 3:
             raise torch.OutOfMemoryError
         return decode(features)
 

@@ -9,7 +9,8 @@ from torch import Tensor, nn
 
 from vsr.archs.edvr import EDVR
 from vsr.inference import infer, restore
-from vsr.inference.features import FeatureCache, extracts_once
+from vsr.inference.features import FeatureCache
+from vsr.inference.shortcuts import extracts_once
 from vsr.interfaces import WindowNetwork
 
 SMALL = {"num_feat": 8, "num_frame": 3, "deformable_groups": 2, "num_extract_block": 1, "num_reconstruct_block": 1}
@@ -26,7 +27,7 @@ class Counting(WindowNetwork):
         self.alive: weakref.WeakSet[Tensor] = weakref.WeakSet()
 
     def extract(self, frames: Tensor) -> list[Tensor]:
-        self.extracted += len(frames) * (frames.shape[-1] != 16)  # not the comparison with forward
+        self.extracted += len(frames)
         features = [2 * frames, 3 * frames]
         self.alive.update(features)
         return features

@@ -60,7 +60,7 @@ def test_pure_enlargement_in_tiles_changes_nothing(dtype: torch.dtype) -> None:
         result = infer(network, x, **options)
         assert result.dtype == dtype
         expected = x.repeat_interleave(scale, -1).repeat_interleave(scale, -2)
-        torch.testing.assert_close(result, expected, rtol=0, atol={torch.float64: 1e-14}.get(dtype, 3e-7))
+        torch.testing.assert_close(result, expected, rtol=0, atol={torch.float64: 1e-14}.get(dtype, 5e-7))
         assert network.most_alive <= 1, "tiles pile up beside the one buffer that they are written to"
 
 

@@ -9,8 +9,8 @@ from torch import Tensor, nn
 
 from vsr.archs.basicvsr import BasicVSR
 from vsr.inference import restore
-from vsr.inference.recurrent import States, loop_of
-from vsr.interfaces import Chunk
+from vsr.inference.recurrent import States
+from vsr.inference.shortcuts import has_loop
 from vsr.weights.load import build_network
 
 
@@ -64,24 +64,16 @@ def test_a_second_video_starts_again() -> None:
 
 
 def test_a_state_of_another_cut_into_tiles_is_not_used() -> None:
-    states, chunk, x = States(), Chunk(range(2), range(2)), torch.ones(1, 2, 3, 4, 4)
-
-    def propagate(_: torch.Tensor, own: Chunk) -> Any:
-        yield own.states
-        own.left.update(forward=1, backward=2)
-
-    def entered(tile: torch.Tensor) -> Any:
-        [found] = states.run(propagate, tile, chunk, x.device)
-        return found
-
-    assert entered(x) == {}
-    states.advance()
-    assert entered(x) == {"forward": 1}
-    assert entered(x) == {}  # a second tile
-    states.again()  # the same chunk once more, as if memory had run out
-    assert entered(x) == {"forward": 1}
-    states.again()
-    assert entered(x[..., :2]) == {}
+    states, x = States(), torch.ones(1, 2, 3, 4, 4)
+    assert states.load(0, x) == {}
+    states.save(0, x, {"forward": 1, "backward": 2})
+    states.end_chunk()
+    assert states.load(0, x) == {"forward": 1}
+    assert states.load(1, x) == {}  # a second tile
+    states.save(0, x, {"forward": 3})
+    states.start_chunk(offload=False)  # the same chunk once more, as if memory had run out
+    assert states.load(0, x) == {"forward": 1}
+    assert states.load(0, x[..., :2]) == {}
 
 
 class InPasses(nn.Module):
@@ -120,8 +112,8 @@ def test_older_methods_run_only_if_they_compute_what_forward_says() -> None:
     hooked, replaced = Recurrent(), Recurrent()
     hooked.register_forward_hook(lambda *_: None)
     replaced.forward = lambda x: x
-    assert loop_of(Recurrent()) is not None
-    assert [loop_of(network) for network in (Clamped(), Edited(), hooked, replaced)] == [None] * 4
+    assert has_loop(Recurrent())
+    assert not any(has_loop(network) for network in (Clamped(), Edited(), hooked, replaced))
 
 
 @pytest.fixture

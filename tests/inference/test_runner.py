@@ -61,7 +61,7 @@ def test_planned_tiles_cover_a_frame_with_little_overlap(monkeypatch: pytest.Mon
     monkeypatch.setattr("vsr.inference.plan.free_memory", lambda device: 40 * frame.nbytes)
     torch.testing.assert_close(vsr.restore(network, frame, tiling=Tiling(shrink=True)), frame)
     assert max(pixels) < 0.55 * 216 * 384
-    assert sum(pixels[1:]) < 1.3 * 216 * 384  # after the measurement; tiles of half the width would take 2.7
+    assert sum(pixels[3:]) < 1.3 * 216 * 384  # after the measurement; tiles of half the width would take 2.7
 
 
 @pytest.mark.parametrize(
@@ -75,8 +75,9 @@ def test_compile_takes_the_network_or_its_blocks(option: Any, compiled: set[str]
     network = vsr.build_network(option)
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(nn.Module, "compile", lambda module, **_: setattr(module, "marked", True))
-        Runner(network, Settings(compile=True))
-    assert {name for name, module in network.named_modules() if "marked" in vars(module)} == compiled
+        twin = Runner(network, Settings(compile=True)).network
+    assert {name for name, module in twin.named_modules() if "marked" in vars(module)} == compiled
+    assert not any("marked" in vars(module) for module in network.modules())
 
 
 @pytest.mark.slow

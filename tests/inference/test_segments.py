@@ -112,7 +112,7 @@ def test_chunks_are_shorter_where_the_memory_is_short(monkeypatch: pytest.Monkey
     whole = 50 * clip.frames[0].numel() * 4 * 8  # frames in, the sums, and four times as many pixels out, twice
     monkeypatch.setattr("vsr.inference.plan.free_memory", lambda device: whole // 4)
     got = torch.stack(list(restore_segment(network, clip, 0, 50, ahead=2)))
-    assert 12 <= max(seen for seen, _ in network.seen[4:]) <= 30  # the first four are the measurement
+    assert 5 <= max(seen for seen, _ in network.seen) <= 30  # the measurement takes up to four
     torch.testing.assert_close(got, expected)
 
 

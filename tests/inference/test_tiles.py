@@ -175,5 +175,5 @@ def test_an_output_that_is_no_multiple_of_the_input_is_refused(network) -> None:
 
 
 def test_a_network_that_returns_no_tensor_is_refused() -> None:
-    with pytest.raises(ValueError, match="network: expected it to return a tensor, got tuple"):
-        infer(lambda x: (x, x), torch.rand(1, 3, 8, 8))
+    with pytest.raises(ValueError, match=r"network: expected it to return a tensor, .* got a tuple that does not end"):
+        infer(lambda x: (x, None), torch.rand(1, 3, 8, 8))

@@ -35,6 +35,7 @@ class FlowGuidedNetwork(OutputLayers, WithChunkMethods):
     def flows(self, x: Tensor) -> tuple[Tensor | None, Tensor | None]:
         return self.spynet.along(x)
 
+    # Fast path: _enlarge in fast/recurrent.py
     def enlarge(self, feature: Tensor, frame: Tensor) -> Tensor:
         """Map features (b, c, h, w) and their frame, in the same size or the output's, to (b, 3, s*h, s*w)."""
         detail = self.upsample(feature)

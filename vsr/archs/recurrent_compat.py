@@ -54,12 +54,12 @@ class WithChunkMethods(RecurrentNetwork):
 
         def note(branch: str, i: int, found: tuple[Tensor, Any]) -> None:
             if i in reached and not is_backward(branch):
-                reached[i][branch] = (found[0].clone(), self.light(found[1]))
+                reached[i][branch] = (found[0].clone(), self.compact_state(found[1]))
 
         states = {**(state or {}), **(after or {})}
         chunk = Chunk(range(first, x.shape[1]), range(first + skip, first + keep), states, start, report=note)
         for i, frame in enumerate(self.propagate(x, chunk), first + skip):
-            shared = {name: value for name, value in chunk.left.items() if name not in self.branches}
+            shared = {name: value for name, value in chunk.final_states.items() if name not in self.branches}
             oldest = max(0, i + 1 - self.context)
             yield frame, {**shared, **reached.pop(i), "context": (x[:, oldest : i + 1].clone(), start + oldest)}
 
@@ -67,7 +67,7 @@ class WithChunkMethods(RecurrentNetwork):
         """Run the first branch through frames (b, n, 3, h, w), from the result for the frames after them."""
         chunk = Chunk(range(x.shape[1]), range(0), after or {}, depth=1, exact=True)
         list(self.propagate(x, chunk))
-        return {self.branches[0]: chunk.left[self.branches[0]]}
+        return {self.branches[0]: chunk.final_states[self.branches[0]]}
 
     def between(self, x: Tensor, states: Sequence[Any], first: int, stop: int, total: int) -> tuple[Tensor | None, Any]:
         """Run the first ``len(states)`` branches on the frames ``first`` to ``stop - 1`` of a clip of ``total``.
@@ -84,7 +84,7 @@ class WithChunkMethods(RecurrentNetwork):
         entered = {branch: state for branch, state in zip(self.branches, states, strict=False) if state is not None}
         chunk = Chunk(frames, frames, entered, first - lead, depth=len(states), exact=True)
         restored = list(self.propagate(x, chunk))
-        return torch.stack(restored, 1) if restored else None, chunk.left[self.branches[len(states) - 1]]
+        return torch.stack(restored, 1) if restored else None, chunk.final_states[self.branches[len(states) - 1]]
 
 
 def collected(stream: Iterator[tuple[Tensor, State]]) -> tuple[Tensor, State]:

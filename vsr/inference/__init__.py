@@ -1,5 +1,7 @@
 """Inference on tensors with any callable: padding, tiles, self-ensemble, windows and chunks. See ``Runner``."""
 
+from vsr.inference.descriptor import NetworkDescriptor, RunMode, describe_network
+from vsr.inference.identity import NetworkIdentity
 from vsr.inference.inputs import check_restores, device_of, frames_first, stated_channels
 from vsr.inference.restore import Keywords, infer, restore, restore_segment
 from vsr.inference.runner import FrameSource, Runner
@@ -9,7 +11,7 @@ from vsr.inference.settings import AHEAD, BEHIND, AnyNetwork, Precision, Setting
 restore_part = restore_segment  # its earlier name
 
 __all__ = [
-    "AHEAD", "BEHIND", "AnyNetwork", "Clip", "FrameSource", "Keywords", "Precision", "Runner", "Settings", "Tiling",
-    "check_restores",
-    "computing", "device_of", "frames_first", "infer", "restore", "restore_part", "restore_segment", "stated_channels",
+    "AHEAD", "BEHIND", "AnyNetwork", "Clip", "FrameSource", "Keywords", "NetworkDescriptor", "NetworkIdentity",
+    "Precision", "RunMode", "Runner", "Settings", "Tiling", "check_restores", "computing", "describe_network",
+    "device_of", "frames_first", "infer", "restore", "restore_part", "restore_segment", "stated_channels",
 ]  # fmt: skip

@@ -10,19 +10,19 @@ from typing import TypeVar
 import torch
 from torch import Tensor
 
+from vsr.inference.extras import Inputs
 from vsr.utils.frame_indices import generate_frame_indices, shortest_clip
 
 log = logging.getLogger(__name__)
 
 T = TypeVar("T")
-Chunks = Iterator[
-    tuple[Tensor, range, range]
-]  # frames (n, c, h, w), their numbers, and the numbers of those to restore
+Frames = TypeVar("Frames", Tensor, Inputs)  # one frame, or several that are stacked
+Cut = tuple[Frames, range, range]  # the frames (n, c, h, w) of a chunk, their numbers, and the numbers to restore
 
 
 def cut_clip(
-    frames: Iterable[Tensor], borders: Iterable[int], *, ahead: int, behind: int, start: int = 0, ending: float = 0
-) -> Chunks:
+    frames: Iterable[Frames], borders: Iterable[int], *, ahead: int, behind: int, start: int = 0, ending: float = 0
+) -> Iterator[Cut[Frames]]:
     """Cut a clip at the given frame numbers, and read no more of it than the next chunk needs.
 
     Args:
@@ -30,28 +30,41 @@ def cut_clip(
         borders: Rising; each chunk restores the frames from one border up to the next, or to the end of the clip.
         ahead, behind: Context frames after and before those, as far as the clip has them.
         start: Number of the first of ``frames``.
-        ending: So many of the first chunks restore their context frames, too, if the clip ends with these.
+        ending: The first ``ending`` chunks restore their context frames, too, if the clip ends with these.
     """
-    source, held = iter(frames), list[Tensor]()
+    source = iter(frames)
+    held: list[Frames] = []
     for number, (first, stop) in enumerate(itertools.pairwise(borders)):
         dropped = max(0, first - behind - start)
-        held, start = held[dropped:], start + dropped
-        held += itertools.islice(source, stop + ahead + (number < ending) - start - len(held))
+        del held[:dropped]
+        start += dropped
+
+        may_end = number < ending
+        wanted_end = stop + ahead + may_end  # one more frame shows whether the clip ends
+        held += itertools.islice(source, wanted_end - start - len(held))
         end = start + len(held)
         if end <= first:
             return
-        ends = number < ending and end <= stop + ahead
+
         seen = range(start, min(end, stop + ahead))
-        x = torch.stack(held[: len(seen)])
-        held[: len(seen)] = x.unbind()  # views: no frame is in memory twice
-        yield x, seen, range(first, end if ends else min(stop, end))
-        if ends:
+        stacked = _stack(held[: len(seen)])
+        held[: len(seen)] = stacked.unbind()  # views: no frame is in memory twice
+        if may_end and end <= stop + ahead:
+            yield stacked, seen, range(first, end)
             return
+        yield stacked, seen, range(first, min(stop, end))
 
 
-def overlapping(frames: Iterable[Tensor], chunk: int, overlap: int) -> Chunks:
+def _stack(frames: list[Frames]) -> Frames:
+    if isinstance(frames[0], Tensor):
+        return torch.stack(frames)
+    return Inputs.stack(frames)
+
+
+def overlapping(frames: Iterable[Frames], chunk: int, overlap: int) -> Iterator[Cut[Frames]]:
     """Cut a clip into chunks, one for 0; a shared frame is taken from the one in which it is farther from the end."""
-    ahead, behind = overlap - overlap // 2, overlap // 2
+    behind = overlap // 2
+    ahead = overlap - behind
     later = itertools.count(chunk - ahead, chunk - overlap) if chunk else [sys.maxsize // 2]
     return cut_clip(frames, itertools.chain([0], later), ahead=ahead, behind=behind, ending=math.inf)
 
@@ -74,7 +87,10 @@ def windows(frames: Iterable[T], num_frame: int, padding: str, *, first: int = 0
         first: Position in the clip of the first frame to yield a window for.
         start: Position in the clip of the first frame in ``frames``.
     """
-    source, held, read, ended = iter(frames), dict[int, T](), start, False
+    source = iter(frames)
+    held: dict[int, T] = {}
+    read = start  # number of the next frame of the source
+    ended = False
     for index in itertools.count(first):
         while not ended and read <= max(index + num_frame // 2, num_frame - 1):
             frame = next(source, None)

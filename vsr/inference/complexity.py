@@ -1,9 +1,12 @@
 """Measure the cost of a network: parameters, multiply-adds, activations, peak memory; and its valid input sizes.
 
-Multiply-adds and activations are counted on the meta device, without computation or memory.
+Multiply-adds and activations are counted on the meta device, without computation or memory. A network that needs
+values to run is counted in a real forward pass.
 """
 
+import functools
 import os
+import weakref
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -12,10 +15,11 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 from torch.utils._python_dispatch import TorchDispatchMode
+from torch.utils._pytree import tree_leaves, tree_map_only
 
-from vsr.inference.inputs import evaluating, stated_channels, valid_side
-from vsr.interfaces import Network, with_defaults
-from vsr.ops import accelerate
+from vsr.inference.inputs import evaluating, trial_frames
+from vsr.interfaces import example_extras, spec_of
+from vsr.ops import accelerated
 from vsr.ops.folding import folded
 from vsr.registry import NETWORKS
 
@@ -77,21 +81,22 @@ def complexity(
         ValueError: The network does not accept this size, or the name is unknown.
     """
     if isinstance(network, nn.Module):
-        built = real = network
+        built = network
     else:
         option = {"type": network} if isinstance(network, str) else network
         with torch.device("meta"):
             built = NETWORKS.build(option)
-        real = accelerate(NETWORKS.build(option)) if memory else built
     shapes = input_shapes(built, size or usual_size(built), num_frame)
-    counted = folded(built)  # as it runs in inference
-    meta = {name: tensor.to("meta") for name, tensor in _tensors(counted).items()}
-    with torch.no_grad(), evaluating(counted), _Counter() as counter:
-        inputs = tuple(torch.empty(shape, device="meta") for shape in shapes)
-        output = torch.func.functional_call(counted, meta, inputs)
-    if not isinstance(output, Tensor):
-        output = next(iter(output.values() if isinstance(output, Mapping) else output))
-    stated = with_defaults(built, Network)
+
+    @functools.cache
+    def real() -> nn.Module:
+        return built if isinstance(network, nn.Module) else NETWORKS.build(option)
+
+    try:
+        output, counter = _count(built, shapes, on_meta=True)
+    except (RuntimeError, TypeError):  # it reads values, or mixes in tensors that are neither weights nor buffers
+        output, counter = _count(real(), shapes, on_meta=False)
+    spec = spec_of(built)
     return Complexity(
         inputs=shapes,
         output=tuple(output.shape),
@@ -99,13 +104,42 @@ def complexity(
         macs=sum(counter.macs.values()),
         macs_of=dict(counter.macs),
         activations=counter.activations,
-        frames=output.shape[1] if stated.temporal == "clip" else 1,
-        memory=peak_memory(real, shapes) if memory else None,
-        size_multiple=stated.size_multiple,
-        min_size=stated.min_size,
-        channels_last=stated.channels_last,
-        checkpointing=bool(stated.checkpointed),
+        frames=output.shape[1] if spec.temporal == "clip" else 1,
+        memory=peak_memory(real(), shapes) if memory else None,
+        size_multiple=spec.size_multiple,
+        min_size=spec.min_size,
+        channels_last=spec.channels_last,
+        checkpointing=bool(spec.checkpointed),
     )
+
+
+def _count(network: nn.Module, shapes: Sequence[Sequence[int]], *, on_meta: bool) -> tuple[Tensor, "_Counter"]:
+    """Run a network as in inference, on the meta device or on its own; return the picture, and the counts."""
+    network = folded(network)
+    weights = _tensors(network)
+    if on_meta:
+        weights = {name: tensor.to("meta") for name, tensor in weights.items()}
+        inputs = tuple(torch.empty(tuple(shape), device="meta") for shape in shapes)
+    else:
+        inputs = _example_inputs(network, shapes)
+    extras = tree_map_only(Tensor, lambda tensor: tensor.to(inputs[0].device), example_extras(network, inputs[0]))
+    with torch.no_grad(), evaluating(network), _Counter() as counter:
+        result = torch.func.functional_call(network, weights, inputs, extras)
+    return _picture_of(result), counter
+
+
+def _example_inputs(network: nn.Module, shapes: Sequence[Sequence[int]]) -> tuple[Tensor, ...]:
+    like = next(network.parameters(), torch.empty(0))
+    return tuple(trial_frames(tuple(shape), like).clamp(0, 1) for shape in shapes)
+
+
+def _picture_of(result: Any) -> Tensor:
+    """Like ``outputs_of``, but also for the dicts of networks that need their own model class: their first entry."""
+    if isinstance(result, Mapping):
+        result = result.get("restored", next(iter(result.values())))
+    if isinstance(result, list | tuple):
+        result = result[-1]
+    return result  # type: ignore[no-any-return]
 
 
 def usual_size(network: Any) -> tuple[int, int]:
@@ -113,12 +147,10 @@ def usual_size(network: Any) -> tuple[int, int]:
 
     It is rounded up to a size that the network accepts.
     """
-    stated = with_defaults(network, Network, input_size=0, fixed_size=(0, 0), scale=0)
-    if stated.input_size:
-        return stated.input_size, stated.input_size
-    if all(stated.fixed_size):
-        return stated.fixed_size
-    side = valid_side(network, 256 if stated.scale == 1 else 64)
+    spec = spec_of(network)
+    if spec.fixed_size:
+        return spec.fixed_size
+    side = spec.valid_side(256 if spec.scale == 1 else 64)
     return side, side
 
 
@@ -128,30 +160,30 @@ def input_shapes(network: Any, size: Sequence[int], num_frame: int = CLIP) -> tu
         raise ValueError(f"size: expected a height and a width, got {' '.join(map(str, size)) or 'nothing'}.")
     if num_frame < 1:
         raise ValueError(f"num_frame: expected a number from 1 up, got {num_frame}.")
-    stated = with_defaults(network, Network, input_shapes=None, num_frame=num_frame)
-    if stated.input_shapes is not None:
-        return stated.input_shapes((size[0], size[1]))
-    frames = {"image": (), "window": (stated.num_frame,), "clip": (num_frame,)}[stated.temporal]
-    shape = (1, *frames, input_channels(network), *size)
-    return (shape, shape) if stated.kind == "flow" else (shape,)
+    if own_shapes := getattr(network, "input_shapes", None):
+        return own_shapes((size[0], size[1]))  # type: ignore[no-any-return]
+    spec = spec_of(network)
+    frames = {"image": (), "window": (spec.num_frame or num_frame,), "clip": (num_frame,)}[spec.temporal]
+    shape = (1, *frames, spec.input_channels, *size)
+    return (shape, shape) if spec.kind == "flow" else (shape,)
 
 
 def input_channels(network: Any) -> int:
     """Return the channels of an input: the network's attribute, times two for stereo; else 3 per image."""
-    channels = stated_channels(network)[1]
-    return channels or (6 if with_defaults(network, Network).kind == "stereo" else 3)
+    return spec_of(network).input_channels
 
 
 def peak_memory(network: nn.Module, shapes: Sequence[Sequence[int]]) -> int:
-    """Run a network on random inputs of these shapes; return its peak memory in bytes.
+    """Run a network on inputs of these shapes; return its peak memory in bytes.
 
     ``Complexity.memory`` defines what is measured. A first pass, which may allocate more, is not counted.
     """
-    first = next(iter(_tensors(network).values()))
-    inputs = [torch.rand(tuple(shape), device=first.device, dtype=first.dtype) for shape in shapes]
+    inputs = _example_inputs(network, shapes)
+    extras = example_extras(network, inputs[0])
     with torch.no_grad(), evaluating(network):
-        network(*inputs)
-        return allocated_by(lambda: network(*inputs), first.device)
+        twin = accelerated(network)
+        twin(*inputs, **extras)
+        return allocated_by(lambda: twin(*inputs, **extras), inputs[0].device)
 
 
 def allocated_by(run: Callable[[], object], device: torch.device) -> int:
@@ -162,6 +194,10 @@ def allocated_by(run: Callable[[], object], device: torch.device) -> int:
         torch.cuda.reset_peak_memory_stats(device)
         run()
         return torch.cuda.max_memory_allocated(device) - before
+    if device.type != "cpu":  # Apple's allocator has no peak, and sends no events to the profiler
+        with _LiveTensors(device) as live:
+            run()
+        return live.peak
     os.environ.setdefault("KINETO_LOG_LEVEL", "99")  # otherwise the profiler prints lines of its own
     with torch.autograd.profiler.profile(profile_memory=True) as profile:
         run()
@@ -171,6 +207,31 @@ def allocated_by(run: Callable[[], object], device: torch.device) -> int:
         total += event.nbytes()  # negative when memory is freed
         peak = max(peak, total)
     return peak
+
+
+class _LiveTensors(TorchDispatchMode):
+    """Finds the peak of the bytes that the results of operators hold on a device, without their scratch memory."""
+
+    def __init__(self, device: torch.device) -> None:
+        super().__init__()
+        self.peak = 0
+        self._device = device
+        self._bytes: dict[int, int] = {}  # by the id of a storage
+
+    def __torch_dispatch__(self, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
+        out = func(*args, **(kwargs or {}))
+        given = self._storages([args, kwargs])  # views and operators in place allocate nothing
+        for key, storage in self._storages(out).items():
+            if key not in given and key not in self._bytes:
+                self._bytes[key] = storage.nbytes()
+                weakref.finalize(storage, self._bytes.pop, key)
+        self.peak = max(self.peak, sum(self._bytes.values()))
+        return out
+
+    def _storages(self, values: Any) -> dict[int, torch.UntypedStorage]:
+        tensors = [leaf for leaf in tree_leaves(values) if isinstance(leaf, Tensor)]
+        storages = [tensor.untyped_storage() for tensor in tensors if tensor.device.type == self._device.type]
+        return {id(storage): storage for storage in storages}
 
 
 def _tensors(network: nn.Module) -> dict[str, Tensor]:
@@ -194,6 +255,10 @@ def _sum_and_product(out: Tensor, added: Tensor, first: Tensor, *_: Any) -> int:
     return out.numel() * first.shape[-1]
 
 
+def _attention(out: Any, query: Tensor, key: Tensor, value: Tensor, *_: Any) -> int:
+    return query[..., 0].numel() * key.shape[-2] * (query.shape[-1] + value.shape[-1])
+
+
 def _down_filter(out: tuple[Tensor, Tensor], stack: Tensor, logits: Tensor, *_: Any) -> int:
     return out[0].numel() * logits.shape[1] * logits.shape[2]  # taps times frames
 
@@ -211,6 +276,7 @@ _COUNTED: dict[str, tuple[str, Callable[..., int]]] = {
     "aten::addmm": ("linear", _sum_and_product),
     "aten::bmm": ("attention", _product),
     "aten::baddbmm": ("attention", _sum_and_product),
+    "aten::_scaled_dot_product_flash_attention_for_cpu": ("attention", _attention),
     "vsr::down_filter": ("dynamic filter", _down_filter),
     "vsr::up_filter": ("dynamic filter", _up_filter),
 }

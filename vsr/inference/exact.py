@@ -2,22 +2,25 @@
 
 For each branch the state at the border between two chunks is stored on disk. With these states a chunk needs no other
 frames; its features are recomputed for each branch. Each tile, and each view of a self-ensemble, has its own states.
+A pass runs the branches up to one of them over the clip, and stores the states of that one.
 """
 
-import itertools
 import logging
+import math
 import shutil
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 import torch
 from torch import Tensor
-from torch.utils._pytree import tree_leaves
 
+from vsr.inference.extras import Inputs
 from vsr.inference.inputs import trial_frames
-from vsr.inference.recurrent import Loop, OldMethods, OnFrames, Propagate, Share
+from vsr.inference.old_methods import OldMethods
+from vsr.inference.recurrent import ChunkProgress, LoopRunner, OnFrames, bytes_of
 from vsr.interfaces import Chunk
 from vsr.propagation import is_backward
 from vsr.utils.files import atomic_write
@@ -29,15 +32,15 @@ LENGTHS = (40, 30, 24, 20, 15, 12, 10, 8, 6, 5, 4, 3, 2, 1)  # of chunks; they d
 SIDE = 32  # pixels; side of the small frames that measure the size of a state
 
 
-def exact_loop(loop: Loop | None, network: object) -> Loop:
-    """Return the loop of a network; raise ValueError if it cannot run exactly."""
-    if loop is None or (isinstance(loop, OldMethods) and not loop.runs_exactly):
+def exact_runner(runner: LoopRunner | None, network: object) -> LoopRunner:
+    """Return the runner of a network's loop; raise ValueError if it cannot run exactly."""
+    if runner is None or (isinstance(runner.loop, OldMethods) and not runner.loop.runs_exactly):
         raise ValueError(
             "exact: expected a recurrent network that can continue in both directions, such as BasicVSR, without "
             f"hooks or a custom forward, got {type(network).__name__}. Remove the option: chunks differ little "
             "from the whole clip."
         )
-    return loop
+    return runner
 
 
 def chunk_lengths(folder: Path) -> list[int]:
@@ -48,89 +51,84 @@ def chunk_lengths(folder: Path) -> list[int]:
 
 @dataclass
 class Borders:
-    """Stores the states of a network at the borders between a clip's chunks."""
+    """Stores the states of a network at the borders between a clip's chunks. Passes and chunks count from 0."""
 
-    loop: Loop
-    propagate: Propagate
-    joined: Callable[[Tensor, Callable[[Tensor], Iterator[Tensor]]], Iterator[Tensor]]  # runs a function on each part
-    parts: Sequence[str]  # for each tile and view, the end of its files' names
-    pixels: int  # of all parts of a frame
+    runner: LoopRunner
     read: Callable[[int, int], Iterable[Tensor]]  # the frames from one number to another, on the network's device
+    like: Tensor  # any of them
     total: int  # frames of the clip
     length: int  # frames between borders
     folder: Path  # created if necessary; existing states in it are used
 
     def __post_init__(self) -> None:
-        self.count = -(-self.total // self.length)
-        self.last = len(self.loop.branches) - 1  # the pass that restores
+        self.branches = self.runner.loop.branches
+        self.chunks = math.ceil(self.total / self.length)
+        self.last_pass = len(self.branches) - 1  # the one that restores
+        self.partition = self.runner.planner.partition(self.like)
 
-    def restore(self, first: int, stop: int, report: OnFrames | None, like: Tensor) -> Iterator[Tensor]:
-        """Yield the restored frames ``first`` to ``stop - 1``; ``like`` is any frame of the clip."""
-        self._check_space(like)
-        if isinstance(self.loop, OldMethods):
-            self.loop.total = self.total
-        backward = is_backward(self.loop.branches[-1])
-        for number in range(self.last + backward):
+    def restore(self, first: int, stop: int, report: OnFrames | None) -> Iterator[Tensor]:
+        """Yield the restored frames ``first`` to ``stop - 1``."""
+        self._check_space()
+        for number in range(self.last_pass):
             self._prepare(number)
-        known = (i for i in range(first // self.length, 0, -1) if backward or self._file(self.last, i).is_file())
-        for index in range(next(known, 0), -(-stop // self.length)):  # earlier chunks only compute the state
+        first_chunk = first // self.length
+        if is_backward(self.branches[self.last_pass]):
+            self._prepare(self.last_pass)
+        else:  # go back to the nearest stored state; the chunks from there only compute the next state
+            while first_chunk > 0 and not self.file(self.last_pass, first_chunk).is_file():
+                first_chunk -= 1
+
+        for index in range(first_chunk, math.ceil(stop / self.length)):
             wanted = range(max(first, index * self.length), min(stop, (index + 1) * self.length))
-            for i, frame in enumerate(self._run(self.last, index, first, Share(len(wanted), report))):
+            frames = self._run(self.last_pass, index, first, ChunkProgress(len(wanted), report))
+            for i, frame in enumerate(frames):  # to the end, which stores the state
                 if i < len(wanted):
                     yield frame
 
     def _prepare(self, number: int) -> None:
         """Compute the missing states of a pass."""
-        backward = is_backward(self.loop.branches[number])
-        progress = Progress(f"exact: pass {number + 1} of {self.last + 1}", self.total, unit="frames")
-        for i in range(self.count - 1):
-            progress.others(i * self.length)
-            index = self.count - 1 - i if backward else i
-            if not self._file(number, index + (-1 if backward else 1)).is_file():
-                deque(self._run(number, index, self.total, Share(self.length, progress.step)), 0)
+        progress = Progress(f"exact: pass {number + 1} of {self.last_pass + 1}", self.total, unit="frames")
+        order = list(range(self.chunks))
+        if is_backward(self.branches[number]):
+            order.reverse()
+        for done, index in enumerate(order[:-1]):  # no chunk needs the state of the last one
+            progress.others(done * self.length)
+            if not self.file(number, self.following(number, index)).is_file():
+                deque(self._run(number, index, self.total, ChunkProgress(self.length, progress.step)), 0)
 
-    def _run(self, number: int, index: int, wanted: int, share: Share) -> Iterator[Tensor]:
-        """Run the passes up to ``number`` on a chunk, yield its frames from ``wanted`` on, and store the state."""
-        first, stop = index * self.length, min(self.total, (index + 1) * self.length)
-        start, branches = max(0, first - self.loop.context), self.loop.branches
-        x = torch.stack(list(self.read(start, min(self.total, stop + self.loop.context))))[None]
+    def _run(self, number: int, index: int, wanted: int, progress: ChunkProgress) -> Iterator[Tensor]:
+        """Run a pass on a chunk, yield its frames from ``wanted`` on, and store the state."""
+        context = self.runner.loop.context
+        first = index * self.length
+        stop = min(self.total, first + self.length)
+        start = max(0, first - context)
+        x = torch.stack(list(self.read(start, min(self.total, stop + context))))[None]
+        frames = range(first - start, stop - start)
         # Before the last pass nothing is restored anyway, and a branch that serves no kept frame might be skipped.
-        frames, skipped = range(first - start, stop - start), max(0, wanted - first) if number == self.last else 0
+        skipped = max(0, wanted - first) if number == self.last_pass else 0
         keep = range(min(frames.start + skipped, frames.stop), frames.stop)
-        following, parts = index + (-1 if is_backward(branches[number]) else 1), itertools.count()
-        share.expect(len(self.parts) * Chunk(frames, keep, depth=number + 1).updates(branches))
+        chunk = Chunk(frames, keep, start=start, depth=number + 1, exact=True)
+        self._announce_length(self.total)
+        yield from self.runner.restore(Inputs(x), chunk, _StoredStates(self, number, index), progress)
+        progress.end()
 
-        def run(tile: Tensor) -> Iterator[Tensor]:
-            part = next(parts)
-            states = {
-                branch: torch.load(self._file(i, index, part), map_location=x.device, weights_only=True)
-                for i, branch in enumerate(branches[: number + 1])
-                if index in self._entered(i)
-            }
-            chunk = Chunk(frames, keep, states, start, depth=number + 1, exact=True, report=share.update)
-            yield from self.propagate(tile, chunk)
-            if following in self._entered(number):
-                with atomic_write(self._file(number, following, part)) as file:
-                    torch.save(chunk.left[branches[number]], file)
-
-        yield from self.joined(x, run)
-        share.end()
-
-    def _check_space(self, frame: Tensor) -> None:
+    def _check_space(self) -> None:
         """Log the size of the missing states, estimated with small frames; raise OSError if the disk has no room."""
         missing = [
-            sum(not self._file(number, index).is_file() for index in self._entered(number))
-            for number in range(self.last + 1)
+            sum(not self.file(number, index).is_file() for index in self.entered(number))
+            for number in range(self.last_pass + 1)
         ]
         if not any(missing):
             return
-        small, needed = trial_frames((1, 3, len(frame), SIDE, SIDE), frame), 0
+        side = self.partition.spec.valid_side(SIDE)
+        small = trial_frames((1, 3, len(self.like), side, side), self.like)
+        pixels = len(self.partition) * math.prod(self.partition.grid.tile_size)
+        needed = 0
+        self._announce_length(small.shape[1])
         for number, count in enumerate(missing):
             chunk = Chunk(range(3), range(3), depth=number + 1, exact=True)
-            deque(self.propagate(small, chunk), 0)
-            leaves = tree_leaves(chunk.left[self.loop.branches[number]])
-            size = sum(leaf.numel() * leaf.element_size() for leaf in leaves if isinstance(leaf, Tensor))
-            needed += count * size * self.pixels // SIDE**2
+            deque(self.runner.propagate(small, chunk), 0)
+            needed += count * bytes_of(chunk.final_states[self.branches[number]]) * pixels // side**2
         self.folder.mkdir(parents=True, exist_ok=True)
         free = shutil.disk_usage(self.folder).free
         log.info("exact: features need %.2f GB in %s; %.2f GB are free", needed / 1e9, self.folder, free / 1e9)
@@ -140,10 +138,46 @@ class Borders:
                 "free. Free some space, use longer chunks, or remove the option: that usually changes little."
             )
 
-    def _entered(self, number: int) -> range:
-        """Return the chunks that a pass enters with a state: all except its first one."""
-        return range(self.count - 1) if is_backward(self.loop.branches[number]) else range(1, self.count)
+    def _announce_length(self, frames: int) -> None:
+        if isinstance(self.runner.loop, OldMethods):  # its ``between`` takes the length of the clip
+            self.runner.loop.total = frames
 
-    def _file(self, number: int, index: int, part: int = -1) -> Path:
-        """Return the file of the state with which a pass enters a chunk; that of the last part is written last."""
-        return self.folder / f"chunk_{self.length}_pass_{number + 1}_{index * self.length:08d}{self.parts[part]}.pt"
+    def entered(self, number: int) -> range:
+        """Return the chunks that a pass enters with a state: all except its first one."""
+        return range(self.chunks - 1) if is_backward(self.branches[number]) else range(1, self.chunks)
+
+    def following(self, number: int, index: int) -> int:
+        """Return the chunk that a pass visits after this one."""
+        return index - 1 if is_backward(self.branches[number]) else index + 1
+
+    def file(self, number: int, index: int, part: int | None = None) -> Path:
+        """Return the file of the state with which a pass enters a chunk; by default of the last part."""
+        name = f"chunk_{self.length}_pass_{number + 1}_{index * self.length:08d}"
+        parts = len(self.partition)
+        if parts > 1:
+            height, width = self.partition.grid.tile_size
+            name += f"_{width}x{height}_{parts if part is None else part + 1}_of_{parts}"
+        return self.folder / f"{name}.pt"
+
+
+@dataclass
+class _StoredStates:
+    """The ``StateStore`` on disk, for one pass over one chunk."""
+
+    borders: Borders
+    number: int  # of the pass
+    index: int  # of the chunk
+
+    def load(self, part: int, x: Tensor) -> dict[str, Any]:
+        states = {}
+        for number, branch in enumerate(self.borders.branches[: self.number + 1]):
+            if self.index in self.borders.entered(number):
+                file = self.borders.file(number, self.index, part)
+                states[branch] = torch.load(file, map_location=x.device, weights_only=True)
+        return states
+
+    def save(self, part: int, x: Tensor, final_states: dict[str, Any]) -> None:
+        following = self.borders.following(self.number, self.index)
+        if following in self.borders.entered(self.number):
+            with atomic_write(self.borders.file(self.number, following, part)) as file:
+                torch.save(final_states[self.borders.branches[self.number]], file)

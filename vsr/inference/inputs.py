@@ -4,14 +4,14 @@ import contextlib
 import inspect
 import math
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from typing import Any, TypeVar
 
 import torch
 from torch import Tensor, nn
 
 from vsr.inference.settings import AnyNetwork
-from vsr.interfaces import Network, with_defaults
+from vsr.interfaces import spec_of
 from vsr.utils.precision import tf32
 
 N = TypeVar("N", bound=AnyNetwork)
@@ -24,56 +24,74 @@ _OTHER_KINDS = {
 }
 
 
-def check_restores(network: Any) -> None:
-    """Raise ValueError unless ``network`` can be a function that maps images to images."""
+def check_restores(network: Any, given: Collection[str] = ()) -> None:
+    """Raise ValueError unless ``network`` can be a function that maps images to images.
+
+    Args:
+        given: Names of further arguments that the caller has, besides the network's ``extra_inputs``.
+    """
     name = type(network).__name__
     if not callable(network):
         raise ValueError(f"network: expected a network, got {name}. Load it: vsr.load_network(path).")
-    kind = with_defaults(network, Network).kind
-    if isinstance(kind, str) and kind in _OTHER_KINDS:
-        raise ValueError(f"network: expected one that restores images, got {name}, {_OTHER_KINDS[kind]}.")
-    if isinstance(network, nn.Module):
-        needed = _needed(network)
-        if len(needed) > 1:
-            raise ValueError(
-                f"network: expected one that restores images, got {name}, which needs {' and '.join(needed)}. "
-                "Wrap it in a function of the images alone."
-            )
+    spec = spec_of(network)
+    if isinstance(spec.kind, str) and spec.kind in _OTHER_KINDS:
+        raise ValueError(f"network: expected one that restores images, got {name}, {_OTHER_KINDS[spec.kind]}.")
+    if not isinstance(network, nn.Module):
+        return
+    required = [argument for argument, is_optional in arguments_of(network).items() if not is_optional]
+    unknown = [argument for argument in required[1:] if argument not in (*spec.extra_inputs, *given)]
+    if unknown:
+        raise ValueError(
+            f"network: expected one that restores images, got {name}, which needs {' and '.join(required)}. "
+            f"Give its class extra_inputs = {tuple(unknown)}, or wrap it in a function of the images alone."
+        )
 
 
-def _needed(network: nn.Module) -> list[str]:
-    """Return the names of the required arguments of ``forward``."""
+def arguments_of(function: Any) -> dict[str, bool]:
+    """Return the named arguments of a function, or of a module's ``forward``, and whether each has a default."""
     try:
-        parameters = inspect.signature(network.forward).parameters.values()
+        signature = inspect.signature(function.forward if isinstance(function, nn.Module) else function)
     except (TypeError, ValueError):  # a compiled network has no signature
-        return []
-    places = (inspect.Parameter.POSITIONAL_ONLY, inspect.Parameter.POSITIONAL_OR_KEYWORD)
-    return [p.name for p in parameters if p.default is inspect.Parameter.empty and p.kind in places]
+        return {}
+    return {
+        name: parameter.default is not parameter.empty
+        for name, parameter in signature.parameters.items()
+        if parameter.kind not in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD)
+    }
 
 
 def frames_first(network: N) -> N:
     """Return the network with the input layout (b, [t,] c, h, w); networks with another one have ``frames_first``."""
-    converted: N = with_defaults(network, Network, frames_first=lambda: network).frames_first()
+    convert = getattr(network, "frames_first", None)
+    if convert is None:
+        return network
+    modes = {layer: layer.training for layer in _layers(network)}
+    converted: N = convert()
+    for layer, training in modes.items():  # a wrapper's ``train`` has given them all one mode
+        layer.training = training
     return converted
+
+
+def _layers(network: Any) -> Iterable[nn.Module]:
+    return network.modules() if isinstance(network, nn.Module) else ()
 
 
 @contextlib.contextmanager
 def evaluating(network: Any) -> Iterator[None]:
     """Put a module into eval mode; afterwards restore the training flag of each layer."""
-    training = [m for m in network.modules() if m.training] if isinstance(network, nn.Module) else []
-    for module in training:
-        module.training = False
+    training = [layer for layer in _layers(network) if layer.training]
+    for layer in training:
+        layer.training = False
     try:
         yield
     finally:
-        for module in training:
-            module.training = True
+        for layer in training:
+            layer.training = True
 
 
 def valid_side(network: object, side: int) -> int:
     """Return the shortest side, from ``side`` on, that a network accepts."""
-    stated = with_defaults(network, Network)
-    return math.ceil(max(side, stated.min_size) / stated.size_multiple) * stated.size_multiple
+    return spec_of(network).valid_side(side)
 
 
 def trial_frames(shape: tuple[int, ...], like: Tensor) -> Tensor:
@@ -121,13 +139,16 @@ class Moved:
         parameter = _first_parameter(network)
         self.device = None if device is None else torch.device(device)
         self.dtype = None if parameter is None else parameter.dtype
-        self.frames, self.one_size = frames, one_size
+        self.frames = frames
+        self.one_size = one_size
 
     def __iter__(self) -> Iterator[Tensor]:
-        shape, brightness = None, _Brightness()
+        shape = None
+        brightness = _Brightness()
         for i, frame in enumerate(self.frames):
             _check_frame(frame, f"frames: frame {i}")
-            shape = shape if shape is not None and self.one_size else frame.shape
+            if shape is None or not self.one_size:
+                shape = frame.shape
             if frame.shape != shape:
                 raise ValueError(
                     f"frames: frame {i}: expected {tuple(shape)} like the frames before, got {tuple(frame.shape)}. "
@@ -205,16 +226,15 @@ class _Brightness:
 
 def stated_channels(network: object) -> tuple[str, int]:
     """Return the number of input channels and the attribute that states it; 0: none does. Stereo pairs count both."""
-    stated = with_defaults(network, Network, num_in_ch=0, in_chans=0, img_channel=0)
-    known = {"num_in_ch": stated.num_in_ch, "in_chans": stated.in_chans, "img_channel": stated.img_channel}
-    name, channels = next(((name, channels) for name, channels in known.items() if channels), ("", 0))
-    return name, channels * (2 if stated.kind == "stereo" else 1)
+    spec = spec_of(network)
+    return spec.channels_attribute, spec.channels or 0
 
 
 def explain_channels(network: Any, frame: Tensor) -> str | None:
-    """Return why ``network`` cannot process a frame (..., c, h, w) with so many channels; None if it might."""
+    """Return why ``network`` cannot process a frame (..., c, h, w) with this number of channels; None if it might."""
     argument, wanted = stated_channels(network)
-    if not wanted or not isinstance(with_defaults(network, Network, kind=None).kind, str):  # perhaps another attribute
+    follows_interface = isinstance(getattr(network, "kind", None), str)  # else the attribute may mean something else
+    if not wanted or not follows_interface:
         return None
     got = frame.shape[-3]
     if got == wanted:

@@ -7,104 +7,233 @@ import dataclasses
 import itertools
 import logging
 import math
-from collections.abc import Callable, Sequence
-from typing import NamedTuple
+from collections.abc import Callable, Iterator, Sequence
 
 import torch
 from torch import Tensor
 
-from vsr.inference.complexity import allocated_by
-from vsr.inference.inputs import trial_frames, valid_side
-from vsr.inference.settings import Tiling
-from vsr.inference.tiles import covering, grid
-from vsr.interfaces import Network, RecurrentNetwork, with_defaults
-from vsr.utils.memory import free_memory, give_back, out_of_memory
+from vsr.inference.estimate import MemoryEstimate, MemoryNeed, Plan, Trial, Workload
+from vsr.inference.extras import Inputs
+from vsr.inference.settings import Settings, Tiling
+from vsr.inference.tiles import Mosaic, Partition, covering, rounded_overlap
+from vsr.interfaces import NetworkSpec
+from vsr.utils.memory import empty_cache, free_memory, has_own_memory, out_of_memory
+from vsr.utils.precision import half_precision
 
 log = logging.getLogger(__name__)
 
 CPU = torch.device("cpu")
 SHARE = 0.7  # usable share of a CPU's free memory: operators also need scratch memory, which is not measured
 GPU_SHARE = 0.85  # there it is measured, and running out is no disaster
-AT_MOST = 50_000, 2_000  # bytes per input pixel, and per pixel of each further frame: above the need of known networks
+MOST_PER_PIXEL = 50_000  # bytes, above the need of known networks: with that much room nothing is measured
+MOST_PER_FURTHER_FRAME = 2_000  # bytes per pixel
 LEAST = 64  # pixels: a smaller tile would be mostly overlap. Also the side of the frames that are measured first
-CPU_TRIAL = 192  # the largest side that is measured on a CPU
+TILE_COUNTS = (*range(1, 9), 12, 16, 24, 32, 48, 64, 96, 128)  # along a side
 MARGIN = 64  # pixels that count as work around each tile, so that fewer tiles win
 OFFLOAD = 1.1  # work with features that wait in CPU memory, relative to that without
+BORDER = 20  # frames of work that a border between chunks counts as if there are no context frames
 
-Trial = Callable[[Tensor, int, bool], object]  # runs the network: frames, how many to keep, whether to offload
+_ADVICE = {
+    "tile": "Use a smaller chunk, precision='{half}', no self_ensemble, or a device with more memory.",
+    "val.tile": "Use a smaller val.chunk, val.precision: {half}, no val.self_ensemble, or a device with more memory.",
+    "--tile": "Use --precision {half}, no --self-ensemble, or --device cpu.",
+}
 
 
-class Plan(NamedTuple):
-    tile: int
-    frames: int  # of a chunk, with the context frames; 1 unless the network takes clips
-    offload: bool
+@dataclasses.dataclass(frozen=True)
+class _Decision:
+    """What was planned for frames of one shape."""
 
-
-class Memory(NamedTuple):
-    device: float  # bytes
-    host: float
-    resident: int = 0  # frames whose features stay on the device, because the CPU's memory is full
+    asked: int  # frames of a chunk
+    granted: int
+    estimate: MemoryEstimate | None  # None: there was room for any network
 
 
 class Planner:
-    """Chooses and holds the plan for one network; the side of the tiles is kept in ``tiling``.
+    """Chooses and holds the plan for one network.
 
-    Args:
-        stated: The attributes of the network, with ``temporal`` and ``scale``.
-        tiling: The largest tiles, and whether smaller ones are allowed.
-        trial: See ``Trial``.
-        copies: How many results are in memory at once.
+    Attributes:
+        tiling: That of the settings; the planner makes its tiles smaller if it allows that.
+        offload, resident: See ``Chunk``.
+        verbose: Also log a plan that changes nothing.
     """
 
-    def __init__(self, stated: Network, tiling: Tiling, trial: Trial, copies: int) -> None:
-        self.stated, self.tiling, self._trial, self._copies = stated, tiling, trial, copies
-        self.offload, self.resident = False, 0  # see ``Chunk``
-        self.verbose = False  # also log a plan that changes nothing
-        self._planned: dict[tuple[int, ...], tuple[int, int]] = {}  # by the shape of a frame: frames asked for, given
+    def __init__(self, spec: NetworkSpec, settings: Settings, trial: Trial) -> None:
+        self.tiling = settings.tiling or Tiling()
+        self.offload = False
+        self.resident = 0
+        self.verbose = False
+        self._spec = spec
+        self._settings = settings
+        self._trial = trial
+        self._decisions: dict[tuple[int, ...], _Decision] = {}
+
+    # ---------------------------------------------------------------- the present plan
+
+    @property
+    def is_whole(self) -> bool:
+        """Whether the network gets each frame once, without tiles or self-ensemble."""
+        return not (self.tiling.tile or self._settings.self_ensemble)
+
+    @property
+    def offloads_states(self) -> bool:
+        """Whether the states between chunks wait in CPU memory. Those of whole frames are needed again at once."""
+        return self.offload and not self.is_whole
+
+    def partition(self, x: Tensor, tile: int | None = None) -> Partition:
+        """Return the parts of frames x: by the present plan, or with tiles of another side."""
+        tiling = self.tiling
+        if tile is not None and tile != tiling.tile:
+            tiling = dataclasses.replace(tiling, tile=tile, even=True)
+        return Partition(x.shape[-2:], self._spec, tiling, self._settings.self_ensemble)
+
+    def mosaic(self, partition: Partition, x: Tensor, *, streaming: bool = False) -> Mosaic:
+        """Return an empty result for frames x. With ``streaming`` it is handed on at once, and never offloaded."""
+        dtype = None if self._settings.precision == "float32" else x.dtype  # not that of autocast
+        device = CPU if self.offload and not streaming else None
+        return Mosaic(partition, self._settings.output, dtype, device)
+
+    # ---------------------------------------------------------------- before restoring
 
     def fit(
-        self, x: Tensor, lengths: Sequence[int], context: int = 0, *, loops: bool = False, exact: bool = False
+        self, inputs: Inputs, lengths: Sequence[int], context: int = 0, *, loops: bool = False, exact: bool = False
     ) -> int:
         """Plan for frames like these, unless that is done; return the length of chunks.
 
         Args:
-            x: (b, c, h, w) or (b, t, c, h, w), on the network's device.
             lengths: The possible frames of a chunk, the longest first.
-            context: How many of them are not restored.
-            loops: The network runs as a ``Loop``.
-            exact: Tiles are the last resort.
+            inputs, context, loops, exact: See ``Workload``.
         """
-        key = (len(x), *x.shape[-3:])
-        asked, given = self._planned.get(key, (0, 0))
-        if lengths[0] <= given or (given < asked and given in lengths):
-            return min(given, lengths[0])
-        plan = first = Plan(self.tiling.tile, lengths[0], self.offload)
-        cuts = self.tiling.shrink and not (self.stated.input_size or any(self.stated.fixed_size))
-        free, memory = free_memory(x.device) if cuts or len(lengths) > 1 else math.inf, ""
+        x = inputs.lq
+        longest = lengths[0]
+        if known := self._decisions.get(_frame_shape(x)):
+            was_shortened = known.granted < known.asked and known.granted in lengths
+            if longest <= known.granted or was_shortened:
+                return min(known.granted, longest)
+
+        asked = Plan(self.tiling.tile, longest, self.offload)
+        has_choice = self._may_cut or len(lengths) > 1
+        free = free_memory(x.device) if has_choice else math.inf
         room = free * (GPU_SHARE if x.is_cuda else SHARE)
-        if len(x) * x.shape[-2] * x.shape[-1] * (AT_MOST[0] + AT_MOST[1] * (lengths[0] - 1)) > room:
-            need = _Need(self, x, context, loops)
-            tiles = [first.tile, *(self._smaller_tiles(x) if cuts else ())]
-            plans = itertools.product(tiles, lengths, (self.offload,) if x.is_cpu else (self.offload, True))
-            ranked = sorted(map(Plan._make, plans), key=lambda p: (exact and p.tile != first.tile, need.work(p)))
-            plan = need.choose(ranked, room)
-            self.resident = need.of(plan).resident
-            memory = f": about {need.of(plan).device / 1e9:.1f} GB of {free / 1e9:.1f} GB free"
-        self.tiling.even |= plan.tile != first.tile
-        self.tiling.tile, self.offload, self._planned[key] = plan.tile, plan.offload, (lengths[0], plan.frames)
-        if self.verbose or plan != first:
-            (tops, high), (lefts, wide) = grid(x.shape[-2:], self.stated, self.tiling)
-            way = f"in tiles of {wide}x{high} pixels" if len(tops) * len(lefts) > 1 else "whole"
-            way += f", up to {plan.frames} at a time" if self.stated.temporal == "clip" else ""
-            way += f", {context} of them as context" if context else ""
-            waits = "results and some features wait" if self.resident else "what is not in use waits"
-            way += f"; {waits} in CPU memory" if plan.offload and not x.is_cpu else ""
-            advice = f". Set {self.tiling.option} to choose the tiles" if plan.tile != first.tile else ""
-            level = logging.WARNING if advice else logging.INFO
-            log.log(level, "frames of %dx%d: restoring them %s%s%s", x.shape[-1], x.shape[-2], way, memory, advice)
+        pixels = len(x) * x.shape[-2] * x.shape[-1]
+        if pixels * (MOST_PER_PIXEL + MOST_PER_FURTHER_FRAME * (longest - 1)) <= room:
+            self._decisions[_frame_shape(x)] = _Decision(longest, longest, None)
+            self._log_plan(x, asked, asked, context, "")
+            return longest
+
+        workload = Workload(inputs.without_memory(), context, loops, exact)  # it outlives these frames
+        side = self._spec.valid_side(LEAST)
+        estimate = MemoryEstimate(workload, self._spec, self._trial, side, SHARE * free_memory(CPU))
+        plan = self._choose(self._ranked_plans(workload, lengths), estimate, room)
+        need = self._need(plan, estimate)
+        self.tiling.even |= plan.tile != asked.tile
+        self.tiling.tile = plan.tile
+        self.offload = plan.offload
+        self.resident = need.resident
+        self._decisions[_frame_shape(x)] = _Decision(longest, plan.frames, estimate)
+        self._log_plan(x, plan, asked, context, f": about {need.device / 1e9:.1f} GB of {free / 1e9:.1f} GB free")
         return plan.frames
 
-    def retreat(self, error: BaseException, x: Tensor, *, loops: bool = False) -> None:
+    @property
+    def _may_cut(self) -> bool:
+        return self.tiling.shrink and self._spec.fixed_size is None
+
+    @property
+    def _least_tile(self) -> int:
+        return max(LEAST, 4 * rounded_overlap(self.tiling, self._spec))
+
+    def _ranked_plans(self, workload: Workload, lengths: Sequence[int]) -> list[Plan]:
+        """Return all plans that are allowed, the one with the least work first."""
+        x = workload.inputs.lq
+        tiles = [self.tiling.tile]
+        if self._may_cut:
+            tiles += self._smaller_tiles(x)
+        offloads = [self.offload]
+        if has_own_memory(x.device) and not self.offload:
+            offloads.append(True)
+        plans = [Plan(*choice) for choice in itertools.product(tiles, lengths, offloads)]
+
+        def rank(plan: Plan) -> tuple[bool, float]:
+            is_last_resort = workload.exact and plan.tile != self.tiling.tile
+            return is_last_resort, self._work(plan, workload)
+
+        return sorted(plans, key=rank)
+
+    def _smaller_tiles(self, x: Tensor) -> list[int]:
+        """Return the sides with which tiles cover the height or the width with the least overlap."""
+        overlap = rounded_overlap(self.tiling, self._spec)
+        sides = {covering(side, count, overlap, self._spec) for side in x.shape[-2:] for count in TILE_COUNTS}
+        return sorted((side for side in sides if self._least_tile <= side < self._present_side(x)), reverse=True)
+
+    def _present_side(self, x: Tensor) -> int:
+        longer_side = max(x.shape[-2:])
+        return min(self.tiling.tile or longer_side, longer_side)
+
+    def _work(self, plan: Plan, workload: Workload) -> float:
+        """Return a number in proportion to the time per restored frame."""
+        grid = self.partition(workload.inputs.lq, plan.tile).grid
+        pixels = math.prod(len(axis.starts) * (axis.length + MARGIN) for axis in grid)
+        wasted_frames: float = workload.context or BORDER
+        if workload.loops:
+            wasted_frames /= 2  # only the backward branches visit context frames
+        work = pixels * (1 + wasted_frames / (plan.frames - workload.context))
+        return work * OFFLOAD if plan.offload else work
+
+    def _choose(self, plans: list[Plan], estimate: MemoryEstimate, room: float) -> Plan:
+        """Return the first plan that fits; else the first that needs the least memory, within a tenth."""
+        x = estimate.workload.inputs.lq
+        # A device reports when it is full, but the system kills a process that takes too much CPU memory.
+        host_room = max(estimate.host_room, min(self._need(plan, estimate).host for plan in plans))
+        plans = [plan for plan in plans if self._need(plan, estimate).host <= host_room]
+        for plan in plans:
+            if estimate.fits(plan, self.partition(x, plan.tile), room):
+                return plan
+        least = min(self._need(plan, estimate).device for plan in plans)
+        return next(plan for plan in plans if self._need(plan, estimate).device <= 1.1 * least)
+
+    def _need(self, plan: Plan, estimate: MemoryEstimate) -> MemoryNeed:
+        return estimate.of(plan, self.partition(estimate.workload.inputs.lq, plan.tile))
+
+    def _log_plan(self, x: Tensor, plan: Plan, asked: Plan, context: int, memory: str) -> None:
+        if plan == asked and not self.verbose:
+            return
+        grid = self.partition(x).grid
+        way = "whole"
+        if grid.tiles > 1:
+            way = f"in tiles of {grid.columns.length}x{grid.rows.length} pixels"
+        if self._spec.temporal == "clip":
+            way += f", up to {plan.frames} at a time"
+        if context:
+            way += f", {context} of them as context"
+        if plan.offload and has_own_memory(x.device):
+            waiting = "results and some features wait" if self.resident else "what is not in use waits"
+            way += f"; {waiting} in CPU memory"
+        text = f"frames of {x.shape[-1]}x{x.shape[-2]}: restoring them {way}{memory}"
+        if plan.tile == asked.tile:
+            log.info("%s", text)
+        else:
+            log.warning("%s. Set %s to choose the tiles", text, self.tiling.option)
+
+    # ---------------------------------------------------------------- when memory has run out
+
+    def retrying(self, attempt: Callable[[int], Iterator[Tensor]], x: Tensor) -> Iterator[Tensor]:
+        """Yield the frames of a loop; if memory runs out, those of another attempt.
+
+        Args:
+            attempt: Gets the number of frames that are done, and yields the others.
+        """
+        done = 0
+        while True:
+            try:
+                for frame in attempt(done):
+                    done += 1
+                    yield frame
+                return
+            except (RuntimeError, MemoryError) as error:
+                self.shrink_after_oom(error, x, loops=True)
+            empty_cache()  # outside the handler, because the error keeps the tensors of the failed attempt in memory
+
+    def shrink_after_oom(self, error: BaseException, x: Tensor, *, loops: bool = False) -> None:
         """Choose a plan that needs less after ``error``: first offloading for a loop, then tiles of half the side.
 
         Raises:
@@ -113,128 +242,42 @@ class Planner:
         tiling = self.tiling
         if not (tiling.shrink and out_of_memory(error)):
             raise error
-        text = str(error).strip().partition("\n")[0]
-        if loops and not self.offload:
+        reason = str(error).strip().partition("\n")[0]
+        shape = tuple(x.shape)
+        if loops and not self.offload and self._make_room_on_host(x, tiling.tile):
             self.offload = True
-            again = "trying again" if x.is_cpu else "features now wait in CPU memory"
-            log.warning("not enough memory for frames of %s; %s (%s)", tuple(x.shape), again, text)
+            action = "features now wait in CPU memory" if has_own_memory(x.device) else "trying again"
+            log.warning("not enough memory for frames of %s; %s (%s)", shape, action, reason)
             return
-        side = min(tiling.tile or math.inf, max(x.shape[-2:]))
-        half = math.ceil(side / 2 / self.stated.size_multiple) * self.stated.size_multiple
+
+        side = self._present_side(x)
+        half = math.ceil(side / 2 / self._spec.size_multiple) * self._spec.size_multiple
         size = f"tiles of {tiling.tile} pixels" if tiling.tile else "the whole"
-        if not max(LEAST, 4 * self._overlap()) <= half < side:
+        can_halve = self._least_tile <= half < side
+        if not can_halve or (self.offload and not self._make_room_on_host(x, half)):
+            advice = _ADVICE.get(tiling.option, _ADVICE["tile"]).format(half=half_precision(x.device))
             raise RuntimeError(
-                f"{tiling.option}: expected memory for {size} of {tuple(x.shape)} frames, the least that is useful, "
-                f"but it ran out. {_ADVICE.get(tiling.option, _ADVICE['tile'])} ({text})"
+                f"{tiling.option}: expected memory for {size} of {shape} frames, the least that is useful, "
+                f"but it ran out. {advice} ({reason})"
             ) from error
         log.warning(
             "not enough memory for %s of frames of %s; continuing with tiles of %d pixels. Set %s: %d to start with "
-            "them (%s)", size, tuple(x.shape), half, tiling.option, half, text,
+            "them (%s)", size, shape, half, tiling.option, half, reason,
         )  # fmt: skip
         tiling.tile = half
 
-    def _overlap(self) -> int:
-        return math.ceil(self.tiling.overlap / self.stated.size_multiple) * self.stated.size_multiple
-
-    def _smaller_tiles(self, x: Tensor) -> list[int]:
-        """Return the sides with which tiles cover the height or the width with the least overlap."""
-        overlap, sides = self._overlap(), set[int]()
-        for size, count in itertools.product(x.shape[-2:], (*range(1, 9), 12, 16, 24, 32, 48, 64, 96, 128)):
-            sides.add(covering(size, count, overlap, self.stated))
-        largest = min(self.tiling.tile or math.inf, max(x.shape[-2:]))
-        return sorted((side for side in sides if max(LEAST, 4 * overlap) <= side < largest), reverse=True)
-
-
-_ADVICE = {
-    "tile": "Use a smaller chunk, precision='bfloat16', no self_ensemble, or a device with more memory.",
-    "val.tile": "Use a smaller val.chunk, val.precision: bfloat16, no val.self_ensemble, or a device with more memory.",
-    "--tile": "Use --precision bfloat16, no --self-ensemble, or --device cpu.",
-}
-
-
-class _Need:
-    """The memory and the work of plans for frames like x, from what the network allocates in trials."""
-
-    def __init__(self, planner: Planner, x: Tensor, context: int, loops: bool) -> None:
-        self.planner, self.x, self.context, self.loops = planner, x, context, loops
-        self.host = SHARE * free_memory(CPU)
-        self.clips, side = planner.stated.temporal == "clip" and x.dim() == 5, valid_side(planner.stated, LEAST)
-        if self.clips:  # a first run may free what was cached for other sizes, which would lower its peak
-            self._trial(side, side)
-        base = self._trial(side, side)
-        self.peaks: dict[int, float] = {side**2: base}  # bytes by pixels, for two frames of a clip
-        self.kept = self.seen = self.staying = 0.0  # bytes per pixel of a further frame: kept, context, offloaded
-
-        def growth(keep: int, offload: bool = False, base: int = base) -> float:
-            return max(0, self._trial(side, side, 4, keep, offload) - base) / (2 * side**2)
-
-        if self.clips:
-            self.kept = self.seen = self.staying = growth(4)
-        if loops and context:
-            self.seen = growth(2)
-        if loops and context and len(with_defaults(planner.stated, RecurrentNetwork, branches=()).branches) > 2:
-            # Context frames have features between the branches, but no more when the output layers make the peak.
-            self.seen = growth(0, base=self._trial(side, side, keep=0))
-        if loops and not x.is_cpu:
-            self.staying = growth(4, True, self._trial(side, side, offload=True))
-
-    def choose(self, plans: Sequence[Plan], room: float) -> Plan:
-        """Return the first plan that fits; else the first that needs the least memory, within a tenth."""
-        plans = [plan for plan in plans if self.of(plan).host <= self.host] or plans
-        fitting = next((plan for plan in plans if self.fits(plan, room)), None)
-        least = 0.0 if fitting else min(self.of(plan).device for plan in plans)
-        return fitting or next(plan for plan in plans if self.of(plan).device <= 1.1 * least)
-
-    def work(self, plan: Plan) -> float:
-        """Return a number in proportion to the time per restored frame."""
-        rows, columns = (len(starts) * (length + MARGIN) for starts, length in self._grid(plan))
-        wasted = (self.context or 20) / (2 if self.loops else 1)  # without context a border still costs a state
-        return rows * columns * (1 + wasted / (plan.frames - self.context)) * (OFFLOAD if plan.offload else 1)
-
-    def of(self, plan: Plan, *, working: bool = True) -> Memory:
-        """Return the memory that a plan needs; without ``working``, only that of tensors that wait."""
-        (tops, high), (lefts, wide) = self._grid(plan)
-        pixels, kept = high * wide, plan.frames - self.context
-        frame = self.x.numel() // (self.x.shape[1] if self.x.dim() == 5 else 1) * self.x.element_size()
-        features = pixels * (self.kept * max(0, kept - 2) + self.seen * self.context)
-        joined = len(tops) * len(lefts) > 1 or self.planner._copies > 1
-        results = frame * self.planner.stated.scale**2 * self.planner._copies * (kept if joined else 0)
-        device: float = frame * (2 * plan.frames + self.loops * self.planner.stated.scale**2)
-        if working:  # each trial is an upper limit: large frames need less per pixel where layers run in tiles
-            device += min(peak * max(1, pixels / size) for size, peak in self.peaks.items())
-        if not plan.offload or self.x.is_cpu:
-            return Memory(device + features + results, 0)
-        movable = max(0, features - pixels * self.staying * plan.frames)
-        moved = min(movable, max(0, self.host - results))
-        resident = int((movable - moved) / (pixels * max(1, self.kept - self.staying)))
-        return Memory(device + features - moved, min(moved + results, max(self.host, results)), resident)
-
-    def fits(self, plan: Plan, room: float) -> bool:
-        """Return whether a plan fits. If small frames leave that open, measure larger ones."""
-        if self.of(plan, working=False).device > room:
+    def _make_room_on_host(self, x: Tensor, tile: int) -> bool:
+        """Keep as many features on the device as offloading with these tiles requires; return whether the rest fits."""
+        decision = self._decisions.get(_frame_shape(x))
+        if decision is None or decision.estimate is None:
+            return True
+        need = self._need(Plan(tile, decision.granted, offload=True), decision.estimate)
+        if need.host > decision.estimate.host_room:
             return False
-        high, wide = (length for _, length in self._grid(plan))
-        if not self.x.is_cuda:
-            high, wide = (min(side, valid_side(self.planner.stated, CPU_TRIAL)) for side in (high, wide))
-        safe = self.x.is_cuda or min(peak * high * wide / size for size, peak in self.peaks.items()) <= room
-        # Only the output layers of video networks run in tiles; a similar size gives nothing new.
-        new = all(not 0.8 < high * wide / size < 1.25 for size in self.peaks)
-        if self.of(plan).device > room and safe and new and self.planner.stated.temporal != "image":
-            try:
-                self.peaks[high * wide] = self._trial(high, wide)
-            except (RuntimeError, MemoryError) as error:
-                if not out_of_memory(error):
-                    raise
-                self.peaks[high * wide] = math.inf
-            give_back()
-        return self.of(plan).device <= room
+        self.resident = need.resident
+        return True
 
-    def _grid(self, plan: Plan) -> list[tuple[list[int], int]]:
-        now = self.planner.tiling
-        tiling = dataclasses.replace(now, tile=plan.tile, even=now.even or plan.tile != now.tile)
-        return grid(self.x.shape[-2:], self.planner.stated, tiling)
 
-    def _trial(self, high: int, wide: int, frames: int = 2, keep: int = 2, offload: bool = False) -> int:
-        leading = (len(self.x), frames, self.x.shape[2]) if self.clips else self.x.shape[:-2]
-        x = trial_frames((*leading, high, wide), self.x)
-        return allocated_by(lambda: self.planner._trial(x, keep, offload), x.device) + x.numel() * x.element_size()
+def _frame_shape(x: Tensor) -> tuple[int, ...]:
+    """Return the shape of frames without their number."""
+    return len(x), *x.shape[-3:]

@@ -1,21 +1,26 @@
-"""Run recurrent networks chunk by chunk: their states between chunks, and the progress within one."""
+"""Run recurrent networks chunk by chunk and part by part: their states between chunks, and the progress within one."""
 
 import dataclasses
+import importlib
+import itertools
+from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, Protocol
 
 import torch
-from torch import Tensor, nn
-from torch.utils._pytree import tree_map_only
+from torch import Tensor
+from torch.utils._pytree import tree_leaves, tree_map_only
 
-from vsr.inference.chunks import separately
-from vsr.inference.inputs import agrees_with_forward
+from vsr.inference.extras import Inputs
+from vsr.inference.old_methods import OldMethods
+from vsr.inference.plan import Planner
+from vsr.inference.prepared import PreparedNetwork
 from vsr.inference.settings import AnyNetwork
-from vsr.interfaces import Chunk, RecurrentNetwork, is_called_plainly, streams
+from vsr.inference.tiles import Mosaic
+from vsr.interfaces import Chunk, RecurrentNetwork
 from vsr.propagation import is_backward
 
 OnFrames = Callable[[int], object]  # called with the number of new frames
-Propagate = Callable[[Tensor, Chunk], Iterator[Tensor]]  # runs a loop on frames (1, n, c, h, w) of any size
 
 
 class Loop(Protocol):
@@ -28,22 +33,9 @@ class Loop(Protocol):
     def propagate(self, x: Tensor, chunk: Chunk) -> Iterator[Tensor]: ...
 
 
-def loop_of(network: AnyNetwork) -> Loop | None:
-    """Return the loop that may run instead of a clip network; None if only calling it gives its result."""
-    if isinstance(network, RecurrentNetwork):
-        return network if streams(network) else None
-    kind = type(network)
-    owner = next((base for base in kind.__mro__ if vars(base).keys() & {"carry", "between"}), None)
-    if owner is None or not isinstance(network, nn.Module) or not is_called_plainly(network):
-        return None
-    if getattr(owner, "forward", nn.Module.forward) not in (type(network).forward, nn.Module.forward):
-        return None
-    loop = OldMethods(network)
-
-    def whole(x: Tensor) -> Tensor:
-        return torch.stack(list(loop.propagate(x, Chunk(range(3), range(3)))), 1)
-
-    return loop if agrees_with_forward(network, whole, 3) else None
+def loop_for(network: AnyNetwork) -> Loop:
+    """Return the loop of a network whose descriptor says that it has one."""
+    return network if isinstance(network, RecurrentNetwork) else OldMethods(network)
 
 
 def stabilized(network: AnyNetwork) -> AnyNetwork:
@@ -52,48 +44,139 @@ def stabilized(network: AnyNetwork) -> AnyNetwork:
     return method(network) if method else network
 
 
+class StateStore(Protocol):
+    """Keeps the states of each part of the frames from one chunk to the next."""
+
+    def load(self, part: int, x: Tensor) -> dict[str, Any]:
+        """Return the states with which the frames x of a part start, on their device."""
+
+    def save(self, part: int, x: Tensor, final_states: dict[str, Any]) -> None:
+        """Keep the states with which they end."""
+
+
+class LoopRunner:
+    """Restores chunks with the loop of a recurrent network, in the parts and with the offloading of a plan."""
+
+    def __init__(self, network: PreparedNetwork, planner: Planner) -> None:
+        self.loop = loop_for(network.twin)
+        self.planner = planner
+        self._network = network
+
+    def restore(self, inputs: Inputs, chunk: Chunk, store: StateStore, progress: "ChunkProgress") -> Iterator[Tensor]:
+        """Yield the kept frames (c, s*h, s*w) of a chunk (1, n, c, h, w); whole frames as soon as each exists."""
+        partition = self.planner.partition(inputs.lq)
+        progress.expect(len(partition) * chunk.updates(self.loop.branches))
+        mosaics: deque[Mosaic] = deque()  # one for each frame
+        for number, (part, own) in enumerate(partition.cut(inputs)):
+            of_part = dataclasses.replace(
+                chunk,
+                states=store.load(number, own.lq),
+                left={},
+                extras=own.extras,
+                offload=self.planner.offload,
+                resident=self.planner.resident,
+                report=progress.update,
+            )
+            for i, returned in enumerate(self.propagate(own.lq, of_part)):
+                if number == 0:
+                    mosaics.append(self.planner.mosaic(partition, inputs.lq, streaming=len(partition) == 1))
+                if len(partition) == 1:
+                    mosaics[0].add(part, returned)
+                    yield mosaics.pop().result()[0]
+                else:
+                    mosaics[i].add(part, returned)
+            store.save(number, own.lq, of_part.final_states)
+        while mosaics:
+            yield mosaics.popleft().result()[0]
+
+    def propagate(self, x: Tensor, chunk: Chunk) -> Iterator[Any]:
+        """Run the loop on frames of a valid size. Its modes and precision do not apply to the caller between frames."""
+        with self._network.computing(x):
+            frames = self.loop.propagate(x, chunk)
+        while True:
+            with self._network.computing(x):
+                returned = next(frames, None)
+            if returned is None:
+                return
+            yield returned
+
+    def continued(self, inputs: Inputs, chunk: Chunk, states: "States", progress: "ChunkProgress") -> Iterator[Tensor]:
+        """Like ``restore``, from the states of the chunk before, and with a smaller plan if memory runs out."""
+
+        def attempt(done: int) -> Iterator[Tensor]:
+            states.start_chunk(offload=self.planner.offloads_states)
+            return itertools.islice(self.restore(inputs, chunk, states, progress), done, None)
+
+        context = chunk.frames.stop - chunk.keep.stop
+        self.planner.fit(inputs, [len(chunk.frames)], context, loops=True)
+        return self.planner.retrying(attempt, inputs.lq)
+
+
+@dataclasses.dataclass
+class _PartStates:
+    size: torch.Size
+    of_branches: dict[str, Any]
+
+
 class States:
-    """The forward states between consecutive chunks. Tiles and views come in a fixed order, and each has its own."""
+    """The ``StateStore`` in memory, for the forward states between consecutive chunks."""
 
     def __init__(self) -> None:
-        self._before: list[tuple[torch.Size, dict[str, Any]]] = []
-        self._now: list[tuple[torch.Size, dict[str, Any]]] = []
+        self._before: dict[int, _PartStates] = {}
+        self._now: dict[int, _PartStates] = {}
+        self._offload = False
 
-    def run(self, propagate: Propagate, x: Tensor, chunk: Chunk, home: torch.device) -> Iterator[Tensor]:
-        """Yield the frames of the next tile x, which continues from its states; its new ones wait on ``home``."""
-        size, left = self._before[len(self._now)] if len(self._now) < len(self._before) else (None, {})
-        states = _moved(left, x.device) if size == x.shape[-2:] else {}  # otherwise the tiles have changed
-        chunk = dataclasses.replace(chunk, states=states, left={})
-        yield from propagate(x, chunk)
-        left = {name: state for name, state in chunk.left.items() if not is_backward(name)}
-        self._now.append((x.shape[-2:], _moved(left, home)))
+    def start_chunk(self, *, offload: bool) -> None:
+        """Start the current chunk, also after a failed attempt. With ``offload`` its states wait in CPU memory."""
+        self._now = {}
+        self._offload = offload
 
-    def again(self) -> None:
-        """Start the current chunk, also after a failed attempt."""
-        self._now = []
+    def end_chunk(self) -> None:
+        self._before = self._now
+        self._now = {}
 
-    def advance(self) -> None:
-        """End the current chunk."""
-        self._before, self._now = self._now, []
+    def load(self, part: int, x: Tensor) -> dict[str, Any]:
+        known = self._before.get(part)
+        if known is None or known.size != x.shape[-2:]:  # the first chunk, or the tiles have changed
+            return {}
+        return _to(known.of_branches, x.device)
+
+    def save(self, part: int, x: Tensor, final_states: dict[str, Any]) -> None:
+        device = torch.device("cpu") if self._offload else x.device
+        self._now[part] = _PartStates(x.shape[-2:], _to(forward_states(final_states), device))
 
 
-def _moved(states: dict[str, Any], device: torch.device) -> dict[str, Any]:
+def forward_states(states: dict[str, Any]) -> dict[str, Any]:
+    """Return the states that the next chunk continues from."""
+    return {name: state for name, state in states.items() if not is_backward(name)}
+
+
+def bytes_of(state: Any) -> int:
+    """Return the size of all tensors in a state."""
+    return sum(leaf.numel() * leaf.element_size() for leaf in tree_leaves(state) if isinstance(leaf, Tensor))
+
+
+def _to(states: dict[str, Any], device: torch.device) -> dict[str, Any]:
     return tree_map_only(Tensor, lambda tensor: tensor.to(device), states)  # type: ignore[no-any-return]
 
 
-class Share:
+class ChunkProgress:
     """Reports ``frames`` in proportion to the updates of a chunk: on a CPU its first frame comes after minutes."""
 
     def __init__(self, frames: int, report: OnFrames | None) -> None:
-        self._frames, self._report, self._reported = frames, report, 0
+        self._frames = frames
+        self._report = report
+        self._reported = 0
         self.expect(1)
 
     def expect(self, updates: int) -> None:
-        self._expected, self._done = updates, 0
+        self._expected = updates
+        self._done = 0
 
     def update(self, *_: object) -> None:
         self._done += 1
-        self._advance(min(self._frames - 1, self._frames * self._done // self._expected))
+        in_proportion = self._frames * self._done // self._expected
+        self._advance(min(in_proportion, self._frames - 1))  # the last one is reported by ``end``
 
     def end(self) -> None:
         self._advance(self._frames)
@@ -104,60 +187,6 @@ class Share:
             self._reported = to
 
 
-class OldMethods:
-    """The ``Loop`` of a network that is no ``RecurrentNetwork``, but has the methods that earlier versions called.
-
-    ``carry(x, state, keep)`` returns the first ``keep`` frames of x restored, and the state for the next call. With
-    ``look_back(x, after)``, whose result ``carry`` takes as a fourth argument, it can run exactly.
-
-    ``between(x, states, first, stop, total)`` runs the first ``len(states)`` of the network's ``passes`` over the
-    frames ``first`` to ``stop - 1``, around which x has ``context`` more. It returns the restored frames, or None if
-    passes are missing, and the state that the last of them leaves.
-    """
-
-    def __init__(self, network: Any) -> None:
-        self.network, names = network, set(dir(type(network)))
-        self._carries, self._between = "carry" in names, "between" in names
-        self.runs_exactly = self._between or "look_back" in names
-        passes = network.passes if self._between else ("backward", "forward")
-        self.branches: Sequence[str] = [f"{direction}_{i}" for i, direction in enumerate(passes)]
-        self.context: int = network.context if self._between else 0
-        self.coupled = "stream" not in names
-        self._light: Callable[[Any], Any] = network.light if "light" in names else lambda state: state
-        self.total = 0  # frames of the clip, for exact chunks
-
-    def propagate(self, x: Tensor, chunk: Chunk) -> Iterator[Tensor]:
-        first, last = chunk.frames.start, self.branches[-1]
-        states = [chunk.states.get(branch) for branch in self.branches[: chunk.depth]]
-        if chunk.exact and self._between:
-            span = chunk.start + first, chunk.start + chunk.frames.stop, max(self.total, chunk.start + x.shape[1])
-            restored, chunk.left[self.branches[len(states) - 1]] = self.network.between(x, states, *span)
-        elif chunk.exact and len(states) == 1:
-            restored, chunk.left[self.branches[0]] = None, self.network.look_back(x, states[0])
-        elif self._carries:
-            after = states[:1] if chunk.exact else []
-            restored, chunk.left[last] = self.network.carry(x[:, first:], states[-1], chunk.keep.stop - first, *after)
-        else:
-            restored = self._in_passes(x, chunk)
-        if restored is not None:
-            yield from separately(restored[:, chunk.keep.start - first :].transpose(0, 1))
-
-    def _in_passes(self, x: Tensor, chunk: Chunk) -> Tensor | None:
-        """Each backward pass first runs through the frames after the kept ones; the clip seems to end with x."""
-
-        def run(states: Sequence[Any], first: int, stop: int) -> tuple[Tensor | None, Any]:
-            seen, start = x[:, max(0, first - self.context) : stop + self.context], chunk.start
-            restored, state = self.network.between(seen, states, start + first, start + stop, start + x.shape[1])
-            return restored, self._light(state)
-
-        restored, stop = None, chunk.keep.stop
-        own, later = list[Any](), list[Any]()  # states with which the passes enter the kept frames, and those after
-        for branch in self.branches:
-            if is_backward(branch):
-                later.append(None)
-                own.append(run(later, stop, x.shape[1])[1] if stop < x.shape[1] else None)
-            else:
-                own.append(chunk.states.get(branch))
-                restored, chunk.left[branch] = run(own, chunk.frames.start, stop)
-                later.append(chunk.left[branch])
-        return restored
+def loop_of(network: AnyNetwork) -> Loop | None:
+    """Moved to ``vsr.inference.shortcuts``."""
+    return loop_for(network) if importlib.import_module("vsr.inference.shortcuts").has_loop(network) else None

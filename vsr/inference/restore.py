@@ -1,26 +1,28 @@
 """Restore tensors and arrays in one call: the public functions, each a short way to a ``Runner``."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sized
 from pathlib import Path
-from typing import Any, TypedDict, Unpack, overload
+from typing import Any, TypedDict, overload
 
 import numpy as np
 import torch
 from torch import Tensor
 
+from vsr.inference.descriptor import NetworkDescriptor
 from vsr.inference.inputs import describe, frames_first
 from vsr.inference.recurrent import OnFrames
 from vsr.inference.runner import FrameSource, Runner
 from vsr.inference.settings import AHEAD, BEHIND, AnyNetwork, Precision, Settings, Tiling, check_tile
 from vsr.inference.tiles import run_tiles
-from vsr.interfaces import Array, Network, with_defaults
+from vsr.interfaces import Array, spec_of
+from vsr.network_io import Extras
 from vsr.utils.levels import to_levels
 
 LEVELS = {"uint8": 255, "uint16": 65535}  # value of white
 
 
 class Keywords(TypedDict, total=False):
-    """The arguments of ``restore`` except network and frames, for type checkers."""
+    """The arguments of ``restore`` except network, frames and extra inputs, for type checkers."""
 
     padding: str
     chunk: int
@@ -33,18 +35,19 @@ class Keywords(TypedDict, total=False):
     precision: Precision
 
 
+Describable = AnyNetwork | NetworkDescriptor
+
+
 @overload  # an array is also an iterable
-def restore(  # type: ignore[overload-overlap]
-    network: AnyNetwork, frames: Array, **keywords: Unpack[Keywords]
-) -> Array: ...
+def restore(network: Describable, frames: Array, **keywords: Any) -> Array: ...  # type: ignore[overload-overlap]
 @overload
-def restore(network: AnyNetwork, frames: Tensor, **keywords: Unpack[Keywords]) -> Tensor: ...
+def restore(network: Describable, frames: Tensor, **keywords: Any) -> Tensor: ...
 @overload
-def restore(network: AnyNetwork, frames: Iterable[Array], **keywords: Unpack[Keywords]) -> Iterator[Array]: ...
+def restore(network: Describable, frames: Iterable[Array], **keywords: Any) -> Iterator[Array]: ...
 @overload
-def restore(network: AnyNetwork, frames: Iterable[Tensor], **keywords: Unpack[Keywords]) -> Iterator[Tensor]: ...
-def restore(  # type: ignore[misc]  # the overloads name these keywords as ``Keywords``
-    network: AnyNetwork,
+def restore(network: Describable, frames: Iterable[Tensor], **keywords: Any) -> Iterator[Tensor]: ...
+def restore(
+    network: Describable,
     frames: Any,
     *,
     padding: str = "reflection_circle",
@@ -56,13 +59,14 @@ def restore(  # type: ignore[misc]  # the overloads name these keywords as ``Key
     tiling: Tiling | None = None,
     device: torch.device | str | None = None,
     precision: Precision = "float32",
+    **extras: Any,
 ) -> Any:
     """Restore every frame of a video, in order.
 
     The network's attribute ``temporal`` determines its input: an 'image' network gets single frames, a 'window' network
     the ``num_frame`` frames around each frame, a 'clip' network all frames at once. A network without this attribute is
-    a window network if it has ``num_frame``, else an image network. It runs in eval mode; its training flags are
-    restored afterwards. A float32 network computes in full float32; within ``vsr.utils.precision.tf32(True)`` a GPU is
+    a window network if it has ``num_frame``, else an image network. A twin of it runs, in eval mode; the network
+    stays as it is. A float32 network computes in full float32; within ``vsr.utils.precision.tf32(True)`` a GPU is
     faster and rounds to 10 bits.
 
     An iterable is read lazily: image and window networks hold at most ``num_frame`` frames, however long the video; a
@@ -82,9 +86,13 @@ def restore(  # type: ignore[misc]  # the overloads name these keywords as ``Key
             and uses the shared frames as context after the chunk.
         tile, tile_overlap, self_ensemble: See ``infer``.
         tiling: Instead of tile and tile_overlap: tiles that shrink if memory is insufficient.
-        device: Device to compute on; a module is moved there. None: that of the network's parameters.
+        device: Device to compute on; a module is copied there. None: that of the network's parameters.
         precision: 'float32', 'tf32' (GPUs only), 'bfloat16' or 'float16'; 'auto': the fastest with a loss below 0.01
             dB, see ``vsr.inference.settings.fast_precision``.
+        extras: The network's ``extra_inputs``. One that is laid out like ``frames`` has an entry for each frame; a
+            single image (c, h, w) serves all. Images of the size of the frames or of the result are padded, tiled and
+            flipped with the frames, and uint8 becomes [0, 1]. A number arrives as a batch of one, a tensor (1,), as
+            in training. All else arrives as it is.
 
     Returns:
         (t, 3, s*h, s*w), or an iterator of (3, s*h, s*w); floating point, not clamped, on the frames' device. For
@@ -102,24 +110,31 @@ def restore(  # type: ignore[misc]  # the overloads name these keywords as ``Key
     if isinstance(frames, np.ndarray) and (frames.ndim not in (2, 3, 4) or 0 in frames.shape):
         raise ValueError(f"frames: expected an array (t, h, w, 3) or (h, w, 3), got {frames.dtype} {frames.shape}.")
     settings = Settings(
-        padding=padding, chunk=chunk, chunk_overlap=chunk_overlap, tiling=tiling or Tiling(tile, tile_overlap),
-        self_ensemble=self_ensemble, device=device, precision=precision,
-    )  # fmt: skip
+        padding=padding,
+        chunk=chunk,
+        chunk_overlap=chunk_overlap,
+        tiling=tiling or Tiling(tile, tile_overlap),
+        self_ensemble=self_ensemble,
+        device=device,
+        precision=precision,
+    )
     runner = Runner(network, settings)
     if isinstance(frames, Tensor):
-        return stacked(runner, frames)
+        return stacked(runner, frames, extras)
     if not isinstance(frames, np.ndarray):
-        return _like_the_first(runner, frames)
-    clip, restored = frames if frames.ndim == 4 else frames[None], np.empty(0)
-    for i, frame in enumerate(_like_the_first(runner, clip)):  # only single frames are in memory as floating point
+        return _like_the_first(runner, frames, extras)
+    is_clip = frames.ndim == 4
+    clip = frames if is_clip else frames[None]
+    restored = np.empty(0)
+    for i, frame in enumerate(_like_the_first(runner, clip, extras)):  # only single frames are in memory as floats
         if i == 0:
             restored = np.empty((len(clip), *frame.shape), frame.dtype)
         restored[i] = frame
-    return restored if frames.ndim == 4 else restored[0]
+    return restored if is_clip else restored[0]
 
 
 def restore_segment(
-    network: AnyNetwork,
+    network: Describable,
     clip: FrameSource,
     first: int,
     stop: int,
@@ -153,14 +168,21 @@ def restore_segment(
         report: Called with the number of newly restored frames; within a chunk, in proportion to the work done.
     """
     settings = Settings(
-        padding=padding, chunk=chunk, ahead=ahead, behind=behind, tiling=tiling or Tiling(shrink=True),
-        self_ensemble=self_ensemble, device=device, precision=precision, exact=exact is not None,
-    )  # fmt: skip
+        padding=padding,
+        chunk=chunk,
+        ahead=ahead,
+        behind=behind,
+        tiling=tiling or Tiling(shrink=True),
+        self_ensemble=self_ensemble,
+        device=device,
+        precision=precision,
+        exact=exact is not None,
+    )
     return Runner(network, settings).segment(clip, first, stop, states=exact, report=report)
 
 
 def infer(
-    network: AnyNetwork, x: Tensor, *, tile: int = 0, tile_overlap: int = 16, self_ensemble: bool = False
+    network: AnyNetwork, x: Tensor, *, tile: int = 0, tile_overlap: int = 16, self_ensemble: bool = False, **extras: Any
 ) -> Tensor:
     """Run a network on frames of any size, without gradients.
 
@@ -175,6 +197,7 @@ def infer(
             compares the views along rows.
         tile_overlap: Overlap of neighbouring tiles in input pixels.
         self_ensemble: Average over the 8 flips and rotations, at 8 times the cost; for stereo pairs over 4 flips.
+        extras: The network's ``extra_inputs``, batched like x.
 
     Returns:
         The network's output for the original frames: (b, 3, s*h, s*w) or (b, t, 3, s*h, s*w).
@@ -186,25 +209,24 @@ def infer(
     if not isinstance(x, Tensor) or x.dim() not in (4, 5) or not x.is_floating_point() or 0 in x.shape:
         raise ValueError(f"x: expected a floating point tensor (b, 3, h, w) or (b, t, 3, h, w), got {describe(x)}.")
     check_tile(tile, tile_overlap)
+    tiling = Tiling(tile, tile_overlap)
     network = frames_first(network)
     with torch.no_grad():
-        return run_tiles(
-            network, x, with_defaults(network, Network), Tiling(tile, tile_overlap), self_ensemble=self_ensemble
-        )
+        return run_tiles(network, x, spec_of(network), tiling, self_ensemble=self_ensemble, extras=extras)
 
 
-def stacked(runner: Runner, frames: Tensor) -> Tensor:
+def stacked(runner: Runner, frames: Tensor, extras: Extras | None = None) -> Tensor:
     """Restore frames (t, c, h, w) into one tensor as they arrive, so that they are never in memory twice."""
-    height, width = (side * runner.stated.scale for side in frames.shape[2:])
+    height, width = (side * (runner.spec.scale or 1) for side in frames.shape[2:])
     results = torch.empty(0, frames.shape[1], height, width, device=frames.device)
-    for i, result in enumerate(runner.stream(frames)):
+    for i, result in enumerate(runner.stream(frames, extras)):
         if i == 0:
             results = result.new_empty(len(frames), *result.shape)
         results[i] = result
     return results
 
 
-def _like_the_first(runner: Runner, frames: Iterable[Any]) -> Iterator[Any]:
+def _like_the_first(runner: Runner, frames: Iterable[Any], extras: Extras) -> Iterator[Any]:
     """Restore frames lazily; return arrays if the first frame is an array."""
     first: list[Array | None] = []
 
@@ -215,7 +237,9 @@ def _like_the_first(runner: Runner, frames: Iterable[Any]) -> Iterator[Any]:
                 first.append(frame if is_array else None)
             yield _to_tensor(frame) if is_array else frame
 
-    return map(lambda result: _to_array(result, first[0]), runner.stream(tensors()))  # noqa: C417  (holds no result)
+    count = len(frames) if isinstance(frames, Sized) else None
+    restored = runner.stream(tensors(), extras, count=count)
+    return map(lambda result: _to_array(result, first[0]), restored)  # noqa: C417  (a generator would hold the result)
 
 
 def _to_tensor(frame: Array) -> Tensor:
@@ -240,4 +264,5 @@ def _to_array(result: Tensor, like: Array | None) -> Tensor | Array:
         array = to_levels(result, 8 * like.dtype.itemsize)
     else:
         array = result.float().permute(1, 2, 0).contiguous().cpu().numpy().astype(like.dtype)
-    return array[..., 0] if like.ndim == 2 else array
+    is_plain_grey = like.ndim == 2 and array.shape[-1] == 1
+    return array[..., 0] if is_plain_grey else array

@@ -1,35 +1,34 @@
 """The one way from frames to the network, for validation, ``vsr.restore`` and ``vsr restore``."""
 
 import contextlib
-import functools
 import itertools
 import sys
-from collections import deque
-from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence, Sized
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any, Protocol, cast
 
 import torch
-from torch import Tensor, nn
+from torch import Tensor
 
 from vsr.inference import exact
-from vsr.inference.chunks import Chunks, cut_clip, even_borders, overlapping, separately, windows
-from vsr.inference.features import FeatureCache, extracts_once
-from vsr.inference.inputs import Moved, check_restores, device_of, evaluating, explain_channels, frames_first
-from vsr.inference.plan import CPU, Planner
-from vsr.inference.recurrent import Loop, OnFrames, Share, States, loop_of, stabilized
-from vsr.inference.settings import AnyNetwork, Settings, Tiling, computing, fast_precision
-from vsr.inference.tiles import grid, output_scale, pad_for, run_tiles, views_of
-from vsr.interfaces import Chunk, Network, RecurrentNetwork, WindowNetwork, temporal_of, with_defaults
-from vsr.ops import accelerate
-from vsr.ops.folding import folded
-from vsr.ops.fusion import is_hooked
+from vsr.inference.chunks import Cut, cut_clip, even_borders, overlapping, separately, windows
+from vsr.inference.descriptor import NetworkDescriptor, RunMode, describe_network
+from vsr.inference.estimate import TrialResult
+from vsr.inference.extras import Inputs, with_extras
+from vsr.inference.features import FeatureCache
+from vsr.inference.inputs import Moved, arguments_of, check_restores, device_of
+from vsr.inference.plan import Planner
+from vsr.inference.prepared import PreparedNetwork, on_device
+from vsr.inference.recurrent import ChunkProgress, LoopRunner, OnFrames, States, bytes_of, forward_states, stabilized
+from vsr.inference.settings import AnyNetwork, Settings
+from vsr.inference.tiles import select_output
+from vsr.interfaces import Chunk, WindowNetwork
+from vsr.network_io import Extras
 from vsr.utils.frame_indices import shortest_clip
-from vsr.utils.memory import give_back
+from vsr.utils.memory import empty_cache
 
-WRAPPERS = nn.DataParallel, nn.parallel.DistributedDataParallel
 CHUNK = 60  # frames of a segment at a time, with the context frames
-FEWEST = 10  # restored frames of the shortest chunk
+FEWEST = 2  # restored frames of the shortest chunk
 SHORT = 15  # frames of BasicVSR's training clips; clips up to this length need no stabilisation
 
 
@@ -45,65 +44,82 @@ class FrameSource(Protocol):
 class Runner:
     """Restores batches, streams and segments with one network, whose weights must not change meanwhile.
 
-    The network runs in eval mode, on ``settings.device``. A runner keeps its plan for the memory from call to call.
+    A twin of the network runs, in eval mode and on ``settings.device``; the network itself stays as it is. A runner
+    keeps its plan for the memory from call to call.
+
+    Attributes:
+        descriptor, spec: Those of the network.
+        device: Where it computes; None: where the frames are.
+        num_frame: Length of a window; 1 for other networks.
     """
 
-    def __init__(self, network: AnyNetwork, settings: Settings) -> None:
-        if isinstance(network, nn.Module) and type(network) in WRAPPERS and not is_hooked(network):
-            network = network.get_submodule("module")  # it has the attributes, and a single sample cannot be shared
-        if isinstance(network, nn.Module) and settings.device is not None:
-            network.to(settings.device)
-        network = folded(accelerate(network))
-        self.network = self._given = frames_first(network)
-        self.settings, self.device = settings, device_of(network, settings.device)
-        self.temporal = temporal_of(self.network)
-        self.stated = with_defaults(self.network, Network, num_frame=None, scale=1, input_size=0, fixed_size=(0, 0))
-        self.stated.temporal = self.temporal
-        if self.temporal not in ("image", "window", "clip"):
-            raise ValueError(
-                f"network.temporal: expected 'image', 'window' or 'clip', got {self.temporal!r}. Correct it."
-            )
-        self.num_frame = self.stated.num_frame if self.temporal == "window" else 1
-        if not isinstance(self.num_frame, int):
-            raise ValueError(f"network.num_frame: expected the length of the window, got {self.num_frame!r}. Set it.")
-        self.tiling = settings.tiling or Tiling()
-        self._cache = FeatureCache(self.network) if extracts_once(self.network) else None
-        self._loop: Loop | None = None
-        self._planner = Planner(self.stated, self.tiling, self._trial, 3 if settings.self_ensemble else 1)
-        if settings.compile and isinstance(network, nn.Module):
-            _compile(network)
+    def __init__(self, network: AnyNetwork | NetworkDescriptor, settings: Settings) -> None:
+        self.descriptor = describe_network(network)
+        self.spec = self.descriptor.spec
+        self.settings = settings
+        self.temporal = self.spec.temporal
+        self.num_frame = cast(int, self.spec.num_frame) if self.temporal == "window" else 1
 
-    def run(self, x: Tensor, keys: Sequence[Hashable] | None = None) -> Tensor:
-        """Restore a batch of images, windows or whole clips on the device; for ``keys`` see ``FeatureCache``."""
-        self._planner.fit(x, [x.shape[1] if self.temporal == "clip" else 1])
-        while True:
-            call = functools.partial(self._cache, keys=keys) if self._cache and self._whole else self.network
-            try:
-                with self._computing(x):
-                    return run_tiles(call, x, self.stated, self.tiling, **self._joining(x))
-            except (RuntimeError, MemoryError) as error:
-                self._planner.retreat(error, x)
-            if self._cache:
-                self._cache.clear()
-            give_back()  # outside the handler, because the error keeps the tensors of the failed attempt in memory
+        self._on_device = on_device(self.descriptor.network, settings.device)
+        self.device = device_of(self._on_device, settings.device)
+        self._prepared = PreparedNetwork(self._on_device, settings)
+        self._forms = {False: self._prepared}  # by whether it is stabilized
+        self._planner = Planner(self.spec, settings, self._trial)
+        self.tiling = self._planner.tiling
+        self._loop: LoopRunner | None = None
+        self._cache: FeatureCache | None = None
+        if self.temporal == "window" and self.descriptor.mode is RunMode.CACHED_WINDOWS:
+            self._cache = FeatureCache(cast(WindowNetwork, self.network))
 
-    def stream(self, frames: Iterable[Tensor]) -> Iterator[Tensor]:
-        """Restore frames (c, h, w) lazily and in order; see ``restore``."""
-        chunk, overlap = self.settings.chunk, self.settings.chunk_overlap
+    @property
+    def network(self) -> AnyNetwork:
+        """The twin that runs."""
+        return self._prepared.twin
+
+    @property
+    def stated(self) -> Any:
+        """The earlier name of ``spec``."""
+        return self.spec
+
+    def run(self, x: Tensor, keys: Sequence[Hashable] | None = None, extras: Extras | None = None) -> Tensor:
+        """Restore a batch of images, windows or whole clips on the device.
+
+        Args:
+            keys: See ``FeatureCache``.
+            extras: The network's extra inputs, batched like x and on its device.
+        """
+        self._check_extras(extras or {})
+        return self._run(Inputs.of_batch(x, extras or {}, self.spec.scale), keys)
+
+    def stream(
+        self, frames: Iterable[Tensor], extras: Extras | None = None, *, count: int | None = None
+    ) -> Iterator[Tensor]:
+        """Restore frames (c, h, w) lazily and in order.
+
+        Args:
+            extras: The network's extra inputs; see ``restore``.
+            count: The number of frames, if it is known although they have no length.
+        """
+        chunk = self.settings.chunk
+        overlap = self.settings.chunk_overlap
         if chunk < 0 or overlap < 0 or (chunk and overlap >= chunk):
             raise ValueError(
                 f"chunk: expected 0 for whole clips, or a number of frames above chunk_overlap, got chunk {chunk} and "
                 f"chunk_overlap {overlap}. Use longer chunks or a smaller overlap."
             )
-        self._start(self._given)
+        self._start(extras or {}, stabilize=False)
         moved = self._moved(frames)
+        if isinstance(frames, Sized):
+            count = len(frames)
+        inputs = with_extras(moved, extras or {}, self.spec, count)
         if self.temporal != "clip":
-            return _at_home(self._each(moved), moved)
-        cut = overlapping(moved, chunk, overlap)
+            return _delivered(self._restore_each(inputs), moved)
         if self._loop and chunk:  # only a clip in one chunk restores its last frames with it: they need more memory
             borders = itertools.count(0, chunk - overlap)
-            cut = cut_clip(moved, borders, ahead=overlap, behind=self._loop.context, ending=1)
-        return _at_home(self._chunks(cut), moved)
+            cuts = cut_clip(inputs, borders, ahead=overlap, behind=self._loop.loop.context, ending=1)
+        else:
+            cuts = overlapping(inputs, chunk, overlap)
+        return _delivered(self._restore_chunks(cuts), moved)
 
     def segment(
         self,
@@ -115,228 +131,224 @@ class Runner:
         report: OnFrames | None = None,
     ) -> Iterator[Tensor]:
         """Restore frames of a clip as ``restore_segment`` does; ``states`` is the folder for ``settings.exact``."""
-        total, settings = len(clip), self.settings
+        total = len(clip)
+        settings = self.settings
         if not 0 <= first <= stop <= total:
             raise ValueError(f"first, stop: expected a segment of the clip's {total} frames, got {first} and {stop}.")
         self._planner.verbose = True
-        fades = self.temporal == "clip" and total > SHORT and not settings.exact
-        self._start(stabilized(self._given) if fades else self._given)
-        if self.temporal == "clip" and settings.exact:
+        takes_clips = self.temporal == "clip"
+        self._start({}, stabilize=takes_clips and total > SHORT and not settings.exact)
+        if takes_clips and settings.exact:
             assert states is not None, "exact needs a folder"
-            return self._exactly(clip, first, stop, Path(states), report)
-        context = settings.ahead + (0 if self._loop else settings.behind)
-        if min(settings.ahead, settings.behind, settings.chunk) < 0 or 0 < settings.chunk <= context:
+            return self._restore_exactly(clip, first, stop, Path(states), report)
+        if min(settings.ahead, settings.behind, settings.chunk) < 0 or 0 < settings.chunk <= self._context:
             raise ValueError(
-                f"chunk: expected more frames than the {context} context frames, got chunk {settings.chunk}, "
+                f"chunk: expected more frames than the {self._context} context frames, got chunk {settings.chunk}, "
                 f"ahead {settings.ahead} and behind {settings.behind}. Use longer chunks, or fewer context frames."
             )
         if first == stop:
             return iter(())
-        if self.temporal == "clip":
+
+        if takes_clips:
             moved = self._moved(clip.read(max(0, first - settings.behind), min(total, stop + settings.ahead)))
-            return _at_home(
-                self._chunks(self._planned_chunks(moved, first, stop, total, context), first, report), moved
-            )
+            cuts = self._planned_cuts(map(Inputs, moved), first, stop, total)
+            return _delivered(self._restore_chunks(cuts, first, report), moved)
+
         half = self.num_frame // 2
         start = max(0, min(first - half, total - self.num_frame))  # windows at the clip's ends need all frames there
-        moved = self._moved(clip.read(start, min(total, max(stop + half, self.num_frame))))
-        return _at_home(itertools.islice(self._each(moved, first, start), stop - first), moved, report)
+        end = min(total, max(stop + half, self.num_frame))
+        moved = self._moved(clip.read(start, end))
+        restored = self._restore_each(map(Inputs, moved), first, start)
+        return _delivered(itertools.islice(restored, stop - first), moved, report)
 
-    # ---------------------------------------------------------------- images and windows
+    # ---------------------------------------------------------------- calls of the network
 
-    def _each(self, moved: Moved, first: int = 0, start: int = 0) -> Iterator[Tensor]:
-        """Restore single frames, or each from its window; ``moved`` begins with frame ``start``."""
-        named = ((object(), frame) for frame in moved)
-        for window in windows(named, self.num_frame, self.settings.padding, first=first, start=start):
-            keys, frames = zip(*window, strict=True)
-            x = frames[0][None] if self.temporal == "image" else torch.stack(frames)[None]
-            yield self._checked(self.run(x, keys), x)[0]  # no name holds the result: a photo has gigabytes
+    def _run(self, inputs: Inputs, keys: Sequence[Hashable] | None = None) -> Tensor:
+        """Restore a batch; if memory runs out, again with a smaller plan."""
+        x = inputs.lq
+        self._planner.fit(inputs, [x.shape[1] if self.temporal == "clip" else 1])
+        while True:
+            partition = self._planner.partition(x)
+            mosaic = self._planner.mosaic(partition, x)
+            cache = self._cache if self._planner.is_whole else None  # tiles are for little memory
+            try:
+                with self._prepared.computing(x):
+                    for part, own in partition.cut(inputs):
+                        if cache:
+                            mosaic.add(part, cache(own.lq, keys, own.extras))
+                        else:
+                            mosaic.add(part, self.network(own.lq, **own.extras))
+                    return mosaic.result()
+            except (RuntimeError, MemoryError) as error:
+                self._planner.shrink_after_oom(error, x)
+            del mosaic
+            if self._cache:
+                self._cache.clear()
+            empty_cache()  # outside the handler, because the error keeps the tensors of the failed attempt in memory
+
+    def _restore_each(self, frames: Iterable[Inputs], first: int = 0, start: int = 0) -> Iterator[Tensor]:
+        """Restore single frames, or each from its window, from number ``first`` on; ``frames`` begin with ``start``."""
+        with_keys = ((object(), frame) for frame in frames)
+        for window in windows(with_keys, self.num_frame, self.settings.padding, first=first, start=start):
+            keys, members = zip(*window, strict=True)
+            sample = members[0] if self.temporal == "image" else Inputs.stack(members)
+            inputs = sample.as_batch()
+            yield self._checked(self._run(inputs, keys), inputs.lq)[0]  # no name holds it: a photo has gigabytes
+
+    def _checked(self, result: Tensor, x: Tensor) -> Tensor:
+        if self.temporal == "clip":
+            form = "all frames (1, t, 3, h, w)"
+            has_form = result.dim() == 5 and result.shape[1] == x.shape[1]
+        else:
+            form = "one frame (1, 3, h, w)"
+            has_form = result.dim() == 4
+        if has_form:
+            return result
+        if self.settings.output != "restored":
+            form = form.replace("3", "c")
+            raise ValueError(f"output '{self.settings.output}': expected {form}, got {tuple(result.shape)}.")
+        raise ValueError(
+            f"network.temporal: expected {form} from a network that is '{self.temporal}', got {tuple(result.shape)}. "
+            "Correct the attribute."
+        )
 
     # ---------------------------------------------------------------- clips
 
-    def _planned_chunks(self, moved: Moved, first: int, stop: int, total: int, context: int) -> Chunks:
-        """Cut a segment into chunks as long as the memory allows; ``moved`` begins ``behind`` frames before it."""
-        settings, loop, source = self.settings, self._loop, iter(moved)
-        start, frame = max(0, first - settings.behind), next(source)
-        longest = settings.chunk or max(CHUNK, 2 * context)
-        most = min(longest, total + context)
-        lengths = [most] if settings.chunk else range(most, min(most, context + FEWEST) - 1, -1)
-        if loop and not settings.chunk and stop - start > longest - settings.ahead:
-            longest -= settings.ahead // 5  # context frames need memory that a clip in one chunk does not need
-        fitting = self._planner.fit(frame[None, None], lengths, context, loops=loop is not None)
-        length = min(longest, fitting) - context
-        frames = itertools.chain([frame], source)
-        if loop and not loop.coupled:  # warming up needs no later frames, and leaves shorter chunks
+    @property
+    def _context(self) -> int:
+        """The frames of a segment's chunk that are not restored. A loop has states instead of earlier frames."""
+        return self.settings.ahead if self._loop else self.settings.ahead + self.settings.behind
+
+    def _planned_cuts(self, frames: Iterator[Inputs], first: int, stop: int, total: int) -> Iterator[Cut[Inputs]]:
+        """Cut a segment into chunks as long as the memory allows; ``frames`` begin ``behind`` frames before it."""
+        settings = self.settings
+        start = max(0, first - settings.behind)
+        first_frame = next(frames)
+        frames = itertools.chain([first_frame], frames)
+        length = self._restored_per_chunk(first_frame, stop - start, total)
+        if self._loop is None:
+            borders = even_borders(first, stop, length)
+            yield from cut_clip(frames, borders, ahead=settings.ahead, behind=settings.behind, start=start)
+            return
+        if start < first and self.descriptor.warms_up_forward_only:  # that needs no later frames
             warming = itertools.islice(frames, first - start)
             yield from cut_clip(warming, even_borders(start, first, length), ahead=0, behind=0, start=start)
             start = first
-        borders, behind = (
-            even_borders(start if loop else first, stop, length),
-            loop.context if loop else settings.behind,
-        )
-        yield from cut_clip(frames, borders, ahead=settings.ahead, behind=behind, start=start)
+        borders = even_borders(start, stop, length)
+        yield from cut_clip(frames, borders, ahead=settings.ahead, behind=self._loop.loop.context, start=start)
 
-    def _chunks(self, cut: Chunks, first: int = 0, report: OnFrames | None = None) -> Iterator[Tensor]:
+    def _restored_per_chunk(self, frame: Inputs, to_run: int, total: int) -> int:
+        """Plan for the memory; return how many of the ``to_run`` frames of a segment a chunk may restore."""
+        settings = self.settings
+        context = self._context
+        limit = settings.chunk or max(CHUNK, 2 * context)
+        longest = min(limit, total + context)
+        shortest = longest if settings.chunk else min(longest, context + FEWEST)
+        lengths = range(longest, shortest - 1, -1)
+        fitting = self._planner.fit(frame.as_batch().as_batch(), lengths, context, loops=self._loop is not None)
+        has_several_chunks = to_run > limit - settings.ahead
+        if self._loop and not settings.chunk and has_several_chunks:
+            limit -= settings.ahead // 5  # context frames need memory that a clip in one chunk does not need
+        return min(limit, fitting) - context
+
+    def _restore_chunks(
+        self, cuts: Iterable[Cut[Inputs]], first: int = 0, report: OnFrames | None = None
+    ) -> Iterator[Tensor]:
         """Restore consecutive chunks; frames before ``first`` only warm up the states."""
-        states, origin = States(), sys.maxsize
-        for x, seen, kept in cut:
-            origin = min(origin, seen.start)  # for the network, the clip begins where it has no state
-            keep = range(min(max(first, kept.start), kept.stop) - seen.start, kept.stop - seen.start)
-            share = Share(len(keep), report)
+        states = States()
+        origin = sys.maxsize  # for the network, the clip begins where it has no state
+        for frames, seen, kept in cuts:
+            origin = min(origin, seen.start)
+            first_kept = min(max(first, kept.start), kept.stop)
+            keep = range(first_kept - seen.start, kept.stop - seen.start)
+            inputs = frames.as_batch()
+            progress = ChunkProgress(len(keep), report)
             if self._loop:
-                frames = range(kept.start - seen.start, len(x))
-                chunk = Chunk(frames, keep, start=seen.start - origin, report=share.update)
-                yield from self._continued(x[None], chunk, states, share)
+                chunk = Chunk(range(kept.start - seen.start, len(seen)), keep, start=seen.start - origin)
+                chunk.forward_only = not keep and self.descriptor.warms_up_forward_only
+                yield from self._loop.continued(inputs, chunk, states, progress)
+                states.end_chunk()
             else:
-                yield from separately(self._checked(self.run(x[None]), x[None])[0, keep.start : keep.stop])
-            share.end()
+                yield from separately(self._checked(self._run(inputs), inputs.lq)[0, keep.start : keep.stop])
+            progress.end()
 
-    def _continued(self, x: Tensor, chunk: Chunk, states: States, share: Share) -> Iterator[Tensor]:
-        """Restore a chunk with the loop."""
-        self._planner.fit(x, [len(chunk.frames)], chunk.frames.stop - chunk.keep.stop, loops=True)
-
-        def attempt(done: int) -> Iterator[Tensor]:
-            assert self._loop is not None
-            states.again()
-            share.expect(self._parts(x)[0] * chunk.updates(self._loop.branches))
-            home = CPU if self._planner.offload and not self._whole else x.device
-            frames = self._joined(x, lambda part: states.run(self._propagate, part, chunk, home))
-            return itertools.islice(frames, done, None)
-
-        yield from self._retreating(attempt, x)
-        states.advance()
-
-    def _exactly(
+    def _restore_exactly(
         self, clip: FrameSource, first: int, stop: int, folder: Path, report: OnFrames | None
     ) -> Iterator[Tensor]:
-        loop = exact.exact_loop(self._loop, self.network)
+        runner = exact.exact_runner(self._loop, self.network)
         if self.settings.chunk < 0:
             raise ValueError(f"chunk: expected a number of frames, or 0, got {self.settings.chunk}.")
         if first == stop:
             return iter(())
         moved = self._moved(clip.read(0, 1))
         [frame] = moved
-        x, lengths = frame[None, None], [self.settings.chunk] if self.settings.chunk else exact.chunk_lengths(folder)
-        length = self._planner.fit(x, lengths, loops=True, exact=True)
+        x = frame[None, None]
+        lengths = [self.settings.chunk] if self.settings.chunk else exact.chunk_lengths(folder)
+        length = self._planner.fit(Inputs(x), lengths, loops=True, exact=True)
+
+        def read(start: int, end: int) -> Iterable[Tensor]:
+            return self._moved(clip.read(start, end))
 
         def attempt(done: int) -> Iterator[Tensor]:
-            parts, high, wide = self._parts(x)
-            names = [f"_{wide}x{high}_{i + 1}_of_{parts}" for i in range(parts)] if parts > 1 else [""]
-            borders = exact.Borders(
-                loop, self._propagate, self._joined, names, parts * high * wide,
-                lambda a, b: self._moved(clip.read(a, b)), len(clip), length, folder,
-            )  # fmt: skip
-            return borders.restore(first + done, stop, report, frame)
+            return exact.Borders(runner, read, frame, len(clip), length, folder).restore(first + done, stop, report)
 
-        return _at_home(self._retreating(attempt, x), moved)
-
-    def _retreating(self, attempt: Callable[[int], Iterator[Tensor]], x: Tensor) -> Iterator[Tensor]:
-        """Yield the frames of an attempt; if memory runs out, of another one, which skips so many that are done."""
-        done = 0
-        while True:
-            try:
-                for frame in attempt(done):
-                    done += 1
-                    yield frame
-                return
-            except (RuntimeError, MemoryError) as error:
-                self._planner.retreat(error, x, loops=True)
-            give_back()
-
-    def _parts(self, x: Tensor) -> tuple[int, int, int]:
-        """Return the number of tiles times that of views, and the height and width of each."""
-        (tops, high), (lefts, wide) = grid(x.shape[-2:], self.stated, self.tiling)
-        return len(tops) * len(lefts) * len(views_of(self.stated, self.settings.self_ensemble)), high, wide
-
-    def _joined(self, x: Tensor, run: Callable[[Tensor], Iterator[Tensor]]) -> Iterator[Tensor]:
-        """Yield the frames that ``run`` yields for the tiles and views of x; whole frames as soon as they exist."""
-        if self._parts(x)[0] == 1:
-            return run(x)
-
-        def call(part: Tensor) -> Tensor:
-            frames = [frame.to(CPU if self._planner.offload else part.device) for frame in run(part)]
-            return torch.stack(frames)[None] if frames else part[:, :0]
-
-        return separately(run_tiles(call, x, self.stated, self.tiling, **self._joining(x))[0])
-
-    def _propagate(self, x: Tensor, chunk: Chunk) -> Iterator[Tensor]:
-        """Run the loop on frames of any size; its modes and precision must not apply to the caller between frames."""
-        assert self._loop is not None
-        padded, dtype = pad_for(x, self.stated), self._joining(x)["dtype"]
-        chunk.offload, chunk.resident = self._planner.offload, self._planner.resident
-        with self._computing(x):
-            frames = self._loop.propagate(padded, chunk)
-        while True:
-            with self._computing(x):
-                frame = next(frames, None)
-            if frame is None:
-                return
-            scale = output_scale(frame, padded.shape[-2:])
-            yield frame[0, :, : x.shape[-2] * scale, : x.shape[-1] * scale].to(dtype or frame.dtype)
+        return _delivered(self._planner.retrying(attempt, x), moved)
 
     # ---------------------------------------------------------------- shared
 
-    def _start(self, network: AnyNetwork) -> None:
-        check_restores(network)
+    def _start(self, extras: Extras, *, stabilize: bool) -> None:
+        """Check the network and the settings for a stream or a segment, and choose the form that runs."""
+        check_restores(self.network, extras)
+        self._check_extras(extras)
         shortest_clip(self.num_frame, self.settings.padding)  # checks both
-        self.network, self._loop = network, loop_of(network) if self.temporal == "clip" else None
+        if stabilize not in self._forms:
+            self._forms[stabilize] = PreparedNetwork(stabilized(self._on_device), self.settings)
+        self._prepared = self._forms[stabilize]
+        if self.temporal == "clip" and self.descriptor.mode is RunMode.LOOP:
+            self._loop = LoopRunner(self._prepared, self._planner)
+
+    def _check_extras(self, extras: Extras) -> None:
+        name = type(self.descriptor.network).__name__
+        for required in self.descriptor.required_extras:
+            if required not in extras:
+                raise ValueError(
+                    f"{required}: expected this extra input for {name}, got none. Pass it in Python, as in "
+                    f"vsr.restore(network, frames, {required}=...), or give the network's argument a default."
+                )
+        for given in extras:
+            if given not in self.spec.extra_inputs and given not in arguments_of(self.network):
+                raise TypeError(
+                    f"unexpected keyword argument '{given}': it is no option, and not among the extra_inputs of "
+                    f"{name}, {self.spec.extra_inputs}."
+                )
 
     def _moved(self, frames: Iterable[Tensor]) -> Moved:
         return Moved(frames, self.network, self.device, one_size=self.temporal != "image")
 
-    @property
-    def _whole(self) -> bool:
-        """Whether the network gets each frame once. Only then features are cached: tiles are for little memory."""
-        return not (self.tiling.tile or self.settings.self_ensemble)
-
-    def _joining(self, x: Tensor) -> dict[str, Any]:
-        """Return the arguments of ``run_tiles``; in another precision the result has the type of the input."""
-        dtype = None if self.settings.precision == "float32" else x.dtype
-        home = CPU if self._planner.offload else None
-        return {"self_ensemble": self.settings.self_ensemble, "dtype": dtype, "home": home}
-
-    def _checked(self, y: Tensor, x: Tensor) -> Tensor:
-        of_clip = self.temporal == "clip"
-        if y.dim() != (5 if of_clip else 4) or (of_clip and y.shape[1] != x.shape[1]):
-            form = "all frames (1, t, 3, h, w)" if of_clip else "one frame (1, 3, h, w)"
-            raise ValueError(
-                f"network.temporal: expected {form} from a network that is '{self.temporal}', got {tuple(y.shape)}. "
-                "Correct the attribute."
-            )
-        return y
-
-    def _trial(self, x: Tensor, keep: int, offload: bool) -> None:
+    def _trial(self, inputs: Inputs, keep: int, offload: bool) -> TrialResult:
         """Run the network for the planner; a compiled one is not compiled for these sizes."""
+        x = inputs.lq
         eagerly = torch.compiler.set_stance("force_eager") if self.settings.compile else contextlib.nullcontext()
-        with eagerly, self._computing(x):
+        with eagerly, self._prepared.computing(x):
             if self._loop:
-                deque(self._loop.propagate(x, Chunk(range(x.shape[1]), range(keep), offload=offload)), 0)
-            else:
-                (FeatureCache(self._cache.network) if self._cache else self.network)(x)
+                chunk = Chunk(range(x.shape[1]), range(keep), offload=offload, extras=inputs.extras)
+                output = max(map(self._output_bytes, self._loop.loop.propagate(x, chunk)), default=0)
+                states = bytes_of(forward_states(chunk.final_states))
+                return TrialResult(output, states, len(self._loop.loop.branches))
+            if self._cache:
+                keys = range(self.num_frame)
+                return TrialResult(self._output_bytes(FeatureCache(self._cache.network)(x, keys, inputs.extras)))
+            frames = x.shape[1] if self.temporal == "clip" else 1
+            return TrialResult(self._output_bytes(self.network(x, **inputs.extras)) // frames)
 
-    @contextlib.contextmanager
-    def _computing(self, x: Tensor) -> Iterator[None]:
-        precision = self.settings.precision
-        precision = fast_precision(self.network, x.device) if precision == "auto" else precision
-        try:  # no_grad, not inference_mode, whose tensors could never be used in training
-            with torch.no_grad(), evaluating(self.network), computing(precision, x.device):
-                yield
-        except (ValueError, RuntimeError) as error:
-            if reason := explain_channels(self.network, x):
-                raise ValueError(reason) from error
-            raise
+    def _output_bytes(self, returned: Any) -> int:
+        output = select_output(returned, self.settings.output)
+        return output.numel() * max(4, output.element_size())  # parts are summed in float32 at least
 
 
-def _compile(network: nn.Module, *, top: bool = True) -> None:
-    """Compile a network; of one that inference runs in steps, the blocks, so that its output layers stay in tiles."""
-    if isinstance(network, RecurrentNetwork | WindowNetwork | nn.ModuleDict | nn.ModuleList):
-        for block in network.children():
-            _compile(block, top=False)
-    elif top or any(network.children()):
-        network.compile(dynamic=False)  # dynamic sizes make Inductor fail for some networks
+def _delivered(restored: Iterator[Tensor], moved: Moved, report: OnFrames | None = None) -> Iterator[Tensor]:
+    """Return the restored frames on the device that the frames came from."""
 
-
-def _at_home(restored: Iterator[Tensor], moved: Moved, report: OnFrames | None = None) -> Iterator[Tensor]:
     def deliver(frame: Tensor) -> Tensor:
         if report:
             report(1)

@@ -3,19 +3,18 @@
 import contextlib
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
-from typing import Literal, get_args
+from typing import Any, Literal, get_args
 
 import torch
-from torch import Tensor
 
-from vsr.interfaces import Network, with_defaults
-from vsr.utils.precision import full_float32, tf32
+from vsr.interfaces import spec_of
+from vsr.utils.precision import full_float32, has_tf32, tf32
 
-AnyNetwork = Callable[[Tensor], Tensor]  # a network, or any function with the same signature
+AnyNetwork = Callable[..., Any]  # a network, or any function of frames and extra inputs
 Precision = Literal["auto", "float32", "tf32", "bfloat16", "float16"]
 PRECISIONS = get_args(Precision)
 
-AHEAD = 20  # with so many frames after each chunk, BasicVSR's PSNR is within 0.002 dB of that of the whole clip
+AHEAD = 20  # with this many frames after each chunk, BasicVSR's PSNR is within 0.002 dB of that of the whole clip
 BEHIND = 20
 
 
@@ -46,7 +45,8 @@ class Settings:
     Args:
         chunk_overlap: Only for streams, whose length is unknown.
         ahead, behind, exact: Only for segments.
-        compile: Compile the network in place with torch.compile; for recurrent and window networks, their blocks.
+        compile: Run the network through torch.compile; for recurrent and window networks, their blocks.
+        output: The name of the network's output to return; see ``vsr.interfaces.outputs_of``.
     """
 
     padding: str = "reflection_circle"
@@ -60,6 +60,7 @@ class Settings:
     device: torch.device | str | None = None
     precision: Precision = "float32"
     compile: bool = False
+    output: str = "restored"
 
     def __post_init__(self) -> None:
         if self.precision not in PRECISIONS:
@@ -83,9 +84,9 @@ def fast_precision(network: AnyNetwork, device: torch.device) -> Precision:
     own kernels gain nothing.
     """
     amx = getattr(torch.cpu, "_is_amx_tile_supported", lambda: False)
-    if device.type == "cpu" and with_defaults(network, Network).channels_last and amx():
+    if device.type == "cpu" and spec_of(network).channels_last and amx():
         return "bfloat16"
-    return "tf32" if device.type == "cuda" else "float32"
+    return "tf32" if has_tf32(device) else "float32"
 
 
 @contextlib.contextmanager

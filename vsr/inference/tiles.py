@@ -1,74 +1,54 @@
-"""The driver of tiles: pads frames, cuts them into tiles and views of the self-ensemble, and joins the results."""
+"""Cut frames into parts, which are the tiles of each view of the self-ensemble, and join the results of the parts."""
 
+import dataclasses
+import functools
 import itertools
 import math
 from collections.abc import Iterator
+from fractions import Fraction
+from typing import Any, NamedTuple
 
 import torch
 from torch import Tensor
 
-from vsr.inference.inputs import upload, valid_side
+from vsr.inference.extras import Inputs
+from vsr.inference.inputs import upload
 from vsr.inference.settings import AnyNetwork, Tiling
-from vsr.interfaces import Network
+from vsr.interfaces import NetworkSpec, outputs_of
+from vsr.network_io import Extras
 
 # This share of the overlap is discarded at each tile's edge, because the network saw padding instead of neighbours
 # there; over the rest the tiles are blended.
 TRIM = 3 / 8
 
 
-def run_tiles(
-    call: AnyNetwork,
-    x: Tensor,
-    stated: Network,
-    tiling: Tiling,
-    *,
-    self_ensemble: bool = False,
-    dtype: torch.dtype | None = None,
-    home: torch.device | None = None,
-) -> Tensor:
-    """Run a network on overlapping tiles and blend the results linearly where they overlap.
+class View(NamedTuple):
+    """One of the flips and rotations of the self-ensemble: the flips come first."""
 
-    The result equals that of the whole frame, up to rounding, if the network's receptive field extends at most 3/8 of
-    the overlap; for others the seams are blended. Besides one tile, only the result is in memory; with the
-    self-ensemble, three times.
+    horizontal: bool
+    vertical: bool
+    transposed: bool
 
-    Args:
-        call: Maps (..., h, w) to (..., s*h, s*w); it gets the tiles and views in a fixed order.
-        x: (..., h, w) of any size.
-        stated: The attributes of the network.
-        tiling: Size of the tiles.
-        self_ensemble: Average over the 8 flips and rotations; for stereo pairs over the 4 that keep their geometry.
-        dtype, home: Type and device of the result; None: those that the network returns.
-    """
-    total, views = None, views_of(stated, self_ensemble)
-    for horizontal, vertical, transposed in views:
-        seen = _flipped(x, stated, horizontal, vertical)
-        seen = seen.mT.contiguous() if transposed else seen
-        canvas = _Canvas(pad_for(seen, stated), stated, tiling, home)
-        for tile in canvas.tiles():
-            canvas.add(call(tile))
-        result, returned = canvas.result(*seen.shape[-2:]), canvas.dtype
-        del canvas
-        if not self_ensemble:
-            return result.to(dtype or returned)
-        result = _flipped(result.mT if transposed else result, stated, horizontal, vertical)
-        result = result.to(torch.promote_types(result.dtype, torch.float32))
-        total = result.clone() if total is None else total.add_(result)
-        del result
-    assert total is not None
-    return total.div_(len(views)).to(dtype or returned)
+    def apply(self, x: Tensor, spec: NetworkSpec) -> Tensor:
+        x = self._flip(x, spec)
+        return x.mT.contiguous() if self.transposed else x
+
+    def undo(self, x: Tensor, spec: NetworkSpec) -> Tensor:
+        return self._flip(x.mT if self.transposed else x, spec)
+
+    def _flip(self, x: Tensor, spec: NetworkSpec) -> Tensor:
+        has_both_views = spec.is_stereo and x.dim() >= 4 and x.shape[-3] % 2 == 0  # not one mask for both
+        if has_both_views:
+            return flip_pairs(x, self.horizontal, self.vertical)
+        axes = [-1] * self.horizontal + [-2] * self.vertical
+        return x.flip(axes) if axes else x
 
 
-def views_of(stated: Network, self_ensemble: bool) -> list[tuple[bool, bool, bool]]:
-    """Return for each view whether it is flipped horizontally, flipped vertically, and then transposed."""
-    both = (False, True) if self_ensemble else (False,)
-    return list(itertools.product(both, both, (False,) if stated.kind == "stereo" else both))
-
-
-def _flipped(x: Tensor, stated: Network, horizontal: bool, vertical: bool) -> Tensor:
-    if stated.kind == "stereo":
-        return flip_pairs(x, horizontal, vertical)
-    return x.flip([-1] * horizontal + [-2] * vertical) if horizontal or vertical else x
+def views_of(spec: NetworkSpec, self_ensemble: bool) -> list[View]:
+    """Return the views to restore: all 8, or for stereo pairs the 4 that keep the rows; without self-ensemble one."""
+    flips = (False, True) if self_ensemble else (False,)
+    transpositions = (False,) if spec.is_stereo else flips
+    return [View(*choice) for choice in itertools.product(flips, flips, transpositions)]
 
 
 def flip_pairs(pairs: Tensor, horizontal: bool, vertical: bool) -> Tensor:
@@ -78,88 +58,82 @@ def flip_pairs(pairs: Tensor, horizontal: bool, vertical: bool) -> Tensor:
     return pairs.flip(-2) if vertical else pairs
 
 
-def pad_for(x: Tensor, stated: Network) -> Tensor:
+def pad_for(x: Tensor, spec: NetworkSpec, factor: int = 1) -> Tensor:
     """Pad (..., h, w) at the right and at the bottom to a size that the network accepts.
 
     The padding mirrors the image; if the image is smaller than the padding, the edge is repeated.
+
+    Args:
+        factor: Size of x / size of LQ.
     """
-    for dim in (-2, -1):
-        size = x.shape[dim]
-        if padding := valid_side(stated, size) - size:
-            positions = torch.arange(size + padding, device=x.device)
-            mirrored = (size - 1) - (positions - (size - 1)).abs() if padding < size else positions.clamp(max=size - 1)
-            x = x.index_select(dim, mirrored)
+    for axis in (-2, -1):
+        size = x.shape[axis]
+        padded_size = factor * spec.valid_side(size // factor)
+        if padded_size == size:
+            continue
+        positions = torch.arange(padded_size, device=x.device)
+        last = size - 1
+        can_mirror = padded_size < 2 * size
+        sources = last - (positions - last).abs() if can_mirror else positions.clamp(max=last)
+        x = x.index_select(axis, sources)
     return x
 
 
-def grid(size: tuple[int, ...], stated: Network, tiling: Tiling) -> list[tuple[list[int], int]]:
-    """Return the starts of the tiles and their length, down and across frames of a size (h, w) after padding.
+class Axis(NamedTuple):
+    """The tiles along the height or the width of padded frames."""
+
+    starts: list[int]
+    length: int
+
+
+class Grid(NamedTuple):
+    rows: Axis
+    columns: Axis
+
+    @property
+    def tiles(self) -> int:
+        return len(self.rows.starts) * len(self.columns.starts)
+
+    @property
+    def tile_size(self) -> tuple[int, int]:
+        return self.rows.length, self.columns.length
+
+
+def grid(size: tuple[int, ...], spec: NetworkSpec, tiling: Tiling) -> Grid:
+    """Return the tiles of frames of a size (h, w), after padding.
 
     Tiles start at multiples of ``size_multiple``, so that networks with strides use the same grid as in the whole
     frame. Those of a stereo network are as wide as the frame, because it compares the views along rows.
     """
-    multiple, (height, width) = stated.size_multiple, (valid_side(stated, side) for side in size)
+    height, width = (spec.valid_side(side) for side in size)
     if not tiling.tile:
-        return [([0], height), ([0], width)]
-    tile, overlap = valid_side(stated, tiling.tile), math.ceil(tiling.overlap / multiple) * multiple
+        return Grid(Axis([0], height), Axis([0], width))
+    tile = spec.valid_side(tiling.tile)
+    overlap = rounded_overlap(tiling, spec)
     if overlap >= tile:
         raise ValueError(
             f"tile_overlap: expected less than the tile of {tile}, got {overlap} (both rounded up to multiples of "
-            f"{multiple}, which the network requires). Use larger tiles or a smaller overlap."
+            f"{spec.size_multiple}, which the network requires). Use larger tiles or a smaller overlap."
         )
-    sides = [(height, tile), (width, width if stated.kind == "stereo" else tile)]
-    if tiling.even:
-        counts = [len(_starts(side, length, overlap, multiple)) for side, length in sides]
-        sides = [(side, covering(side, count, overlap, stated)) for (side, _), count in zip(sides, counts, strict=True)]
-    return [(_starts(side, length, overlap, multiple), min(side, length)) for side, length in sides]
+
+    def axis(side: int, length: int) -> Axis:
+        if tiling.even:
+            count = len(_starts(side, length, overlap, spec.size_multiple))
+            length = covering(side, count, overlap, spec)
+        return Axis(_starts(side, length, overlap, spec.size_multiple), min(side, length))
+
+    return Grid(axis(height, tile), axis(width, width if spec.is_stereo else tile))
 
 
-def covering(side: int, count: int, overlap: int, stated: Network) -> int:
-    """Return the least length with which so many tiles cover a side."""
-    return valid_side(stated, math.ceil((valid_side(stated, side) - overlap) / count) + overlap)
+def rounded_overlap(tiling: Tiling, spec: NetworkSpec) -> int:
+    """Return the overlap of tiles, rounded up to the network's ``size_multiple``."""
+    return math.ceil(tiling.overlap / spec.size_multiple) * spec.size_multiple
 
 
-class _Canvas:
-    """Cuts padded frames into tiles, and sums their results, which must be added in the same order."""
-
-    dtype: torch.dtype  # of the network's results
-    _sum: Tensor
-    _scale: int
-
-    def __init__(self, x: Tensor, stated: Network, tiling: Tiling, home: torch.device | None) -> None:
-        self._x, self._home, self._added = x, home, 0
-        self._grid = grid(x.shape[-2:], stated, tiling)
-        (tops, self._high), (lefts, self._wide) = self._grid
-        self._corners = list(itertools.product(tops, lefts))
-
-    def tiles(self) -> Iterator[Tensor]:
-        for top, left in self._corners:
-            tile = self._x[..., top : top + self._high, left : left + self._wide]
-            yield tile.contiguous() if len(self._corners) > 1 else self._x
-
-    def add(self, restored: Tensor) -> None:
-        if self._added == 0:
-            self._scale = output_scale(restored, (self._high, self._wide))
-            self.dtype = restored.dtype
-        restored, scale = restored.to(self._home or restored.device), self._scale
-        if len(self._corners) == 1:
-            self._sum = restored
-            return
-        if self._added == 0:  # in half precision, summing the weighted tiles would add rounding errors
-            size, finer = self._x.shape[-2:], torch.promote_types(restored.dtype, torch.float32)
-            self._sum = restored.new_zeros(*restored.shape[:-2], size[0] * scale, size[1] * scale, dtype=finer)
-            self._rows, self._columns = (
-                [upload(weight.to(finer), restored.device) for weight in _weights(starts, side, length, scale)]
-                for (starts, length), side in zip(self._grid, size, strict=True)
-            )
-        (top, left), (i, j) = self._corners[self._added], divmod(self._added, len(self._columns))
-        target = self._sum[..., scale * top : scale * (top + self._high), scale * left : scale * (left + self._wide)]
-        target += (restored * self._rows[i][:, None]).mul_(self._columns[j])
-        self._added += 1
-
-    def result(self, height: int, width: int) -> Tensor:
-        """Return the result for frames of this size before padding."""
-        return self._sum[..., : height * self._scale, : width * self._scale]
+def covering(side: int, count: int, overlap: int, spec: NetworkSpec) -> int:
+    """Return the least length with which ``count`` tiles cover a side."""
+    step = math.ceil((spec.valid_side(side) - overlap) / count)
+    return spec.valid_side(step + overlap)
 
 
 def _starts(size: int, tile: int, overlap: int, multiple: int) -> list[int]:
@@ -170,10 +144,205 @@ def _starts(size: int, tile: int, overlap: int, multiple: int) -> list[int]:
     return [i * (size - tile) // (steps * multiple) * multiple for i in range(steps + 1)]
 
 
-def _weights(starts: list[int], size: int, tile: int, scale: int) -> list[Tensor]:
-    """Return each tile's weights along one dimension; for every output position they add up to 1."""
-    length = min(tile, size)
-    centres = (torch.arange(length * scale, dtype=torch.float64) + 0.5) / scale  # in input pixels
+@dataclasses.dataclass(frozen=True)
+class Part:
+    """One tile of one view."""
+
+    view: View
+    grid: Grid
+    row: int
+    column: int
+
+    @property
+    def corner(self) -> tuple[int, int]:
+        return self.grid.rows.starts[self.row], self.grid.columns.starts[self.column]
+
+    def crop(self, x: Tensor, factor: int) -> Tensor:
+        """Return the tile of a padded view that has ``factor`` times the size of LQ."""
+        top, left = (factor * start for start in self.corner)
+        height, width = (factor * side for side in self.grid.tile_size)
+        return x[..., top : top + height, left : left + width].contiguous()
+
+
+class Partition:
+    """The parts of frames of one size, in a fixed order.
+
+    Args:
+        size: Height and width of the frames.
+        self_ensemble: Whether there are several views.
+    """
+
+    def __init__(self, size: tuple[int, ...], spec: NetworkSpec, tiling: Tiling, self_ensemble: bool) -> None:
+        self.size = tuple(size)
+        self.spec = spec
+        self.views = views_of(spec, self_ensemble)
+        self.grid = grid(self.size, spec, tiling)  # of the first view; a transposed one has as many tiles
+        self._tiling = tiling
+        self._weights: dict[tuple[bool, int], list[Tensor]] = {}
+
+    def __len__(self) -> int:
+        return len(self.views) * self.grid.tiles
+
+    def cut(self, inputs: Inputs) -> Iterator[tuple[Part, Inputs]]:
+        """Yield each part with its inputs, in a size that the network accepts."""
+        for view in self.views:
+            padded = inputs.map_images(functools.partial(self._padded_view, view))
+            of_view = grid(self.size_of(view), self.spec, self._tiling)
+            for row, column in itertools.product(range(len(of_view.rows.starts)), range(len(of_view.columns.starts))):
+                part = Part(view, of_view, row, column)
+                yield part, padded.map_images(part.crop) if of_view.tiles > 1 else padded
+
+    def _padded_view(self, view: View, x: Tensor, factor: int) -> Tensor:
+        return pad_for(view.apply(x, self.spec), self.spec, factor)
+
+    def size_of(self, view: View) -> tuple[int, ...]:
+        """Return the height and width of a view before padding."""
+        return self.size[::-1] if view.transposed else self.size
+
+    def weighted(self, part: Part, result: Tensor, scale: Fraction) -> Tensor:
+        """Return the result of a tile times its weights, which add up to 1 over the tiles of a view."""
+        of_rows = self._axis_weights(part, 0, scale, result)[part.row]
+        of_columns = self._axis_weights(part, 1, scale, result)[part.column]
+        return (result * of_rows[:, None]).mul_(of_columns)
+
+    def _axis_weights(self, part: Part, axis: int, scale: Fraction, result: Tensor) -> list[Tensor]:
+        key = (part.view.transposed, axis)
+        if key not in self._weights:  # each is uploaded once
+            starts, length = part.grid[axis]
+            weights = _weights(starts, starts[-1] + length, length, scale)
+            self._weights[key] = [upload(weight.to(_summing_type(result)), result.device) for weight in weights]
+        return self._weights[key]
+
+
+class Mosaic:
+    """Joins the results of all parts, each as it arrives: besides one part, only the result is in memory.
+
+    The result equals that of the whole frame, up to rounding, if the network's receptive field extends at most 3/8 of
+    the overlap; for others the seams are blended.
+
+    Args:
+        output: The name of the network's output to join.
+        dtype, device: Of the result; None: those that the network returns.
+    """
+
+    _total: Tensor
+
+    def __init__(
+        self,
+        partition: Partition,
+        output: str = "restored",
+        dtype: torch.dtype | None = None,
+        device: torch.device | None = None,
+    ) -> None:
+        self._partition = partition
+        self._output = output
+        self._dtype = dtype
+        self._device = device
+        self._is_empty = True
+
+    def add(self, part: Part, returned: Any) -> None:
+        """Add what the network returned for a part."""
+        partition = self._partition
+        result = select_output(returned, self._output)
+        if self._dtype is None and result.is_floating_point():
+            self._dtype = result.dtype
+        is_untouched = len(partition) == 1 and part.grid.tile_size == partition.size
+        if is_untouched and self._output != "restored":  # then it may have any size
+            self._total = result.to(self._device or result.device)
+            return
+
+        scale = self._scale(part, result)
+        if part.grid.tiles > 1:
+            result = partition.weighted(part, result, scale)
+        top, left = (int(scale * start) for start in part.corner)
+        height, width = (math.ceil(scale * side) for side in partition.size_of(part.view))
+        result = result[..., : max(0, height - top), : max(0, width - left)]  # without the padding
+        result = part.view.undo(result, partition.spec).to(self._device or result.device)
+        if len(partition) == 1:
+            self._total = result
+            return
+
+        if part.view.transposed:
+            top, left, height, width = left, top, width, height
+        if part.view.vertical:
+            top = height - top - result.shape[-2]
+        if part.view.horizontal:
+            left = width - left - result.shape[-1]
+        if self._is_empty:
+            self._total = result.new_zeros(*result.shape[:-2], height, width, dtype=_summing_type(result))
+            self._is_empty = False
+        self._total[..., top : top + result.shape[-2], left : left + result.shape[-1]].add_(result)
+
+    def result(self) -> Tensor:
+        """Return the joined result, once all parts are added."""
+        if len(self._partition.views) > 1:
+            self._total.div_(len(self._partition.views))
+        return self._total.to(self._dtype or self._total.dtype)
+
+    def _scale(self, part: Part, result: Tensor) -> Fraction:
+        """Return the size of the result / the size of the tile. A further output may be smaller than LQ."""
+        if self._output == "restored":
+            return Fraction(output_scale(result, part.grid.tile_size))
+        height, width = part.grid.tile_size
+        if result.dim() >= 3 and result.shape[-2] * width == result.shape[-1] * height:
+            scale = Fraction(result.shape[-1], width)
+            starts = (*part.grid.rows.starts, *part.grid.columns.starts)
+            if all((scale * start).denominator == 1 for start in starts):
+                return scale
+        raise ValueError(
+            f"output '{self._output}': expected a picture whose pixels line up with those of the input, {height}x"
+            f"{width}, got {tuple(result.shape)}. For one of 1/n of the size, give the network size_multiple = n."
+        )
+
+
+def run_tiles(
+    network: AnyNetwork,
+    x: Tensor,
+    spec: NetworkSpec,
+    tiling: Tiling,
+    *,
+    self_ensemble: bool = False,
+    extras: Extras | None = None,
+) -> Tensor:
+    """Call a network on each part of a batch of any size, with extra inputs that are batched like it."""
+    partition = Partition(x.shape[-2:], spec, tiling, self_ensemble)
+    mosaic = Mosaic(partition)
+    for part, inputs in partition.cut(Inputs.of_batch(x, extras or {}, spec.scale)):
+        mosaic.add(part, network(inputs.lq, **inputs.extras))
+    return mosaic.result()
+
+
+def select_output(returned: Any, name: str) -> Tensor:
+    """Return one output of a network; raise ValueError if it has no tensor of this name."""
+    outputs = outputs_of(returned)
+    if not isinstance(outputs.get(name), Tensor):
+        names = [repr(other) for other, output in outputs.items() if isinstance(output, Tensor)]
+        raise ValueError(f"output: expected one that the network returns, {' or '.join(names)}, got {name!r}.")
+    return outputs[name]
+
+
+def output_scale(result: Tensor, size: tuple[int, ...]) -> int:
+    """Return the factor by which the result is larger than the input's size; ValueError if it is no integer."""
+    height, width = size
+    scale = result.shape[-1] // width
+    if scale < 1 or result.shape[-2:] != (height * scale, width * scale):
+        raise ValueError(
+            f"network: expected an output of a whole multiple of the input's size {height}x{width}, "
+            f"got {'x'.join(map(str, result.shape[-2:]))}. "
+            "Does it restore images? Then check its size_multiple and min_size."
+        )
+    return scale
+
+
+def _summing_type(result: Tensor) -> torch.dtype:
+    """In half precision, summing the weighted parts would add rounding errors."""
+    return torch.promote_types(result.dtype, torch.float32)
+
+
+def _weights(starts: list[int], size: int, tile: int, scale: int | Fraction) -> list[Tensor]:
+    """Return each tile's weights along one axis; for every output position they add up to 1."""
+    length = int(min(tile, size) * scale)
+    centres = (torch.arange(length, dtype=torch.float64) + 0.5) / float(scale)  # in input pixels
     weights = [torch.ones_like(centres) for _ in starts]
     for i in range(len(starts) - 1):
         shared = starts[i] + tile - starts[i + 1]
@@ -181,21 +350,8 @@ def _weights(starts: list[int], size: int, tile: int, scale: int) -> list[Tensor
             rising = ((centres - TRIM * shared) / ((1 - 2 * TRIM) * shared)).clamp(0, 1)
             weights[i + 1] *= rising
             weights[i] *= rising.flip(0)
-    total = torch.zeros(size * scale, dtype=torch.float64)
-    for start, weight in zip(starts, weights, strict=True):
-        total[start * scale : (start + length) * scale] += weight
-    return [w / total[s * scale : (s + length) * scale] for s, w in zip(starts, weights, strict=True)]
-
-
-def output_scale(result: Tensor, size: tuple[int, ...]) -> int:
-    """Return the factor by which the result is larger than the input's size; ValueError if it is no integer."""
-    if not isinstance(result, Tensor):
-        raise ValueError(f"network: expected it to return a tensor, got {type(result).__name__}. Wrap it.")
-    scale = result.shape[-1] // size[1]
-    if scale < 1 or result.shape[-2:] != (size[0] * scale, size[1] * scale):
-        raise ValueError(
-            f"network: expected an output of a whole multiple of the input's size {size[0]}x{size[1]}, "
-            f"got {'x'.join(map(str, result.shape[-2:]))}. "
-            "Does it restore images? Then check its size_multiple and min_size."
-        )
-    return scale
+    spans = [slice(int(start * scale), int(start * scale) + length) for start in starts]
+    total = torch.zeros(int(size * scale), dtype=torch.float64)
+    for span, weight in zip(spans, weights, strict=True):
+        total[span] += weight
+    return [weight / total[span] for span, weight in zip(spans, weights, strict=True)]

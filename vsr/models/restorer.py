@@ -16,7 +16,7 @@ from torch import Tensor, nn
 from vsr.config import Options
 from vsr.data.sample import to_device
 from vsr.inference import AnyNetwork, Runner, Settings, Tiling
-from vsr.interfaces import Metric, Model, with_defaults
+from vsr.interfaces import Metric, Model, spec_of, with_defaults
 from vsr.models.clip_values import ClipValues
 from vsr.models.gradients import autocast
 from vsr.models.samples import as_measured, named_frames, plain
@@ -57,7 +57,8 @@ class Restorer(Model):
     compiled: bool
     compares_input = False  # also measure the input if val.compare_bicubic is false
     set_key = ""  # key in ``datasets`` of the set that is being restored
-    _runners: list[Runner] | None = None  # during a validation, in which the weights do not change: one, once needed
+    output_name = "restored"  # the output of the network that ``restore`` returns; another one to save its pictures
+    _runners: dict[str, Runner] | None = None  # by output; only during a validation, when the weights do not change
 
     @property
     def metrics(self) -> Mapping[str, Metric]:
@@ -95,26 +96,53 @@ class Restorer(Model):
     def _settings(self) -> Settings:
         val = self.options.val
         return Settings(
-            chunk=val.chunk, chunk_overlap=val.chunk_overlap, tiling=self.tiling, self_ensemble=val.self_ensemble,
-            device=self.device, precision=val.precision,
-        )  # fmt: skip
+            chunk=val.chunk,
+            chunk_overlap=val.chunk_overlap,
+            tiling=self.tiling,
+            self_ensemble=val.self_ensemble,
+            device=self.device,
+            precision=val.precision,
+            output=self.output_name,
+        )
 
     @property
     def runner(self) -> Runner:
         """Runs ``inference_network`` with the options in val."""
-        runners = [] if self._runners is None else self._runners
-        if not runners:
-            runners.append(Runner(self.inference_network, self._settings))
-        return runners[0]
+        runners = {} if self._runners is None else self._runners
+        if self.output_name not in runners:
+            runners[self.output_name] = Runner(self.inference_network, self._settings)
+        return runners[self.output_name]
+
+    def extra_inputs_of(self, batch: Batch) -> dict[str, Any]:
+        """Return the entries of a batch that the network takes as ``extra_inputs``.
+
+        Raises:
+            ValueError: The batch lacks one. A default is not used: the run would measure another task in silence.
+        """
+        extras = {}
+        for name in spec_of(self.network_g).extra_inputs:
+            if name not in batch:
+                where = f"datasets.{self.set_key}" if self.set_key else "datasets"
+                raise ValueError(
+                    f"{where}: expected samples with '{name}', one of the extra_inputs of network_g, got "
+                    f"{', '.join(batch)}. Let the data set return it, or name its folder: extra: {{{name}: FOLDER}}."
+                )
+            entry = batch[name]
+            if isinstance(entry, Tensor) and entry.dtype == torch.float64:  # what a loader makes of Python's floats
+                entry = entry.float()
+            extras[name] = entry
+        return extras
 
     def restore(self, batch: Batch) -> Tensor:
         """Restore a prepared batch with ``inference_network``, using tiles and self-ensemble as configured."""
-        return self.runner.run(batch["lq"])
+        return self.runner.run(batch["lq"], extras=self.extra_inputs_of(batch))
 
-    def _restored(self, x: Tensor, *, self_ensemble: bool, network: AnyNetwork | None = None) -> Tensor:
+    def _restored(
+        self, x: Tensor, *, self_ensemble: bool, network: AnyNetwork | None = None, extras: Batch | None = None
+    ) -> Tensor:
         """Restore frames with another function than the network, or another choice of the self-ensemble."""
         settings = dataclasses.replace(self._settings, self_ensemble=self_ensemble)
-        return Runner(network or self.inference_network, settings).run(x)
+        return Runner(network or self.inference_network, settings).run(x, extras=extras)
 
     def restore_at_precision(self, batch: Batch) -> Tensor:
         """Restore a prepared batch in the precision of val.precision; return float32."""
@@ -200,7 +228,7 @@ class Restorer(Model):
 
     @contextlib.contextmanager
     def _validating(self) -> Iterator[None]:
-        self._runners = []
+        self._runners = {}
         try:
             with self.uncompiled():
                 yield

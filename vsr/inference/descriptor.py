@@ -1,0 +1,94 @@
+"""What vsr knows about a network, kept beside it: its facts, its identity, and how it may run."""
+
+import enum
+import functools
+from dataclasses import dataclass
+
+from torch import nn
+
+from vsr.inference import shortcuts
+from vsr.inference.identity import NetworkIdentity, identity_of
+from vsr.inference.inputs import arguments_of, frames_first
+from vsr.inference.settings import AnyNetwork
+from vsr.interfaces import RECURRENT_STEPS, WINDOW_STEPS, NetworkSpec, RecurrentNetwork, WindowNetwork, spec_of
+from vsr.ops.library import is_hooked
+
+WRAPPERS = (nn.DataParallel, nn.parallel.DistributedDataParallel)
+
+
+class RunMode(enum.StrEnum):
+    CALLED = "called"  # each image, window or chunk goes through ``forward``
+    CACHED_WINDOWS = "cached_windows"  # the features of each frame are extracted once; see ``FeatureCache``
+    LOOP = "loop"  # ``propagate`` hands the states from chunk to chunk
+
+
+@dataclass(frozen=True, eq=False)
+class NetworkDescriptor:
+    """A network, and what ``describe_network`` found out about it. The network must not change afterwards.
+
+    The properties take time, so each is computed when it is first read.
+
+    Attributes:
+        network: The user's own object, with PyTorch's wrappers for several GPUs removed.
+        spec: Its facts, for inputs (b, [t,] c, h, w).
+        required_extras: The extra inputs that have no default.
+    """
+
+    network: AnyNetwork
+    spec: NetworkSpec
+    required_extras: tuple[str, ...]
+
+    @functools.cached_property
+    def identity(self) -> NetworkIdentity:
+        """Hashes of the classes and arguments, the code and the weights."""
+        return identity_of(self.network)
+
+    @functools.cached_property
+    def mode(self) -> RunMode:
+        """The quickest way to run the network that gives the result of its ``forward``."""
+        network = frames_first(self.network)
+        if self.spec.temporal == "window" and shortcuts.extracts_once(network):
+            return RunMode.CACHED_WINDOWS
+        if self.spec.temporal == "clip" and shortcuts.has_loop(network):
+            return RunMode.LOOP
+        return RunMode.CALLED
+
+    @functools.cached_property
+    def warms_up_forward_only(self) -> bool:
+        """Whether the frames before a segment need only the forward branches of the loop."""
+        return self.mode is RunMode.LOOP and shortcuts.warms_up_forward_only(frames_first(self.network))
+
+
+def describe_network(network: AnyNetwork | NetworkDescriptor) -> NetworkDescriptor:
+    """Examine a network, or any function with its signature, without changing it. A descriptor is returned as it is.
+
+    Raises:
+        ValueError: ``temporal`` or ``num_frame`` is invalid.
+    """
+    if isinstance(network, NetworkDescriptor):
+        return network
+    if isinstance(network, nn.Module) and type(network) in WRAPPERS and not is_hooked(network):
+        network = network.get_submodule("module")  # it has the attributes, and a single sample cannot be shared
+    in_layout = frames_first(network)
+    spec = spec_of(in_layout)
+    if spec.temporal not in ("image", "window", "clip"):
+        raise ValueError(f"network.temporal: expected 'image', 'window' or 'clip', got {spec.temporal!r}. Correct it.")
+    if spec.temporal == "window" and not isinstance(spec.num_frame, int):
+        raise ValueError(f"network.num_frame: expected the length of the window, got {spec.num_frame!r}. Set it.")
+    required = tuple(name for name in spec.extra_inputs if not _has_default(in_layout, name))
+    return NetworkDescriptor(network, spec, required)
+
+
+def _has_default(network: AnyNetwork, name: str) -> bool:
+    """Return whether an extra input has a default: in ``forward``, or else in all the steps that take it."""
+    of_forward = arguments_of(network)
+    if name in of_forward:
+        return of_forward[name]
+    steps = {}
+    if isinstance(network, WindowNetwork):
+        steps = WINDOW_STEPS
+    elif isinstance(network, RecurrentNetwork):
+        steps = RECURRENT_STEPS
+    of_steps = [arguments_of(getattr(network, step)) for step in steps]
+    defaults = [arguments[name] for arguments in of_steps if name in arguments]
+    return bool(defaults) and all(defaults)

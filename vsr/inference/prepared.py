@@ -1,0 +1,93 @@
+"""Prepare a network for inference without changing it: on the device, folded, with fast paths, and compiled."""
+
+import contextlib
+import logging
+from collections.abc import Iterator
+from types import FunctionType
+
+import torch
+from torch import Tensor, nn
+
+from vsr.inference.inputs import evaluating, explain_channels, frames_first
+from vsr.inference.settings import AnyNetwork, Settings, computing, fast_precision
+from vsr.interfaces import RecurrentNetwork, WindowNetwork
+from vsr.ops.folding import folded
+from vsr.ops.twins import accelerated, synchronized, with_weights
+from vsr.utils.memory import without_spilling
+
+log = logging.getLogger(__name__)
+
+
+class PreparedNetwork:
+    """A twin of a network that shares its weights. Call ``twin`` only within ``computing``.
+
+    Args:
+        network: On its device, see ``on_device``.
+    """
+
+    def __init__(self, network: AnyNetwork, settings: Settings) -> None:
+        self._settings = settings
+        compiles = settings.compile and isinstance(network, nn.Module)
+        if compiles and isinstance(network, nn.Module) and (own := _copy_of(network)) is not None:
+            network = own  # a twin shares the layers that have hooks, and these must not stay compiled
+        self._base = frames_first(folded(network))
+        self.twin = accelerated(self._base)
+        if compiles and isinstance(self.twin, nn.Module):
+            _compile(self.twin)
+
+    @contextlib.contextmanager
+    def computing(self, x: Tensor) -> Iterator[None]:
+        """Let the twin compute on frames x in this block: in eval mode and in the precision of the settings."""
+        precision = self._settings.precision
+        if precision == "auto":
+            precision = fast_precision(self.twin, x.device)
+        tiling = self._settings.tiling
+        may_shrink = tiling is not None and tiling.shrink  # only then an error for lack of memory helps
+        try:
+            with (
+                torch.no_grad(),  # not inference_mode, whose tensors could never be used in training
+                evaluating(self._base),
+                synchronized(self.twin, self._base),
+                computing(precision, x.device),
+                without_spilling(x.device) if may_shrink else contextlib.nullcontext(),
+            ):
+                yield
+        except (ValueError, RuntimeError) as error:
+            if reason := explain_channels(self.twin, x):
+                raise ValueError(reason) from error
+            raise
+
+
+def on_device(network: AnyNetwork, device: torch.device | str | None) -> AnyNetwork:
+    """Return the network if it is on the device, else a copy there. One that cannot be copied is moved."""
+    if device is None or not isinstance(network, nn.Module):
+        return network
+    device = torch.empty(0, device=device).device  # 'cuda' gets its index
+    if all(weight.device == device for weight in (*network.parameters(), *network.buffers())):
+        return network
+    own = _copy_of(network)
+    if own is None:
+        log.warning("%s: moved to %s, because it cannot be copied", type(network).__name__, device)
+        return network.to(device)
+    return own.to(device)
+
+
+def _copy_of(network: nn.Module) -> nn.Module | None:
+    """Return a copy whose weights share their memory with the network's until it moves; None if there can be none."""
+    for layer in network.modules():
+        for name, value in vars(layer).items():
+            if isinstance(value, FunctionType) and hasattr(type(layer), name):
+                return None  # a function that replaces a method would still call the original layers
+    try:
+        return with_weights(network, Tensor.detach)
+    except (TypeError, RuntimeError):  # it holds a lock or an open file
+        return None
+
+
+def _compile(network: nn.Module, *, top: bool = True) -> None:
+    """Compile a network; of one that inference runs in steps, the blocks, so that its output layers stay in tiles."""
+    if isinstance(network, RecurrentNetwork | WindowNetwork | nn.ModuleDict | nn.ModuleList):
+        for block in network.children():
+            _compile(block, top=False)
+    elif top or any(network.children()):
+        network.compile(dynamic=False)  # dynamic sizes make Inductor fail for some networks

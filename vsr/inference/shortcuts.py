@@ -1,0 +1,146 @@
+"""Decide whether a network may run without calling its ``forward``: by cached features, or by its loop.
+
+There is one rule. The network must have the form for it, without hooks, and the shortcut must give the result of
+``forward`` in ``vsr.ops.comparison``: once, on the CPU, on small frames and with random weights.
+"""
+
+import functools
+import logging
+from collections.abc import Callable, Hashable
+from typing import Any, TypeGuard
+
+import torch
+from torch import Tensor, nn
+
+from vsr.inference.features import FeatureCache
+from vsr.inference.inputs import evaluating, trial_frames
+from vsr.inference.old_methods import OldMethods
+from vsr.inference.recurrent import loop_for
+from vsr.interfaces import (
+    RECURRENT_STEPS,
+    WINDOW_STEPS,
+    Chunk,
+    RecurrentNetwork,
+    WindowNetwork,
+    example_extras,
+    is_called_plainly,
+    outputs_of,
+    spec_of,
+)
+from vsr.network_io import Extras
+from vsr.ops.comparison import agree, code_of, fingerprint
+from vsr.ops.library import is_hooked
+from vsr.ops.twins import with_weights
+from vsr.propagation import is_backward, stacked
+
+log = logging.getLogger(__name__)
+
+SIDE = 16  # of the frames that are compared
+CLIP = 3  # frames of the clip that is compared
+
+Way = Callable[[Any, Tensor, Extras], Any]  # restores frames with a network and extra inputs
+
+_verdicts: dict[Hashable, bool | None] = {}
+
+
+def extracts_once(network: object) -> TypeGuard[WindowNetwork]:
+    """Return whether a ``FeatureCache`` computes what calling the network does, and no hook would notice."""
+    if not isinstance(network, WindowNetwork) or type(network).forward is not WindowNetwork.forward:
+        return False
+    if not is_called_plainly(network) or any(is_hooked(layer) for layer in network.modules()):
+        return False
+    return _compare(network, _by_forward, _by_cached_features, network.num_frame) is not False
+
+
+def streams(network: object) -> TypeGuard[RecurrentNetwork]:
+    """Return whether calling ``network`` only stacks the frames of ``propagate``, so that this may run in its place.
+
+    It does not if ``forward`` is overridden, replaced, edited or wrapped, or if the network has hooks.
+    """
+    if not isinstance(network, RecurrentNetwork):
+        return False
+    for part in network.modules():
+        if isinstance(part, RecurrentNetwork):
+            owner_of_forward = next(kind for kind in type(part).__mro__ if "forward" in vars(kind))
+            if "propagate" not in vars(owner_of_forward) or not is_called_plainly(part):
+                return False
+    return _compare(network, _by_forward, _by_loop, CLIP) is not False
+
+
+def has_loop(network: object) -> bool:
+    """Return whether a clip network ``streams``, or has the chunk methods of earlier versions to the same effect."""
+    if isinstance(network, RecurrentNetwork):
+        return streams(network)
+    if not isinstance(network, nn.Module) or not is_called_plainly(network) or spec_of(network).extra_inputs:
+        return False
+    owner = next((kind for kind in type(network).__mro__ if vars(kind).keys() & {"carry", "between"}), None)
+    if owner is None:
+        return False
+    if getattr(owner, "forward", nn.Module.forward) not in (type(network).forward, nn.Module.forward):
+        return False  # a subclass has changed it
+    return _compare(network, _by_forward, _by_loop, CLIP) is not False
+
+
+def warms_up_forward_only(network: Any) -> bool:
+    """Return whether the forward states of a network with a loop need no backward branch, as ``coupled`` says."""
+    loop = loop_for(network)
+    if loop.coupled:
+        return False
+    if isinstance(loop, OldMethods) or not any(is_backward(branch) for branch in loop.branches):
+        return True  # then nothing is skipped
+    return _compare(network, _after_full_warm_up, _after_forward_warm_up, CLIP) is True
+
+
+def _by_forward(network: Any, x: Tensor, extras: Extras) -> Any:
+    return network(x, **extras)
+
+
+def _by_cached_features(network: Any, x: Tensor, extras: Extras) -> Any:
+    return FeatureCache(network)(x, extras=extras)
+
+
+def _by_loop(network: Any, x: Tensor, extras: Extras) -> Any:
+    return stacked(loop_for(network).propagate(x, Chunk.whole(x, extras)), on_cpu=False)
+
+
+def _after_warm_up(network: Any, x: Tensor, extras: Extras, *, forward_only: bool) -> Any:
+    """Warm up on all frames but the last one, and restore that from the forward states."""
+    last = x.shape[1] - 1
+    warming = Chunk(range(last + 1), range(last, last), extras=extras, forward_only=forward_only)
+    list(network.propagate(x, warming))
+    states = {name: state for name, state in warming.final_states.items() if not is_backward(name)}
+    frames = range(last, last + 1)
+    return stacked(network.propagate(x, Chunk(frames, frames, states, extras=extras)), on_cpu=False)
+
+
+_after_full_warm_up = functools.partial(_after_warm_up, forward_only=False)
+_after_forward_warm_up = functools.partial(_after_warm_up, forward_only=True)
+
+
+def _compare(network: nn.Module, written: Way, shortcut: Way, frames: int) -> bool | None:
+    """Return whether two ways give the same outputs; None if the network cannot be copied or refuses small frames."""
+    kind = type(network)
+    spec = spec_of(network)
+    steps = [code_of(getattr(kind, name, None), kind) for name in (*WINDOW_STEPS, *RECURRENT_STEPS)]
+    key = (shortcut, frames, fingerprint(network), *steps)
+    if key not in _verdicts:
+        side = spec.valid_side(SIDE)
+        height, width = spec.fixed_size or (side, side)
+        on_cpu = torch.empty(0, dtype=torch.float32, device="cpu")
+        x = trial_frames((1, frames, spec.input_channels, height, width), on_cpu)  # beyond [0, 1], to show a clamp
+        with evaluating(network):  # a function that replaces a method calls the original layers
+            _verdicts[key] = agree(network, _finite_outputs(written), _finite_outputs(shortcut), [(x,)])
+        if _verdicts[key] is False:
+            log.info("%s: a shortcut gives another result than the written code, so it is not used", kind.__name__)
+    return _verdicts[key]
+
+
+def _finite_outputs(way: Way) -> Callable[[nn.Module, Tensor], dict[str, Any]]:
+    def run(network: nn.Module, x: Tensor) -> dict[str, Any]:
+        own = with_weights(network, lambda weight: weight)  # what ``forward`` keeps for a loss need not agree
+        outputs = outputs_of(way(own, x, example_extras(own, x)))
+        if not outputs["restored"].isfinite().all():
+            raise ValueError("the random weights overflow, so nothing can be compared")
+        return outputs
+
+    return run
