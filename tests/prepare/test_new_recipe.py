@@ -1,6 +1,8 @@
 """`vsr recipes new`: the files that it writes load, and their data sets can be built and do not overlap."""
 
+import sys
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import cv2
@@ -19,8 +21,8 @@ from vsr.data.build import build_dataset
 from vsr.data.files import video_cache
 from vsr.data.overlap import shared_frames
 from vsr.media.reader import read_pictures
-from vsr.prepare.recipe import material
 from vsr.prepare.recipe import network as choosing
+from vsr.prepare.recipe import split
 from vsr.prepare.recipe.option_file import SCALES, write_recipe
 from vsr.prepare.scan.folder import scan, scan_folder
 from vsr.weights.load import read_weights
@@ -34,7 +36,7 @@ WINDOW |= {"num_extract_block": 1, "num_reconstruct_block": 1}
 @pytest.fixture(autouse=True)
 def _here(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
-    for module in (material, video_cache):  # not by VSR_CACHE, which would compile the kernels again
+    for module in (split, video_cache):  # not by VSR_CACHE, which would compile the kernels again
         monkeypatch.setattr(module, "cache_root", lambda: tmp_path / "cache")
 
 
@@ -53,9 +55,11 @@ def photos(count: int) -> list[np.ndarray]:
     return [pan(seed, 1)[0] for seed in range(count)]
 
 
-def new(data: str, start: dict[str, Any] | None = IMAGE, task: str = "x2") -> tuple[Options, Any, Any]:
-    """Write mine.yml; return its options and data sets, after taking a sample of each."""
-    write_recipe(Path("mine.yml"), data=data, task=task, device=CPU, weights=start and weights(start), force=True)
+def new(data: str, start: dict[str, Any] | None = IMAGE, task: str = "x2", **more: Any) -> tuple[Options, Any, Any]:
+    """Write mine.yml and print the summary; return its options and data sets, after taking a sample of each."""
+    start_file = start and weights(start)
+    lines = write_recipe(Path("mine.yml"), data=data, task=task, device=CPU, weights=start_file, force=True, **more)
+    sys.stdout.write("\n".join(lines))
     options = load_options("mine.yml")
     train, val = (build_dataset(part, scale=options.scale, seed=0, key=key) for key, part in options.datasets.items())
     for sample in (train[0], val[0]):
@@ -93,14 +97,117 @@ def test_of_two_short_clips_one_is_kept_aside() -> None:
     assert (train.clip_names, val.clip_names) == (["b"], ["a"])
 
 
-def test_the_shots_of_a_scan_are_used_as_far_as_the_cache_holds_them(monkeypatch: pytest.MonkeyPatch) -> None:
-    write_video(Path("film.mp4"), with_bars([*pan(0, 50), *pan(1, 20)]))
-    scan("film.mp4", scan_folder("film.mp4"), deinterlace="off")
-    monkeypatch.setenv("VSR_CACHE_GB", "0.0001")
-    options, train, val = new("film.mp4")
-    assert (train.clip_names, val.clip_names, len(train)) == (["film@0"], ["film@50"], 37)
+def test_the_shots_of_a_scan_are_used_until_it_is_outdated(capsys: pytest.CaptureFixture[str]) -> None:
+    Path("data").mkdir()
+    write_video(Path("data/film.mp4"), with_bars([*pan(0, 50), *pan(1, 20)]))
+    scan("data", scan_folder("data"), deinterlace="off")
+    write_video(Path("data/later.mp4"), pan(2, 9))
+    options, train, val = new("data")
+    assert (train.clip_names, val.clip_names) == (["film@0"], ["film@50"])
     assert val[0]["gt"].shape[-2:] == (HEIGHT - 4, WIDTH)
     assert options.datasets["val"].dataset.args["deinterlace"] == "off"
+    assert "left out 1 clip (later): no shot in" in capsys.readouterr().out
+    write_video(Path("data/film.mp4"), with_bars([*pan(1, 20), *pan(0, 50)]))
+    with pytest.raises(ValueError, match="has changed since"):
+        new("data")
+    Path("data/film.mp4").unlink()
+    with pytest.raises(ValueError, match="got film, which it does not have"):
+        new("data")
+
+
+def test_validation_avoids_a_piece_of_a_scene_that_is_trained_on() -> None:
+    images("film", [*pan(0, 26), *pan(1, 12), *pan(2, 12)])
+    Path("film_scan").mkdir()
+    spans = ("0-9", "10-15", "16-25", "26-37", "38-49")
+    lines = [f"film 50 ({HEIGHT},{WIDTH},3) frames {span} rows 0-63 columns 0-95\n" for span in spans]
+    Path("film_scan/shots.txt").write_text("".join(lines))
+    assert new("film")[2].clip_names in (["film@26"], ["film@38"])
+
+
+def test_of_a_long_film_excerpts_are_taken_that_fit_the_cache(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    write_video(Path("film.mp4"), pan(0, 200))
+    monkeypatch.setenv("VSR_CACHE_GB", str(2 * 40 * 1.5 * HEIGHT * WIDTH / 1e9))  # half of it holds 40 frames
+    new("film.mp4", WINDOW)
+    decoded = sorted(int(file.stem) for file in Path("cache").rglob("*.png"))
+    assert 20 <= len(decoded) <= 40
+    assert (decoded[0] < 50, decoded[-1] > 150) == (True, True)
+    assert "training first decodes about 0." in capsys.readouterr().out
+
+
+def test_a_library_is_taken_for_what_it_mostly_is_unless_the_user_says_otherwise(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    images("library/2020", photos(6))
+    write_video(Path("library/2020/clip.mp4"), pan(9, 30))
+    assert new("library")[0].model_type == "ImageModel"
+    assert "left out 1 video (clip.mp4): --kind clips" in capsys.readouterr().out
+    images("library/frames", pan(8, 130))
+    assert new("library")[1].clip_names == ["frames"]
+    assert "left out 1 folder (2020): the images are unrelated photos" in capsys.readouterr().out
+    assert len(new("library", kind="photos")[1]) == 126
+    images("fast", photos(12))
+    assert new("fast", kind="clips")[1].clip_names == ["fast"]
+
+
+def test_clips_that_a_data_set_would_refuse_are_left_out_and_named(capsys: pytest.CaptureFixture[str]) -> None:
+    for seed, name in enumerate(("a", "b", "c", "gap", "sizes", "fewer", "only_gt", "large")):
+        frames = pan(seed, 6)
+        images(f"data/gt/{name}", frames, "{}_GT.png")
+        step = 1 if name == "large" else 2
+        images(f"data/lq/{name}", [frame[::step, ::step] for frame in frames], "{}_LQ.png")
+    Path("data/gt/gap/3_GT.png").unlink()
+    Path("data/lq/fewer/5_LQ.png").unlink()
+    Path("data/lq/only_gt").rename("data/lq/only_lq")
+    cv2.imwrite("data/gt/sizes/5_GT.png", pan(4, 6)[5][:50])
+    Path("data/gt/broken.mp4").write_bytes(b"no video")
+    Path("data/lq/broken.mp4").write_bytes(b"no video")
+    _, train, val = new("data", WINDOW)
+    assert sorted(train.clip_names + val.clip_names) == ["a", "b", "c"]
+    said = capsys.readouterr().out
+    assert all(f"{name})" in said for name in ("gap", "sizes", "fewer", "only_gt", "only_lq", "large", "broken"))
+
+
+def test_pairs_of_photos_may_have_a_suffix_on_each_side_and_scale_3(capsys: pytest.CaptureFixture[str]) -> None:
+    pictures = [photo[:63] for photo in photos(6)]
+    images("data/gt", pictures, "{}_GT.png")
+    images("data/lq", [picture[::3, ::3] for picture in pictures[:5]], "{}_small.png")
+    Path("data/gt/4_GT.png").write_bytes(b"no image")
+    with pytest.raises(ValueError, match=r"got 3\. Choose --task x3"):
+        new("data")
+    _, train, val = new("data", IMAGE | {"upscale": 3}, "x3")
+    assert (len(train), len(val)) == (3, 1)
+    said = capsys.readouterr().out
+    assert all(f"({name})" in said for name in ("4_GT.png", "5_GT.png", "4_small.png"))
+
+
+@pytest.mark.parametrize(("file", "name"), [(".hidden.yml", "hidden"), ("-x .yml", "x"), ("~.yml", "run")])
+def test_the_run_gets_a_name_that_training_accepts(file: str, name: str) -> None:
+    images("photos", photos(2))
+    write_recipe(Path(file).absolute(), data="photos", task="x2", device=CPU, weights=weights(IMAGE))
+    assert load_options(Path(file).absolute()).name == name
+
+
+def test_a_stopped_command_can_be_repeated() -> None:
+    images("photos", photos(2))
+    for _ in range(2):
+        write_recipe(Path("mine.yml"), data="photos", task="x2", device=CPU, weights=weights(IMAGE))
+        Path("mine.yml").unlink()
+
+
+@pytest.mark.parametrize(
+    ("cores", "gpus", "shared", "workers"), [(16, 1, 1e10, 15), (16, 4, 1e10, 3), (128, 1, 1e10, 16), (16, 1, 64e6, 1)]
+)
+def test_workers_are_chosen_by_the_cores_and_the_shared_memory(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, cores: int, gpus: int, shared: float, workers: int
+) -> None:
+    monkeypatch.setattr(choosing, "processors", lambda: cores)
+    monkeypatch.setattr(choosing, "free_memory", lambda _: 10**11)
+    monkeypatch.setattr(choosing, "SHARED_MEMORY", tmp_path)
+    monkeypatch.setattr(choosing.shutil, "disk_usage", lambda _: SimpleNamespace(free=int(shared)))
+    monkeypatch.setattr(torch.cuda, "device_count", lambda: gpus)
+    assert choosing.fitting_workers(torch.device("cuda"), 10**7) == workers
 
 
 def test_photos_get_lists_without_small_ones_and_without_a_copy_in_validation() -> None:
@@ -150,13 +257,14 @@ def test_what_cannot_train_is_refused_and_no_file_is_replaced() -> None:
     with pytest.raises(ValueError, match="--from: expected scale 4 for this --task, got weights of scale 2"):
         new("one", IMAGE, "x4")
     assert not list(Path().glob("mine*"))
+    images("two", photos(2))
     Path("mine_val.txt").write_text("mine")
     with pytest.raises(FileExistsError, match=r"mine_val\.txt"):
-        write_recipe(Path("mine.yml"), data="one", task="x2", device=CPU)
+        write_recipe(Path("mine.yml"), data="two", task="x2", device=CPU, weights=weights(IMAGE))
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("task", ["x4", "deblur", "decompress"])
+@pytest.mark.parametrize("task", ["x3", "deblur", "decompress"])
 @pytest.mark.parametrize("kind", ["photos", "frames"])
 def test_each_task_has_a_network_and_degradations(task: str, kind: str) -> None:
     images("data", photos(4) if kind == "photos" else pan(0, 18))

@@ -5,8 +5,9 @@
 
 The data are the sharp material. If they have the folders gt and lq (or hr and lr, sharp and blur, clean and noisy,
 target and input), these are pairs. If they have the folders train and val, that split is used; otherwise some clips
-or photos are kept aside for validation. The list of `vsr data scan` is used if it is beside the data. The batch is
-measured to fit the free memory of the device, so run this command on the machine that will train.
+or photos are kept aside for validation. The list of `vsr data scan` is used if it is beside the data. Of long videos
+it takes excerpts, and it names all that it leaves out. Batch and workers are chosen for the free memory and the cores,
+so run this command on the machine that will train.
 """
 
 import argparse
@@ -16,7 +17,7 @@ from pathlib import Path
 
 from vsr.cli.data.shared import printing
 
-TASKS = ("x2", "x4", "denoise", "deblur", "decompress")
+TASKS = ("x2", "x3", "x4", "denoise", "deblur", "decompress")
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -27,6 +28,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--from", dest="weights", metavar="WEIGHTS", help="fine-tune a checkpoint, run or published name"
     )
     parser.add_argument("--lq", metavar="FOLDER", help="the same material in low quality; default: made from --data")
+    parser.add_argument(
+        "--kind", choices=("clips", "photos"), help="what to train on; default: what the data mostly are"
+    )
     parser.add_argument("--steps", type=int, help="default: 100000, with --from 10000; on a CPU a tenth")
     parser.add_argument("--force", action="store_true", help="overwrite an existing file")
 
@@ -38,6 +42,6 @@ def run(given: argparse.Namespace) -> Iterator[str]:
 
     yield from write_recipe(
         given.file, data=given.data, task=given.task, device=choose_device(), lq=given.lq, weights=given.weights,
-        steps=given.steps, force=given.force,
+        steps=given.steps, kind=given.kind, force=given.force,
     )  # fmt: skip
     yield f"wrote {given.file}; start with: vsr train -opt {shlex.quote(str(given.file))}"

@@ -8,6 +8,7 @@ from typing import Any, Literal
 
 import numpy as np
 
+from vsr.data.files.affixes import find_affixes
 from vsr.data.files.images import Clip, RootPair, Roots, existing, open_storage, pair_roots, stem
 from vsr.data.files.names import (
     check_template,
@@ -329,6 +330,8 @@ class ClipSet:
             return replace(lq, files=gt.files)  # share one list of names to save memory
         wanted = [self._tmpl.format(stem(file)) for file in gt.files]
         by_stem = keyed_as({stem(file): file for file in lq.files}, wanted)
+        if self._tmpl == "{}":  # 0001_GT and 0001_noisy
+            wanted = spelled_as(map(find_affixes(wanted, by_stem).lq_name, wanted), by_stem)
         same_names(wanted, by_stem, f"frames of clip '{name}'", template_hint(wanted, list(by_stem)))
         return replace(lq, files=tuple(by_stem[want] for want in wanted))
 

@@ -1,211 +1,378 @@
-"""Find out what a folder holds, and divide it into data for training and for validation."""
+"""Find the clips or photos of a folder that a data set can use, and record why it cannot use the others."""
 
 import os
-import statistics
-from collections import Counter
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any
 
-from vsr.data.files.cache_leases import size_limit
-from vsr.data.files.folders import kind_of
-from vsr.data.files.images import Clip, Storage, existing, open_storage, walk
-from vsr.data.files.name_lists import list_lines
-from vsr.data.files.names import log_left_out
-from vsr.data.files.shots import read_shots
-from vsr.data.files.spelling import check_listable
-from vsr.data.files.video_cache import BYTES_A_PIXEL, video_length
-from vsr.data.fingerprint import spread
-from vsr.media.reader import read_header
-from vsr.prepare.scan.cuts import UNLIKE, difference, thumbnail
+from vsr.data.augment import Region
+from vsr.data.files.affixes import find_affixes, several_lq
+from vsr.data.files.folders import is_litter, kind_of
+from vsr.data.files.images import Clip, Storage, existing, open_storage
+from vsr.data.files.name_lists import check_list_names, list_lines
+from vsr.data.files.names import first_duplicate, gaps
+from vsr.data.files.roots import holds_lmdb, stem
+from vsr.data.files.shots import Shot, check_unchanged, read_shots
+from vsr.data.files.spelling import keyed_as, spelled_as
+from vsr.data.files.video_cache import BYTES_A_DEEP_PIXEL, BYTES_A_PIXEL, video_length, video_pictures
+from vsr.media.images import Frame
+from vsr.media.reader import is_deep
+from vsr.prepare.recipe.kinds import Guess, guess_kind
 from vsr.prepare.scan.folder import DEINTERLACE, LIST, scan_folder
-from vsr.utils.files import cache_root
-from vsr.utils.parallel_map import map_ahead
+from vsr.utils.parallel_map import map_files
+from vsr.utils.provenance import FolderRecord
+from vsr.utils.text import amount, some
 
-TRAIN_VAL = ("train", "training"), ("val", "valid", "validation")  # names of folders, in any case
-GT_LQ = ("gt", "hr", "hq", "sharp", "clean", "target"), ("lq", "lr", "blur", "blurred", "noisy", "input")
-VAL_CLIPS, VAL_PHOTOS, VAL_FRAMES = 4, 10, 20  # at most
-GAP = 5  # unused frames between those for training and for validation of one clip
+TRAIN_WORDS = ("train", "training")  # names of folders, in any case
+VAL_WORDS = ("val", "valid", "validation")
+GT_WORDS = ("gt", "hr", "hq", "sharp", "clean", "target")
+LQ_WORDS = ("lq", "lr", "blur", "blurred", "noisy", "input")
+Size = tuple[int, int]  # height, width
 
 
-class Item(NamedTuple):
-    """A clip, a shot or a photo, with the (height, width) of its GT."""
+@dataclass(frozen=True)
+class Item:
+    """A clip, a shot or a photo.
+
+    Attributes:
+        size: Of its GT, without bars.
+        clip: The clip that it is, or is a part of; None for a photo.
+        shot: Its frames and their region in that clip.
+        partners: The names of a photo's LQ files.
+        frame_bytes: What one of its frames, GT and LQ, takes in the cache of decoded videos.
+    """
 
     name: str
     frames: int
-    size: tuple[int, int]
+    size: Size
+    clip: Clip | None = None
+    shot: Shot | None = None
+    partners: tuple[str, ...] = ()
+    frame_bytes: float = 0
+
+
+@dataclass
+class LeftOut:
+    """The names of what is not used, by the noun for them and the reason."""
+
+    names: dict[tuple[str, str], list[str]] = field(default_factory=lambda: defaultdict(list))
+
+    def add(self, noun: str, reason: str, names: Iterable[str]) -> None:
+        self.names[noun, reason] += names
+
+    def lines(self) -> Iterator[str]:
+        for (noun, reason), names in self.names.items():
+            if names:
+                yield f"left out {amount(len(names), noun)} ({some(names, 5)}): {reason}"
 
 
 @dataclass(frozen=True)
 class Material:
     """The clips or photos of a data set.
 
-    Args:
+    Attributes:
         kind: videos, frames or photos.
         arguments: Those of the data set that find and select them.
         scale: GT size / LQ size of pairs; None: there is no LQ.
+        unusable: Clips of GT that the data set must not open.
+        has_unpaired_lq: LQ has clips that GT has not.
     """
 
     kind: str
     items: Sequence[Item]
     arguments: dict[str, Any]
     scale: float | None
+    storage: Storage
+    unusable: Sequence[str] = ()
+    has_unpaired_lq: bool = False
 
     @property
-    def scanned(self) -> bool:
+    def has_shots(self) -> bool:
         return self.kind != "photos" and "meta_info_file" in self.arguments
+
+    @property
+    def noun(self) -> str:
+        """The word for one of the items."""
+        if self.kind == "photos":
+            return "photo"
+        return "shot" if self.has_shots else "clip"
 
     def using(self, items: Sequence[Item], **arguments: Any) -> "Material":
         return replace(self, items=items, arguments={**self.arguments, **arguments})
 
 
-def find_material(data: str, lq: str | None = None) -> list[Material]:
+def find_material(data: str, lq: str | None, left_out: LeftOut, *, kind: str | None = None) -> list[Material]:
     """Return what a video, a folder or an LMDB holds; or what its folders for training and validation hold.
+
+    Args:
+        left_out: Collects what cannot be used.
+        kind: 'clips' or 'photos'; None: guess.
 
     Raises:
         FileNotFoundError: It does not exist.
-        ValueError: It has no videos or images, or one cannot be read.
+        ValueError: It has no usable videos or images, or its scan is outdated.
     """
     existing(data, "--data")
     data = os.path.expanduser(data)
     if lq is not None:
-        return [_material(data, lq)]
-    return [_material(*(_named(part, GT_LQ) or (part, None))) for part in _named(data, TRAIN_VAL) or [data]]
+        return [_material(data, lq, kind, left_out)]
+    found = []
+    for part in _named(data, TRAIN_WORDS, VAL_WORDS, left_out) or [data]:
+        gt_root, lq_root = _named(part, GT_WORDS, LQ_WORDS, left_out) or (part, None)
+        found.append(_material(gt_root, lq_root, kind, left_out))
+        kind = "photos" if found[0].kind == "photos" else "clips"  # validation is of the kind of training
+    return found
 
 
-def _named(folder: str, names: Sequence[Sequence[str]]) -> list[str]:
-    """Return the subfolders or videos with one of each group of names; empty unless it has all."""
-    there = sorted(Path(folder).iterdir()) if os.path.isdir(folder) else []
-    entries = {path.stem.lower(): path.name for path in there if kind_of(path) == "video" or os.path.isdir(path)}
-    found = [next((entries[name] for name in group if name in entries), "") for group in names]
-    return [Path(folder, name).as_posix() for name in found] if all(found) else []
-
-
-def _material(gt: str, lq: str | None) -> Material:
-    storage, path = open_storage(None), existing(gt, "--data")
-    arguments: dict[str, Any] = {"dataroot_gt": gt, "dataroot_lq": lq}
-    videos = path.is_file() or any(found for *_, found in walk(path))
-    images = [] if videos else storage.images(gt, "--data")
-    paths = [os.path.join(path, name) for name in images]
-    scan = scan_folder(gt) / LIST
-    if videos or _are_frames(storage, paths):
-        kind, clips = "videos" if videos else "frames", storage.clips(gt, "--data")
-        if scan.is_file():
-            shots = read_shots(str(scan), clips)
-            log_left_out(str(scan), clips, shots, "clips")
-            items = [Item(s.name(clip), len(s.frames), s.region[2:]) for clip in shots for s in shots[clip]]
-            stated = (line for _, line in list_lines(str(scan), "--data") if line.startswith(DEINTERLACE))
-            arguments["meta_info_file"] = (scan if os.path.isabs(gt) else Path(os.path.relpath(scan))).as_posix()
-            arguments["deinterlace"] = next(stated, "").removeprefix(DEINTERLACE) or None
-        else:
-            items = [Item(name, len(c.files) or video_length(c.folder), _size(storage, c)) for name, c in clips.items()]
-        first = next(iter(clips.values()))
-        other = next(iter(storage.clips(lq, "--lq").values())) if lq else None
-    else:
-        check_listable(images, gt)
-        sizes = map_ahead(storage.size, paths, threads=8)
-        kind, items = "photos", [Item(name, 1, size) for name, size in zip(images, sizes, strict=True)]
-        first = Clip("", path, (images[0],))
-        other = Clip("", existing(lq, "--lq"), (storage.images(lq, "--lq")[0],)) if lq else None
-    if other is None:
-        return Material(kind, items, arguments, None)
-    if first.files and other.files:  # 0001.png and 0001x4.png
-        before, same, after = Path(other.files[0]).stem.partition(Path(first.files[0]).stem)
-        arguments["filename_tmpl"] = f"{before}{{}}{after}" if same and before + after else None
-    return Material(kind, items, arguments, max(_size(storage, first)) / max(_size(storage, other)))
-
-
-def _size(storage: Storage, clip: Clip) -> tuple[int, int]:
-    if clip.is_video:
-        header = read_header(clip.folder)
-        return header.height, header.width
-    return storage.size(clip.path(0))
-
-
-def _are_frames(storage: Storage, paths: Sequence[str]) -> bool:
-    """Return whether most images show the same scene as the next one, and all that were compared have its size."""
-    changes = []
-    for at in spread(range(len(paths) - 1), 9):
-        if os.path.dirname(paths[at]) == os.path.dirname(paths[at + 1]):
-            if storage.size(paths[at]) != storage.size(paths[at + 1]):
-                return False
-            changes.append(difference(*(thumbnail(storage.read(path)) for path in paths[at : at + 2])))
-    return len(changes) > 2 and statistics.median(changes) < UNLIKE
-
-
-def divided(found: Sequence[Material], side: int, num_frame: int) -> tuple[Material, Material]:
-    """Return the data for training and for validation, without those that are too small or too short.
-
-    Args:
-        found: The result of ``find_material``.
-        side: Of the training crops, in pixels of the GT files.
-        num_frame: Frames of a training sample.
-
-    Raises:
-        ValueError: There is too little data for both.
-    """
-    whole, given, photos = found[0], found[-1], found[0].kind == "photos"
-    train, val = (
-        [i for i in m.items if min(i.size) >= side and (photos or i.frames >= num_frame)] for m in (whole, given)
-    )
-    ends = 0  # last frames of each clip that are kept aside
-    if given is whole:
-        val = _single_photos(whole, train) if photos else _short_clips(train)
-        count = max(num_frame, min(VAL_FRAMES, max((item.frames for item in train), default=0) // 5))
-        long = [item for item in train if item.frames >= count + GAP + num_frame]
-        if long and 3 * sum(item.frames for item in val) > sum(item.frames for item in train):
-            train, val, ends = long, _spread(long, VAL_CLIPS), count  # whole clips would cost too much
-        else:
-            train = [item for item in train if item not in val]
-    if not train or not val:
-        wanted = "two photos" if photos else f"several clips of {num_frame} frames, or one of {2 * num_frame + GAP},"
-        raise ValueError(f"--data: expected {wanted} of at least {side}x{side} pixels, got less. Add more data.")
-    if photos:
-        return whole.using(train), given.using(val)
-    shortest, most = min(item.frames for item in val), _within_cache(whole.using(train))
-    frames = [0, -ends - GAP - 1] if ends else None
-    if most and (not ends or most + GAP + ends <= shortest):
-        frames = [0, most - 1]
-    unused = (
-        whole.items if not whole.scanned else val if given is whole else []
-    )  # data sets drop unfit shots themselves
-    excluded = [item.name for item in sorted(set(unused) - set(train))]
-    chosen = [item.name for item in val] if val != given.items else None
-    return (
-        whole.using(train, exclude_clips=excluded, frames=frames),
-        given.using(val, clips=chosen, frames=[-ends, -1] if ends else [0, min(VAL_FRAMES, shortest) - 1]),
-    )
-
-
-def _short_clips(clips: Sequence[Item]) -> list[Item]:
-    """Choose clips for validation from the shorter half, as it uses only their first frames."""
-    shorter = sorted(clips, key=lambda item: (item.frames < VAL_FRAMES, item.frames))[: -(-len(clips) // 2)]
-    return _spread(sorted(shorter), max(1, min(VAL_CLIPS, len(clips) // 5)))
-
-
-def _spread(items: Sequence[Item], count: int) -> list[Item]:
-    """Return up to ``count`` items from the middles of equal parts: the ends of a film are titles."""
-    count = min(count, len(items))
-    return [items[(2 * i + 1) * len(items) // (2 * count)] for i in range(count)]
-
-
-def _single_photos(material: Material, photos: Sequence[Item]) -> list[Item]:
-    """Choose photos for validation, if possible such that no other file can be a copy."""
-    files = [Path(material.arguments["dataroot_gt"], photo.name) for photo in photos]
-    sizes = [file.stat().st_size if file.is_file() else 0 for file in files]
-    counts = Counter(sizes)
-    single = [photo for photo, size in zip(photos, sizes, strict=True) if counts[size] == 1]
-    return _spread(single or photos, max(1, min(VAL_PHOTOS, len(photos) // 10)))
-
-
-def _within_cache(material: Material) -> int | None:
-    """Return how many frames of each shot fill half of the cache of decoded videos; None: all."""
-    if material.kind != "videos" or not material.scanned:
+def _named(folder: str, words: Sequence[str], other_words: Sequence[str], left_out: LeftOut) -> tuple[str, str] | None:
+    """Return the two subfolders or videos that are named by one of the words and of the other words, if both exist."""
+    if not os.path.isdir(folder):
         return None
-    (cache := cache_root() / "frames").mkdir(parents=True, exist_ok=True)
-    room, most = size_limit(cache) / 2 / BYTES_A_PIXEL, max(item.frames for item in material.items)
-    count = most
-    while count > 2 * VAL_FRAMES and sum(min(count, n) * h * w for _, n, (h, w) in material.items) > room:
-        count = count * 3 // 4
-    return count if count < most else None
+    there = [path for path in sorted(Path(folder).iterdir()) if kind_of(path) == "video" or os.path.isdir(path)]
+    by_word = {path.stem.lower(): path for path in there}
+    one, other = (next((by_word[word] for word in group if word in by_word), None) for group in (words, other_words))
+    if one is None or other is None:
+        return None
+    besides = [path.name for path in there if path not in (one, other) and _may_be_data(path)]
+    left_out.add("folder", f"only {one.as_posix()} and {other.as_posix()} are used", besides)
+    return one.as_posix(), other.as_posix()
+
+
+def _may_be_data(path: Path) -> bool:
+    is_by_product = path.name == "rejected" or path.name.endswith("_scan")  # of vsr data align and vsr data scan
+    return not (path.name.startswith(".") or is_litter(path.name) or is_by_product)
+
+
+def _material(gt: str, lq: str | None, kind: str | None, left_out: LeftOut) -> Material:
+    storage = open_storage(None)
+    guess = guess_kind(gt, storage, kind)
+    if guess.kind == "photos":
+        left_out.add("video", "--kind clips trains on clips instead of photos", (video.name for video in guess.videos))
+        material = _photos(storage, gt, lq, left_out)
+    else:
+        material = _clips(storage, gt, lq, guess, left_out)
+    if not material.items:
+        raise ValueError(f"--data: expected usable {guess.kind} in {gt}, got none: {'; '.join(left_out.lines())}.")
+    return material
+
+
+def _usual_scale(sizes: Iterable[tuple[Size, Size]]) -> float | None:
+    """Return the most frequent ratio of the sizes (GT, LQ), as a whole number if it is nearly one."""
+    ratios = (max(gt) / max(lq) for gt, lq in sizes)
+    counts = Counter(round(ratio) if abs(ratio - round(ratio)) <= 0.05 else round(ratio, 2) for ratio in ratios)
+    return max(counts, key=counts.__getitem__, default=None)
+
+
+def _has_scale(gt: Size, lq: Size, scale: float | None) -> bool:
+    """Return whether a pair can be trained on. A scale that is no whole number is refused later, for all pairs."""
+    return not isinstance(scale, int) or scale < 1 or gt == (scale * lq[0], scale * lq[1])
+
+
+def _other_size(scale: float | None) -> str:
+    return f"GT is not exactly {scale} times as large as LQ. `vsr data align` makes such pairs"
+
+
+# --- photos --------------------------------------------------------------------------------------
+
+
+def _photos(storage: Storage, gt: str, lq: str | None, left_out: LeftOut) -> Material:
+    arguments = {"dataroot_gt": gt, "dataroot_lq": lq}
+    sizes = _photo_sizes(storage, gt, "--data", left_out)
+    if lq is None:
+        return Material("photos", [Item(name, 1, size) for name, size in sizes.items()], arguments, None, storage)
+    lq_sizes = _photo_sizes(storage, lq, "--lq", left_out)
+    partners = _partners(list(sizes), list(lq_sizes))
+    paired_lq = {partner for names in partners.values() for partner in names}
+    left_out.add("photo", f"no name in {lq} matches", (name for name in sizes if name not in partners))
+    left_out.add("photo", f"no name in {gt} matches", (name for name in lq_sizes if name not in paired_lq))
+    scale = _usual_scale((sizes[name], lq_sizes[names[0]]) for name, names in partners.items())
+    items = []
+    for name, names in partners.items():
+        if all(_has_scale(sizes[name], lq_sizes[partner], scale) for partner in names):
+            items.append(Item(name, 1, sizes[name], partners=tuple(names)))
+        else:
+            left_out.add("photo", _other_size(scale), [name])
+    return Material("photos", items, arguments, scale, storage)
+
+
+def _partners(gt: Sequence[str], lq: Sequence[str]) -> dict[str, list[str]]:
+    """Return the LQ files of each GT file that has any, by the rules of the data sets."""
+    gt_files = {stem(name): name for name in gt}
+    lq_files = keyed_as({stem(name): name for name in lq}, gt_files)
+    if len(lq) > len(gt) and (groups := several_lq(list(gt_files), list(lq_files))):
+        return {gt_files[name]: [lq_files[partner] for partner in group] for name, group in groups.items()}
+    affixes = find_affixes(list(gt_files), lq_files)
+    wanted = spelled_as(map(affixes.lq_name, gt_files), lq_files)
+    return {name: [lq_files[one]] for name, one in zip(gt_files.values(), wanted, strict=True) if one in lq_files}
+
+
+def _photo_sizes(storage: Storage, root: str, argument: str, left_out: LeftOut) -> dict[str, Size]:
+    """Return the size of each image of a root whose header can be read."""
+    names = storage.images(root, argument)
+    check_list_names(names, root)
+    if twice := first_duplicate(names):
+        raise ValueError(f"{root}: expected one image for each name, got {twice}. Remove one of them.")
+    path = existing(root, argument)
+
+    def size_or_error(name: str) -> Size | ValueError:
+        try:
+            return storage.size(os.path.join(path, name))
+        except ValueError as error:
+            return error
+
+    sizes = {}
+    for name, size in zip(names, map_files(size_or_error, names), strict=True):
+        if isinstance(size, ValueError):
+            left_out.add("photo", str(size), [name])
+        else:
+            sizes[name] = size
+    return sizes
+
+
+# --- clips ---------------------------------------------------------------------------------------
+
+
+@dataclass(frozen=True)
+class _Scan:
+    """The result of ``vsr data scan`` for a root."""
+
+    file: Path
+    shots: Mapping[str, Sequence[Shot]]
+    deinterlace: str | None
+
+
+@dataclass(frozen=True)
+class _Version:
+    """The GT or the LQ of a clip; ``frame_bytes`` as in ``Item``."""
+
+    clip: Clip
+    frames: int
+    size: Size
+    frame_bytes: float
+
+
+def _clips(storage: Storage, gt: str, lq: str | None, guess: Guess, left_out: LeftOut) -> Material:
+    clips = storage.clips(gt, "--data")
+    lq_clips = _lq_clips(storage, lq, gt, clips) if lq else {}
+    arguments: dict[str, Any] = {"dataroot_gt": gt, "dataroot_lq": lq}
+    scan = _read_scan(gt, clips, left_out)
+    if scan is not None:
+        shown = scan.file if os.path.isabs(gt) else Path(os.path.relpath(scan.file))
+        arguments |= {"meta_info_file": shown.as_posix(), "deinterlace": scan.deinterlace}
+
+    versions: dict[str, list[_Version]] = {}  # GT, and LQ if there is one
+    for name, clip in clips.items():
+        if clip.folder in guess.photo_folders:
+            reason = (
+                "the images are unrelated photos. --kind photos trains on photos, --kind clips takes them as frames"
+            )
+            left_out.add("folder", reason, [name])
+        elif scan is not None and name not in scan.shots:
+            left_out.add("clip", f"no shot in {scan.file}. After adding clips, run `vsr data scan` again", [name])
+        elif lq and name not in lq_clips:
+            left_out.add("clip", f"no name in {lq} matches", [name])
+        else:
+            try:
+                versions[name] = _versions(storage, clip, lq_clips.get(name), scan)
+            except ValueError as error:
+                left_out.add("clip", str(error), [name])
+    unpaired_lq = [name for name in lq_clips if name not in clips]
+    left_out.add("clip", f"no name in {gt} matches", unpaired_lq)
+
+    scale = _usual_scale((found[0].size, found[1].size) for found in versions.values()) if lq else None
+    items: list[Item] = []
+    for name, found in versions.items():
+        if _has_scale(found[0].size, found[-1].size, scale):
+            items += _items(name, found, scan)
+        else:
+            left_out.add("clip", _other_size(scale), [name])
+    used = {item.clip.name for item in items if item.clip}
+    unusable = [name for name in (scan.shots if scan else clips) if name not in used]
+    kind = "videos" if any(clips[name].is_video for name in used) else "frames"
+    return Material(kind, items, arguments, scale, storage, unusable, bool(unpaired_lq))
+
+
+def _lq_clips(storage: Storage, lq: str, gt: str, gt_clips: Mapping[str, Clip]) -> dict[str, Clip]:
+    """Return the clips of LQ by the names under which a data set looks for them."""
+    clips = storage.clips(lq, "--lq")
+    roots = [existing(gt, "--data"), existing(lq, "--lq")]
+    if [clip.folder for clip in (*gt_clips.values(), *clips.values())] == roots:  # sharp.mp4 and blurred.mp4
+        return dict(zip(gt_clips, clips.values(), strict=True))
+    return keyed_as(clips, gt_clips)
+
+
+def _read_scan(root: str, clips: Mapping[str, Clip], left_out: LeftOut) -> _Scan | None:
+    """Return the scan beside a root, if there is one; raise ValueError if it no longer fits."""
+    folder = scan_folder(root)
+    file = folder / LIST
+    if not file.is_file():
+        return None
+    path = existing(root, "--data")
+    scanned = FolderRecord(folder).read().get("recipe", {}).get("scan", path.name)
+    if scanned != path.name and not holds_lmdb(path):  # film.mp4 and film.mkv have one folder
+        left_out.add("list", f"it is the scan of {scanned}", [str(file)])
+        return None
+    shots = read_shots(str(file), clips)
+    if missing := [name for name in shots if name not in clips]:
+        raise ValueError(
+            f"{file}: expected clips of {root}, got {some(missing)}, which it does not have. Run `vsr data scan` "
+            "again; if you have edited the list, remove their lines."
+        )
+    check_unchanged(str(file), clips.values())
+    stated = [line for _, line in list_lines(str(file), "--data") if line.startswith(DEINTERLACE)]
+    return _Scan(file, shots, stated[0].removeprefix(DEINTERLACE) if stated else None)
+
+
+def _versions(storage: Storage, gt: Clip, lq: Clip | None, scan: _Scan | None) -> list[_Version]:
+    """Measure GT and, if there is one, LQ; raise ValueError with the reason for which a data set would refuse them."""
+    versions = [_version(storage, clip, scan) for clip in (gt, lq) if clip is not None]
+    if versions[0].frames != versions[-1].frames:
+        raise ValueError("GT and LQ have different numbers of frames. `vsr data align` makes pairs of them")
+    if lq is not None and lq.files and len(_partners(gt.files, lq.files)) < len(gt.files):
+        raise ValueError(f"the frames of GT and LQ have different names, such as {gt.files[0]} and {lq.files[0]}")
+    return versions
+
+
+def _version(storage: Storage, clip: Clip, scan: _Scan | None) -> _Version:
+    deinterlace = scan.deinterlace if scan else None
+    if clip.is_video:
+        frames = video_length(clip.folder, deinterlace=deinterlace)
+        height, width = picture_at(storage, clip, 0, deinterlace).shape[:2]  # the header has it before any rotation
+        pixel_bytes = BYTES_A_DEEP_PIXEL if is_deep(clip.folder) else BYTES_A_PIXEL
+        return _Version(clip, frames, (height, width), height * width * pixel_bytes)
+    if twice := first_duplicate(clip.files):
+        raise ValueError(f"two images have one name: {twice}")
+    if scan is None and gaps(clip.files):
+        raise ValueError("frames are missing. `vsr data scan` divides clips at their gaps")
+    sizes = set(map_files(storage.size, map(clip.path, range(len(clip.files)))))
+    if len(sizes) > 1:
+        raise ValueError("the frames have different sizes")
+    return _Version(clip, len(clip.files), sizes.pop(), 0)
+
+
+def picture_at(storage: Storage, clip: Clip, position: int, deinterlace: str | None) -> Frame:
+    """Return one frame of a clip, (h, w, 3), without decoding a video into the cache."""
+    if not clip.is_video:
+        return storage.read(clip.path(position))
+    for picture in video_pictures(clip.folder, position, position, False, deinterlace):
+        return picture
+    raise ValueError(f"{clip.folder}: expected a frame number {position}, got none. Copy the video again.")
+
+
+def _items(name: str, versions: Sequence[_Version], scan: _Scan | None) -> list[Item]:
+    """Return a clip as one item, or the shots that a scan has found in it."""
+    gt = versions[0]
+    frame_bytes = sum(version.frame_bytes for version in versions)
+    if scan is None:
+        whole = Shot(gt.frames, gt.size, range(gt.frames), Region(0, 0, *gt.size))
+        return [Item(name, gt.frames, gt.size, gt.clip, whole, frame_bytes=frame_bytes)]
+    items = []
+    for shot in scan.shots[name]:
+        shot.check_length(name, gt.frames)
+        shot.check_size(name, gt.size)
+        region = shot.region_in(gt.size)
+        size = region.height, region.width
+        items.append(Item(shot.name(name), len(shot.frames), size, gt.clip, shot, frame_bytes=frame_bytes))
+    return items

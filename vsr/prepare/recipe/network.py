@@ -1,14 +1,18 @@
-"""Choose a network for a task or take that of a checkpoint, and find the largest batch that fits a device."""
+"""Choose a network for a task or take that of a checkpoint, and the batch and workers that suit the machine."""
 
+import os
+import shutil
 from typing import Any, NamedTuple
 
 import torch
 from torch import nn
 
-from vsr.inference.complexity import allocated_by, input_channels
-from vsr.inference.inputs import valid_side
-from vsr.interfaces import Network, temporal_of, with_defaults
+from vsr.config.schema import DatasetOptions
+from vsr.inference.complexity import allocated_by
+from vsr.inference.inputs import frames_first
+from vsr.interfaces import NetworkSpec, outputs_of, spec_of
 from vsr.utils.memory import free_memory
+from vsr.utils.parallel_map import processors
 from vsr.weights.find import find_weights
 from vsr.weights.load import build_network, find_option
 from vsr.weights.published import TABLE
@@ -16,6 +20,9 @@ from vsr.weights.published import TABLE
 USED = 0.6  # share of the free memory to plan for; the rest is for losses, workspaces and fragmentation
 COPIES = 4  # of the parameters: gradients, two moments of Adam, and the moving average
 TRIED_FRAMES = 3  # of a clip
+MOST_WORKERS = 16  # they feed any GPU
+WORKER_MEMORY = 2**30  # bytes that a worker may take
+SHARED_MEMORY = "/dev/shm"  # through which workers hand over their batches
 
 
 class Chosen(NamedTuple):
@@ -24,6 +31,10 @@ class Chosen(NamedTuple):
     network: nn.Module
     option: dict[str, Any]
     weights: str | None
+
+    @property
+    def spec(self) -> NetworkSpec:
+        return spec_of(self.network)
 
 
 class Sizes(NamedTuple):
@@ -43,7 +54,9 @@ def choose_network(scale: int, *, photos: bool, weights: str | None) -> Chosen:
     option: dict[str, Any]
     if weights is not None:
         file = find_weights(weights)
-        option, weights = find_option(file), weights if weights in TABLE else file.as_posix()
+        option = find_option(file)
+        if weights not in TABLE:
+            weights = file.as_posix()
     elif not photos:
         option = {"type": "EDVR", "num_feat": 64, "num_frame": 5, "with_tsa": False}
         option |= {"hr_in": True, "with_predeblur": True} if scale == 1 else {"scale": scale}
@@ -53,14 +66,19 @@ def choose_network(scale: int, *, photos: bool, weights: str | None) -> Chosen:
         option = {"type": "NAFNet", "width": 32, "enc_blk_nums": [2, 2, 4, 8], "middle_blk_num": 12}
         option |= {"dec_blk_nums": [2, 2, 2, 2]}
     network = build_network(option)
-    stated = with_defaults(network, Network, scale=scale)
-    if stated.kind != "restoration" or input_channels(network) not in (1, 3):
+    spec = spec_of(network)
+    if spec.kind != "restoration" or spec.input_channels not in (1, 3):
         raise ValueError(
-            f"--from: expected a network for videos or images, got {option['type']} ({stated.kind}, "
-            f"{input_channels(network)} channels). Start from one of its recipes: vsr recipes list."
+            f"--from: expected a network for videos or images, got {option['type']} ({spec.kind}, "
+            f"{spec.input_channels} channels). Start from one of its recipes: vsr recipes list."
         )
-    if stated.scale != scale:
-        raise ValueError(f"--from: expected scale {scale} for this --task, got weights of scale {stated.scale}.")
+    if spec.extra_inputs:
+        raise ValueError(
+            f"--from: expected a network that takes only pictures, got {option['type']}, which also takes "
+            f"{', '.join(spec.extra_inputs)}. Start from the option file that trained it."
+        )
+    if spec.scale not in (None, scale):
+        raise ValueError(f"--from: expected scale {scale} for this --task, got weights of scale {spec.scale}.")
     return Chosen(network, option, weights)
 
 
@@ -73,32 +91,64 @@ def fitting_sizes(network: nn.Module, device: torch.device, *, side: int, frames
     Raises:
         ValueError: Not even one small sample fits into the memory.
     """
-    temporal, stated = temporal_of(network), with_defaults(network, Network, num_frame=1, scale=1)
-    batch, length = {"image": (16, 1), "window": (8, stated.num_frame), "clip": (4, 15)}[temporal]
-    crop = 256 if stated.scale == 1 else 64
-    if device.type == "cpu":
-        batch, length, crop = batch // 4, 5 if temporal == "clip" else length, crop // 2
-    length = max(2, min(length, frames)) if temporal == "clip" else length
+    spec = spec_of(network)
+    usual = _usual_sizes(spec, on_cpu=device.type == "cpu")
+    length = usual.frames
+    measured_frames = 1  # a window is measured as a whole
+    if spec.temporal == "clip":
+        length = measured_frames = max(2, min(length, frames))
     per_pixel = _bytes_per_pixel(network, device if device.type == "cuda" else torch.device("cpu"))
     room = USED * free_memory(device) - COPIES * sum(parameter.nbytes for parameter in network.parameters())
-    for size in (valid_side(network, size) for size in range(crop, 0, -8)):
-        fit = room / (per_pixel * size**2 * (length if temporal == "clip" else 1))
-        if fit >= 1 and (size <= side or size == valid_side(network, 8)):
-            return Sizes(min(batch, int(fit)), length, size)
+    for crop in map(spec.valid_side, range(usual.crop, 0, -8)):
+        samples = int(room / (per_pixel * crop**2 * measured_frames))
+        is_smallest = crop == spec.valid_side(8)
+        if samples >= 1 and (crop <= side or is_smallest):
+            return Sizes(min(usual.batch, samples), length, crop)
     raise ValueError(f"{device}: expected free memory for one small sample, got too little. Choose a smaller network.")
+
+
+def _usual_sizes(spec: NetworkSpec, *, on_cpu: bool) -> Sizes:
+    crop = 256 if spec.scale in (None, 1) else 64
+    if spec.temporal == "image":
+        sizes = Sizes(batch=16, frames=1, crop=crop)
+    elif spec.temporal == "window":
+        sizes = Sizes(batch=8, frames=spec.num_frame or 1, crop=crop)
+    else:
+        sizes = Sizes(batch=4, frames=5 if on_cpu else 15, crop=crop)
+    return Sizes(sizes.batch // 4, sizes.frames, sizes.crop // 2) if on_cpu else sizes
 
 
 def _bytes_per_pixel(network: nn.Module, device: torch.device) -> float:
     """Measure the memory of training on a small sample: per LQ pixel, and for a clip network per frame."""
-    temporal, stated = temporal_of(network), with_defaults(network, Network, num_frame=1, scale=1, frames_first=None)
-    side = valid_side(network, 64 if stated.scale == 1 else 32)
-    frames = {"image": (), "window": (stated.num_frame,), "clip": (TRIED_FRAMES,)}[temporal]
-    sample = torch.rand(1, *frames, input_channels(network), side, side, device=device)
+    spec = spec_of(network)
+    side = spec.valid_side(64 if spec.scale in (None, 1) else 32)
+    frames = {"image": (), "window": (spec.num_frame or 1,), "clip": (TRIED_FRAMES,)}[spec.temporal]
+    sample = torch.rand(1, *frames, spec.input_channels, side, side, device=device)
     network.to(device).train()
-    forward = network if stated.frames_first is None else stated.frames_first()
+    forward = frames_first(network)
 
     def step() -> None:
-        forward(sample).mean().backward()
+        outputs_of(forward(sample))["restored"].mean().backward()
 
     step()  # allocates the gradients
-    return allocated_by(step, device) / side**2 / (TRIED_FRAMES if temporal == "clip" else 1)
+    per_pixel = allocated_by(step, device) / side**2
+    return per_pixel / TRIED_FRAMES if spec.temporal == "clip" else per_pixel
+
+
+def fitting_workers(device: torch.device, batch_bytes: int) -> int:
+    """Return the number of loader workers for each process, by the cores and the memory at hand."""
+    processes = torch.cuda.device_count() if device.type == "cuda" else 1
+    workers = max(1, processors() // processes - 1)  # one core drives the GPU
+    if device.type == "cpu":
+        workers = max(1, processors() // 4)  # the network needs the other cores
+    by_memory = free_memory(torch.device("cpu")) // 2 // WORKER_MEMORY // processes
+    workers = min(workers, MOST_WORKERS, max(1, by_memory))
+    return min(workers, workers_in_shared_memory(batch_bytes * processes))
+
+
+def workers_in_shared_memory(batch_bytes: int) -> int:
+    """Return how many workers have room for their batches in half of the shared memory: Docker gives only 64 MB."""
+    if not os.path.isdir(SHARED_MEMORY):
+        return MOST_WORKERS
+    batches = shutil.disk_usage(SHARED_MEMORY).free // 2 // batch_bytes
+    return max(0, (batches - 1) // DatasetOptions.num_prefetch_queue)

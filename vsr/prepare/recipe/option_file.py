@@ -1,26 +1,47 @@
 """Write the option file for a task and the data in a folder."""
 
+import contextlib
 import math
+import re
 import shlex
 import statistics
 import sys
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import torch
 import yaml
 
 from vsr.config.dump import TextDumper
-from vsr.inference.complexity import input_channels
-from vsr.interfaces import Network, temporal_of, with_defaults
-from vsr.prepare.recipe.material import Material, divided, find_material
-from vsr.prepare.recipe.network import Chosen, Sizes, choose_network, fitting_sizes
+from vsr.config.rules import plain_name
+from vsr.data.files.shots import scanned_line
+from vsr.prepare.recipe.material import Item, LeftOut, Material, find_material
+from vsr.prepare.recipe.network import (
+    Chosen,
+    Sizes,
+    choose_network,
+    fitting_sizes,
+    fitting_workers,
+    workers_in_shared_memory,
+)
+from vsr.prepare.recipe.split import (
+    Split,
+    decoded_bytes,
+    divided,
+    excerpts,
+    frames_cache,
+    room_for_frames,
+    usable_items,
+)
 from vsr.registry import NETWORKS
 from vsr.utils.devices import device_name
 from vsr.utils.files import atomic_write
+from vsr.utils.progress import size_text
+from vsr.utils.text import amount
 
-SCALES = {"x2": 2, "x4": 4, "denoise": 1, "deblur": 1, "decompress": 1}  # by task
+SCALES = {"x2": 2, "x3": 3, "x4": 4, "denoise": 1, "deblur": 1, "decompress": 1}  # by task
 LARGE = 800  # side in pixels from which GT is halved, if LQ is made from it
 _GRAIN = "{type: Noise, prob: 0.5, noise_range: [1, 5], poisson_scale_range: [0.05, 0.5]}"
 _FMANET_WEIGHTS = {"output": 1.0, "lr_warp": 0.1, "R_TA": 0.1, "recon": 0.1, "hr_warp": 0.01, "D_TA": 0.01}
@@ -28,11 +49,20 @@ _FMANET_LOSSES = {name: {"type": "L1Loss", "loss_weight": weight} for name, weig
 _NOTES = {
     "meta_info_file": "the shots or photos to use",
     "gt_downscale": "halves GT, which hides its own noise and compression",
-    "exclude_clips": "for validation, or too short or small",
+    "exclude_clips": "for validation, or not usable",
     "frames": "first and last frame of each clip; -1 is its last",
     "num_frame": "frames of a sample",
     "gt_size": "side of the crops; with the batch it determines the memory",
+    "num_worker_per_gpu": "processes that make samples; chosen by the cores of this machine",
 }
+
+
+class _Types(NamedTuple):
+    """The registered names of the two data sets and of the model."""
+
+    train: str
+    val: str
+    model: str
 
 
 def write_recipe(
@@ -44,12 +74,13 @@ def write_recipe(
     lq: str | None = None,
     weights: str | None = None,
     steps: int | None = None,
+    kind: str | None = None,
     force: bool = False,
 ) -> list[str]:
-    """Write an option file, and for photos two lists beside it; return a summary.
+    """Write an option file, and the lists of photos or excerpts beside it; return a summary.
 
     Args:
-        data, lq: See ``find_material``.
+        data, lq, kind: See ``find_material``.
         task: A key of SCALES.
         device: For which to choose the batch.
         weights: A checkpoint to fine-tune.
@@ -62,64 +93,163 @@ def write_recipe(
     """
     if steps is not None and steps < 1:
         raise ValueError(f"--steps: expected 1 or more, got {steps}.")
-    found, scale = find_material(data, lq), SCALES[task]
-    whole, photos = found[0], found[0].kind == "photos"
-    lists = [file.with_name(f"{file.stem}_{part}.txt") for part in ("train", "val")] if photos else []
-    for path in (file, *lists):
-        if path.is_dir() or (path.exists() and not force):
-            raise FileExistsError(f"{path}: expected no such file, found one. Choose another name, or add --force.")
-    if whole.scale is not None and abs(whole.scale - scale) > 0.05:
-        raise ValueError(
-            f"--task: expected pairs of scale {scale} for {task}, got {whole.scale:.3g}. Choose another task, or make "
-            "such pairs with `vsr data align`."
+    _check_free(file, None, force=force)
+    scale = SCALES[task]
+    left_out = LeftOut()
+    found = find_material(data, lq, left_out, kind=kind)
+    _check_pairs(found, task)
+    chosen = choose_network(scale, photos=found[0].kind == "photos", weights=weights)
+    types = _types(chosen, found[0])
+    found = _halved_if_large(found, chosen)
+    whole = found[0]
+    given_val = found[1] if len(found) > 1 else None
+    file_scale = scale * whole.arguments.get("gt_downscale", 1)  # pixels of the GT files in one of LQ
+    sizes = _sizes(whole, chosen, file_scale, device)
+    side = sizes.crop * file_scale
+
+    texts: dict[Path, list[str]] = {}  # the lines of each file
+    notes: list[str] = []
+    usable = usable_items(whole, side, sizes.frames, LeftOut())
+    if whole.kind == "videos" and (needed := decoded_bytes(usable)) > (room := room_for_frames()):
+        listing = file.with_name(f"{file.stem}_excerpts.txt")
+        parts = excerpts(usable_items(whole, side, sizes.frames, left_out), room, sizes.frames)
+        texts[listing] = list(_excerpt_lines(parts, listing))
+        whole = replace(whole.using(parts, meta_info_file=listing.as_posix()), unusable=())
+        notes.append(
+            f"all frames would take about {size_text(int(needed))}, so {listing} names {amount(len(parts), 'excerpt')} "
+            "from all over the videos. They may take half of $VSR_CACHE_GB"
         )
-    chosen = choose_network(scale, photos=photos, weights=weights)
-    train, val, sizes = _fitted(found, chosen, scale, device)
-    texts = {}
-    if photos:
-        for path, part in zip(lists, (train, val), strict=True):
-            part.arguments["meta_info_file"] = path.as_posix()
-            texts[path] = [f"{name} ({height},{width},3)" for name, _, (height, width) in part.items]
-    steps = steps or (100_000 if weights is None else 10_000) // (10 if device.type == "cpu" else 1)
+    split = divided(whole, given_val, side, sizes.frames, left_out)
+    if whole.kind == "photos":
+        for name, part in (("train", split.train), ("val", split.val)):
+            listing = file.with_name(f"{file.stem}_{name}.txt")
+            part.arguments["meta_info_file"] = listing.as_posix()
+            texts[listing] = [line for photo in part.items for line in _photo_lines(photo)]
+    if size := split.decoded_bytes():
+        notes.append(f"training first decodes about {size_text(int(size))} of frames into {frames_cache()}")
+    if whole.kind != "photos" and not found[0].has_shots:
+        root = shlex.quote(whole.arguments["dataroot_gt"].removesuffix(".lmdb"))
+        notes.append(f"if the clips have cuts or bars, run `vsr data scan {root}`, and this command again with --force")
+
+    if steps is None:
+        steps = _usual_steps(device, fine_tuning=weights is not None)
     texts[file] = [
         f"# Written by vsr recipes new: {task}, sized for {device_name(device)}. `vsr options KEY` explains each key.",
-        *_top(file.stem, chosen, whole, scale),
-        *_datasets(train, val, chosen, sizes, task),
+        *_top(_run_name(file), chosen, types, scale),
+        *_datasets(split, types, sizes, task, device),
         *_training(chosen, steps),
     ]
-    file.parent.mkdir(parents=True, exist_ok=True)
-    for path, text in texts.items():
-        with atomic_write(path, "w") as out:
-            out.writelines(f"{line}\n" for line in text)
+    _write_all(texts, force=force)
     return [
-        *_summary(train, val),
+        _found_line(split, guessed=kind is None and not Path(data).is_file()),
+        *left_out.lines(),
+        *notes,
         f"{chosen.option['type']}, {steps} steps, batch {sizes.batch}, for {device_name(device)}",
     ]
 
 
-def _fitted(
-    found: Sequence[Material], chosen: Chosen, scale: int, device: torch.device
-) -> tuple[Material, Material, Sizes]:
-    """Return the data for training and for validation, and sizes of samples that suit them and the device."""
-    whole, photos = found[0], found[0].kind == "photos"
-    side = statistics.median_low(min(item.size) for item in whole.items)
-    moved = photos and temporal_of(chosen.network) != "image"  # PhotoClipDataset reduces photos by itself
-    if whole.scale is None and side >= LARGE and not moved:
-        found, scale = [part.using(part.items, gt_downscale=2) for part in found], 2 * scale
-    crop = side // scale - whole.scanned  # bars end within a pixel of LQ
-    frames = sys.maxsize if photos else max(item.frames for item in whole.items) // 3
-    sizes = fitting_sizes(chosen.network, device, side=crop, frames=frames)
-    return *divided(found, sizes.crop * scale, sizes.frames), sizes
+def _check_free(path: Path, content: bytes | None, *, force: bool) -> None:
+    """Raise FileExistsError if a file would be lost. One with the same content is from a run that was stopped."""
+    if path.is_dir() or (path.exists() and not force and path.read_bytes() != content):
+        raise FileExistsError(f"{path}: expected no such file, found one. Choose another name, or add --force.")
 
 
-def _summary(train: Material, val: Material) -> Iterator[str]:
-    noun = "photos" if train.kind == "photos" else "shots" if train.scanned else "clips"
-    ends = "the ends of " if val.arguments.get("frames", [0])[0] < 0 else ""
+def _write_all(texts: Mapping[Path, Sequence[str]], *, force: bool) -> None:
+    """Write files; none gets its name before all are on the disk, so a full disk leaves the old ones together."""
+    contents = {path: "".join(f"{line}\n" for line in lines).encode() for path, lines in texts.items()}
+    for path, content in contents.items():
+        _check_free(path, content, force=force)
+    with contextlib.ExitStack() as stack:
+        for path, content in reversed(contents.items()):  # the option file is renamed last
+            path.parent.mkdir(parents=True, exist_ok=True)
+            file = stack.enter_context(atomic_write(path))
+            file.write(content)
+            file.flush()
+
+
+def _check_pairs(found: Sequence[Material], task: str) -> None:
+    """Raise ValueError unless all pairs have the scale of the task, and validation can get its LQ."""
+    train, val = found[0], found[-1]
+    if train.scale is not None and val.scale is None:
+        raise ValueError(
+            f"--data: expected pairs for validation as for training, got only {val.arguments['dataroot_gt']}. Give it "
+            f"the folders gt and lq, or name the folder for training alone."
+        )
+    for part in found:
+        if part.scale in (None, SCALES[task]):
+            continue
+        advice = "Make such pairs with `vsr data align LQ GT OUT --scale N`"
+        if tasks := [name for name, scale in SCALES.items() if scale == part.scale]:
+            advice = f"Choose --task {' or '.join(tasks)}"
+        elif part.scale is not None and part.scale < 1:
+            advice = "GT is smaller than LQ: exchange them"
+        raise ValueError(f"--task: expected pairs of scale {SCALES[task]} for {task}, got {part.scale:.3g}. {advice}.")
+
+
+def _usual_side(material: Material) -> int:
+    return statistics.median_low(min(item.size) for item in material.items)
+
+
+def _halved_if_large(found: list[Material], chosen: Chosen) -> list[Material]:
+    """Add ``gt_downscale`` where LQ is made from large GT."""
+    whole = found[0]
+    moves_photos = whole.kind == "photos" and chosen.spec.temporal != "image"  # PhotoClipDataset reduces them itself
+    if whole.scale is not None or _usual_side(whole) < LARGE or moves_photos:
+        return found
+    return [part.using(part.items, gt_downscale=2) if part.scale is None else part for part in found]
+
+
+def _sizes(whole: Material, chosen: Chosen, file_scale: int, device: torch.device) -> Sizes:
+    """Return sizes of samples that suit the data and the device."""
+    side = _usual_side(whole) // file_scale
+    if whole.has_shots:
+        side -= 1  # bars end within a pixel of LQ
+    frames = sys.maxsize
+    if whole.kind != "photos":
+        frames = max(item.frames for item in whole.items) // 3  # a single clip must also hold a sample for validation
+    return fitting_sizes(chosen.network, device, side=side, frames=frames)
+
+
+def _usual_steps(device: torch.device, *, fine_tuning: bool) -> int:
+    steps = 10_000 if fine_tuning else 100_000
+    return steps // 10 if device.type == "cpu" else steps
+
+
+def _run_name(file: Path) -> str:
+    """Return the name of the file, or a similar one if that cannot be the name of a run's folder."""
+    if plain_name(file.stem):
+        return file.stem
+    name = re.sub(r"[^\w-]+", "_", file.stem).strip("_-")[:40]
+    return name if plain_name(name) else f"run_{name}".rstrip("_")
+
+
+def _photo_lines(photo: Item) -> list[str]:
+    if photo.partners:
+        return [f"{photo.name}, {partner}" for partner in photo.partners]
+    return [f"{photo.name} ({photo.size[0]},{photo.size[1]},3)"]
+
+
+def _excerpt_lines(parts: Sequence[Item], listing: Path) -> Iterator[str]:
+    yield "# Excerpts for meta_info_file, chosen by vsr recipes new."
+    clips = {}
+    for part in parts:
+        assert part.clip is not None
+        assert part.shot is not None
+        clips[part.clip.name] = part.clip
+        yield part.shot.line(part.clip.name)
+    for clip in clips.values():
+        yield scanned_line(clip, listing.parent)
+
+
+def _found_line(split: Split, *, guessed: bool) -> str:
+    train = split.train
     found = train.kind if train.scale is None else f"pairs of {train.kind}"
-    yield f"found {found}; {noun} for training: {len(train.items)}, for validation: {ends}{len(val.items)}"
-    if noun == "clips":
-        root = shlex.quote(train.arguments["dataroot_gt"].removesuffix(".lmdb"))
-        yield f"if they have cuts or bars, run `vsr data scan {root}`, and then this command again with --force"
+    if guessed and train.kind == "frames":
+        found += " (if they are photos, add --kind photos)"
+    if guessed and train.kind == "photos":
+        found += " (if they are frames, add --kind clips)"
+    val = f"the ends of {len(split.val.items)}" if split.shares_clips else len(split.val.items)
+    return f"found {found}; {train.noun}s for training: {len(train.items)}, for validation: {val}"
 
 
 def _flow(value: Any) -> str:
@@ -132,25 +262,30 @@ def _flow(value: Any) -> str:
     return text.strip()[1:-1]
 
 
-def _sets(chosen: Chosen, material: Material) -> tuple[str, str, str]:
-    """Return the types of the training set, of the validation set and of the model."""
-    temporal, model = temporal_of(chosen.network), with_defaults(chosen.network, Network).model_type
-    if material.kind == "photos" and temporal == "image":
-        return "PairedImageDataset", "PairedImageDataset", "ImageModel"
-    if material.kind == "photos" and (model or material.scale is not None):
-        raise ValueError(f"--data: expected videos or frames for {chosen.option['type']}, got these photos.")
+def _types(chosen: Chosen, material: Material) -> _Types:
+    """Return the data sets and the model for a network; raise ValueError if it cannot train on this material."""
+    spec = chosen.spec
     if material.kind == "photos":
-        return f"PhotoClip{'Recurrent' * (temporal == 'clip')}Dataset", "PhotoClipTestDataset", "VideoModel"
-    if model == "FMANetModel":
-        return "FMANetDataset", "FMANetTestDataset", model
-    return f"Video{'Recurrent' * (temporal != 'window')}TrainDataset", "VideoRecurrentTestDataset", "VideoModel"
+        if spec.temporal == "image":
+            return _Types("PairedImageDataset", "PairedImageDataset", "ImageModel")
+        if spec.model_type or material.scale is not None:
+            raise ValueError(
+                f"--data: expected videos or frames for {chosen.option['type']}, got these photos. Choose weights for "
+                "photos; if the images are frames, add --kind clips."
+            )
+        train = "PhotoClipRecurrentDataset" if spec.temporal == "clip" else "PhotoClipDataset"
+        return _Types(train, "PhotoClipTestDataset", "VideoModel")
+    if spec.model_type == "FMANetModel":
+        return _Types("FMANetDataset", "FMANetTestDataset", "FMANetModel")
+    train = "VideoTrainDataset" if spec.temporal == "window" else "VideoRecurrentTrainDataset"
+    return _Types(train, "VideoRecurrentTestDataset", "VideoModel")
 
 
-def _top(name: str, chosen: Chosen, material: Material, scale: int) -> Iterator[str]:
+def _top(name: str, chosen: Chosen, types: _Types, scale: int) -> Iterator[str]:
     yield f"name: {_flow(name)} # of the run, and of its folder in experiments/"
-    yield f"model_type: {_sets(chosen, material)[2]}"
+    yield f"model_type: {types.model}"
     yield f"scale: {scale}"
-    if input_channels(chosen.network) == 1:
+    if chosen.spec.input_channels == 1:
         yield "color: gray"
     if (kind := chosen.option["type"]) not in NETWORKS.table:
         yield f"imports: [{NETWORKS.get(kind).__module__}]"
@@ -159,28 +294,45 @@ def _top(name: str, chosen: Chosen, material: Material, scale: int) -> Iterator[
         yield f"path: {{pretrain_network_g: {_flow(chosen.weights)}}} # the weights to fine-tune"
 
 
-def _datasets(train: Material, val: Material, chosen: Chosen, sizes: Sizes, task: str) -> Iterator[str]:
-    train_type, val_type, model = _sets(chosen, train)
-    frames, gt_size = sizes.frames if model != "ImageModel" else None, sizes.crop * SCALES[task]
-    loader = {"batch_size_per_gpu": sizes.batch, "num_worker_per_gpu": min(4, sizes.batch)}
-    shape = {"num_frame": frames, "gt_size": gt_size}
-    of_val = {"PhotoClipTestDataset": shape, "FMANetTestDataset": {"num_frame": frames}}.get(val_type, {})
-    sections = {
-        "train": {"type": train_type, **train.arguments, **shape, **loader},
-        "val": {"type": val_type, **val.arguments, **of_val},
+def _datasets(split: Split, types: _Types, sizes: Sizes, task: str, device: torch.device) -> Iterator[str]:
+    scale = SCALES[task]
+    has_frames = types.model != "ImageModel"
+    num_frame = sizes.frames if has_frames else None
+    gt_size = sizes.crop * scale
+    batch_bytes = sizes.batch * sizes.frames * 3 * (sizes.crop**2 + gt_size**2)
+    train = {
+        "type": types.train,
+        **split.train.arguments,
+        "num_frame": num_frame,
+        "gt_size": gt_size,
+        "batch_size_per_gpu": sizes.batch,
+        "num_worker_per_gpu": fitting_workers(device, batch_bytes),
     }
-    yield "\ndatasets:"
-    for key, section in sections.items():
-        yield f"  {key}:"
-        for name, value in section.items():
-            note = f" # {_NOTES[name]}" if key == "train" and name in _NOTES else ""
-            if value:
-                yield f"    {name}: {_flow(value)}{note}"
-        if train.scale is None and key == "train":
-            yield "    degradations: &damage # make LQ from GT; adapt them to the material that you want to restore"
-            yield from (f"      - {stage}" for stage in _stages(task, video=model != "ImageModel"))
-        elif val.scale is None:
-            yield "    degradations: *damage"
+    val = {"type": types.val, **split.val.arguments}
+    if types.val in ("PhotoClipTestDataset", "FMANetTestDataset"):
+        val["num_frame"] = num_frame
+    if types.val == "PhotoClipTestDataset":
+        val["gt_size"] = gt_size
+    largest = max(item.size[0] * item.size[1] for item in split.val.items)
+    if workers_in_shared_memory(6 * largest * split.val_frames) < 1:  # GT, and LQ of up to its size
+        val["num_worker_per_gpu"] = 0
+
+    yield "\ndatasets:\n  train:"
+    yield from _entries(train, _NOTES)
+    if split.train.scale is None:
+        yield "    degradations: &damage # make LQ from GT; adapt them to the material that you want to restore"
+        yield from (f"      - {stage}" for stage in _stages(task, video=has_frames))
+    yield "  val:"
+    yield from _entries(val, {})
+    if split.val.scale is None:
+        yield "    degradations: *damage"
+
+
+def _entries(section: Mapping[str, Any], notes: Mapping[str, str]) -> Iterator[str]:
+    for name, value in section.items():
+        if value not in (None, []):
+            note = f" # {notes[name]}" if name in notes else ""
+            yield f"    {name}: {_flow(value)}{note}"
 
 
 def _stages(task: str, *, video: bool) -> list[str]:
@@ -199,13 +351,15 @@ def _stages(task: str, *, video: bool) -> list[str]:
 def _training(chosen: Chosen, steps: int) -> Iterator[str]:
     every = max(1, min(steps, 5), min(5000, steps // 10))
     losses = _FMANET_LOSSES if chosen.option["type"] == "FMANet" else {"pixel": {"type": "CharbonnierLoss"}}
+    rate = "5e-5" if chosen.weights else "2e-4"
+    ema_decay = min(0.999, max(0.0, round(1 - 4 / every, 3)))  # the average forgets its start between two validations
     yield f"""
 train:
   total_iter: &steps {steps}
   losses: {_flow(losses)} # results are faithful and smooth; GAN losses add texture
-  optim_g: {{type: Adam, lr: {"5e-5" if chosen.weights else "2e-4"}, betas: [0.9, 0.99]}}
+  optim_g: {{type: Adam, lr: {rate}, betas: [0.9, 0.99]}}
   scheduler: {{type: CosineAnnealingRestartLR, periods: [*steps], eta_min: 1e-7}}
-  ema_decay: {min(0.999, max(0.0, round(1 - 4 / every, 3)))} # of the moving average of the weights, which is used"""
+  ema_decay: {ema_decay} # of the moving average of the weights, which is used"""
     if chosen.weights:
         yield f"  warmup_iter: {min(500, steps // 20) or -1} # large first steps would damage the weights"
     if any("spynet" in name for name, _ in chosen.network.named_parameters()):

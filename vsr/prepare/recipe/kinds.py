@@ -1,0 +1,99 @@
+"""Guess whether a folder holds clips or photos. Many libraries have both."""
+
+import os
+import statistics
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from vsr.data.files.folders import noted, walk
+from vsr.data.files.images import Storage
+from vsr.data.files.roots import absolute, holds_lmdb, in_order
+from vsr.data.fingerprint import spread
+from vsr.media.reader import estimated_frames
+from vsr.prepare.scan.cuts import UNLIKE, difference, thumbnail
+from vsr.utils.parallel_map import map_files
+
+FRAMES_PER_PHOTO = 25  # a second of video shows about as much as a photo
+SAMPLED_FOLDERS = 24  # from which the kind of a large library is guessed
+JUDGED_FOLDERS = 500  # of clips, up to which each one is looked at even if the sample has no photos
+COMPARED_PAIRS = 5  # of neighbouring images in a folder
+
+
+@dataclass(frozen=True)
+class Guess:
+    """What a root mostly holds, 'clips' or 'photos', and what it has besides.
+
+    Attributes:
+        photo_folders: Among clips, the folders whose images are unrelated.
+        videos: All video files.
+    """
+
+    kind: str
+    photo_folders: frozenset[Path]
+    videos: Sequence[Path]
+
+
+def guess_kind(root: str, storage: Storage, kind: str | None = None) -> Guess:
+    """Decide between clips and photos by how much there is of each, unless ``kind`` is given."""
+    path = absolute(root)
+    if path.is_file():
+        return Guess(kind or "clips", frozenset(), [path])
+    folders, videos = _content(path, storage)
+    if kind is not None:
+        return Guess(kind, frozenset(), videos)
+    sample = list(spread(list(folders), SAMPLED_FOLDERS))
+    photo_folders = _photo_folders(storage, folders, sample)
+    photos = sum(len(folders[folder]) for folder in photo_folders)
+    frames = sum(len(folders[folder]) for folder in sample) - photos
+    sampled_share = len(sample) / max(1, len(folders))
+    frames += round(sampled_share * sum(map(_video_frames, videos)))
+    are_covers = photos <= sampled_share * len(videos)
+    if photos * FRAMES_PER_PHOTO > frames and not are_covers:
+        return Guess("photos", frozenset(), videos)
+    if photo_folders or len(folders) <= JUDGED_FOLDERS:
+        photo_folders |= _photo_folders(storage, folders, list(folders.keys() - set(sample)))
+    return Guess("clips", photo_folders, videos)
+
+
+def _content(path: Path, storage: Storage) -> tuple[dict[Path, Sequence[str]], list[Path]]:
+    """Return the names of the images in each folder, in order, and the videos."""
+    images: dict[Path, list[str]] = defaultdict(list)
+    videos: list[Path] = []
+    if holds_lmdb(path):
+        for name in storage.images(str(path), "--data"):
+            images[path / os.path.dirname(name)].append(os.path.basename(name))
+    else:
+        with noted():  # the search for the data themselves reports what it skips
+            for folder, image_names, video_names in walk(path):
+                images[folder] = image_names
+                videos += [folder / name for name in sorted(video_names)]
+    return {folder: in_order(names) for folder, names in sorted(images.items()) if names}, videos
+
+
+def _video_frames(video: Path) -> int:
+    try:
+        return estimated_frames(video) or FRAMES_PER_PHOTO
+    except ValueError:  # it is reported with the other clips that cannot be used
+        return 0
+
+
+def _photo_folders(storage: Storage, images: Mapping[Path, Sequence[str]], folders: Sequence[Path]) -> frozenset[Path]:
+    are_frames = map_files(lambda folder: _are_frames(storage, folder, images[folder]), folders)
+    return frozenset(folder for folder, is_clip in zip(folders, are_frames, strict=True) if not is_clip)
+
+
+def _are_frames(storage: Storage, folder: Path, names: Sequence[str]) -> bool:
+    """Return whether most images have the size of the next one and show the same scene."""
+    changes = []
+    for at in spread(range(len(names) - 1), COMPARED_PAIRS):
+        one, other = (str(folder / name) for name in names[at : at + 2])
+        try:
+            if storage.size(one) == storage.size(other):
+                changes.append(difference(thumbnail(storage.read(one)), thumbnail(storage.read(other))))
+            else:
+                changes.append(1.0)
+        except ValueError:  # a damaged file, which is reported later
+            continue
+    return bool(changes) and statistics.median(changes) < UNLIKE
