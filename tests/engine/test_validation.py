@@ -217,6 +217,7 @@ def test_tiles_asked_for_in_the_options_give_what_whole_frames_give(
     monkeypatch.setattr(
         torch.nn.Conv2d, "forward", lambda self, x: (called.add(tuple(x.shape[-2:])), forward(self, x))[1]
     )
+    monkeypatch.setattr("vsr.engine.test.cost_to_store", lambda *_: None)  # it calls the network, too
     whole = run_test(options)["val"]
     assert called == {(16, 24)}
     called.clear()

@@ -14,7 +14,7 @@ from torch import Tensor, nn
 
 from vsr.config import Options, TrainOptions
 from vsr.data.batch_augment import augment_batch, build_batch_augments, warn_of_unknown_augments
-from vsr.inference import Tiling
+from vsr.inference import Settings, Tiling
 from vsr.interfaces import Metric, outputs_of, spec_of
 from vsr.losses import build as build_loss
 from vsr.losses.routes import Route, split_route
@@ -27,7 +27,7 @@ from vsr.models.freezing import Freezing
 from vsr.models.gradients import Gradients, TermGradients, check_gradients, check_learns
 from vsr.models.measures import build_metrics, check_measurable
 from vsr.models.offset_watch import OffsetWatch
-from vsr.models.own_code import replaces
+from vsr.models.own_code import replaces, warn_of_unused_forward
 from vsr.models.parallel import averaging, averaging_afterwards, check_equal_weights, parallel, share_buffers
 from vsr.models.restorer import Batch as Batch
 from vsr.models.restorer import OnFrame as OnFrame
@@ -85,6 +85,8 @@ class RestorationModel(Restorer):
         self.network_g = self._build_network()
         self.network_ema: nn.Module | None = None
         self.metrics = self._build_metrics()
+        self.applied_methods: set[str] = set()  # the keys of val, such as tile, that restoring has applied
+        self._forward_checked = False
         val = options.val
         self.tiling = Tiling(val.tile, val.tile_overlap, shrink=val.auto_tile, option="val.tile")
         if train:
@@ -470,6 +472,9 @@ class RestorationModel(Restorer):
             self._check_entries(list(sample), where, train=train)
         if not train:
             self.check_frame_size(sample, where, *sample["lq"].shape[-2:])
+            if not self._forward_checked:
+                self._forward_checked = True
+                warn_of_unused_forward(self)
             return
         if "gt" not in sample:
             raise ValueError(
@@ -509,6 +514,11 @@ class RestorationModel(Restorer):
             return {"network_g": self.network_g}
         return {"network_g": self.network_g, "network_d": self.adversary.network}
 
+    @property
+    def _settings(self) -> Settings:
+        self.applied_methods |= {"tile", "self_ensemble"}  # every runner applies them
+        return super()._settings
+
     def share_statistics(self) -> None:
         """Give all processes the running statistics of rank 0, which saves them; every process calls it."""
         share_buffers(self.inference_network)
@@ -519,7 +529,7 @@ class RestorationModel(Restorer):
         Args:
             dataset: The set.
             key: Its key in ``datasets``.
-            stop: Returns whether this process was asked to stop.
+            stop: Returns whether any process was asked to stop; all processes must call it alike.
             trial: Only one sample is needed, to find errors before the first step.
         """
         raise NotImplementedError
@@ -529,7 +539,7 @@ class RestorationModel(Restorer):
         return {
             "network_g": self.network_g.state_dict(),
             "network_ema": self.network_ema.state_dict() if self.network_ema is not None else None,
-            "optimizer": state_by_name(self.optimizer, self.network_g.named_parameters()),
+            "optimizer": self._optimizer_state(),
             "gradients": self.gradients.state_dict(),
             "adversary": self.adversary.state_dict() if self.adversary else None,
             "bad_steps_in_a_row": self.bad_steps_in_a_row,
@@ -546,9 +556,7 @@ class RestorationModel(Restorer):
         self.roll_backs = list(state.get("roll_backs", ()))
         self.optimizer = self._optimizer()  # again, with the factors of roll-backs
         try:
-            load_by_name(
-                self.optimizer, self.network_g.named_parameters(), state["optimizer"], weights=state["network_g"]
-            )
+            self._load_optimizer(state)
         except ValueError as error:
             raise ValueError(f"{source}: {error}") from error
         self.gradients.load_state_dict(state.get("gradients", {}))
@@ -558,6 +566,12 @@ class RestorationModel(Restorer):
         elif self.adversary:
             self.adversary.load_state_dict(state["adversary"], str(source))
         self.bad_steps_in_a_row.copy_(state["bad_steps_in_a_row"])
+
+    def _optimizer_state(self) -> dict[str, Any] | None:
+        return state_by_name(self.optimizer, self.network_g.named_parameters())
+
+    def _load_optimizer(self, state: Mapping[str, Any]) -> None:
+        load_by_name(self.optimizer, self.network_g.named_parameters(), state["optimizer"], weights=state["network_g"])
 
     def finite(self) -> bool:
         """Return whether all weights, averages and statistics are finite; waits for the device."""

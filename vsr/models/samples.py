@@ -54,11 +54,17 @@ def check_output(output: Tensor, target: Tensor, name: str) -> None:
         )
 
 
+def frame_keys(batch: Mapping[str, Any]) -> list[str]:
+    """Return the name of each output frame of a validation batch of one."""
+    key: str = batch["key"][0]
+    if "frames" not in batch:  # only whole clips have them
+        return [key]
+    return [f"{key}/{frame[0]}" for frame in batch["frames"]]  # the loader has put each name into a list
+
+
 def named_frames(batch: Mapping[str, Any]) -> list[tuple[str, np.ndarray | None]]:
     """Name each output frame of a validation batch of one, with its ground truth (h, w, 3), uint8 or uint16."""
-    key: str = batch["key"][0]
-    # Only whole clips have "frames"; the loader has turned the names into a list of one-element lists.
-    keys = [f"{key}/{frame[0]}" for frame in batch["frames"]] if "frames" in batch else [key]
+    keys = frame_keys(batch)
     if "gt" not in batch:
         return [(key, None) for key in keys]
     gt = batch["gt"].reshape(-1, *batch["gt"].shape[-3:])

@@ -127,6 +127,7 @@ class VideoModel(RestorationModel):
                 for batch in group:
                     yield batch, self.restore_at_precision(self._on_demand(batch))
             else:
+                self.applied_methods.add("chunk")
                 for frame in self.runner.stream(frames(group)):
                     yield waiting.popleft(), frame.float()[None, None]
 
@@ -134,6 +135,7 @@ class VideoModel(RestorationModel):
         whole_clips = spec_of(self.network_g).temporal == "clip"
         if "frames" not in batch and not whole_clips:  # windows
             return self.runner.run(batch["lq"])
+        self.applied_methods |= {"chunk", "flip_seq"}
         clips = []
         for clip in (batch.data if isinstance(batch, OnDemand) else batch)["lq"]:
             frames = _bytes_or_floats(clip.cpu())  # like the result: only the current frames must fit on the device

@@ -5,7 +5,9 @@ import json
 import logging
 import math
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
+from types import NoneType
 from typing import Any
 
 import torch
@@ -17,48 +19,145 @@ from vsr.weights.find import BEST_WEIGHTS, numbered_weights
 
 log = logging.getLogger(__name__)
 
-MEMORY = "validation.json"
-
-# step: of the last validation; bests: {set: {metric: {step, value}}}; definitions: {set: {metric: definition}} of
-# these; best: {step, set, metric, value} of net_g_best.pth; weights: its digest; uncounted: {set: {metric: [key]}};
-# files: {set: inventory}; revisions: {set: how often its files have changed}; course: [[step, value]] of the
-# metric that selects the best weights; course_of: its set, name and definition; stopped_at: step of an early stop
-Memory = dict[str, Any]
+STATE_FILE = "validation.json"
 
 
-def read_memory(root: Path) -> Memory:
+@dataclass(frozen=True)
+class BestValue:
+    """The best value of a metric on a set, and the step that had it."""
+
+    step: int
+    value: float
+
+
+@dataclass(frozen=True)
+class BestCheckpoint:
+    """The result that selected net_g_best.pth. The earliest versions stored no ``set``."""
+
+    step: int
+    set: str | None
+    metric: str
+    value: float
+
+
+@dataclass(frozen=True)
+class StartValue:
+    """The value that the weights before the first step have, by this definition of the selecting metric."""
+
+    definition: str
+    value: float
+
+
+@dataclass
+class ValidationState:
+    """What a run keeps of its validations. The keys of the tables are names of sets, and then of metrics.
+
+    Args:
+        step: Of the last validation.
+        bests: The best value of each metric.
+        definitions: Of these values: a digest of all that must stay the same for them to remain valid.
+        best: The result of net_g_best.pth.
+        weights: The digest of the measured weights in that file.
+        uncounted: Keys of the frames that do not count for a metric, since their value was infinite.
+        files: The inventory of each set.
+        revisions: How often the files of each set have changed.
+        history: Step and value of each validation, of the metric that selects the best weights; None: not finite.
+        history_of: Set, name and definition of that metric.
+        stopped_at: The step at which val.early_stop has finished the run.
+        start: The value of the weights that a fine-tuning started from.
+    """
+
+    step: int | None = None
+    bests: dict[str, dict[str, BestValue]] = field(default_factory=dict)
+    definitions: dict[str, dict[str, str]] = field(default_factory=dict)
+    best: BestCheckpoint | None = None
+    weights: str | None = None
+    uncounted: dict[str, dict[str, list[str]]] = field(default_factory=dict)
+    files: dict[str, Any] = field(default_factory=dict)
+    revisions: dict[str, int] = field(default_factory=dict)
+    history: list[tuple[int, float | None]] = field(default_factory=list)
+    history_of: list[str | None] | None = None
+    stopped_at: int | None = None
+    start: StartValue | None = None
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the content of validation.json, in which the history is called 'course'."""
+        content = asdict(self)
+        content["course"] = [list(entry) for entry in content.pop("history")]
+        content["course_of"] = content.pop("history_of")
+        if not self.uncounted:
+            del content["uncounted"]
+        return {key: value for key, value in content.items() if value is not None}
+
+    @classmethod
+    def from_json(cls, content: Any) -> "ValidationState":
+        """Read the content of validation.json, of this or an earlier version; raise ValueError if it is damaged."""
+        try:
+            return cls._parse(content)
+        except (AttributeError, KeyError, TypeError, ValueError) as error:
+            raise ValueError("expected stored validation results, got something else") from error
+
+    @classmethod
+    def _parse(cls, content: Any) -> "ValidationState":
+        state = cls(
+            weights=content.get("weights"),
+            files=_typed(content.get("files", {}), dict),
+            revisions=_typed(content.get("revisions", {}), dict),
+            history_of=content.get("course_of"),
+            stopped_at=content.get("stopped_at"),
+        )
+        if "step" in content:
+            state.step = _typed(content["step"], int)
+        for name, metrics in content.get("bests", {}).items():
+            state.bests[name] = {metric: _best_value(entry) for metric, entry in metrics.items()}
+        for name, metrics in content.get("definitions", {}).items():
+            state.definitions[name] = _typed(metrics, dict)
+        for name, metrics in content.get("uncounted", {}).items():
+            state.uncounted[name] = _typed(metrics, dict)
+        for step, value in content.get("course", ()):
+            state.history.append((_typed(step, int), _typed(value, int, float, NoneType)))
+        if best := _typed(content.get("best", {}), dict):
+            result = _best_value(best)
+            state.best = BestCheckpoint(result.step, best.get("set"), _typed(best["metric"], str), result.value)
+        if start := content.get("start"):
+            state.start = StartValue(start["definition"], _typed(start["value"], int, float))
+        return state
+
+
+def _best_value(entry: Any) -> BestValue:
+    return BestValue(_typed(entry["step"], int), _typed(entry["value"], int, float))
+
+
+def _typed(value: Any, *types: type) -> Any:
+    if type(value) not in types:
+        raise TypeError(f"expected {types}, got {value!r}")
+    return value
+
+
+def read_state(root: Path) -> ValidationState:
     """Return the stored results of a run's validations; empty if it has none.
 
     Raises:
         ValueError, OSError: The file is damaged, or cannot be read.
     """
-    if not (root / MEMORY).is_file():
-        return {}
-    memory: Memory = json.loads((root / MEMORY).read_text(encoding="utf-8"))
-    try:
-        entries = [entry for metrics in memory.get("bests", {}).values() for entry in metrics.values()]
-        if best := memory.get("best"):
-            entries.append(best)
-            str.lower(best["metric"])
-        tables = [table for name in ("definitions", "uncounted") for table in memory.get(name, {}).values()]
-        tables += [memory.get(name, {}) for name in ("best", "files", "revisions")]
-        fits = all(type(entry["step"]) is int and type(entry["value"]) in (int, float) for entry in entries)
-        fits = fits and all(
-            type(step) is int and type(value or 0.0) is float for step, value in memory.get("course", ())
-        )
-        fits = fits and type(memory.get("step", 0)) is int and all(isinstance(table, dict) for table in tables)
-    except (AttributeError, KeyError, TypeError):
-        fits = False
-    if not fits:
-        raise ValueError("expected stored validation results, got something else")
-    return memory
+    if not (root / STATE_FILE).is_file():
+        return ValidationState()
+    return ValidationState.from_json(json.loads((root / STATE_FILE).read_text(encoding="utf-8")))
 
 
-def beats(value: float, best: Mapping[str, Any] | None, *, higher: bool) -> bool:
+def read_memory(root: Path) -> dict[str, Any]:
+    """Return ``read_state`` as it is stored."""
+    return read_state(root).to_json() if (root / STATE_FILE).is_file() else {}
+
+
+def beats(value: float, best: BestValue | BestCheckpoint | Mapping[str, Any] | None, *, higher: bool) -> bool:
     """Return whether ``value`` is better than the best one so far; a value that is not finite never is."""
     if not math.isfinite(value):
         return False
-    return best is None or (value > best["value"] if higher else value < best["value"])
+    if best is None:
+        return True
+    record: float = best["value"] if isinstance(best, Mapping) else best.value
+    return value > record if higher else value < record
 
 
 def since_improvement(course: Sequence[Sequence[Any]], min_delta: float, *, higher: bool) -> int:
@@ -66,18 +165,21 @@ def since_improvement(course: Sequence[Sequence[Any]], min_delta: float, *, high
 
     ``course`` has their steps and values; None, for a value that is not finite, is no improvement.
     """
-    count, record = 0, -math.inf
+    sign = 1 if higher else -1
+    count = 0
+    record = -math.inf
     for _, value in course:
         count += 1
-        if value is not None and (signed := value if higher else -value) > record + min_delta:
-            count, record = 0, signed
+        if value is not None and sign * value > record + min_delta:
+            count = 0
+            record = sign * value
     return count
 
 
 def stopped_early(root: Path, step: int) -> bool:
     """Return whether val.early_stop has finished the run in this folder at ``step``."""
     try:
-        return read_memory(root).get("stopped_at") == step
+        return read_state(root).stopped_at == step
     except (ValueError, OSError):
         return False
 
@@ -97,17 +199,21 @@ def checkpoint_digests(path: Path) -> set[str]:
     return {weights_digest(weights) for weights in checkpoint_entries(path).values()}
 
 
-def step_of(path: Path, memory: Memory | None = None) -> int | None:
-    """Return the step of a checkpoint in a run folder; None if it is unknown. ``memory``: instead of the stored one."""
+def step_of(path: Path, state: ValidationState | None = None) -> int | None:
+    """Return the step of a checkpoint in a run folder; None if it is unknown. ``state``: instead of the stored one."""
     if path.name != BEST_WEIGHTS:
         return next((step for step, file in numbered_weights(path.parent).items() if file.name == path.name), None)
-    root, digests = path.absolute().parent.parent, checkpoint_digests(path)
+    root = path.absolute().parent.parent
+    digests = checkpoint_digests(path)
     with contextlib.suppress(ValueError, OSError):
-        memory = memory or read_memory(root)
-    if memory and memory.get("best") and memory.get("weights") in (None, *digests):  # earlier versions stored no digest
-        return int(memory["best"]["step"])
-    origins = ((entry["step"], read_origin(entry.get("origin"))) for entry in read_log(root / "log.jsonl"))
-    return next((int(step) for step, origin in origins if origin and origin.weights in digests), None)
+        state = state or read_state(root)
+    if state and state.best and state.weights in (None, *digests):  # earlier versions stored no digest
+        return state.best.step
+    for entry in read_log(root / "log.jsonl"):
+        origin = read_origin(entry.get("origin"))
+        if origin and origin.weights in digests:
+            return int(entry["step"])
+    return None
 
 
 @contextlib.contextmanager
@@ -119,3 +225,8 @@ def swapped(network: nn.Module, weights: Mapping[str, Tensor]) -> Iterator[None]
         yield
     finally:
         network.load_state_dict(kept)
+
+
+# Names of earlier versions.
+MEMORY = STATE_FILE
+Memory = dict[str, Any]

@@ -1,0 +1,136 @@
+"""Pictures of validations and tests: restored frames, further outputs, and a frame beside its input and its GT."""
+
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import torch
+from torch import Tensor
+from torch.utils.data import default_collate
+
+from vsr.engine.loaded_set import LoadedSet
+from vsr.inference import AHEAD, BEHIND
+from vsr.media.images import to_8_bits, write_image
+from vsr.models.restoration import Batch, OnFrame, RestorationModel
+from vsr.reports.file_names import frame_file
+from vsr.utils.levels import to_levels
+from vsr.utils.resize import imresize
+
+PAIR_CHANNELS = (2, 6)  # of a picture with two grey or two RGB views
+
+
+def frame_writer(root: Path, suffix: str | None) -> OnFrame:
+    """Return a function that writes a frame below ``root`` under its key; of a stereo pair KEY_L and KEY_R."""
+
+    def write(key: str, image: np.ndarray) -> None:
+        views = {key: image}
+        if image.shape[2] in PAIR_CHANNELS:
+            left, right = np.split(image, 2, axis=2)
+            views = {f"{key}_L": left, f"{key}_R": right}
+        for name, view in views.items():
+            path = frame_file(root, suffix, name)
+            path.parent.mkdir(parents=True, exist_ok=True)
+            write_image(path, view)
+
+    return write
+
+
+def enlarged_input(part: LoadedSet, batch: Batch, scale: int, *, of_pairs: bool) -> Tensor:
+    """Upsample the LQ of a prepared batch of a set by antialiased bicubic, to the shape of its restored frames."""
+    lq = batch["lq"]
+    if lq.dim() == 5 and "frames" not in batch:  # a window
+        shown = part.facts.baseline_frame  # set if the next frame is predicted
+        lq = lq[:, lq.shape[1] // 2 if shown is None else shown]
+    views = 2 if of_pairs else 1
+    colours = batch["gt"].shape[-3] // views if "gt" in batch else part.colours
+    lq = _colour_channels(lq, views, colours)
+    frames = lq.flatten(0, -4).cpu()
+    if scale > 1:
+        frames = torch.stack([imresize(frame, scale) for frame in frames])
+    return frames.unflatten(0, lq.shape[:-3])
+
+
+def _colour_channels(lq: Tensor, views: int, colours: int) -> Tensor:
+    """Return the first channels of each view, without further ones such as a mask; of too few, the first as grey."""
+    of_views = lq.unflatten(-3, (views, -1))
+    if of_views.shape[-3] < colours:
+        of_views = of_views[..., :1, :, :].repeat_interleave(colours, -3)
+    return of_views[..., :colours, :, :].flatten(-4, -3)
+
+
+@torch.inference_mode()
+def pictures_of(
+    part: LoadedSet, model: RestorationModel, key: str, restored: np.ndarray | None = None
+) -> tuple[np.ndarray, np.ndarray, np.ndarray | None]:
+    """Return the bicubically upsampled input, the restored frame and the ground truth of one record.
+
+    Args:
+        part: The set.
+        model: What restores.
+        key: The record's, of a sample or of a frame within a clip.
+        restored: The restored frame, if it is already there; None restores it again.
+
+    Returns:
+        Three uint8 (h, w, 3) RGB pictures; the last is None without ground truth. The views of a stereo pair
+        are placed side by side.
+    """
+    model.set_key = part.key
+    samples = _samples_of(part, model, key, with_neighbours=restored is None)
+    batches = (default_collate([sample]) for sample in samples)
+    if restored is None:
+        model.inference_network.eval()
+        batch, frames = next(pair for pair in model.restored(batches) if _frame_index(pair[0], key) is not None)
+        restored = _picture(frames, _frame_index(batch, key) or 0)
+    else:
+        batch = next(batches)
+
+    index = _frame_index(batch, key) or 0
+    prepared = model.prepare(batch)
+    target = side_by_side(_picture(prepared["gt"], index)) if "gt" in prepared else None
+    if "frames" in prepared:  # upsample only the displayed frame of a clip
+        prepared["lq"] = prepared["lq"][:, index : index + 1]
+    enlarged = enlarged_input(part, prepared, model.enlarges, of_pairs=model.of_pairs)
+    return side_by_side(_picture(enlarged, 0)), side_by_side(restored), target
+
+
+def _samples_of(part: LoadedSet, model: RestorationModel, key: str, *, with_neighbours: bool) -> Iterator[Any]:
+    """Yield the sample of a record; for a clip that is read frame by frame, the frame, and perhaps its neighbours."""
+    dataset = part.dataset
+    if key in dataset.keys:
+        yield dataset[dataset.keys.index(key)]
+        return
+    clip_name, _, frame_name = key.rpartition("/")
+    clip_index = dataset.keys.index(clip_name)
+    if not part.reads_by_frame(model):
+        yield dataset[clip_index]
+        return
+    clip = dataset.clips.clips[clip_index]
+    position = next(i for i in range(len(clip)) if clip.frame(i) == frame_name)
+    frames = range(position, position + 1)
+    if with_neighbours:
+        frames = range(max(0, position - BEHIND), min(len(clip), position + AHEAD + 1))
+    for frame in frames:
+        yield dataset.frame(clip_index, frame)
+
+
+def _frame_index(batch: Batch, key: str) -> int | None:
+    """Return which frame of a batch of one has the key of a record; None if it is a part of a clip without it."""
+    if "frames" not in batch:
+        return 0
+    names = [frame[0] for frame in batch["frames"]]
+    name = key.rpartition("/")[2]
+    return names.index(name) if name in names else None
+
+
+def _picture(images: Tensor, index: int) -> np.ndarray:
+    return to_levels(images.reshape(-1, *images.shape[-3:])[index], 8)
+
+
+def side_by_side(image: np.ndarray) -> np.ndarray:
+    """Return a picture as uint8 (h, w, 3); the views of a stereo pair (h, w, 6) as one (h, 2w, 3), left one first."""
+    if image.shape[2] in PAIR_CHANNELS:
+        image = np.concatenate(np.split(image, 2, axis=2), axis=1)
+    if image.shape[2] == 1:
+        image = image.repeat(3, axis=2)
+    return to_8_bits(image)
