@@ -4,6 +4,7 @@ import copy
 
 import pytest
 import torch
+from kit import assert_same_run, run_in_processes
 from torch import nn
 
 from vsr.optim import build_optimizer, load_by_name, state_by_name, take_step
@@ -97,3 +98,20 @@ def test_a_state_of_adam_is_refused():
     step(net, adam, 0)
     with pytest.raises(ValueError, match="also needs momentum_buffer"):
         load_by_name(muon(net), net.named_parameters(), state_by_name(adam, net.named_parameters()))
+
+
+@pytest.mark.slow
+@pytest.mark.long
+def test_two_processes_keep_equal_weights_and_resume_exactly(tiny, tmp_path):
+    code = f"""
+from vsr.config import load_options
+from vsr.engine.train import train
+from vsr.processes import dist
+
+muon = ["train.optim_g={{type: Muon, lr: 1e-2}}", "train.freeze={{parts: first, until: 6}}", "train.fit_batch=true"]
+for more in (["name=whole"], ["name=parts", "train.total_iter=4"], ["name=parts"]):
+    train(load_options({str(tiny)!r}, [*muon, "train.reference_batch=8", *more]))  # a run compares its processes
+dist.shutdown()
+"""
+    run_in_processes(code, 2, tmp_path)
+    assert_same_run(tmp_path / "experiments/whole", tmp_path / "experiments/parts", 8)

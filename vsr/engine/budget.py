@@ -10,7 +10,14 @@ from vsr.config import Options
 from vsr.config.dump import flatten, to_data
 from vsr.engine.ending import end_with_decay, ended_at
 from vsr.engine.run_folder import run_root
-from vsr.engine.scaling import samples_a_step, scale_count, scale_iterations, scale_steps, with_scheduler_arguments
+from vsr.engine.scaling import (
+    has_own_step,
+    samples_a_step,
+    scale_count,
+    scale_iterations,
+    scale_steps,
+    with_scheduler_arguments,
+)
 from vsr.optim.schedules import STRETCH, open_ended
 from vsr.processes import logs
 from vsr.reports.budget import Budget, budget_from, read_budget
@@ -122,6 +129,8 @@ def describe_budget(recipe: Options, options: Options, budget: Budget) -> None:
             "train.ema_decay: %.4g instead of %g, which would average over too much of so short a run",
             options.train.ema_decay, recipe.train.ema_decay,
         )  # fmt: skip
+    if has_own_step(recipe):
+        log.info("%s gets the steps of this run as current_iter: numbers in its code do not follow", recipe.model_type)
     if unscaled := _unscaled_keys(recipe):
         log.warning(
             "%s: unchanged, as only your code knows their meaning. If they count steps, multiply them by %.4g",

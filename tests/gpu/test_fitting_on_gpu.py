@@ -1,0 +1,53 @@
+"""train.fit_batch on simulated cards of different sizes, and Muon without a wait."""
+
+import pytest
+import torch
+from kit import history
+from test_runs_on_gpu import waits_in_steps  # noqa: F401  (fixture)
+from tiny_networks import WindowNet
+
+from vsr import load_options
+from vsr.engine.train import train
+
+pytestmark = pytest.mark.cuda
+GIB = 2**30
+RECIPE = [
+    "datasets.train.batch_size_per_gpu=4",
+    "train.reference_batch=32",
+    "train.losses.pixel.reduction=sum",
+    "train.optim_g={type: SGD, lr: 1e-5}",  # Adam would hide a wrong factor on the gradient
+    "network_g.dropout=0",
+    "datasets.val=null",
+    "train.total_iter=2",
+]
+
+
+def test_cards_of_4_and_24_gib_get_the_recipes_weights(gpu, tiny, tmp_path, monkeypatch, waits_in_steps):  # noqa: F811
+    forward, sizes = WindowNet.forward, {}
+
+    def with_ballast(network, x):
+        ballast = torch.empty(len(x), GIB, dtype=torch.uint8, device=x.device)  # never written: it takes no real memory
+        sizes[gpu.capacity // GIB] = len(ballast)
+        return forward(network, x)
+
+    train(load_options(tiny, [*RECIPE, "train.accumulate=8", "name=recipe"]))
+    monkeypatch.setattr(WindowNet, "forward", with_ballast)
+    for size in (4, 24):
+        monkeypatch.setattr(gpu, "capacity", size * GIB)
+        train(load_options(tiny, [*RECIPE, "train.fit_batch=true", f"name=card{size}"]))
+    assert sizes == {4: 2, 24: 16}
+    assert not waits_in_steps
+    runs = tmp_path / "experiments"
+    expected = torch.load(runs / "recipe/models/net_g_2.pth", weights_only=True)
+    for name in ("card4", "card24"):
+        weights = torch.load(runs / name / "models/net_g_2.pth", weights_only=True)
+        torch.testing.assert_close(weights, expected, atol=1e-6, rtol=0)
+        assert history(runs / name)[2]["grad_norm"] == pytest.approx(history(runs / "recipe")[2]["grad_norm"], 1e-4)
+
+
+def test_muon_trains_and_resumes_without_waiting(tiny, tmp_path, waits_in_steps):  # noqa: F811
+    muon = ["train.optim_g={type: Muon, lr: 1e-3}", "train.channels_last=true", "datasets.val=null"]
+    for total in (2, 4):
+        train(load_options(tiny, [*muon, f"train.total_iter={total}"]))
+    assert not waits_in_steps
+    assert sorted(history(tmp_path / "experiments/tiny")) == [1, 2, 3, 4]
