@@ -195,7 +195,7 @@ def allocated_by(run: Callable[[], object], device: torch.device) -> int:
         run()
         return torch.cuda.max_memory_allocated(device) - before
     if device.type != "cpu":  # Apple's allocator has no peak, and sends no events to the profiler
-        with _LiveTensors(device) as live:
+        with LiveTensors(device) as live:
             run()
         return live.peak
     os.environ.setdefault("KINETO_LOG_LEVEL", "99")  # otherwise the profiler prints lines of its own
@@ -209,7 +209,7 @@ def allocated_by(run: Callable[[], object], device: torch.device) -> int:
     return peak
 
 
-class _LiveTensors(TorchDispatchMode):
+class LiveTensors(TorchDispatchMode):
     """Finds the peak of the bytes that the results of operators hold on a device, without their scratch memory."""
 
     def __init__(self, device: torch.device) -> None:
