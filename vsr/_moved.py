@@ -292,17 +292,22 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
     "vsr.engine.sweep": {"KEYS": "vsr.engine.sweep_file:KEYS", "LONGEST": "vsr.engine.sweep_file:LONGEST"},
     "vsr.engine.test": {"with_weights": "vsr.engine.stages:with_weights"},
     "vsr.inference.chunks": {"chunks": "vsr._old_functions:chunks"},
-    "vsr.inference.exact": {"PassingNetwork": ":Loop"},
+    "vsr.inference.exact": {"PassingNetwork": "vsr.inference.recurrent:Loop"},
     "vsr.inference.export": {"AXES": "vsr.inference.export_forms:AXES", "Report": ":Exported"},
     "vsr.inference.features": {
         "FeatureNetwork": ":WindowNetwork",
+        "extracts_once": "vsr.inference.shortcuts:extracts_once",
         "with_kept_features": "vsr._old_functions:with_kept_features",
     },
+    "vsr.interfaces": {"streams": "vsr.inference.shortcuts:streams"},
+    "vsr.inference.plan": {"Memory": ":MemoryNeed"},
     "vsr.inference.recurrent": {
         "CarryingNetwork": ":Loop",
         "PassingNetwork": ":Loop",
         "Report": ":OnFrames",
+        "Share": ":ChunkProgress",
         "carries": "vsr._old_functions:carries",
+        "loop_of": "vsr._old_functions:loop_of",
     },
     "vsr.inference.runner": {
         "AHEAD": "vsr.inference:AHEAD",

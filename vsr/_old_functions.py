@@ -8,9 +8,10 @@ import torch
 from torch import Tensor, nn
 
 from vsr.inference.chunks import even_borders, overlapping
-from vsr.inference.features import FeatureCache, extracts_once
-from vsr.inference.recurrent import loop_of
+from vsr.inference.features import FeatureCache
+from vsr.inference.recurrent import Loop, loop_for
 from vsr.inference.settings import AnyNetwork, Tiling
+from vsr.inference.shortcuts import extracts_once, has_loop
 from vsr.inference.tiles import pad_for, run_tiles
 from vsr.interfaces import NetworkSpec
 from vsr.ops.recompute import recomputed
@@ -55,7 +56,11 @@ def pieces(first: int, stop: int, total: int, chunk: int, *, ahead: int, behind:
 
 
 def carries(network: AnyNetwork) -> bool:
-    return loop_of(network) is not None
+    return has_loop(network)
+
+
+def loop_of(network: AnyNetwork) -> Loop | None:
+    return loop_for(network) if has_loop(network) else None
 
 
 def with_kept_features(network: AnyNetwork) -> AnyNetwork:
