@@ -5,22 +5,68 @@ A file with a section train tests its run, unless --set path.pretrain_network_g=
 examples:
   vsr test -opt demo/edvr_bunny_x4
   vsr test -opt options/test/EDVR/edvr_l_x4_reds4.yml --set val.save_img=false
+  vsr test -opt options/test/EDVR/edvr_l_x4_reds4.yml --restored vrt_frames
 """
 
 import argparse
+import importlib
+import re
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
 
-from vsr.cli.arguments import add_launch as add_arguments
-from vsr.cli.arguments import names_weights
+from vsr.cli.arguments import add_launch, names_weights
 from vsr.cli.main import importing
 
-__all__ = ["add_arguments", "run"]
+if TYPE_CHECKING:
+    from vsr.config import Options
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    add_launch(parser)
+    parser.add_argument(
+        "--restored", type=Path, metavar="PATH",
+        help="measure the folder or video that another program has restored, instead of a network",
+    )  # fmt: skip
 
 
 def run(given: argparse.Namespace) -> int:
     with importing():
         from vsr.cli import launch
-        from vsr.engine.test import test
+        from vsr.engine.test import measure_restored, test
 
     with launch.reporting() as outcome:
-        test(launch.load(given), named=names_weights(given))
+        if given.restored is None:
+            test(launch.load(given), named=names_weights(given))
+        else:
+            restored = given.restored.expanduser()
+            measure_restored(_named_after(restored, _load_with_any_network(given), given), restored)
     return outcome.status
+
+
+def _load_with_any_network(given: argparse.Namespace) -> "Options":
+    """Load an option file whose network_g may be missing, or unknown to vsr."""
+    from vsr.cli import launch
+    from vsr.config import OptionError, load_options
+
+    try:
+        return launch.load(given)
+    except OptionError as error:
+        if not any("network_g" in problem for problem in error.problems):
+            raise
+    importlib.import_module("vsr.models.no_network")
+    return load_options(given.opt, [*given.overrides, "network_g={type: NoNetwork}"])
+
+
+def _named_after(restored: Path, options: "Options", given: argparse.Namespace) -> "Options":
+    """Name the results after the frames, unless --set names them; the results of a network stay in place."""
+    from vsr.reports.measured import read_about
+
+    if any(re.match(r"name\s*=", text) for text in given.overrides):
+        return options
+    place = restored.resolve()
+    name = place.stem if place.is_file() else place.name
+    earlier = Path(options.path.results_root, name)
+    if name == options.name or (earlier.exists() and not read_about(earlier).get("restored_by")):
+        name += "_restored"
+    return replace(options, name=name)

@@ -12,15 +12,14 @@ from collections import deque
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from functools import cached_property
 from pathlib import Path
 
 from vsr.config import OptionError, Options, load_options
 from vsr.engine import states
+from vsr.engine.budget import as_planned
 from vsr.engine.free_gpus import VISIBLE, free_gpus
 from vsr.engine.resume import changed_options
 from vsr.engine.run_folder import RunFolder, run_root
-from vsr.engine.scaling import samples_a_step, scale_iterations
 from vsr.engine.sweep_file import plan_runs
 from vsr.engine.validation import should_validate
 from vsr.reports.best import read_memory, stopped_early
@@ -61,16 +60,18 @@ class SweepRun:
     def finished(self) -> bool:
         """Whether the run has saved and validated its last step, or has stopped early."""
         step = self.saved()[0]
+        planned, total = self._planned()
         try:
-            validated = not should_validate(self._scaled, self._total) or read_memory(self.root)["step"] >= self._total
+            validated = not should_validate(planned, total) or read_memory(self.root)["step"] >= total
         except (ValueError, OSError, KeyError):
             return False
-        return (validated and step >= self._total) or stopped_early(self.root, step)
+        return (validated and step >= total) or stopped_early(self.root, step)
 
     def conflicts(self) -> list[str]:
         """Describe the options with which the run in the folder was trained differently; empty if there is none."""
         step, changes = self.saved()
-        found = [f"train.total_iter is {self._total}, below its {step} steps"] if step > self._total else []
+        _, total = self._planned()
+        found = [f"train.total_iter is {total}, below its {step} steps"] if step > total else []
         return found + [text for key, text in changes.items() if not HARMLESS.match(key)]
 
     def saved(self) -> tuple[int, dict[str, str]]:
@@ -79,14 +80,11 @@ class SweepRun:
         state = states.load(path) if path else {}
         return int(state.get("step", 0)), changed_options(state, self.options)
 
-    @cached_property
-    def _scaled(self) -> Options:
-        return scale_iterations(self.options, samples_a_step(self.options))
-
-    @property
-    def _total(self) -> int:
-        assert self._scaled.train is not None
-        return self._scaled.train.total_iter
+    def _planned(self) -> tuple[Options, int]:
+        """Return the options with the run's numbers of steps, and its last step; hours fix these only once it runs."""
+        planned = as_planned(self.options)
+        assert planned.train is not None
+        return planned, planned.train.total_iter
 
 
 def read_sweep(path: Path) -> list[SweepRun]:

@@ -4,16 +4,19 @@ import contextlib
 import datetime
 import logging
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+import numpy as np
 import torch
 
 from vsr import __version__
 from vsr.config import Options
+from vsr.config.schema import ValOptions
 from vsr.data.pairing.report import warn_of_faulty_pairs
 from vsr.engine.checkpoint import BEST_WEIGHTS
 from vsr.engine.evaluate import EvaluationSet, evaluate, frame_writer
+from vsr.engine.restored_frames import RestoredFrames, find_restored
 from vsr.engine.run_folder import ResultsFolder
 from vsr.engine.stages import for_test, run_options
 from vsr.media.images import read_image
@@ -21,13 +24,14 @@ from vsr.models.restoration import OnFrame, RestorationModel
 from vsr.processes import dist, logs
 from vsr.registry import MODELS
 from vsr.reports.best import step_of
-from vsr.reports.costs import cost_to_store
-from vsr.reports.ema_lag import warn_of_lagging_average
+from vsr.reports.costs import Cost, cost_to_store
+from vsr.reports.ema_lag import decay_of_run, warn_of_lagging_average
 from vsr.reports.file_names import frame_file
 from vsr.reports.measured import write_about
-from vsr.reports.origin import weights_digest
+from vsr.reports.origin import digest_of, weights_digest
 from vsr.reports.report import common_baseline, pick_examples, write_report
 from vsr.reports.results import format_sets, write_csv, write_sets_csv
+from vsr.reports.runs import budget_note
 from vsr.reports.summary import Example, Results
 from vsr.utils.devices import device_name
 from vsr.utils.records import Record
@@ -37,6 +41,27 @@ from vsr.weights.published import TABLE
 log = logging.getLogger(__name__)
 
 SETS = "report.csv"  # totals of all sets, if there are several
+
+
+@dataclass(frozen=True, kw_only=True)
+class Subject:
+    """What a test measures: a checkpoint, or the frames of another program.
+
+    Args:
+        digest: Of the weights, or of the place of the frames.
+        step: Of the weights; None: unknown.
+        budget: How their training was shortened or stretched.
+        frames: The other program's, by the key of each set.
+        restored_by: The name of their folder or video.
+    """
+
+    digest: str
+    weights: Path | None = None
+    step: int | None = None
+    cost: Cost | None = None
+    budget: str = ""
+    frames: Mapping[str, RestoredFrames] = field(default_factory=dict)
+    restored_by: str = ""
 
 
 def test(options: Options, *, named: bool | None = None) -> dict[str, list[Record]]:
@@ -52,65 +77,147 @@ def test(options: Options, *, named: bool | None = None) -> dict[str, list[Recor
     Returns:
         The records of each set, by the key of its section.
     """
-    keys = [key for key in options.datasets if key != "train"]
-    if not keys:
-        raise ValueError("datasets: expected a section to test on (test, test_2 or val ...), found none. Add one.")
+    keys = _test_keys(options)
     device = dist.init(options.dist.timeout)
     options = for_test(options, named=named)
-    weights = str(local_path(str(options.path.pretrain_network_g)))
+    weights = local_path(str(options.path.pretrain_network_g))
     with contextlib.closing(ResultsFolder(options)) as folder:
-        model: RestorationModel = MODELS.build(
-            {"type": options.model_type}, options=options, device=device, train=False
-        )
-        model.load_pretrained(weights)
+        model = _build_model(options, device)
+        model.load_pretrained(str(weights))
         warn_of_other_pooling(options.network_g.type, Path(weights))
         test_sets = [EvaluationSet(key, options) for key in keys]
         for test_set in test_sets:
             model.check_sample(test_set.first_sample(model), f"datasets.{test_set.key}", train=False)
-            test_set.check_memory(model)
-        folder.start(options)  # the test can run now; until here the previous results stay in place
-        logs.to_file(folder.root / "test.log")
-        warn_of_faulty_pairs({part.key: part.dataset for part in test_sets})
-        return _test(model, test_sets, weights, folder.root)
+        records = _test(model, test_sets, _of_weights(model, Path(weights)), folder)
+        _warn_of_lag(options, Path(weights))
+        return records
+
+
+def measure_restored(options: Options, restored: Path) -> dict[str, list[Record]]:
+    """Measure frames that another program has restored, with the sets and metrics of an option file.
+
+    Args:
+        options: Their network is not run, and needs no weights.
+        restored: A folder or a video, see ``find_restored``.
+
+    Returns:
+        The records of each set that ``restored`` has, by the key of its section.
+    """
+    keys = _test_keys(options)
+    device = dist.init(options.dist.timeout)
+    # The stored options must not name weights or methods that had no part in these frames.
+    val = replace(options.val, self_ensemble=False, flip_seq=False, tile=ValOptions().tile, save_img=True)
+    options = replace(options, val=val, path=replace(options.path, pretrain_network_g=None))
+    with contextlib.closing(ResultsFolder(options)) as folder:
+        if restored.resolve().is_relative_to(folder.root.resolve()):
+            raise ValueError(
+                f"--restored: expected frames outside {folder.root}, which this test replaces, got {restored}. "
+                "Choose another name: --set name=NAME."
+            )
+        model = _build_model(options, device)
+        if model.validates_itself:
+            raise ValueError(
+                f"--restored: expected a model class of vsr, got {options.model_type}, which runs its own validation. "
+                "Use an option file with ImageModel, VideoModel or StereoModel."
+            )
+        test_sets = [EvaluationSet(key, options) for key in keys]
+        frames = find_restored(restored, test_sets, stereo=model.of_pairs)
+        subject = Subject(digest=digest_of(str(restored.resolve())), frames=frames, restored_by=restored.resolve().name)
+        try:
+            return _test(model, [part for part in test_sets if part.key in frames], subject, folder)
+        finally:
+            for each in frames.values():
+                each.close()
+
+
+def _test_keys(options: Options) -> list[str]:
+    keys = [key for key in options.datasets if key != "train"]
+    if not keys:
+        raise ValueError("datasets: expected a section to test on (test, test_2 or val ...), found none. Add one.")
+    return keys
+
+
+def _build_model(options: Options, device: torch.device) -> RestorationModel:
+    return MODELS.build({"type": options.model_type}, options=options, device=device, train=False)
+
+
+def _of_weights(model: RestorationModel, weights: Path) -> Subject:
+    step = step_of(weights)
+    return Subject(
+        digest=weights_digest(model.inference_network.state_dict()),
+        weights=weights,
+        step=step,
+        cost=cost_to_store(model.options.network_g.as_option(), model.network_g),
+        budget="" if step is None else budget_note(weights.absolute().parent.parent),
+    )
+
+
+def _warn_of_lag(options: Options, weights: Path) -> None:
+    step = step_of(weights)
+    if step is not None and options.val.weights == "ema" and options.path.param_key_g != "params":
+        root = weights.absolute().parent.parent
+        decay = decay_of_run(root, float(run_options(root).get("train.ema_decay", 0)))
+        warn_of_lagging_average(decay, step, "this test has measured")
 
 
 def _test(
-    model: RestorationModel, test_sets: Sequence[EvaluationSet], weights: str, root: Path
+    model: RestorationModel, test_sets: Sequence[EvaluationSet], subject: Subject, folder: ResultsFolder
 ) -> dict[str, list[Record]]:
-    """Measure every set, and write its results to ``root`` before the next one starts."""
+    """Measure every set, and write its results before the next one starts."""
     options = model.options
+    root = folder.root
+    for test_set in test_sets:
+        test_set.check_memory(model)
+    folder.start(options)  # the test can run now; until here the previous results stay in place
+    logs.to_file(root / "test.log")
+    warn_of_faulty_pairs({part.key: part.dataset for part in test_sets})
+    if subject.budget:
+        log.info("the training of these weights was %s", subject.budget)
 
     def save(part: EvaluationSet) -> OnFrame | None:
         return frame_writer(pictures_of(part, root), options.val.suffix) if saves(options) else None
 
-    records, reports, data = {}, [], {}
-    digest, step = weights_digest(model.inference_network.state_dict()), step_of(Path(weights))
-    cost = cost_to_store(options.network_g.as_option(), model.network_g)
-    for part, results in evaluate(model, test_sets, save):
+    def other_frames(part: EvaluationSet) -> RestoredFrames:
+        return subject.frames[part.key]
+
+    records: dict[str, list[Record]] = {}
+    reports: list[Results] = []
+    fingerprints: dict[str, str | None] = {}
+    for part, results in evaluate(model, test_sets, save, restore=other_frames if subject.frames else None):
         records[part.key] = list(results.records)
         log.info("\n%s", results.table())
         model.compare(results.name, results.totals, results.baselines)
         if dist.is_main():
-            data[results.name] = part.fingerprint
-            log.info("data of %s: %s", results.name, part.fingerprint)
-            write_table(root / f"{results.name}.csv", results, part.fingerprint)
-            examples = examples_of(part, model, results, pictures_of(part, root))
-            reports.append(replace(results, examples=examples, origin=part.origin(model, digest)))
+            fingerprints[results.name] = part.fingerprint
+            reports.append(_write_set(model, part, results, subject, root))
             write_about(
-                root, reports, device=device_name(model.device), step=step, checkpoint=Path(weights).name, cost=cost
-            )
-    if step is not None and options.val.weights == "ema" and options.path.param_key_g != "params":
-        decay = run_options(Path(weights).absolute().parent.parent).get("train.ema_decay", 0)
-        warn_of_lagging_average(float(decay), step, "this test has measured")
+                root, reports, device=device_name(model.device), step=subject.step, cost=subject.cost,
+                checkpoint=subject.weights.name if subject.weights else "",
+                restored_by=subject.restored_by, budget=subject.budget,
+            )  # fmt: skip
     if dist.is_main():
         write_totals(root / SETS, reports)
-        write_report(root / "report.html", title=options.name, facts=facts(model, weights, reports, data), sets=reports)
-        write_more(model, test_sets, root)
+        shown = _facts(model, subject, reports, fingerprints)
+        write_report(root / "report.html", title=options.name, facts=shown, sets=reports)
+        if not subject.frames:
+            write_more(model, test_sets, root)
         if saves(options):
             log.info("pictures: %s", root / "visualization")
         log.info("report: %s", root / "report.html")
     dist.wait_for_all()  # rank 0 needs minutes for the fingerprint of large sets
     return records
+
+
+def _write_set(model: RestorationModel, part: EvaluationSet, results: Results, subject: Subject, root: Path) -> Results:
+    """Write the values of a set's frames; return its results with pictures and origin, for the report."""
+    if part.fingerprint:  # users' own sets may name no files
+        log.info("data of %s: %s", results.name, part.fingerprint)
+    write_table(root / f"{results.name}.csv", results, part.fingerprint)
+    examples = [] if model.validates_itself else examples_of(part, model, results, pictures_of(part, root))
+    origin = part.origin(model, subject.digest)
+    if subject.frames:
+        origin = replace(origin, method="")
+    return replace(results, examples=examples, origin=origin)
 
 
 def write_table(path: Path, results: Results, data: str | None) -> None:
@@ -174,30 +281,51 @@ def examples_of(part: EvaluationSet, model: RestorationModel, results: Results, 
     examples = []
     first = next(iter(results.definitions), None)
     for label, key in pick_examples(results.records, first, results.higher_is_better[first]) if first else []:
-        saved = frame_file(pictures, model.options.val.suffix, key)
-        restored = read_image(saved, most_bits=16) if saved.is_file() else None
+        restored = _read_saved(pictures, model.options.val.suffix, key)
         before, after, target = part.pictures(model, key, restored)
         examples.append(Example(label=label, key=key, metrics=values[key], before=before, after=after, target=target))
     return examples
 
 
+def _read_saved(pictures: Path, suffix: str | None, key: str) -> np.ndarray | None:
+    """Return a saved frame, or both views of a saved pair as six channels; None if it was not saved."""
+    for names in ([key], [f"{key}_L", f"{key}_R"]):
+        files = [frame_file(pictures, suffix, name) for name in names]
+        if all(file.is_file() for file in files):
+            return np.concatenate([read_image(file, most_bits=16) for file in files], axis=2)
+    return None
+
+
 def facts(
     model: RestorationModel, weights: str, sets: Sequence[Results], data: Mapping[str, str | None]
 ) -> dict[str, str]:
-    """Return the facts at the top of the report."""
-    device = device_name(model.device)
-    seconds = [f"{results.name}: {results.seconds:.3f} s per frame (restored, measured, saved)" for results in sets]
-    origin = sets[0].origin
-    return {
-        "Network": model.options.network_g.type,
-        "Parameters": f"{sum(p.numel() for p in model.network_g.parameters()):,}",
-        "Checkpoint": weights + (", chosen by validation while training" if Path(weights).name == BEST_WEIGHTS else ""),
-        **({"Digest of the weights": origin.weights} if origin else {}),
-        **({"Inference": origin.method} if origin and origin.method else {}),
+    """Return the facts at the top of the report on a checkpoint."""
+    return _facts(model, _of_weights(model, Path(weights)), sets, data)
+
+
+def _facts(
+    model: RestorationModel, subject: Subject, sets: Sequence[Results], fingerprints: Mapping[str, str | None]
+) -> dict[str, str]:
+    """Return the facts at the top of the report; those that do not apply are left out."""
+    found = {"Frames of another program": subject.restored_by}
+    if subject.weights is not None and subject.cost is not None:
+        chosen = ", chosen by validation while training" if subject.weights.name == BEST_WEIGHTS else ""
+        seconds = [f"{results.name}: {results.seconds:.3f} s per frame (restored, measured, saved)" for results in sets]
+        processes = "1 process" if dist.world_size() == 1 else f"{dist.world_size()} processes"
+        found = {
+            "Network": model.options.network_g.type,
+            "Parameters": f"{subject.cost.parameters:,}",
+            "Checkpoint": f"{subject.weights}{chosen}",
+            "Training": subject.budget,
+            "Digest of the weights": subject.digest,
+            "Inference": sets[0].origin.method if sets[0].origin else "",
+            "Device": f"{device_name(model.device)}, {processes}",
+            "Time": ", ".join(seconds),
+        }
+    found |= {
         "Scale": f"x{model.options.scale}",
-        "Device": f"{device}, {dist.world_size()} process{'es' if dist.world_size() > 1 else ''}",
-        "Time": ", ".join(seconds),
-        "Data": ", ".join(f"{name}: {found}" for name, found in data.items()),
+        "Data": ", ".join(f"{name}: {fingerprint}" for name, fingerprint in fingerprints.items() if fingerprint),
         "Versions": f"vsr {__version__}, torch {torch.__version__}",
         "Date": datetime.datetime.now().strftime("%Y-%m-%d %H:%M"),
     }
+    return {name: text for name, text in found.items() if text}

@@ -1,6 +1,9 @@
 """Warn of results that show the initial weights rather than the trained ones."""
 
 import logging
+from pathlib import Path
+
+from vsr.reports.budget import read_budget
 
 log = logging.getLogger(__name__)
 
@@ -15,3 +18,9 @@ def warn_of_lagging_average(decay: float, step: int, what: str) -> None:
             "what was learned. In a short run use train.ema_decay=0; val.weights=raw measures the trained weights",
             what, step, 100 * share,
         )  # fmt: skip
+
+
+def decay_of_run(root: Path, stated: float) -> float:
+    """Return the decay that the run in this folder used: a short budget lowers the one that its options state."""
+    budget = read_budget(root)
+    return budget.ema_decay(stated) if budget else stated

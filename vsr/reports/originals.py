@@ -1,5 +1,6 @@
 """Write input and ground truth of restored frames, if the data sets of the runs are available."""
 
+import importlib
 import logging
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -54,6 +55,8 @@ def originals(
         if not run.options:
             continue
         try:
+            if run.restored_by:  # its options may name this stand-in
+                importlib.import_module("vsr.models.no_network")
             options = load_options(run.root / "options.yml")
             dataset = _dataset(options, name)
             if dataset is None:

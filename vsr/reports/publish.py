@@ -16,7 +16,7 @@ from vsr import __version__
 from vsr.config.dump import TextDumper
 from vsr.reports.best import checkpoint_entries, step_of
 from vsr.reports.checks import results_of
-from vsr.reports.ema_lag import warn_of_lagging_average
+from vsr.reports.ema_lag import decay_of_run, warn_of_lagging_average
 from vsr.reports.markup import markdown, markdown_code
 from vsr.reports.origin import weights_digest
 from vsr.reports.runs import Run
@@ -67,7 +67,8 @@ def publish(run: Run, folder: Path, *, licence: str, weights: Path | None = None
     entries = checkpoint_entries(source) if step is not None else {}
     raw = run.option("val.weights") == "raw" and "params" in entries  # publish the weights that were validated
     if "params_ema" in entries and not raw:
-        warn_of_lagging_average(float(run.option("train.ema_decay") or 0), step or 0, "the published weights are")
+        decay = decay_of_run(run.root, float(run.option("train.ema_decay") or 0))
+        warn_of_lagging_average(decay, step or 0, "the published weights are")
     part = temporary_beside(folder)
     shutil.rmtree(part, ignore_errors=True)  # left by a killed command
     part.mkdir(parents=True)
