@@ -20,6 +20,7 @@ from videos import counting, write_video
 from vsr.cli.main import COMMANDS, make_parser
 from vsr.config import OptionError, load_options
 from vsr.engine.sweep import read_sweep
+from vsr.reports.quoted import read_quoted
 
 PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").glob("*.md"))]
 SYSTEM = [
@@ -27,7 +28,9 @@ SYSTEM = [
     ".ci/newest",
     ".ci/run",
     ".ci/windows",
+    "apptainer",
     "cd",
+    "docker",
     "ffmpeg",
     "mlflow",
     "mpv",
@@ -148,6 +151,10 @@ def test_every_yaml_snippet_is_a_part_of_an_option_file(tmp_path: Path) -> None:
             file.write_text(text, encoding="utf-8")
             assert len(read_sweep(file)) > 1
             continue
+        if text.startswith("# papers.yml"):
+            file.write_text(text, encoding="utf-8")
+            assert read_quoted(file, [("REDS4", "psnr"), ("REDS4", "ssim")])
+            continue
         errors = []
         for base in list(bases):
             file.write_text(f"base: {base}\n{text}", encoding="utf-8")
@@ -186,17 +193,29 @@ def test_the_video_snippet_writes_a_video(tmp_path: Path, monkeypatch: pytest.Mo
     assert (tmp_path / "new.mp4").stat().st_size > 0
 
 
-def test_troubleshooting_quotes_messages_that_exist() -> None:
+@functools.cache
+def messages() -> str:
+    """Return the source with each message on one line, and '...' for what is filled in when the program runs."""
     source = "".join(path.read_text(encoding="utf-8") for path in (ROOT / "vsr").rglob("*.py"))
-    source = re.sub(r'"\s*\n\s*f?"', "", source)  # a message on several lines
-    source = re.sub(r"\{[^{}]*\}|%s", "...", source)
+    source = re.sub(r'"\s*\n\s*f?"', "", source)
+    return re.sub(r"\{[^{}]*\}|%s", "...", source)
+
+
+def is_a_message(text: str) -> bool:
+    """Return whether the source has these words in this order; fewer than half of them may be filled in."""
+    words = text.split()
+    pattern = " ".join(rf"(?:({re.escape(word)})|\.\.\.)" for word in words)
+    written = (sum(group is not None for group in found.groups()) for found in re.finditer(pattern, messages()))
+    return text in messages() or any(2 * count > len(words) for count in written)
+
+
+def test_troubleshooting_quotes_messages_that_exist() -> None:
     page = (ROOT / "docs" / "troubleshooting.md").read_text(encoding="utf-8")
     quoted = re.findall(r'^###.*?"(.*?)"', page, re.MULTILINE)
     assert len(quoted) > 15
+    assert [text for text in quoted if not all(is_a_message(part.strip()) for part in text.split("..."))] == []
 
-    def exists(text: str) -> bool:  # each word as it is there, or filled in when the program runs
-        return text in source or bool(
-            re.search(" ".join(rf"(?:{re.escape(word)}|\.\.\.)" for word in text.split()), source)
-        )
 
-    assert [text for text in quoted if not all(exists(part.strip()) for part in text.split("..."))] == []
+@pytest.mark.parametrize("text", ["purple", "purple elephants dance", "expected purple elephants"])
+def test_an_invented_message_is_not_found(text: str) -> None:
+    assert not is_a_message(text)
