@@ -70,6 +70,7 @@ FAMILIES = {
     "train/RRDBNet/esrgan_x4_div2k": r"(train|test)/RRDBNet/\w+|demo/esrgan_bunny",
     "train/RealESRGAN/realesrgan_x4_df2k_ost": r"(train|test)/RealESRGAN/\w+",
     "train/DnCNN/dncnn_25_train400": r"test/DnCNN/\w+",  # grey images
+    "train/FSRCNN/fsrcnn_x3_t91": r"train/ESPCN/\w+",  # luma, and Muon
     "train/SwinIR/swinir_light_x2_div2k": r"(train|test)/SwinIR/\w+",
     "train/HAT/hat_x4_df2k": r"(train|test)/HAT/\w+",
     "train/SPAN/span_x2_df2k": r"(train|test)/SPAN/\w+",

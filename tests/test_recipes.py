@@ -161,8 +161,9 @@ def assert_metrics_match(options: Options, text: str) -> None:
     unpublished = ("ssim_2d", "ssim_3d")  # for comparison, in NAFSSR's files
     metrics = {name: metric.metric for name, metric in options.val.metrics.items() if name not in unpublished}
     first = next(iter(metrics.values()))
-    assert first.args.get("test_y_channel", False) == (found[1] == "Y")
-    assert (options.color == "gray") == (found[1] == "grey")
+    reads_luma = any(section.dataset.args.get("color") == "y" for section in options.datasets.values())
+    assert (first.args.get("test_y_channel", False) or reads_luma) == (found[1] == "Y")
+    assert (options.color == "gray" and not reads_luma) == (found[1] == "grey")
     assert first.args["crop_border"] == int(found[3] or 0)
     kinds = {metric.type for metric in metrics.values()}
     assert any(metric.args.get("ssim3d") for metric in metrics.values()) == ("3-D window" in text)

@@ -131,6 +131,8 @@ def _super_resolution(root: Path) -> None:
         lq = name.replace("_HR_sub", "_LR_bicubic")
         for scale in (2, 3, 4):
             _reduce(root / name, root / lq / f"X{scale}_sub", scale)
+    for seed, name in enumerate(("T91", "Set5/original")):
+        write_frames(root / name, 2, (SIDE, SIDE), seed=200 + seed)
     for seed, name in enumerate(("Set5", "Set14")):
         write_frames(root / name / "GTmod12", 2, (SIDE, SIDE), seed=80 + seed)
         for scale in (2, 3, 4):

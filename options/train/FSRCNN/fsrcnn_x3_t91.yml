@@ -1,0 +1,56 @@
+# FSRCNN (56, 12, 4), x3, on the luma of the 91 images; small enough for a CPU.
+# Batch: 8, 1 process x 8
+# Before: none
+# Expected: Set5 33.06 dB, Set14 29.37 dB (Y, border 3; the paper's, for these images)
+# Loss: logarithm of the MSE of each patch
+# GPU-hours: not published
+# Data: T91, Set5 and Set14: docs/published-datasets.md
+# The paper trains with SGD and the MSE, and also on reduced copies of the images. Muon needs far fewer steps.
+name: FSRCNN_x3_T91
+model_type: ImageModel
+scale: 3
+color: gray
+manual_seed: 0
+
+datasets:
+  train:
+    name: T91
+    type: PairedImageDataset
+    dataroot_gt: datasets/T91
+    color: y # MATLAB's luma
+    gt_size: 72 # the smallest image has 78x78 pixels
+    use_hflip: true
+    use_rot: true
+    cache_data: true
+    batch_size_per_gpu: 8
+    num_worker_per_gpu: 0
+  val:
+    name: Set5
+    type: PairedImageDataset
+    dataroot_gt: datasets/Set5/original
+    color: y
+
+network_g:
+  type: FSRCNN
+  num_in_ch: 1
+  num_feat: 56
+  num_shrunk: 12
+  num_conv: 4
+  upscale: 3
+
+train:
+  total_iter: 60000
+  warmup_iter: 50
+  reference_batch: 8
+  losses:
+    pixel: {type: PSNRLoss}
+  optim_g: {type: Muon, lr: 5e-3, weight_decay: 0.03}
+  scheduler: {type: LinearLR, total_iter: 60000}
+
+val: # only after the last step: Set5 must not choose the weights
+  metrics:
+    psnr: {type: calculate_psnr, crop_border: 3}
+
+logger:
+  print_freq: 1000
+  save_checkpoint_freq: 5e3
