@@ -186,13 +186,14 @@ def test_a_kernel_of_the_size_of_a_tile_and_a_text_pass_through() -> None:
     restore(network, torch.rand(2, 3, 12, 12), kernel=given, task="deblur", tile=8, tile_overlap=2, self_ensemble=True)
 
 
-def test_the_plan_measures_a_network_with_its_extra_inputs(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("vsr.inference.plan.free_memory", lambda device: 8_000_000)
-    x, mask, guide = torch.rand(3, 3, 160, 240), torch.rand(3, 1, 160, 240), torch.rand(3, 3, 320, 480)
+@pytest.mark.parametrize("kind", [Image, Recurrent])
+def test_the_plan_measures_a_network_with_its_extra_inputs(kind: type, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("vsr.inference.plan.free_memory", lambda device: 6_000_000)
+    x, mask, guide = torch.rand(1, 3, 160, 240), torch.rand(1, 1, 160, 240), torch.rand(1, 3, 320, 480)
     tiling = Tiling(shrink=True)
-    restored = restore(Recurrent(), x, mask=mask, guide=guide, sigma=0.5, tiling=tiling)
+    restored = restore(kind(), x, mask=mask, guide=guide, sigma=0.5, tiling=tiling)
     assert 0 < tiling.tile < 240
-    torch.testing.assert_close(restored, restore(Recurrent(), x, mask=mask, guide=guide, sigma=0.5))
+    torch.testing.assert_close(restored, restore(kind(), x, mask=mask, guide=guide, sigma=0.5))
 
 
 def test_extra_inputs_that_are_missing_unknown_or_too_short_are_named() -> None:
