@@ -3,6 +3,7 @@
 import contextlib
 import dataclasses
 import inspect
+import logging
 from typing import TYPE_CHECKING, Any
 
 import vsr.registry
@@ -16,6 +17,8 @@ from vsr.registry import suggest
 
 if TYPE_CHECKING:
     from vsr.interfaces import Model
+
+log = logging.getLogger(__name__)
 
 
 def check_model(facts: Facts, checker: Checker) -> None:
@@ -35,6 +38,7 @@ def check_model(facts: Facts, checker: Checker) -> None:
     if not checker.own_step:  # otherwise the class decides what its network gets
         _check_network(facts, entry, checker)
         check_channels(facts, checker, model)
+    _warn_of_double_sharpening(facts)
     model.check_options(facts, checker)
 
 
@@ -57,6 +61,20 @@ def _check_network(facts: Facts, entry: Any, checker: Checker) -> None:
         name = facts.get("model_type")
         text = f"expected {required} for network_g.type {network.type}, got {name}. Change one of them."
         checker.add(facts.where("model_type"), text)
+
+
+def _warn_of_double_sharpening(facts: Facts) -> None:
+    """Warn of USM beside SharpenGT, as in a file that has its own degradations and a GAN recipe as its base."""
+    first_stage = ("datasets", "train", "degradations", "0")
+    stage = facts.get(*first_stage)
+    if stage is None or stage.type != "USM" or not facts.get(*first_stage, "gt"):
+        return
+    augments = [facts.get(*path) for path in facts.matching("train.batch_augment.*")]
+    if any(augment is not None and augment.type == "SharpenGT" for augment in augments):
+        log.warning(
+            "%s: GT is sharpened twice, by USM and by SharpenGT of train.batch_augment. Set gt: false for USM",
+            facts.where(*first_stage),
+        )
 
 
 def _check_sections(facts: Facts, model: "Model", checker: Checker) -> None:

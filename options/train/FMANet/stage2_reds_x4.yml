@@ -71,7 +71,8 @@ train:
     flow: {type: L1Loss, loss_weight: 1e-5} # remove it if there is no optical flow
     D_TA: {type: L1Loss, loss_weight: 0.01}
   optim_g: {type: Adam, lr: 2e-4, weight_decay: 0, betas: [0.9, 0.999]}
-  lr_mul: {degradation_learning_network: 1.0, restoration_network: 1.0} # learning rate factors of Net^D and Net^R
+  # Net^D continues at the last rate of stage 1, 1.25e-5, as in the authors' code; Net^R starts at 2e-4.
+  lr_mul: {degradation_learning_network: 0.0625, restoration_network: 1.0}
   scheduler: {type: MultiStepLR, milestones: [847080, 1172880, 1238040, 1270620], gamma: 0.5}
 
 val:

@@ -5,13 +5,27 @@
 # Loss: L1 of the restored and of the cleaned frames, perceptual loss (VGG) and GAN loss, each a mean over all values
 # GPU-hours: not published
 # Data: vsr data prepare reds --root datasets/REDS
-# The real images of the discriminator are sharpened frames; the authors use unsharpened ones.
 base: realbasicvsr_wogan_reds.yml
 name: RealBasicVSR_x4_REDS
 
 datasets:
   train:
     batch_size_per_gpu: 1
+    degradations: # those of stage 1, but GT stays as it is until SharpenGT
+      - {type: USM, gt: false} # LQ is made from sharpened GT
+      - {type: RandomBlur, sinc_prob: 0.1, blur_sigma: [0.2, 3], drift: 1}
+      - {type: RandomResize, resize_prob: [0.2, 0.7, 0.1], resize_range: [0.15, 1.5], drift: 1}
+      - {type: Noise, noise_range: [1, 30], poisson_scale_range: [0.05, 3], drift: 1}
+      - {type: JPEG, jpeg_range: [30, 95], drift: 1}
+      - {type: VideoCompression, codec: [libx264, libx264, mpeg4], bitrate: [2.5e5, 2.5e6]} # 10 to 100 kbit per frame
+      - {type: RandomBlur, prob: 0.8, sinc_prob: 0.1, blur_sigma: [0.2, 1.5], drift: 1}
+      - {type: RandomResize, resize_prob: [0.3, 0.4, 0.3], resize_range: [0.3, 1.2], drift: 2}
+      - {type: Noise, noise_range: [1, 25], poisson_scale_range: [0.05, 2.5], drift: 1}
+      - {type: JPEG, jpeg_range: [30, 95], drift: 1}
+      - type: Shuffle # in random order
+        groups:
+          - [{type: VideoCompression, codec: [libx264, libx264, mpeg4], bitrate: [2.5e5, 2.5e6]}]
+          - [{type: Resize, mode: random}, {type: SincFilter, prob: 0.8, drift: 1}]
 
 network_g:
   spynet_pretrained: null # included in the weights of stage 1
@@ -24,6 +38,7 @@ path:
 train:
   total_iter: 150000
   reference_batch: 8
+  batch_augment: [{type: SharpenGT}] # for L1 and the perceptual loss, not for the discriminator
   losses:
     perceptual:
       type: PerceptualLoss

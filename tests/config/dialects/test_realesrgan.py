@@ -17,21 +17,20 @@ def translated(text: str) -> Node:
     ("text", "first"),
     [
         (f"{GAN}l1_gt_usm: true\npercep_gt_usm: true\ngan_gt_usm: true", {"type": "USM"}),
-        (f"{GAN}l1_gt_usm: true\npercep_gt_usm: true\ngan_gt_usm: false", {"type": "USM"}),
+        (f"{GAN}l1_gt_usm: true\npercep_gt_usm: true\ngan_gt_usm: false", {"type": "USM", "gt": False}),
         # LQ is always made from sharpened GT
         (f"{GAN}l1_gt_usm: false\npercep_gt_usm: false\ngan_gt_usm: false", {"type": "USM", "gt": False}),
         (f"{GAN.replace('GANModel', 'NetModel')}gt_usm: true", {"type": "USM"}),
         (f"{GAN.replace('GANModel', 'NetModel')}gt_usm: false", {"type": "RandomBlur"}),
     ],
 )
-def test_gt_is_sharpened_for_all_losses_or_for_none(
-    text: str, first: dict[str, object], caplog: pytest.LogCaptureFixture
-) -> None:
-    train = plain(translated(text))["datasets"]["train"]
+def test_gt_is_sharpened_for_the_losses_that_the_file_names(text: str, first: dict[str, object]) -> None:
+    root = plain(translated(f"{text}\ntrain: {{}}"))
+    train = root["datasets"]["train"]
     assert train["type"] == "PairedImageDataset"
     assert train["degradations"][0] == first
     mixed = "gan_gt_usm: false" in text and "l1_gt_usm: true" in text
-    assert ("sharpens GT for all losses, also for the discriminator" in caplog.text) == mixed
+    assert root["train"] == ({"batch_augment": [{"type": "SharpenGT"}]} if mixed else {})
 
 
 def test_every_key_moves_to_its_stage() -> None:
@@ -78,3 +77,28 @@ def test_pairs_without_lq_are_refused() -> None:
     with pytest.raises(OptionError, match=r"x.yml:3 high_order_degradation: expected datasets.train.dataroot_lq"):
         translated(f"{GAN}high_order_degradation: false\n")
     assert len(plain(translated(f"{GAN}high_order_degradation: true\n"))["datasets"]["train"]["degradations"]) == 9
+
+
+def test_pairs_with_unsharpened_real_images_need_no_stage() -> None:
+    root = plain(translated(f"model_type: RealESRGANModel\n{PAIRS}l1_gt_usm: true\ngan_gt_usm: false\ntrain: {{}}\n"))
+    assert "degradations" not in root["datasets"]["train"]
+    assert root["train"] == {"batch_augment": [{"type": "SharpenGT"}]}
+
+
+@pytest.mark.parametrize(
+    ("kind", "ignored", "degrades"),
+    [("RealESRGANDataset", "dataroot_lq", True), ("RealESRGANPairedDataset", "high_order_degradation", False)],
+)
+def test_with_lq_and_degradations_the_data_set_decides_and_the_ignored_key_is_named(
+    kind: str, ignored: str, degrades: bool, caplog: pytest.LogCaptureFixture
+) -> None:
+    pairs = PAIRS.replace("RealESRGANPairedDataset", kind)
+    train = plain(translated(f"model_type: RealESRNetModel\nhigh_order_degradation: true\n{pairs}"))["datasets"][
+        "train"
+    ]
+    assert (train["type"], "degradations" in train, "dataroot_lq" in train) == (
+        "PairedImageDataset",
+        degrades,
+        not degrades,
+    )
+    assert f"{ignored}: ignored" in caplog.text

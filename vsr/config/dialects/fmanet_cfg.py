@@ -184,20 +184,23 @@ class _Reader:
         log.info("%s: the learning rate of Net^D and Net^R is halved at steps %s", mark, milestones)
         names = {"hr_warp": "hr_warping", "flow": "flow", "D_TA": "D_TA"}
         weights = {"recon": 1.0} | {k: self.get("training", f"{name}_loss_weight", float) for k, name in names.items()}
+        rate_factors = {}
         if stage == 2:
+            # FMA-Net's code loads the optimiser of Net^D with its weights, so it keeps the last rate of stage 1.
+            rate_factors = {"degradation_learning_network": 0.5 ** len(_HALVED), "restoration_network": 1.0}
+            log.info("%s: Net^D continues at a sixteenth of it, as after stage 1", self.mark("training", "lr"))
             part = self.get("training", "Net_D_weight", float)
             log.info("%s: multiplied into the loss weights of stage 1", self.mark("training", "Net_D_weight"))
             own = {"lr_warp": "lr_warping", "R_TA": "R_TA"}
             own_weights = {k: self.get("training", f"{name}_loss_weight", float) for k, name in own.items()}
             scaled = {name: float(f"{part * weight:.12g}") for name, weight in weights.items()}
             weights = {"output": 1.0, **own_weights, **scaled}
-        networks = {"degradation_learning_network": 1.0, "restoration_network": 1.0} if stage == 2 else {}
         return {
             "total_iter": epochs * steps,
             "reference_batch": self.get("training", "batch_size", int),
             "losses": {name: {"type": "L1Loss", "loss_weight": weight} for name, weight in weights.items()},
             "optim_g": {"type": "Adam", "lr": self.get("training", "lr", float)},
-            "lr_mul": networks,
+            "lr_mul": rate_factors,
             "scheduler": {"type": "MultiStepLR", "milestones": milestones, "gamma": 0.5},
         }
 

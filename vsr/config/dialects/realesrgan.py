@@ -43,13 +43,13 @@ def translate_realesrgan(root: Node, over: Node | None = None) -> None:
     if root.get("model_type") not in MODELS:
         return
     if _has_pairs(root, dataset):
-        _keep_pairs(root, dataset)
+        _keep_pairs(root, over, dataset)
         return
     if dataset.get("type") == "RealESRGANDataset":
         log.info("%s: RealESRGANDataset is read as PairedImageDataset, which makes LQ from GT", dataset.where("type"))
         dataset["type"] = "PairedImageDataset"
     stages = [
-        *_sharpening(root),
+        *_sharpening(root, over, replaced="degradations" in dataset),
         _stage("RandomBlur", dataset, {key: key for key in _BLUR}),
         _stage("RandomResize", root, {key: key for key in _RESIZE}),
         _stage("Noise", root, {key: key for key in _NOISE}),
@@ -73,15 +73,29 @@ def translate_realesrgan(root: Node, over: Node | None = None) -> None:
 
 
 def _has_pairs(root: Node, dataset: Node) -> bool:
-    """Return whether the file has LQ images, as for Real-ESRGAN's fine-tuning on pairs."""
-    made, mark = root.take("high_order_degradation") if "high_order_degradation" in root else (None, root.mark)
-    named = dataset.get("dataroot_lq") is not None
-    if made is False and not named:
-        raise OptionError([f"{mark}: expected datasets.train.dataroot_lq with false, got none. Add it, or set true."])
-    return named
+    """Return whether the file trains on LQ images, as for Real-ESRGAN's fine-tuning on pairs."""
+    degrades, mark = root.take("high_order_degradation") if "high_order_degradation" in root else (None, root.mark)
+    if dataset.get("dataroot_lq") is None:
+        if degrades is False:
+            text = "expected datasets.train.dataroot_lq with false, got none. Add it, or set true."
+            raise OptionError([f"{mark}: {text}"])
+        return False
+    if dataset.get("type") == "RealESRGANDataset" and degrades is not False:
+        _, lq_mark = dataset.take("dataroot_lq")
+        log.warning(
+            "%s: ignored: RealESRGANDataset makes LQ from GT. To train on pairs, set high_order_degradation: false",
+            lq_mark,
+        )
+        return False
+    if dataset.get("type") == "RealESRGANDataset":
+        log.info("%s: RealESRGANDataset is read as PairedImageDataset, for pairs", dataset.where("type"))
+        dataset["type"] = "PairedImageDataset"
+    if degrades:
+        log.warning("%s: ignored: LQ is read from dataroot_lq. To make LQ from GT, remove dataroot_lq", mark)
+    return True
 
 
-def _keep_pairs(root: Node, dataset: Node) -> None:
+def _keep_pairs(root: Node, over: Node | None, dataset: Node) -> None:
     """Remove the degradations: the file trains on pairs."""
     for node in (root, dataset):
         for key in [key for key in node if key.removesuffix("2") in DEGRADATION_KEYS]:
@@ -93,7 +107,7 @@ def _keep_pairs(root: Node, dataset: Node) -> None:
             dataset.put("gt_size", size, mark)
         elif size != dataset["gt_size"]:
             log.info("%s: ignored: pairs are cropped to %s", mark, dataset.where("gt_size"))
-    stages = _sharpening(root, pairs=True)
+    stages = _sharpening(root, over, pairs=True, replaced="degradations" in dataset)
     if stages and "degradations" not in dataset:
         dataset.put("degradations", stages, dataset.mark)
     elif stages:
@@ -127,27 +141,57 @@ def _last_stage(root: Node, dataset: Node) -> Node:
     return mapping(sinc.mark, type="Shuffle", groups=[[resize, sinc], [jpeg]])
 
 
-def _sharpening(root: Node, *, pairs: bool = False) -> list[Node]:
-    """Return the stage USM, if GT or LQ is sharpened.
+def _sharpening(root: Node, over: Node | None, *, pairs: bool = False, replaced: bool = False) -> list[Node]:
+    """Return the stage USM, if GT or LQ is sharpened; add SharpenGT if the discriminator's real images are not.
 
-    RealESRGANModel always makes LQ from sharpened GT. vsr sharpens GT for all losses or for none. GT of pairs is
-    sharpened only by RealESRGANModel, and only if the file sets it.
+    RealESRGANModel always makes LQ from sharpened GT. GT of pairs is sharpened only by RealESRGANModel, and only if
+    the file sets it. The pixel loss and the perceptual loss get the same GT in vsr.
+
+    Args:
+        root: The file.
+        over: The file that it is merged into.
+        pairs: LQ is read from files.
+        replaced: The data set has its own list of degradations, which replaces the result.
     """
-    net = root.get("model_type") == "RealESRNetModel"
+    is_net = root.get("model_type") == "RealESRNetModel"
     flags = {key: root.take(key) for key in _USM if key in root}
-    sharp = [_USM[key] for key, (value, _) in flags.items() if value is not False]
+    sharpened = [key for key, (value, _) in flags.items() if value is not False]
+    unsharpened = [key for key in flags if key not in sharpened]
     mark = next((mark for _, mark in flags.values()), root.where("model_type"))
-    if pairs and net:
+    if pairs and is_net:
         for _, mark in flags.values():
             log.info("%s: ignored: RealESRNetModel does not sharpen the GT of pairs", mark)
         return []
-    if (net or pairs) and not sharp:
+    if (is_net or pairs) and not sharpened:
         return []
-    if sharp and len(sharp) < len(flags):
-        other = ", ".join(_USM[key] for key, (value, _) in flags.items() if value is False)
-        log.warning("%s: vsr sharpens GT for all losses, also for %s", mark, other)
+
+    spares_real_images = bool(sharpened) and "gan_gt_usm" in unsharpened and not replaced
+    if spares_real_images:
+        unsharpened.remove("gan_gt_usm")
+        _add_sharpen_gt(root, over, mark)
+    if sharpened and unsharpened:
+        log.warning("%s: vsr sharpens GT also for %s", mark, ", ".join(_USM[key] for key in unsharpened))
+    if pairs and spares_real_images:
+        return []
+
     log.info("%s: read as the stage USM of datasets.train.degradations", mark)
     stage = mapping(mark, type="USM")
-    if not sharp and flags:
+    if spares_real_images or (flags and not sharpened):
         stage.put("gt", False, mark)
     return [stage]
+
+
+def _add_sharpen_gt(root: Node, over: Node | None, mark: Mark) -> None:
+    """Append SharpenGT to train.batch_augment."""
+    if over is not None and "train" not in root:
+        root.put("train", Node(mark, on_path=True), mark)
+    train = root.get("train")
+    if not isinstance(train, Node):  # the file only tests
+        return
+    below = over.get("train") if over is not None else None
+    augments = train.get("batch_augment", below.get("batch_augment") if isinstance(below, Node) else None) or []
+    if not isinstance(augments, list):  # the check of the options reports it
+        return
+    others = [each for each in augments if not (isinstance(each, Node) and each.get("type") == "SharpenGT")]
+    log.info("%s: read as SharpenGT in train.batch_augment: the discriminator's real images are not sharpened", mark)
+    train.put("batch_augment", [*others, mapping(mark, type="SharpenGT")], mark)

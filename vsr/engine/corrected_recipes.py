@@ -1,0 +1,71 @@
+"""Let a run continue with the settings that it began with, where a later version has corrected its recipe."""
+
+import logging
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any
+
+import yaml
+
+from vsr.config import Options
+from vsr.config.schema import Component
+
+log = logging.getLogger(__name__)
+
+NET_D = "degradation_learning_network"
+NET_D_FACTOR = 1 / 16  # on the learning rate of FMA-Net's Net^D in stage 2; earlier recipes had 1
+
+
+def keep_as_begun(options: Options, state: Mapping[str, Any] | None, *, force: bool = False) -> Options:
+    """Return the options with which a run continues.
+
+    Args:
+        options: From the option file, which may be a corrected recipe, or a file whose translation was corrected.
+        state: The training state that the run resumes from; None for a new run.
+        force: Continue with the corrected settings.
+    """
+    if state is None or force:
+        return options
+    try:
+        stored = yaml.safe_load(str(state.get("options", "")))
+    except yaml.YAMLError:
+        return options
+    if not isinstance(stored, dict) or not stored.get("train"):
+        return options
+    options = _keep_rate_of_net_d(options, stored)
+    return _keep_sharpened_real_images(options, stored)
+
+
+def _keep_rate_of_net_d(options: Options, stored: Mapping[str, Any]) -> Options:
+    assert options.train is not None
+    factor_before = (stored["train"].get("lr_mul") or {}).get(NET_D)
+    if factor_before != 1 or options.train.lr_mul.get(NET_D) != NET_D_FACTOR:
+        return options
+    log.warning(
+        "train.lr_mul.%s: stays 1, as when the run began; new runs use %g, as FMA-Net's authors do. --force changes it",
+        NET_D,
+        NET_D_FACTOR,
+    )
+    return replace(options, train=replace(options.train, lr_mul={**options.train.lr_mul, NET_D: 1.0}))
+
+
+def _keep_sharpened_real_images(options: Options, stored: Mapping[str, Any]) -> Options:
+    """Undo the change from USM of GT for all losses to SharpenGT, which spares the discriminator's real images."""
+    assert options.train is not None
+    augments = options.train.batch_augment
+    augments_before = stored["train"].get("batch_augment") or []
+    stages_before = stored.get("datasets", {}).get("train", {}).get("degradations") or [{}]
+    was_sharpened = stages_before[0].get("type") == "USM" and stages_before[0].get("gt") is True
+    had_sharpen_gt = any(augment["type"] == "SharpenGT" for augment in augments_before)
+    has_sharpen_gt = bool(augments) and augments[-1].type == "SharpenGT"
+    if not was_sharpened or had_sharpen_gt or not has_sharpen_gt:
+        return options
+    log.warning(
+        "train.batch_augment: the discriminator's real images stay sharpened, as when the run began; new runs use "
+        "SharpenGT, which leaves them as they are. --force changes it"
+    )
+    section = options.datasets["train"]
+    usm = Component(type="USM", args={key: value for key, value in stages_before[0].items() if key != "type"})
+    later_stages = [stage for stage in section.degradations if stage.type != "USM"]
+    datasets = {**options.datasets, "train": replace(section, degradations=[usm, *later_stages])}
+    return replace(options, datasets=datasets, train=replace(options.train, batch_augment=augments[:-1]))
