@@ -4,6 +4,7 @@ import contextlib
 import dataclasses
 import inspect
 import logging
+import re
 from typing import TYPE_CHECKING, Any
 
 import vsr.registry
@@ -38,6 +39,7 @@ def check_model(facts: Facts, checker: Checker) -> None:
     if not checker.own_step:  # otherwise the class decides what its network gets
         _check_network(facts, entry, checker)
         check_channels(facts, checker, model)
+    _check_saved_outputs(facts, checker)
     _warn_of_double_sharpening(facts)
     model.check_options(facts, checker)
 
@@ -61,6 +63,14 @@ def _check_network(facts: Facts, entry: Any, checker: Checker) -> None:
         name = facts.get("model_type")
         text = f"expected {required} for network_g.type {network.type}, got {name}. Change one of them."
         checker.add(facts.where("model_type"), text)
+
+
+def _check_saved_outputs(facts: Facts, checker: Checker) -> None:
+    """Report names in val.save_outputs that cannot be part of the name of a folder."""
+    for name in facts.get("val", "save_outputs") or ():
+        if not re.fullmatch(r"[\w.-]+", name):
+            text = f"expected names of letters, digits, '_', '.' and '-', got {show(name)}. Rename that output."
+            checker.add(facts.where("val", "save_outputs"), text)
 
 
 def _warn_of_double_sharpening(facts: Facts) -> None:

@@ -19,7 +19,7 @@ from vsr.engine.definitions import PLACES as PLACES
 from vsr.engine.definitions import definitions as definitions
 from vsr.engine.definitions import higher_is_better as higher_is_better
 from vsr.engine.definitions import origin_of, warn_of_unapplied_methods
-from vsr.engine.frame_pictures import enlarged_input, pictures_of
+from vsr.engine.frame_pictures import enlarged_input, output_pictures, pictures_of
 from vsr.engine.frame_pictures import frame_writer as frame_writer
 from vsr.engine.frame_pictures import side_by_side as side_by_side
 from vsr.engine.guards.hangs import HangWatch
@@ -99,6 +99,26 @@ class EvaluationSet(LoadedSet):
         if stop is None or not stop.asked():
             self._baseline_records[name] = records
         return records
+
+    def save_outputs(
+        self, model: RestorationModel, writer_of: Callable[[str], OnFrame], *, stop: StopRequest | None = None
+    ) -> None:
+        """Save the outputs in val.save_outputs for every frame of the set; every process calls it.
+
+        Each output takes another pass over the set, with the tiles, chunks and self-ensemble of the restored frames.
+
+        Args:
+            model: Restores the set.
+            writer_of: Returns the function that saves the pictures of an output, given the name of their folder.
+            stop: A process that is asked to stop skips the rest.
+        """
+        model.set_key = self.key
+        for name in model.options.val.save_outputs:
+            write = writer_of(f"{self.name}_{name}")
+            with self.batches(model, stop=stop) as batches:
+                for key, picture in output_pictures(model, batches, name):
+                    write(key, picture)
+            dist.wait_for_all()
 
     def bicubic(self, batch: Batch, scale: int | None = None, *, of_pairs: bool | None = None) -> Tensor:
         """Upsample a prepared batch of one by antialiased bicubic: (1, 3, H, W), (1, 6, H, W) or (1, t, 3, H, W)."""

@@ -1,6 +1,6 @@
 """Pictures of validations and tests: restored frames, further outputs, and a frame beside its input and its GT."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -9,10 +9,12 @@ import torch
 from torch import Tensor
 from torch.utils.data import default_collate
 
+from vsr.data.sample import prefixed
 from vsr.engine.loaded_set import LoadedSet
 from vsr.inference import AHEAD, BEHIND
 from vsr.media.images import to_8_bits, write_image
 from vsr.models.restoration import Batch, OnFrame, RestorationModel
+from vsr.models.samples import frame_keys
 from vsr.reports.file_names import frame_file
 from vsr.utils.levels import to_levels
 from vsr.utils.resize import imresize
@@ -34,6 +36,32 @@ def frame_writer(root: Path, suffix: str | None) -> OnFrame:
             write_image(path, view)
 
     return write
+
+
+def output_pictures(model: RestorationModel, batches: Iterable[Batch], name: str) -> Iterator[tuple[str, np.ndarray]]:
+    """Yield the key of each frame of these batches, and the picture of the network's output ``name`` for it."""
+    views = 2 if model.of_pairs else 1
+    with model.restoring_output(name), prefixed("val.save_outputs"):
+        for batch, output in model.restored(batches):
+            frames = output.reshape(-1, *output.shape[-3:])
+            for key, frame in zip(frame_keys(batch), frames, strict=True):
+                yield key, output_picture(frame, views)
+
+
+def output_picture(output: Tensor, views: int = 1) -> np.ndarray:
+    """Return an output (c, h, w) as a uint8 picture (h, w, c), grey or RGB for each view.
+
+    Other numbers of channels are averaged. An output with values outside [0, 1] is stretched to that range.
+    """
+    output = output.float().nan_to_num(0, 0, 0)
+    if len(output) % views:
+        views = 1
+    if len(output) // views not in (1, 3):
+        output = output.unflatten(0, (views, -1)).mean(1)
+    lowest, highest = output.aminmax()
+    if lowest < 0 or highest > 1:
+        output = (output - lowest) / (highest - lowest).clamp(min=1e-12)
+    return to_levels(output, 8)
 
 
 def enlarged_input(part: LoadedSet, batch: Batch, scale: int, *, of_pairs: bool) -> Tensor:

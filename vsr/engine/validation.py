@@ -78,6 +78,7 @@ class Validation:
             found.append(results)
             log.info("step %d\n%s", step, results.table())
             self._show_first_frame(part, step)
+            part.save_outputs(self.model, functools.partial(self._writer, step=step), stop=self.stop)
             dist.wait_for_all()  # rank 0 needs minutes for the fingerprint of large sets
         if self.model.inference_network is self.model.network_ema:
             warn_of_lagging_average(self._train.ema_decay, step, "validation has measured")

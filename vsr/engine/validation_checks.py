@@ -11,6 +11,7 @@ from vsr.data.files.clips import ClipSet
 from vsr.data.loading.verify import every_sample
 from vsr.data.sample import prefixed
 from vsr.engine.definitions import restores_itself, warn_of_unapplied_methods
+from vsr.engine.frame_pictures import output_pictures
 from vsr.engine.loaded_set import LoadedSet
 from vsr.engine.run_folder import RunFolder
 from vsr.interfaces import spec_of
@@ -76,6 +77,8 @@ def try_first_samples(part: LoadedSet, model: RestorationModel) -> None:
     try:
         with _without_warnings_of_frames(), warning_of_raw_weights(model, model.network_g, model.inference_network):
             restorer.Restorer.validate(model, batches)  # not model.validate: a subclass may count validations
+        for name in model.options.val.save_outputs:
+            list(output_pictures(model, batches, name))
     except (RuntimeError, MemoryError) as error:
         if not out_of_memory(error):  # the first step reports that, with advice
             raise

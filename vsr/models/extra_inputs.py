@@ -52,6 +52,14 @@ def per_frame(extras: Mapping[str, Any], lq: Tensor, windows: list[list[int]] | 
     return arranged
 
 
+def of_clip(extras: Mapping[str, Any], lq: Tensor, index: int) -> dict[str, Any]:
+    """Return the extra inputs of one of the clips ``lq``, for a stream: its frames, or else a batch of one."""
+    return {
+        name: entry[index] if has_frames(entry, lq, batched=True) else _select(entry, len(lq), [index])
+        for name, entry in extras.items()
+    }
+
+
 def per_view(extras: Mapping[str, Any], pairs: Tensor) -> dict[str, Any]:
     """Arrange the extra inputs of stereo pairs for a batch of their views, all left views first.
 

@@ -45,6 +45,9 @@ def check_fmanet(facts: Facts, checker: Checker) -> None:
         checker.add(facts.where("train", "batch_augment"), text)
     if facts.get("network_d") is not None:
         checker.add(facts.where("network_d"), "expected none for model_type FMANetModel. Remove it.")
+    if facts.get("val", "save_outputs"):
+        text = "expected none for model_type FMANetModel, whose validation computes only the measured frame. Remove it."
+        checker.add(facts.where("val", "save_outputs"), text)
     for key in ("compare_bicubic", "self_ensemble"):
         if stage == 1 and facts.get("val", key):
             text = "expected false in stage 1, which makes blurred LQ frames from sharp ones, got true. Remove it."

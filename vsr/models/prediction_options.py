@@ -9,6 +9,7 @@ from vsr.config.rules import check_bounds
 _USELESS: dict[tuple[str, ...], Any] = {  # keys without effect, each with its neutral value
     ("val", "tile"): 0,
     ("val", "self_ensemble"): False,
+    ("val", "save_outputs"): [],
     ("network_d",): None,
     ("train", "batch_augment"): [],
 }

@@ -24,6 +24,7 @@ import torch
 from torch import Tensor, nn
 
 from vsr.config import Component, Options, PredictionOptions
+from vsr.interfaces import outputs_of
 from vsr.media.images import Frame, to_uint8, write_image
 from vsr.models.restorer import Totals
 from vsr.optim import state_by_name
@@ -48,6 +49,7 @@ class Predictor(Protocol):
     @property
     def inference_network(self) -> nn.Module: ...
     def prepare(self, batch: Mapping[str, Any]) -> dict[str, Any]: ...
+    def extra_inputs_of(self, batch: Mapping[str, Any]) -> dict[str, Any]: ...
     def as_frame(self, output: Tensor, batch: Mapping[str, Any]) -> Tensor: ...
     def uncompiled(self) -> contextlib.AbstractContextManager[Any]: ...
 
@@ -187,8 +189,8 @@ def _samples(model: Predictor, dataset: Any) -> Iterator[tuple[Pictures, Picture
         sample = dataset[(2 * number + 1) * len(dataset) // (2 * count)]
         with torch.inference_mode(), model.uncompiled():
             batch = model.prepare(torch.utils.data.default_collate([sample]))
-            out, weights = model.inference_network(batch["lq"], with_weights=True)
-            images = _pictures(model, out.float(), batch)
+            out, weights = model.inference_network(batch["lq"], with_weights=True, **model.extra_inputs_of(batch))
+            images = _pictures(model, outputs_of(out)["restored"].float(), batch)
         yield images, weight_pictures(weights, images["target"].shape[:2])
 
 

@@ -83,7 +83,10 @@ class StereoModel(RestorationModel):
 
     def restore(self, batch: Batch) -> Tensor:
         """Restore a batch as in the base class; self-ensemble uses the four flips that preserve a pair's geometry."""
-        return self.runner.run(batch["lq"]) if self.sees_both else _joined(self.runner.run(_apart(batch["lq"])))
+        if self.sees_both:
+            return super().restore(batch)
+        pairs = batch["lq"]
+        return _joined(self.runner.run(_apart(pairs), extras=per_view(self.extra_inputs_of(batch), pairs)))
 
 
 def _is_of_views(output: Any, pairs: Tensor) -> bool:

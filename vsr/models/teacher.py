@@ -91,7 +91,7 @@ class Teacher:
         """Restore all frames of clips (b, t, c, h, w), or only their centre frames."""
         length = lq.shape[1]
         if self._runner.temporal == "clip":
-            clips = self._runner.run(lq, **({"extras": extras} if extras else {}))
+            clips = self._runner.run(lq, extras=extras)
             return clips[:, length // 2] if centre else clips
         if centre:
             return self._restore_frame(lq, extras, length // 2)
@@ -111,7 +111,7 @@ class Teacher:
 
         selected = {name: select(entry) for name, entry in extras.items() if has_frames(entry, lq, batched=True)}
         keys = [object() for _ in window]  # without keys the runner would wait for the GPU
-        return runner.run(select(lq), keys, **({"extras": {**extras, **selected}} if extras else {}))
+        return runner.run(select(lq), keys, {**extras, **selected})
 
     def gt_of(self, sample: Mapping[str, Any]) -> Any:
         """Check that the teacher can restore a sample; return its GT, or the teacher's output if it has none."""

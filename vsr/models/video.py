@@ -2,7 +2,7 @@
 
 import itertools
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 import torch
@@ -10,8 +10,9 @@ from torch import Tensor
 
 from vsr.data.sample import to_float
 from vsr.inference.restore import stacked
-from vsr.interfaces import outputs_of, spec_of
-from vsr.models.extra_inputs import per_frame
+from vsr.interfaces import has_frames, outputs_of, spec_of
+from vsr.models.extra_inputs import of_clip, per_frame
+from vsr.models.own_code import replaces
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.restorer import OnDemand
 from vsr.registry import MODELS
@@ -108,45 +109,76 @@ class VideoModel(RestorationModel):
 
     @property
     def streams(self) -> bool:
+        if type(self).restore is not VideoModel.restore or replaces(self, "prepare", "arranged"):
+            return False  # a subclass has its own way of restoring clips, or changes them first
         val = self.options.val
-        if type(self).restore is not VideoModel.restore:  # a subclass has its own way of restoring clips
+        if val.flip_seq:
             return False
-        return not val.flip_seq and (val.chunk > 0 or spec_of(self.network_g).temporal != "clip")
+        return val.chunk > 0 or spec_of(self.network_g).temporal != "clip"
 
     def restored(self, batches: Iterable[Batch]) -> Iterator[tuple[Batch, Tensor]]:
         """Restore a share as in the base class; clips that arrive as batches of one frame are processed as streams."""
-        waiting = deque[Batch]()
+        for clip_name, group in itertools.groupby(batches, _clip_of_one_frame):
+            if clip_name is not None and self.streams:
+                yield from self._stream(group)
+            else:
+                yield from super().restored(group)
 
-        def frames(clip: Iterable[Batch]) -> Iterator[Tensor]:
-            for batch in clip:
+    def _stream(self, batches: Iterator[Batch]) -> Iterator[tuple[Batch, Tensor]]:
+        """Restore a clip from batches of one frame each, and keep only those that the runner still needs."""
+        self.applied_methods.add("chunk")
+        first = next(batches)
+        extras = self.extra_inputs_of(first)
+        waiting = deque[Batch]()  # for their restored frames
+        queues = {name: deque[Tensor]() for name in extras if has_frames(first[name], first["lq"], batched=True)}
+
+        def frames() -> Iterator[Tensor]:
+            for batch in itertools.chain([first], batches):
                 waiting.append(batch)
+                for name, queue in queues.items():
+                    queue.append(batch[name][0, 0])
                 yield _bytes_or_floats(batch["lq"][0, 0])
 
-        for name, group in itertools.groupby(batches, _clip_of_one_frame):
-            if name is None:
-                for batch in group:
-                    yield batch, self.restore_at_precision(self._on_demand(batch))
-            else:
-                self.applied_methods.add("chunk")
-                for frame in self.runner.stream(frames(group)):
-                    yield waiting.popleft(), frame.float()[None, None]
+        # The runner takes each frame before its extra inputs, so a queue is never empty.
+        extras |= {name: _popping(queue) for name, queue in queues.items()}
+        for frame in self.runner.stream(frames(), extras):
+            yield waiting.popleft(), frame.float()[None, None]
 
     def restore(self, batch: Batch) -> Tensor:
-        whole_clips = spec_of(self.network_g).temporal == "clip"
-        if "frames" not in batch and not whole_clips:  # windows
-            return self.runner.run(batch["lq"])
+        is_window = "frames" not in batch
+        if is_window and spec_of(self.network_g).temporal != "clip":
+            return super().restore(batch)
+
         self.applied_methods |= {"chunk", "flip_seq"}
-        clips = []
-        for clip in (batch.data if isinstance(batch, OnDemand) else batch)["lq"]:
-            frames = _bytes_or_floats(clip.cpu())  # like the result: only the current frames must fit on the device
-            if self.options.val.flip_seq and whole_clips:  # append the mirror image, as BasicVSR does
-                there, back = stacked(self.runner, torch.cat((frames, frames.flip(0)))).chunk(2)
-                clips.append((there + back.flip(0)) / 2)
-            else:
-                clips.append(stacked(self.runner, frames))
-        if "frames" not in batch:  # val.center_frame_only
+        # Clips stay on the host, like the result: only the current frames must fit on the device.
+        on_host = batch.data if isinstance(batch, OnDemand) else batch
+        lq = on_host["lq"]
+        extras = self.extra_inputs_of(on_host)
+        clips = [self._restore_clip(lq[index], of_clip(extras, lq, index)) for index in range(len(lq))]
+        if is_window:  # val.center_frame_only
             return torch.stack([clip[len(clip) // 2] for clip in clips])
-        return torch.stack(clips) if len(clips) > 1 else clips[0][None]
+        if len(clips) == 1:
+            return clips[0][None]  # stack would copy it
+        return torch.stack(clips)
+
+    def _restore_clip(self, clip: Tensor, extras: Mapping[str, Any]) -> Tensor:
+        """Restore frames (t, c, h, w); with val.flip_seq also in reverse, and average both results as BasicVSR does."""
+        frames = _bytes_or_floats(clip.cpu())
+        if not (self.options.val.flip_seq and spec_of(self.network_g).temporal == "clip"):
+            return stacked(self.runner, frames, extras)
+        mirrored = {name: _there_and_back(entry) for name, entry in extras.items() if has_frames(entry, frames)}
+        there, back = stacked(self.runner, _there_and_back(frames), {**extras, **mirrored}).chunk(2)
+        return (there + back.flip(0)) / 2
+
+
+def _there_and_back(frames: Tensor) -> Tensor:
+    frames = _bytes_or_floats(frames)  # torch cannot flip uint16
+    return torch.cat((frames, frames.flip(0)))
+
+
+def _popping(queue: deque[Tensor]) -> Iterator[Tensor]:
+    while queue:
+        yield queue.popleft()
 
 
 def _has_gt_for_each_frame(sample: Batch) -> bool:

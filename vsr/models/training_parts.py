@@ -1,0 +1,330 @@
+"""Build, check and store the parts of a model class. ``vsr.models.restoration`` has the training step."""
+
+import contextlib
+import copy
+import logging
+from collections.abc import Callable, Iterator, Mapping
+from pathlib import Path
+from typing import Any
+
+import torch
+from torch import Tensor, nn
+
+from vsr.config import Options, TrainOptions
+from vsr.data.batch_augment import build_batch_augments
+from vsr.inference import Settings, Tiling
+from vsr.interfaces import Metric, spec_of
+from vsr.losses import build as build_loss
+from vsr.losses.routes import split_route
+from vsr.models import criteria
+from vsr.models.adversary import take_adversary
+from vsr.models.extra_inputs import check_extra_inputs, take_extra_inputs
+from vsr.models.freezing import Freezing
+from vsr.models.gradients import Gradients, TermGradients
+from vsr.models.measures import build_metrics, check_measurable
+from vsr.models.offset_watch import OffsetWatch
+from vsr.models.own_code import replaces, warn_of_unused_forward
+from vsr.models.parallel import share_buffers
+from vsr.models.restorer import Batch, Restorer
+from vsr.models.samples import check_sizes
+from vsr.models.teacher import Teacher
+from vsr.network_spec import extra_inputs_of
+from vsr.optim import build_optimizer, build_schedule, load_by_name, state_by_name
+from vsr.optim.optional import ScheduleFree
+from vsr.processes import dist
+from vsr.utils.records import Record
+from vsr.weights.load import build_network, fill, for_inference, read_weights
+
+log = logging.getLogger(__name__)
+
+
+class TrainingParts(Restorer):
+    """The network with its metrics; for training also its losses, optimiser, schedule and moving average."""
+
+    of_pairs = False  # whether it restores stereo pairs, which some metrics measure jointly
+    takes_teacher = True  # whether ``losses`` compares restored frames, which train.teacher can supply
+    validates_itself = False  # True: ``validate_set`` loads and measures the sets, instead of ``validate``
+
+    def __init__(self, *, options: Options, device: torch.device, train: bool = True) -> None:
+        self.options = options
+        self.device = device
+        self.trains = train
+        self.enlarges = options.scale  # size of the output of ``restore`` / LQ size
+        self.compiled = train and options.train is not None and bool(options.train.compile)
+        self.network_g = self._build_network()
+        self.network_ema: nn.Module | None = None
+        self.metrics = self._build_metrics()
+        self.applied_methods: set[str] = set()  # the keys of val, such as tile, that restoring has applied
+        self._forward_checked = False
+        val = options.val
+        self.tiling = Tiling(val.tile, val.tile_overlap, shrink=val.auto_tile, option="val.tile")
+        if train:
+            self._prepare_training()
+        else:
+            for_inference(self.network_g)
+
+    def _build_network(self) -> nn.Module:
+        options = self.options
+        torch.manual_seed(options.manual_seed)  # equal initial weights on every process and in every run
+        network = build_network(options.network_g.as_option()).to(self.device)
+        spec = spec_of(network)
+        name = options.network_g.type
+        if spec.kind in ("discriminator", "flow"):
+            raise ValueError(
+                f"network_g.type: expected a network that restores images, got {name} ({spec.kind}). "
+                "A discriminator belongs to network_d."
+            )
+        if spec.scale not in (None, options.scale):
+            raise ValueError(
+                f"scale: expected {spec.scale}, the scale of network_g ({name}) with its arguments, "
+                f"got {options.scale}. Change one of them."
+            )
+        return network
+
+    def _build_metrics(self) -> Mapping[str, Metric]:
+        return build_metrics(self.options, of_pairs=self.of_pairs, device=self.device)
+
+    def load_pretrained(self, source: str) -> set[str]:
+        """Load a checkpoint, using path.param_key_g and path.strict_load_g; return the names of loaded tensors."""
+        averaged = self.trains or self.options.val.weights == "ema"
+        weights = read_weights(source, self.options.path.param_key_g, averaged=averaged)
+        loaded = set[str]()
+        for network in (self.network_g, self.network_ema):
+            if network is not None:
+                loaded = fill(network, weights, source=source, strict=self.options.path.strict_load_g)
+        if self.trains:
+            self.freezing.check_loaded(loaded, source)
+        return loaded
+
+    @property
+    def allows_unused(self) -> bool:
+        """Whether parameters may get no gradient; as in BasicSR, those of a fork may in a single process."""
+        return self.options.find_unused_parameters or (self.options.basicsr is not None and dist.world_size() == 1)
+
+    @property
+    def learns(self) -> bool:
+        """The name of ``gradients_checked`` in earlier versions."""
+        return self.gradients_checked
+
+    @learns.setter
+    def learns(self, value: bool) -> None:
+        self.gradients_checked = value
+
+    @property
+    def _train_options(self) -> TrainOptions:
+        assert self.options.train is not None, "train.py checks that the option file has a train section"
+        return self.options.train
+
+    def _prepare_training(self) -> None:
+        options = self._train_options
+        self.network_spec = spec_of(self.network_g)
+        self._prepare_losses()
+        train_set = self.options.datasets.get("train")
+        self.batch_augments = build_batch_augments(
+            [augment.as_option() for augment in options.batch_augment],
+            batch_size=train_set.batch_size_per_gpu if train_set else None,
+        )
+        self.frozen_teacher = self._teacher() if options.teacher else None
+        self._prepare_optimizer()
+        self.offsets = OffsetWatch(self.network_g, options.offset_watch)
+        self.freezing = Freezing(self.network_g, options.freeze)
+        self.gradients = Gradients(options.precision, options.clip_grad, self.device)
+        self.gradients_checked = False  # whether a step has given every trainable parameter a gradient
+        self.parallel: nn.Module = self.network_g  # called by the training step; wrapped in DDP at the first step
+        self.bad_steps_in_a_row = torch.zeros((), device=self.device)
+        self.skipped = torch.zeros((), device=self.device)  # 1 if the last step was skipped
+
+    def _prepare_losses(self) -> None:
+        losses = {name: loss.as_option() for name, loss in self._train_options.losses.items()}
+        self.criteria = {name: build_loss(loss).to(self.device) for name, loss in losses.items()}
+        self.loss_routes = {name: split_route(loss)[1] for name, loss in losses.items()}
+        self.adversary = take_adversary(self.options, self.criteria, self.device)
+        criteria.check_routes(self.options, self.loss_routes, self.adversary.name if self.adversary else None)
+        self._term_gradients = TermGradients()
+        # train.fit_batch sets these two, so that a step has the gradient of the recipe's batch.
+        self.loss_factors: dict[str, float] = {}  # by term, for losses that sum over a micro-batch
+        self.batches_per_process: float | None = None  # the mean over the processes, if they have different numbers
+
+    def _prepare_optimizer(self) -> None:
+        """Build the optimiser, its schedule, and the network that holds the average of the weights."""
+        options = self._train_options
+        if options.channels_last:  # before the optimiser, whose moments copy the memory format of the parameters
+            for parameter in self.network_g.parameters():
+                if parameter.dim() == 4:  # 3-D convolutions, as in FMA-Net, have no such format
+                    parameter.data = parameter.data.contiguous(memory_format=torch.channels_last)
+        self.roll_backs: list[dict[str, Any]] = []  # of this run: {"at", "to": steps, "lr_mul": factor, "parts": [...]}
+        self.optimizer = self._optimizer()
+        self.schedule = build_schedule(
+            options.scheduler.as_option() if options.scheduler else None,
+            base_lr=options.optim_g.args["lr"],
+            warmup_iter=options.warmup_iter,
+        )
+        averages = isinstance(self.optimizer, ScheduleFree)
+        if averages and options.ema_decay > 0:
+            raise ValueError(
+                f"train.ema_decay: expected 0 with {options.optim_g.type}, which averages the weights itself, "
+                f"got {options.ema_decay}. Remove it."
+            )
+        if averages or options.ema_decay > 0:
+            self.network_ema = copy.deepcopy(self.network_g).requires_grad_(False)
+
+    def _teacher(self) -> Teacher:
+        if not self.takes_teacher:
+            raise ValueError(f"train.teacher: expected none with model_type {self.options.model_type}. Remove it.")
+        window = self.network_spec.num_frame if self.network_spec.temporal == "window" else None
+        return Teacher(self.options, self.device, window, of_pairs=self.of_pairs)
+
+    def _optimizer(self) -> torch.optim.Optimizer:
+        """Build the optimiser of network_g, with separate factors for parts that a roll-back slowed down."""
+        options = self._train_options
+        slowed = [(entry["parts"], entry["lr_mul"]) for entry in self.roll_backs if entry["parts"]]
+        parameters = self.network_g.named_parameters()
+        return build_optimizer(options.optim_g.as_option(), parameters, lr_mul=options.lr_mul, slowed=slowed)
+
+    def trained_networks(self) -> dict[str, nn.Module]:
+        """Return the networks that the steps train, by their keys in option files."""
+        if self.adversary is None:
+            return {"network_g": self.network_g}
+        return {"network_g": self.network_g, "network_d": self.adversary.network}
+
+    # ---------------------------------------------------------------- checks before the first step
+
+    def check_sample(self, sample: Batch, where: str, *, train: bool) -> None:
+        """Check before step 1 that the network accepts a data set's sample.
+
+        Args:
+            sample: One item of the set, without batch dimension.
+            where: The option of the data set, such as 'datasets.train', for error messages.
+            train: Whether it is a training sample, which is not padded; others are padded and cropped.
+        """
+        name = self.options.network_g.type
+        check_sizes(sample, where, self.network_g, name, self.options.scale, train=train)
+        if not replaces(self, "arranged", "prepare", "forward", "losses", "restore", "feed_data"):  # may add entries
+            self._check_entries(list(sample), where, train=train)
+        if not train:
+            self.check_frame_size(sample, where, *sample["lq"].shape[-2:])
+            if not self._forward_checked:
+                self._forward_checked = True
+                warn_of_unused_forward(self)
+            return
+        if "gt" not in sample:
+            raise ValueError(
+                f"{where}.dataroot_gt: expected ground truth for training, got none. Set it, or train.teacher."
+            )
+        if self.adversary:
+            self.adversary.check_sample(sample["gt"], where)
+
+    def _check_entries(self, entries: list[str], where: str, *, train: bool) -> None:
+        """Check that samples with these entries have the extra inputs of the network and the targets of the losses."""
+        if train:
+            entries = entries + [name for augment in self.batch_augments for name in augment.adds]
+            criteria.check_targets(self.loss_routes, entries, where)
+        check_extra_inputs(spec_of(self.network_g).extra_inputs, entries, where, self.options.network_g.type)
+
+    def check_frame_size(self, sample: Batch, where: str, height: int, width: int) -> None:
+        """Raise ValueError if a metric cannot measure a sample like this one whose LQ has this size."""
+        metrics = {name: metric for name, metric in self.metrics.items() if "gt" in sample or not metric.needs_gt}
+        check_measurable(metrics, where, self.enlarges * height, self.enlarges * width, video=sample["lq"].dim() == 4)
+
+    # ---------------------------------------------------------------- validation
+
+    def extra_inputs_of(self, batch: Batch) -> dict[str, Any]:
+        # Without ``spec_of``, which torch.compile would have to trace.
+        return take_extra_inputs(batch, extra_inputs_of(self.network_g), self.options.network_g.type)
+
+    @contextlib.contextmanager
+    def restoring_output(self, name: str) -> Iterator[None]:
+        """Let ``restored`` yield this output of the network in the block, instead of the restored frames."""
+        has_used_runner = "tile" in self.applied_methods
+        if self.validates_itself or (replaces(self, "restore", "restored", "test") and not has_used_runner):
+            raise ValueError(
+                f"val.save_outputs: expected none, because {type(self).__name__} restores without vsr's runner, which "
+                "selects an output. Call super().restore(batch), or remove the option."
+            )
+        self.inference_network.eval()
+        self.output_name = name
+        try:
+            with torch.inference_mode(), self._validating():
+                yield
+        finally:
+            del self.output_name  # the class has the default
+
+    @property
+    def _settings(self) -> Settings:
+        self.applied_methods |= {"tile", "self_ensemble"}  # every runner applies them
+        return super()._settings
+
+    def share_statistics(self) -> None:
+        """Give all processes the running statistics of rank 0, which saves them; every process calls it."""
+        share_buffers(self.inference_network)
+
+    def validate_set(self, dataset: Any, key: str, *, stop: Callable[[], bool], trial: bool = False) -> list[Record]:
+        """Measure a whole set, for a class with ``validates_itself``; every process calls it, and returns all records.
+
+        Args:
+            dataset: The set.
+            key: Its key in ``datasets``.
+            stop: Returns whether any process was asked to stop; all processes must call it alike.
+            trial: Only one sample is needed, to find errors before the first step.
+        """
+        raise NotImplementedError
+
+    # ---------------------------------------------------------------- state
+
+    def state_dict(self) -> dict[str, Any]:
+        """Return everything that an exact continuation needs, as tensors and plain values."""
+        return {
+            "network_g": self.network_g.state_dict(),
+            "network_ema": self.network_ema.state_dict() if self.network_ema is not None else None,
+            "optimizer": self._optimizer_state(),
+            "gradients": self.gradients.state_dict(),
+            "adversary": self.adversary.state_dict() if self.adversary else None,
+            "bad_steps_in_a_row": self.bad_steps_in_a_row,
+            "roll_backs": self.roll_backs,
+        }
+
+    def load_state_dict(self, state: Mapping[str, Any], source: str | Path) -> None:
+        """Continue from the result of ``state_dict``; ``source`` is its file, for messages."""
+        fill(self.network_g, state["network_g"], source=str(source))
+        if self.network_ema is not None:
+            if state["network_ema"] is None:
+                log.warning("%s: has no moving average (train.ema_decay was 0); starting it from the weights", source)
+            fill(self.network_ema, state["network_ema"] or state["network_g"], source=str(source))
+        self.roll_backs = list(state.get("roll_backs", ()))
+        self.optimizer = self._optimizer()  # again, with the factors of roll-backs
+        try:
+            self._load_optimizer(state)
+        except ValueError as error:
+            raise ValueError(f"{source}: {error}") from error
+        self.gradients.load_state_dict(state.get("gradients", {}))
+        if self.adversary and state.get("adversary") is None:
+            log.warning("%s: has no discriminator; network_d starts as in a new run", source)
+            self.adversary.load_pretrained()
+        elif self.adversary:
+            self.adversary.load_state_dict(state["adversary"], str(source))
+        self.bad_steps_in_a_row.copy_(state["bad_steps_in_a_row"])
+
+    def _optimizer_state(self) -> dict[str, Any] | None:
+        return state_by_name(self.optimizer, self.network_g.named_parameters())
+
+    def _load_optimizer(self, state: Mapping[str, Any]) -> None:
+        load_by_name(self.optimizer, self.network_g.named_parameters(), state["optimizer"], weights=state["network_g"])
+
+    def finite(self) -> bool:
+        """Return whether all weights, averages and statistics are finite; waits for the device."""
+        networks = [*self.trained_networks().values(), self.network_ema]
+        values = [value for network in networks if network is not None for value in network.state_dict().values()]
+        return all(bool(torch.isfinite(value).all()) for value in values)
+
+    def discriminator_weights(self) -> Mapping[str, Tensor] | None:
+        """Return the content of net_d_STEP.pth; None without a discriminator."""
+        return self.adversary.weights() if self.adversary else None
+
+    def weights(self) -> dict[str, dict[str, Tensor]]:
+        """Return the content of a checkpoint for others: ``params`` and, if averaged, ``params_ema``."""
+        networks = {"params": self.network_g, "params_ema": self.network_ema}
+        return {
+            key: {name: value.cpu() for name, value in network.state_dict().items()}
+            for key, network in networks.items()
+            if network is not None
+        }
