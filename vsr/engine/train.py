@@ -34,7 +34,9 @@ from vsr.engine.stages import starting_weights
 from vsr.engine.steps import StepBatches
 from vsr.engine.steps import grouped as grouped  # import path of version 0.1.0
 from vsr.engine.validation import Validation, should_validate
+from vsr.engine.validation_checks import check_validation
 from vsr.models.algorithms import deterministic
+from vsr.models.corrected_recipes import keep_as_begun
 from vsr.models.restoration import RestorationModel
 from vsr.optim.schedules import open_ended
 from vsr.processes import dist, logs
@@ -97,7 +99,10 @@ def train(
 
 def _train(given: Options, folder: RunFolder, device: torch.device, launch: Launch) -> Outcome:
     """Build the run, resume it, and train to its last step."""
-    options, model, data, val_sets = build(given, folder, device, launch)
+    found = find_state(given, folder)
+    given = keep_as_begun(given, found[1] if found else None, force=launch.force)
+    options, model, data, val_sets = build(given, folder, found, device, launch)
+    del found  # a second copy of the weights and of the optimiser's state
     assert options.train is not None
     total = options.train.total_iter
     start = data.start
@@ -115,6 +120,7 @@ def _train(given: Options, folder: RunFolder, device: torch.device, launch: Laun
         if stop.asked():  # the next run repeats an interrupted validation
             return _leave(Outcome.STOPPED, stop, folder, start)
         if validation.stopped_at:
+            validation.conclude()
             return finish(options, folder, validation.stopped_at, validated=True)
         faults = FaultWatch(model, folder, data.read_again)
         if faults.needs_state(start):
@@ -145,6 +151,8 @@ def _train(given: Options, folder: RunFolder, device: torch.device, launch: Laun
                 if stop.asked() or not (is_saved and validation.stopped_at):
                     return _leave(Outcome.RESTART, stop, folder, step)  # the decay begins with the restart
                 break
+        hangs.pause()
+        validation.conclude()
     return finish(options, folder, validation.stopped_at or max(start, total), validated=bool(val_sets))
 
 
@@ -213,10 +221,9 @@ def plan_steps(
 
 
 def build(
-    given: Options, folder: RunFolder, device: torch.device, launch: Launch
+    given: Options, folder: RunFolder, found: tuple[str, Any] | None, device: torch.device, launch: Launch
 ) -> tuple[Options, RestorationModel, StepBatches, list[EvaluationSet]]:
     """Fix the numbers of steps, build and check the data sets and the model, and resume."""
-    found = find_state(given, folder)
     state: dict[str, Any] = found[1] if found else {"step": 0, "draw": 0}
     start = int(state["step"])
     options = plan_steps(given, folder, found, device, launch)
@@ -237,10 +244,7 @@ def build(
         check_disjoint(data.dataset, val_set)
     dist.wait_for_all()
     start_from(model, given, folder, found, force=launch.force, earlier_stage=launch.earlier_stage)
-    own_code = options.imports or options.basicsr
-    untried = own_code or any(entry.metric.type == "calculate_loss" for entry in options.val.metrics.values())
-    for val_set in val_sets if untried and start < options.train.total_iter else ():
-        val_set.try_one(model)
+    check_validation(model, val_sets, folder, is_finished=start >= options.train.total_iter)
     record_start(model, given, folder, start)
     describe(model, options, data, folder)
     return options, model, data, val_sets
