@@ -27,6 +27,7 @@ SMALL: dict[str, dict[str, Any]] = {
     "EDVR": SMALL_EDVR,
     "ESPCN": {"num_in_ch": 3, "num_feat": 8, "num_mapped": 4, "upscale": 2},
     "FSRCNN": {"num_in_ch": 3, "num_feat": 8, "num_shrunk": 4, "num_conv": 1},
+    "FastDVDnet": {"num_feat": 4, "num_frame_feat": 2},
     "FMANet": {
         "dim": 12,
         "ds_kernel_size": 6,

@@ -1,5 +1,7 @@
 """``python -m vsr.info``: what it prints, what it refuses, and that the page of the networks is current."""
 
+from typing import Any
+
 import pytest
 import torch
 from kit import ROOT
@@ -93,3 +95,44 @@ def test_arguments_that_do_not_go_together_are_refused(arguments: list[str]) -> 
     with pytest.raises(SystemExit) as error:
         info.main(arguments)
     assert error.value.code == 2
+
+
+LAB = """
+import torch
+from torch import nn
+from vsr.registry import NETWORKS
+
+class Layers(nn.Module):
+    def __init__(self):
+        super().__init__()
+        self.rate = torch.linspace(0, 1, 3)[1].item()  # as the constructors of many transformers do
+        self.conv = nn.Conv2d(4, 3, 1, bias=False)
+
+@NETWORKS.register
+class Masked(Layers):
+    extra_inputs = ("mask",)
+    def forward(self, x, mask):
+        return {"mask": mask, "restored": self.conv(torch.cat((x, mask), 1)) * float(x.max())}
+
+@NETWORKS.register
+class InStages(Layers):
+    def forward(self, x):
+        return [x[..., ::2, ::2], self.conv(torch.cat((x, x[:, :1]), 1))]
+
+@NETWORKS.register
+class Guided(Layers):
+    def forward(self, x, guide):
+        return self.conv(torch.cat((x, guide), 1))
+"""
+
+
+@pytest.mark.parametrize(
+    ("name", "counted"),
+    [("Masked", "0.003 G"), ("InStages", "0.003 G"), ("Guided", "not counted, as it does not run on an example: Type")],
+)
+def test_a_network_of_the_user_is_counted_as_far_as_it_runs(name: str, counted: str, monkeypatch: Any) -> None:
+    monkeypatch.setattr(NETWORKS, "_entries", dict(NETWORKS._entries))
+    exec(LAB, {"__name__": "lab"})
+    text = "\n".join(info.describe({"type": name}, (500, 500), 5, memory=False))
+    assert "parameters     12 (" in text
+    assert f"multiply-adds  {counted}" in text

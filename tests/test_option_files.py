@@ -53,6 +53,7 @@ FAMILIES = {
     "train/IART/iart_n16_reds": r"(train|test)/IART/iart_(n6_reds|reds4|vid4|vid4_udm10_bd|vimeo90k_b[di]|x2_\w+)",
     "train/MIAVSR/miavsr_reds": r"(train|test)/MIAVSR/miavsr_(nomask_reds|reds4)",  # with a loss of its masks
     "train/NanoVSR/nanovsr_vimeo90k": r"(train|test)/NanoVSR/\w+",  # batch norms
+    "train/FastDVDnet/fastdvdnet_davis": r"test/FastDVDnet/\w+|demo/fastdvdnet_bunny",  # an extra input
     "train/TSPANv2/tspanv2_x1_reds": r"train/TSPANv2/\w+",
     # A clip network with a discriminator, and LQ made by degradations; stage 1 has no discriminator.
     "train/RealBasicVSR/realbasicvsr_reds": (
@@ -95,6 +96,7 @@ SLOW_RUNS = {  # seconds each
     "options/train/EDVR/edvr_l_deblur_reds.yml",
     "options/train/EDVR/edvr_m_x2_reds.yml",
     "options/train/EDVR/edvr_m_x4_vimeo90k_wotsa.yml",
+    "options/train/FastDVDnet/fastdvdnet_davis.yml",
     "options/train/IART/iart_n16_reds.yml",
     "options/train/MIAVSR/miavsr_reds.yml",
     "options/train/MemoryEDVR/train1/pixwise.yml",

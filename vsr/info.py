@@ -5,12 +5,13 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 import torch
+from torch import nn
 
 import vsr
 from vsr.cli.main import run_command
 from vsr.config.packaged import RECIPES
-from vsr.inference.complexity import CLIP, Complexity, complexity
-from vsr.interfaces import Network, with_defaults
+from vsr.inference.complexity import CLIP, Complexity, complexity, input_shapes, usual_size
+from vsr.interfaces import spec_of
 from vsr.registry import NETWORKS
 from vsr.utils.text import aligned
 
@@ -23,7 +24,8 @@ INTRODUCTION = """\
 # Networks
 
 `vsr info NAME --size HEIGHT WIDTH` prints the costs of one network at another input size, `vsr info -opt FILE` those of
-the network in an option file; `--memory` adds the peak memory.
+the network in an option file; `--memory` adds the peak memory. Your own network is counted if it runs on an example,
+with its extra inputs; otherwise you get its parameters, and the error.
 
 | column | meaning |
 |---|---|
@@ -55,6 +57,27 @@ vsr train -opt options/train/NAFNet/nafnet_w32_gopro.yml --set name=nafnet_fft \
     network_g.attention=eca network_g.skip=fft network_g.depthwise=doconv 'network_g.enc_blk_nums=[1,1,1,12]'
 ```
 
+`block` replaces NAFBlock at all levels, and `skip_block` goes into each skip connection. Such a block has the argument
+`channels`, and keeps the shape (b, c, h, w). The same classes serve as NAFSSR's `extraction_block`.
+
+```python
+# my_lab/blocks.py
+from torch import nn
+
+from vsr.registry import BLOCKS
+
+
+@BLOCKS.register
+class Gated(nn.Module):
+    def __init__(self, channels: int, side: int = 3):
+        super().__init__()
+        self.conv = nn.Conv2d(channels, channels, side, padding=side // 2)
+
+    def forward(self, x):
+        return x * self.conv(x).sigmoid()
+```
+
+With `imports: [my_lab.blocks]`, an option file may then set `network_g.block: {{type: Gated, side: 5}}`.
 An `FFTLoss` in `train.losses` adds a loss on the spectrum; the log shows each term with and without its weight.
 
 ## Small networks for video
@@ -63,12 +86,26 @@ An `FFTLoss` in `train.losses` adds a loss on the spectrum; the log shows each t
 aligns frames. Both have recipes for x1, x2 and x4, and [export for players](export.md#video-players). `LKVSR`, the
 network of the [built-in weights](builtin-weights.md), aligns five frames by a flow without parameters.
 
+`FastDVDnet` denoises the centre of five frames, and is told the noise level: its file is the example of an extra input.
+`options/demo/fastdvdnet_bunny.yml` trains a small one in minutes. The authors' `model.pth` loads without options. Give
+the level as `vsr.restore(network, frames, noise_map=25 / 255)`; `vsr restore` takes the argument `default_noise`.
+
+## Grey images and further channels
+
+With `color: gray`, set the network's argument for its channels to 1: `num_in_ch` and `num_out_ch`, or its own name for
+them in [Options](options.md). Weights for RGB in `path.pretrain_network_g` are then folded as a start, and the log
+names the layers: those that read the image add up their three filters, and those that write it return the luma. Only
+ECBSR and FMANet cannot start so.
+
+BasicVSR, IconVSR, BasicVSRPlusPlus, RealViformer, NanoVSR, EDVR and most image networks also take more channels than
+they return, such as `num_in_ch: 4, num_out_ch: 3` for RGB with a mask. The picture comes first.
+
 ## Folded convolutions
 
 DO-Conv, SPAN, TSPANv2 and NanoVSR (with its batch norms) train several tensors for each 3x3 convolution, and
 checkpoints keep them. Validation, `vsr restore` and `vsr export` run a copy with ordinary convolutions, which
-`vsr.ops.folding.folded(network)` returns. Files with only the folded ones load and can be fine-tuned: SPAN's of the
-NTIRE challenges (`eval_conv`), and NanoVSR's (`rbr_reparam`).
+`vsr.ops.folding.folded(network)` returns; give that one to thop, too. Files with only the folded ones load and
+can be fine-tuned: SPAN's of the NTIRE challenges (`eval_conv`), and NanoVSR's (`rbr_reparam`).
 
 ## Editing a network
 
@@ -92,21 +129,21 @@ With `channels_last = True` the features are in that memory format: merge channe
 
 def facts(network: Any) -> dict[str, str]:
     """Return the properties of a network by column of the table."""
-    stated = with_defaults(network, Network, input_size=0, scale=0)
-    multiple, least = stated.size_multiple, stated.min_size
-    sides = f"{multiple}n" if multiple > 1 else "any"
-    if stated.input_size:
-        sides = f"{stated.input_size} only"
-    elif least > multiple:
-        sides += f", from {least}"
-    takes = TAKES[stated.temporal]
+    spec = spec_of(network)
+    sides = f"{spec.size_multiple}n" if spec.size_multiple > 1 else "any"
+    if spec.fixed_size:
+        height, width = spec.fixed_size
+        sides = f"{height} only" if height == width else f"{height}x{width} only"
+    elif spec.min_size > spec.size_multiple:
+        sides += f", from {spec.min_size}"
+    takes = f"{spec.num_frame} frames" if spec.temporal == "window" else TAKES[spec.temporal]
     return {
-        "kind": stated.kind,
-        "takes": f"{stated.num_frame} frames" if stated.temporal == "window" else takes,
-        "scale": f"x{stated.scale}" if stated.scale else "-",
+        "kind": spec.kind,
+        "takes": " and ".join((takes, *spec.extra_inputs)),
+        "scale": f"x{spec.scale}" if spec.scale else "-",
         "sides": sides,
-        "channels_last": "yes" if stated.channels_last else "no",
-        "recomputes": ", ".join(kind.__name__ for kind in stated.checkpointed) or "-",
+        "channels_last": "yes" if spec.channels_last else "no",
+        "recomputes": ", ".join(kind.__name__ for kind in spec.checkpointed) or "-",
     }
 
 
@@ -159,17 +196,42 @@ def page() -> str:
 
 
 def describe(option: Mapping[str, Any], size: Sequence[int] | None, num_frame: int, *, memory: bool) -> list[str]:
-    """Return the properties and costs of one network, one per line."""
-    with torch.device("meta"):
-        network: Any = vsr.build_network(option)
-    # measuring the memory requires real weights, so the network is built again
-    cost = complexity(option if memory else network, size, num_frame=num_frame, memory=memory)
+    """Return the properties and costs of one network, one per line; of a user's that does not run, its parameters.
+
+    Raises:
+        ValueError: The network cannot be built, or one of vsr's own does not accept the size.
+    """
+    is_own = option["type"] in NETWORKS.table
+    # Other constructors may read the values of tensors, and what such a network takes is found by running it.
+    with torch.device("meta" if is_own and not memory else "cpu"):
+        network = vsr.build_network(option)
+    input_shapes(network, size or usual_size(network), num_frame)  # a wrong argument is an error for any network
+    lines = facts(network)
+    try:
+        cost = complexity(network, size, num_frame=num_frame, memory=memory)
+    except Exception as error:  # whatever code of the user's raises
+        if is_own:
+            raise
+        reason = str(error).partition("\n")[0].rstrip(".")
+        lines["parameters"] = _describe_parameters(network)
+        lines["multiply-adds"] = f"not counted, as it does not run on an example: {type(error).__name__}: {reason}"
+        lines["to count them"] = "state num_in_ch, temporal, extra_inputs or input_shapes: see docs/extending.md"
+    else:
+        lines |= _describe_costs(network, cost)
+    return [option["type"], *(f"  {name:<14} {text}" for name, text in lines.items())]
+
+
+def _describe_parameters(network: nn.Module) -> str:
+    count = sum(parameter.numel() for parameter in network.parameters() if not nn.parameter.is_lazy(parameter))
+    return f"{count:,} ({count * 4 / 2**20:.1f} MiB in float32)"
+
+
+def _describe_costs(network: nn.Module, cost: Complexity) -> dict[str, str]:
     parts = ", ".join(f"{part} {macs / 1e9:.3f} G" for part, macs in cost.macs_of.items())
     lines = {
-        **facts(network),
         "input": " and ".join(str(shape) for shape in cost.inputs),
         "output": str(cost.output),
-        "parameters": f"{cost.parameters:,} ({cost.parameters * 4 / 2**20:.1f} MiB in float32)",
+        "parameters": _describe_parameters(network),
         "multiply-adds": f"{cost.macs / 1e9:.3f} G ({parts})",
         "activations": f"{cost.activations / 1e6:.2f} M",
     }
@@ -177,7 +239,7 @@ def describe(option: Mapping[str, Any], size: Sequence[int] | None, num_frame: i
         lines["a frame"] = f"{cost.macs / cost.frames / 1e9:.3f} G multiply-adds"
     if cost.memory is not None:
         lines["peak memory"] = f"{cost.memory / 2**20:.1f} MiB in addition to weights and input, float32, CPU"
-    return [option["type"], *(f"  {name:<14} {text}" for name, text in lines.items())]
+    return lines
 
 
 def main(arguments: Sequence[str] | None = None) -> int:

@@ -9,7 +9,18 @@ from typing import Any, Protocol, TypeVar, overload
 
 C = TypeVar("C", bound=Callable[..., Any])
 # Users had these names first: their classes replace ours.
-_YIELDING = ("DnCNN", "ESPCN", "FSRCNN", "NanoVSR", "TSPANv2", "SOAP", "Muon", "WarmupStableDecayLR", "calculate_vmaf")
+_YIELDING = (
+    "DnCNN",
+    "FastDVDnet",
+    "ESPCN",
+    "FSRCNN",
+    "NanoVSR",
+    "TSPANv2",
+    "SOAP",
+    "Muon",
+    "WarmupStableDecayLR",
+    "calculate_vmaf",
+)
 
 
 class Section(Protocol):
@@ -190,6 +201,7 @@ NETWORKS = Registry(
         "EDVR_PixWise": "vsr.archs.memory_edvr",
         "ESPCN": "vsr.archs.espcn",
         "FMANet": "vsr.archs.fmanet",
+        "FastDVDnet": "vsr.archs.fastdvdnet",
         "FSRCNN": "vsr.archs.fsrcnn",
         "HAT": "vsr.archs.hat",
         "IART": "vsr.archs.iart",

@@ -91,8 +91,10 @@ def test_upsampling_takes_steps_of_two_or_one_of_three(scale: int, steps: int) -
 def test_a_mean_colour_has_a_value_for_each_channel_or_one_for_all() -> None:
     assert channel_mean([0.1, 0.2], 2).flatten().tolist() == pytest.approx([0.1, 0.2])
     assert channel_mean([0.5], 3).shape == (1, 3, 1, 1)
-    with pytest.raises(ValueError, match=r"rgb_mean: expected 4 values, .* got 3"):
-        channel_mean([0.1, 0.2, 0.3], 4)
+    assert channel_mean([1.0, 0.0, 0.0], 1).item() == pytest.approx(0.299)  # the luma of red in BT.601
+    assert channel_mean([0.1, 0.2, 0.3], 4).flatten().tolist() == pytest.approx([0.1, 0.2, 0.3, 0.0])
+    with pytest.raises(ValueError, match=r"rgb_mean: expected 4 values, .* got 2"):
+        channel_mean([0.1, 0.2], 4)
 
 
 def test_padding_mirrors_and_repeats_where_there_is_nothing_to_mirror() -> None:

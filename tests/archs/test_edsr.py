@@ -59,7 +59,7 @@ def test_the_numbers_of_channels_are_configurable() -> None:
         ({"num_block": -1}, "num_block: expected .*0.*, got -1"),
         ({"num_out_ch": 4}, "num_out_ch: expected 1 to num_in_ch"),
         ({"img_range": 0}, "img_range: expected .*0.*, got 0"),
-        ({"num_in_ch": 4}, "rgb_mean: expected 4 values, one for each channel of the input, or a single one, got 3"),
+        ({"num_in_ch": 4, "rgb_mean": [0.1, 0.2]}, "rgb_mean: expected 4 values, one for each channel of the input"),
     ],
 )
 def test_invalid_arguments_are_reported_by_name(arguments: dict[str, Any], message: str) -> None:

@@ -6,7 +6,7 @@ from golden.verify import build, check_official, check_outputs, model_ids
 from torch import nn
 
 from vsr.archs.nanovsr import NanoVSR, RepVGGBlock
-from vsr.interfaces import streams
+from vsr.inference.shortcuts import streams
 from vsr.ops.folding import folded
 
 

@@ -377,6 +377,16 @@ def memory_prediction(a: Arguments) -> int:
     return encoder * (2 if a["QSsep"] else 1) + decoder + conv(channels[1], a["num_out_ch"]) + memory
 
 
+def fastdvdnet(a: Arguments) -> int:
+    def normed(into: int, out: int) -> int:  # a convolution without a bias, and a batch norm
+        return 9 * into * out + 2 * out
+
+    image, c, of_frames = a.get("num_in_ch", 3), a.get("num_feat", 32), 3 * a.get("num_frame_feat", 30)
+    ends = normed(image + 1, of_frames) + normed(of_frames, c) + normed(c, c) + 9 * c * image
+    levels = sum(normed(n // 2, n) + 4 * normed(n, n) + 9 * n * 2 * n for n in (2 * c, 4 * c))
+    return 2 * (ends + levels)
+
+
 COUNTS: dict[str, Callable[[Arguments], int]] = {
     "Baseline": baseline,
     "BaselineLocal": baseline,
@@ -387,6 +397,7 @@ COUNTS: dict[str, Callable[[Arguments], int]] = {
     "FSRCNN": fsrcnn,
     "EDSR": edsr,
     "EDVR": edvr,
+    "FastDVDnet": fastdvdnet,
     "FMANet": fmanet,
     "HAT": hat,
     "IART": iart,

@@ -157,7 +157,7 @@ def _same_size(root: Path) -> None:
     clips = [f"{name}/001" for name in ("DAVIS/JPEGImages/480p", "Set8", "DAVIS-test", *pairs)]
     clips += ["DVD/GT/720p_240fps_2", *(f"DVD/GT/IMG_{n:04d}" for n in (3, 21, 30, 31, 32, 33, 37, 39, 49))]
     for seed, clip in enumerate(clips):
-        write_frames(root / clip, 3, (32, 32), seed=150 + seed)
+        write_frames(root / clip, 5 if clip.startswith("DAVIS/") else 3, (32, 32), seed=150 + seed)
     for gt, lq in pairs.items():
         _reduce(root / gt, root / lq, 1)
 

@@ -16,6 +16,7 @@ if TYPE_CHECKING:  # for type checkers and editors; a test compares them with th
     from vsr.archs.edsr import EDSR as EDSR
     from vsr.archs.edvr import EDVR as EDVR
     from vsr.archs.espcn import ESPCN as ESPCN
+    from vsr.archs.fastdvdnet import FastDVDnet as FastDVDnet
     from vsr.archs.fmanet import FMANet as FMANet
     from vsr.archs.fsrcnn import FSRCNN as FSRCNN
     from vsr.archs.hat import HAT as HAT

@@ -11,7 +11,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr.archs.blocks import check_counts, check_positive, pad_to_multiple, residual_blocks
+from vsr.archs.blocks import check_counts, check_positive, output_channels, pad_to_multiple, residual_blocks
 from vsr.archs.edvr import AlignedFeatures, TSAFusion, chosen_scale, conv
 from vsr.archs.parts import load_part
 from vsr.archs.recurrent import FlowGuidedNetwork
@@ -52,6 +52,8 @@ class BasicVSR(FlowGuidedNetwork):
             ``spynet``; None: random weights, to be replaced by a checkpoint of the whole network.
         cpu_cache_length: Clips with more frames than this keep features and output in CPU memory.
         scale: Output size / input size: 2, 3 or 4.
+        num_in_ch: Channels of a frame: 1 for grey. The optical flow uses the first three, or the first one.
+        num_out_ch: Channels of the output, which adds detail to the first ones of the input; None: num_in_ch.
     """
 
     branches = ("backward", "forward")
@@ -66,17 +68,21 @@ class BasicVSR(FlowGuidedNetwork):
         spynet_path: str | None = None,
         cpu_cache_length: int = 100,
         scale: int = 4,
+        num_in_ch: int = 3,
+        num_out_ch: int | None = None,
     ) -> None:
         super().__init__()
+        self.num_in_ch = num_in_ch
+        num_out_ch = output_channels(num_in_ch, num_out_ch)
         self.scale = chosen_scale(scale)
         check_positive(num_feat=num_feat)
         check_counts(num_block=num_block, cpu_cache_length=cpu_cache_length)
         self.num_feat, self.cpu_cache_length = num_feat, cpu_cache_length
         self.spynet = SpyNet(load_path=spynet_path)
-        self.backward_trunk = ConvResidualBlocks(num_feat + 3, num_feat, num_block)
-        self.forward_trunk = ConvResidualBlocks(num_feat + 3, num_feat, num_block)
+        self.backward_trunk = ConvResidualBlocks(num_feat + num_in_ch, num_feat, num_block)
+        self.forward_trunk = ConvResidualBlocks(num_feat + num_in_ch, num_feat, num_block)
         self.fusion = conv(2 * num_feat, num_feat, 1)
-        self.add_output_layers(num_feat, scale)
+        self.add_output_layers(num_feat, scale, num_out_ch)
 
     def update(
         self, branch: str, features: Features, state: Tensor | None, flow: Tensor | None
@@ -98,12 +104,15 @@ class EDVRFeatureExtractor(AlignedFeatures):
         num_input_frame: Frames of the window; odd.
         num_feat: c, a multiple of 8.
         load_path: A checkpoint of this part, of EDVR, or of a network that has it as ``edvr``; None: random weights.
+        num_in_ch: Channels of a frame.
     """
 
-    def __init__(self, *, num_input_frame: int, num_feat: int, load_path: str | None = None) -> None:
+    def __init__(
+        self, *, num_input_frame: int, num_feat: int, load_path: str | None = None, num_in_ch: int = 3
+    ) -> None:
         super().__init__()
         self.center_frame_idx = num_input_frame // 2
-        self.conv_first = conv(3, num_feat)
+        self.conv_first = conv(num_in_ch, num_feat)
         self._add_features(num_feat, num_extract_block=5, deformable_groups=8)
         self.fusion = TSAFusion(num_feat=num_feat, num_frame=num_input_frame, center_frame_idx=self.center_frame_idx)
         if load_path is not None:
@@ -128,6 +137,7 @@ class IconVSR(FlowGuidedNetwork):
         edvr_path: Pretrained weights of the EDVR part, also from a checkpoint of a whole EDVR or IconVSR. None: random
             weights.
         scale: See BasicVSR.
+        num_in_ch, num_out_ch: See BasicVSR.
     """
 
     branches = ("backward", "forward")
@@ -145,8 +155,12 @@ class IconVSR(FlowGuidedNetwork):
         edvr_path: str | None = None,
         cpu_cache_length: int = 100,
         scale: int = 4,
+        num_in_ch: int = 3,
+        num_out_ch: int | None = None,
     ) -> None:
         super().__init__()
+        self.num_in_ch = num_in_ch
+        num_out_ch = output_channels(num_in_ch, num_out_ch)
         self.scale = chosen_scale(scale)
         check_positive(num_feat=num_feat, keyframe_stride=keyframe_stride)
         check_counts(num_block=num_block, temporal_padding=temporal_padding, cpu_cache_length=cpu_cache_length)
@@ -156,14 +170,14 @@ class IconVSR(FlowGuidedNetwork):
         self.keyframe_stride, self.temporal_padding = keyframe_stride, temporal_padding
         self.context = max(1, 2 * temporal_padding)  # at least one, which shows whether a frame is the last one
         self.edvr = EDVRFeatureExtractor(
-            num_input_frame=2 * temporal_padding + 1, num_feat=num_feat, load_path=edvr_path
+            num_input_frame=2 * temporal_padding + 1, num_feat=num_feat, load_path=edvr_path, num_in_ch=num_in_ch
         )
         self.spynet = SpyNet(load_path=spynet_path)
         self.backward_fusion = conv(2 * num_feat, num_feat)
-        self.backward_trunk = ConvResidualBlocks(num_feat + 3, num_feat, num_block)
+        self.backward_trunk = ConvResidualBlocks(num_feat + num_in_ch, num_feat, num_block)
         self.forward_fusion = conv(2 * num_feat, num_feat)
-        self.forward_trunk = ConvResidualBlocks(2 * num_feat + 3, num_feat, num_block)
-        self.add_output_layers(num_feat, scale)
+        self.forward_trunk = ConvResidualBlocks(2 * num_feat + num_in_ch, num_feat, num_block)
+        self.add_output_layers(num_feat, scale, num_out_ch)
 
     def flows(self, x: Tensor) -> tuple[Tensor | None, Tensor | None]:
         return super().flows(_padded(x))

@@ -8,7 +8,7 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from vsr.archs.basicvsr import ConvResidualBlocks
-from vsr.archs.blocks import check_counts, check_positive
+from vsr.archs.blocks import check_counts, check_positive, output_channels
 from vsr.archs.edvr import chosen_scale, conv
 from vsr.archs.recurrent import FlowGuidedNetwork, SecondOrder, chained
 from vsr.archs.spynet import SpyNet
@@ -77,6 +77,8 @@ class BasicVSRPlusPlus(FlowGuidedNetwork):
             ``spynet``; None: random weights, to be replaced by a checkpoint of the whole network.
         cpu_cache_length: Clips with more frames than this keep features and output in CPU memory.
         scale: Output size / input size: 2, 3 or 4; None: 4, or 1 without is_low_res_input.
+        num_in_ch: Channels of a frame: 1 for grey. The optical flow uses the first three, or the first one.
+        num_out_ch: Channels of the output, which adds detail to the first ones of the input; None: num_in_ch.
     """
 
     branches = BRANCHES
@@ -92,8 +94,12 @@ class BasicVSRPlusPlus(FlowGuidedNetwork):
         spynet_path: str | None = None,
         cpu_cache_length: int = 100,
         scale: int | None = None,
+        num_in_ch: int = 3,
+        num_out_ch: int | None = None,
     ) -> None:
         super().__init__()
+        self.num_in_ch = num_in_ch
+        num_out_ch = output_channels(num_in_ch, num_out_ch)
         check_positive(mid_channels=mid_channels)
         check_counts(num_blocks=num_blocks, cpu_cache_length=cpu_cache_length)
         if mid_channels % (DEFORMABLE_GROUPS // 2):
@@ -112,10 +118,10 @@ class BasicVSRPlusPlus(FlowGuidedNetwork):
         self.spynet = SpyNet(load_path=spynet_path)
         self.feat_extract: nn.Module
         if is_low_res_input:
-            self.feat_extract = ConvResidualBlocks(3, mid_channels, 5)
+            self.feat_extract = ConvResidualBlocks(num_in_ch, mid_channels, 5)
         else:
             self.feat_extract = nn.Sequential(
-                conv(3, mid_channels, stride=2),
+                conv(num_in_ch, mid_channels, stride=2),
                 nn.LeakyReLU(0.1, inplace=True),
                 conv(mid_channels, mid_channels, stride=2),
                 nn.LeakyReLU(0.1, inplace=True),
@@ -128,7 +134,7 @@ class BasicVSRPlusPlus(FlowGuidedNetwork):
             )
             self.backbone[branch] = ConvResidualBlocks((2 + i) * mid_channels, mid_channels, num_blocks)
         self.reconstruction = ConvResidualBlocks(5 * mid_channels, mid_channels, 5)
-        self.add_output_layers(mid_channels, self.scale if is_low_res_input else 4)
+        self.add_output_layers(mid_channels, self.scale if is_low_res_input else 4, num_out_ch)
 
     def flows(self, x: Tensor) -> tuple[Tensor | None, Tensor | None]:
         if not self.is_low_res_input:

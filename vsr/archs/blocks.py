@@ -1,10 +1,13 @@
 """Parts that two or more networks share."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
 
 import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
+
+LUMA = (0.299, 0.587, 0.114)  # shares of red, green and blue in BT.601, by which `color: gray` converts images
 
 
 @torch.no_grad()
@@ -117,8 +120,22 @@ class Upsample(nn.Sequential):
         super().__init__(*layers)
 
 
+def grey_value(colour: Sequence[float]) -> Sequence[float]:
+    """Return the luma of an RGB colour as a list of one value; any other number of values as it is."""
+    if len(colour) != 3:
+        return colour
+    return [sum(share * value for share, value in zip(LUMA, colour, strict=True))]
+
+
 def channel_mean(rgb_mean: Sequence[float], channels: int) -> Tensor:
-    """Return the mean colour (1, channels, 1, 1) of the images that a network is made for; one value serves for all."""
+    """Return the mean colour (1, channels, 1, 1) of the images that a network is made for; one value serves for all.
+
+    Of a mean in RGB, grey images get the luma, and channels after the first three get zero.
+    """
+    if channels == 1:
+        rgb_mean = grey_value(rgb_mean)
+    elif len(rgb_mean) == 3 and channels > 3:
+        rgb_mean = [*rgb_mean, *[0.0] * (channels - 3)]
     if len(rgb_mean) not in (1, channels):
         raise ValueError(
             f"rgb_mean: expected {channels} values, one for each channel of the input, or a single one, "
@@ -138,6 +155,11 @@ def pad_to_multiple(x: Tensor, multiple: int) -> Tensor:
     return F.pad(x, (0, 0, 0, bottom), mode="reflect" if bottom < height else "replicate") if bottom else x
 
 
+def option_of(block: str | Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return {type: name, and its arguments} of a block, which may be given by its name alone."""
+    return {"type": block} if isinstance(block, str) else block
+
+
 def check_images(x: Tensor, channels: int) -> None:
     """Raise ValueError unless ``x`` is a batch of images (b, channels, h, w)."""
     if x.dim() != 4 or x.shape[1] != channels:
@@ -151,6 +173,13 @@ def check_channels(num_in_ch: int, num_out_ch: int) -> None:
             f"num_out_ch: expected 1 to num_in_ch ({num_in_ch}) channels, got {num_out_ch}. "
             "The network adds detail to the first num_out_ch channels of its input."
         )
+
+
+def output_channels(num_in_ch: int, num_out_ch: int | None) -> int:
+    """Return ``num_out_ch``, which is ``num_in_ch`` by default, after ``check_channels``."""
+    channels = num_in_ch if num_out_ch is None else num_out_ch
+    check_channels(num_in_ch, channels)
+    return channels
 
 
 def check_positive(**numbers: int) -> None:

@@ -70,14 +70,24 @@ class DUF(Network):
         scale: Output size / input size: 2, 3 or 4 as published.
         num_layer: 16, 28 or 52.
         adapt_official_weights: Use the normalisation that the authors' weights expect; false for training from scratch.
+        num_in_ch: Channels of a frame, and of the output: 1 for grey.
     """
 
     temporal = "window"
     num_frame = FRAMES
     checkpointed = (DenseLayer,)
 
-    def __init__(self, *, scale: int = 4, num_layer: int = 52, adapt_official_weights: bool = False) -> None:
+    def __init__(
+        self,
+        *,
+        scale: int = 4,
+        num_layer: int = 52,
+        adapt_official_weights: bool = False,
+        num_in_ch: int = 3,
+    ) -> None:
         super().__init__()
+        check_positive(num_in_ch=num_in_ch)
+        self.num_in_ch = num_in_ch
         check_positive(scale=scale)
         if num_layer not in BLOCKS:
             raise ValueError(f"num_layer: expected 16, 28 or 52, got {num_layer}.")
@@ -86,7 +96,7 @@ class DUF(Network):
             {"eps": 1e-3, "momentum": 1e-3} if adapt_official_weights else {"eps": 1e-5, "momentum": 0.1}
         )
         self.scale = scale
-        self.conv3d1 = nn.Conv3d(3, WIDTH, (1, 3, 3), padding=(0, 1, 1))
+        self.conv3d1 = nn.Conv3d(num_in_ch, WIDTH, (1, 3, 3), padding=(0, 1, 1))
         self.dense_block1 = DenseBlocks(number, growth, norm)
         width = WIDTH + number * growth
         self.dense_block2 = DenseBlocksTemporalReduce(width, growth, norm)
@@ -94,14 +104,14 @@ class DUF(Network):
         self.bn3d2 = nn.BatchNorm3d(width, **norm)
         self.conv3d2 = nn.Conv3d(width, 256, (1, 3, 3), padding=(0, 1, 1))
         self.conv3d_r1 = nn.Conv3d(256, 256, 1)
-        self.conv3d_r2 = nn.Conv3d(256, 3 * scale**2, 1)
+        self.conv3d_r2 = nn.Conv3d(256, num_in_ch * scale**2, 1)
         self.conv3d_f1 = nn.Conv3d(256, 512, 1)
         self.conv3d_f2 = nn.Conv3d(512, (SIDE * scale) ** 2, 1)
 
     def forward(self, x: Tensor) -> Tensor:
         """Map frames (b, 7, 3, h, w), RGB in [0, 1], to the middle one, (b, 3, scale*h, scale*w)."""
-        if x.dim() != 5 or x.shape[1:3] != (FRAMES, 3):
-            raise ValueError(f"x: expected (b, {FRAMES}, 3, h, w), got {tuple(x.shape)}.")
+        if x.dim() != 5 or x.shape[1:3] != (FRAMES, self.num_in_ch):
+            raise ValueError(f"x: expected (b, {FRAMES}, {self.num_in_ch}, h, w), got {tuple(x.shape)}.")
         features = self.dense_block2(self.dense_block1(self.conv3d1(x.transpose(1, 2))))
         features = F.relu(self.conv3d2(F.relu(self.bn3d2(features))))
         residual = self.conv3d_r2(F.relu(self.conv3d_r1(features)))[:, :, 0]

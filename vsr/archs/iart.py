@@ -238,10 +238,10 @@ class TransformerVSR(FlowGuidedNetwork):
     ) -> None:
         super().__init__()
         self.scale = chosen_scale(scale)
-        check_positive(mid_channels=mid_channels, embed_dim=embed_dim, img_size=img_size)
+        self.num_in_ch = in_channels
+        check_positive(in_channels=in_channels, mid_channels=mid_channels, embed_dim=embed_dim, img_size=img_size)
         check_counts(cpu_cache_length=cpu_cache_length)
         fixed = {
-            "in_channels": (in_channels, 3),
             "num_frames": (num_frames, FRAMES),
             "patch_size": (patch_size, 1),
             "is_low_res_input": (is_low_res_input, True),
@@ -259,7 +259,7 @@ class TransformerVSR(FlowGuidedNetwork):
         self.cpu_cache_length = cpu_cache_length
         self.conv_before_upsample = conv(embed_dim, mid_channels)
         self.spynet = SpyNet(load_path=spynet_path)
-        self.conv_first = conv(3, embed_dim)
+        self.conv_first = conv(in_channels, embed_dim)
 
     def encode(self, frame: Tensor) -> Features:
         return {"feature": self.conv_first(frame)}  # each branch replaces it
@@ -273,7 +273,7 @@ class IART(TransformerVSR):
     """Video super-resolution of whole clips by four alternating backward and forward propagations.
 
     Args:
-        in_channels: 3.
+        in_channels: Channels of a frame, and of the output: 1 for grey.
         mid_channels: Feature channels of the upsampling.
         embed_dim: Channels of the propagated features, a multiple of 4 and of all num_heads.
         depths, num_heads: Blocks per transformer layer, and their attention heads.
@@ -328,7 +328,7 @@ class IART(TransformerVSR):
         self.swin_backbone = nn.ModuleDict(
             {branch: Backbone(embed_dim, depths, num_heads, window_size[-1]) for branch in BRANCHES}
         )
-        self.add_output_layers(mid_channels, scale)
+        self.add_output_layers(mid_channels, scale, in_channels)
         self.implicit_warp = ImplicitWarp(embed_dim, num_heads[0])
 
     def update(

@@ -47,10 +47,13 @@ def flow_step(center: Tensor, other: Tensor) -> Tensor:
 
 
 def contrast(frames: Tensor) -> Tensor:
-    """Return the mean difference (b, 1, h, w) of neighbouring pixels in squares of 7, summed over the channels."""
+    """Return the mean difference (b, 1, h, w) of neighbouring pixels in squares of 7, summed over RGB."""
     padded = F.pad(frames, (0, 1, 0, 1), mode="replicate")
     steps = (padded[..., 1:, :-1] - frames).abs() + (padded[..., :-1, 1:] - frames).abs()
-    return F.avg_pool2d(steps.sum(1, keepdim=True), 7, 1, 3)
+    total = steps.sum(1, keepdim=True)
+    if frames.shape[1] == 1:  # as much as in RGB with equal channels
+        total = 3 * total
+    return F.avg_pool2d(total, 7, 1, 3)
 
 
 @NETWORKS.register
@@ -62,23 +65,33 @@ class LKVSR(WindowNetwork):
         num_block: Residual blocks.
         num_frame: Frames of a window: an odd number from 3 up.
         scale: Output size / input size: any whole number from 1 up.
+        num_in_ch: Channels of a frame, and of the output: 1 for grey.
     """
 
     checkpointed = (ResidualBlockNoBN,)
     channels_last = True
-    num_in_ch = 3
     takes_photos = True
 
-    def __init__(self, *, num_feat: int = 32, num_block: int = 8, num_frame: int = 5, scale: int = 4) -> None:
+    def __init__(
+        self,
+        *,
+        num_feat: int = 32,
+        num_block: int = 8,
+        num_frame: int = 5,
+        scale: int = 4,
+        num_in_ch: int = 3,
+    ) -> None:
         super().__init__()
+        check_positive(num_in_ch=num_in_ch)
+        self.num_in_ch = num_in_ch
         check_positive(num_feat=num_feat, scale=scale)
         check_counts(num_block=num_block)
         if num_frame < 3 or num_frame % 2 == 0:
             raise ValueError(f"num_frame: expected an odd number from 3 up, got {num_frame}.")
         self.num_frame, self.scale = num_frame, scale
-        self.fusion = nn.Conv2d(3 * num_frame, num_feat, 3, padding=1)
+        self.fusion = nn.Conv2d(num_in_ch * num_frame, num_feat, 3, padding=1)
         self.blocks = nn.Sequential(*(ResidualBlockNoBN(num_feat, pytorch_init=True) for _ in range(num_block)))
-        self.subpixels = nn.Conv2d(num_feat, 3 * scale**2, 3, padding=1)
+        self.subpixels = nn.Conv2d(num_feat, num_in_ch * scale**2, 3, padding=1)
         for parameter in self.subpixels.parameters():
             parameter.data *= 0.01  # training starts at bicubic enlargement
 

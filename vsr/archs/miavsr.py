@@ -254,7 +254,7 @@ class MIAVSR(TransformerVSR):
     """Video super-resolution of whole clips that recomputes only features that differ from the previous frame.
 
     Args:
-        in_channels: 3.
+        in_channels: Channels of a frame, and of the output: 1 for grey.
         mid_channels: Feature channels of the upsampling.
         embed_dim: Channels of the propagated features, a multiple of 4 and of all num_heads.
         depths, num_heads: Blocks per transformer layer, and their attention heads.
@@ -308,7 +308,7 @@ class MIAVSR(TransformerVSR):
         self.patch_align = nn.ModuleDict(
             {b: Backbone(embed_dim, depths, num_heads, window_size[-1], use_mask=use_mask) for b in BRANCHES}
         )
-        self.add_output_layers(mid_channels, scale)
+        self.add_output_layers(mid_channels, scale, in_channels)
         self.masks: list[Tensor] = []  # of the last forward pass, for the loss that limits the computed share
 
     def propagate(self, x: Tensor, chunk: Chunk | None = None) -> Iterator[Tensor]:
@@ -330,6 +330,6 @@ class MIAVSR(TransformerVSR):
         self.masks += masks
         return {"feature": feature}, (feature, last, flow, [tuple(block) for block in kept])
 
-    def light(self, state: State) -> State:
+    def compact_state(self, state: State) -> State:
         """Return a state without the data of the blocks, which are then computed once for all pixels."""
         return *state[:3], []

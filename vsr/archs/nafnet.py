@@ -5,18 +5,19 @@ Shapes: b batch, c channels of a level (width, doubled at each level down), h w 
 
 import math
 from collections.abc import Mapping, Sequence
-from typing import Any, Literal
+from functools import partial
+from typing import Annotated, Any, Literal
 
 import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr.archs.blocks import check_images, check_positive
+from vsr.archs.blocks import check_images, check_positive, option_of
 from vsr.archs.local import localized
 from vsr.interfaces import Network
 from vsr.ops.folding import Reparameterized
 from vsr.ops.folding import fold as fold
-from vsr.registry import BLOCKS, NETWORKS
+from vsr.registry import BLOCKS, NETWORKS, parameters_of
 
 
 class LayerNorm2d(nn.Module):
@@ -232,7 +233,7 @@ class UNet(Network):
 class NAFNet(UNet):
     """Image restoration without upscaling: deblurring, denoising, removal of artefacts.
 
-    With the last four arguments as they are it is the official network.
+    With the defaults of ``attention`` and the arguments after it, it is the official network.
 
     Args:
         img_channel: Channels of the image.
@@ -246,9 +247,11 @@ class NAFNet(UNet):
             export fold into ordinary ones.
         local: Local pooling at test time (TLC): {train_size: [h, w] of the training crops, ratio: 1.5, fast_imp:
             false}, see ``vsr.archs.local``.
+        block: Block of all levels, from (b, c, h, w) to the same shape: its name, or {type: name, and its arguments}.
+        skip_block: Block in each skip connection, given in the same way, instead of ``skip``.
     """
 
-    checkpointed = (NAFBlock,)
+    checkpointed: tuple[type[nn.Module], ...] = (NAFBlock,)
 
     def __init__(
         self,
@@ -262,6 +265,8 @@ class NAFNet(UNet):
         skip: Literal["identity", "fft"] = "identity",
         depthwise: Literal["conv", "doconv"] = "conv",
         local: Mapping[str, Any] | None = None,
+        block: Annotated[str | Mapping[str, Any], "BLOCKS"] = "NAFBlock",
+        skip_block: Annotated[str | Mapping[str, Any] | None, "BLOCKS"] = None,
     ) -> None:
         super().__init__()
         for name, value, known in (
@@ -271,16 +276,47 @@ class NAFNet(UNet):
         ):
             if value not in known:
                 raise ValueError(f"{name}: expected one of {', '.join(known)}, got {value!r}.")
-
-        def block(channels: int) -> NAFBlock:
-            return NAFBlock(channels, attention=attention, depthwise=depthwise)
-
-        self._build(img_channel, width, enc_blk_nums, middle_blk_num, dec_blk_nums, block)
-        self.skips = nn.ModuleList(FFTBlock(width * 2**i) for i in range(len(enc_blk_nums)) if skip == "fft")
+        if skip_block is not None and skip != "identity":
+            raise ValueError(f"skip: expected identity together with skip_block, got {skip!r}. Remove one of them.")
+        option = option_of(block)
+        variant = _variant_for(option["type"], attention, depthwise)
+        build = partial(_block_of, {**option, **variant})
+        self._build(img_channel, width, enc_blk_nums, middle_blk_num, dec_blk_nums, build)
+        levels = (*self.encoders, self.middle_blks, *self.decoders)
+        self.checkpointed = tuple({type(part) for level in levels for part in level.children()}) or (NAFBlock,)
+        self.skips = nn.ModuleList()
+        for level in range(len(enc_blk_nums)):
+            channels = width * 2**level
+            if skip_block is not None:
+                self.skips.append(_block_of(option_of(skip_block), channels))
+            elif skip == "fft":
+                self.skips.append(FFTBlock(channels))
         localized(self, local, img_channel)
 
     def skip(self, level: int, features: Tensor) -> Tensor:
         return self.skips[level](features) if len(self.skips) else features
+
+
+def _block_of(option: Mapping[str, Any], channels: int) -> nn.Module:
+    context: dict[str, Any] = {"channels": channels}
+    rate = parameters_of(BLOCKS.get(option["type"])).get("drop_out_rate")
+    if rate is not None and rate.default is rate.empty:  # a block that was written for NAFSSR, which supplies it
+        context["drop_out_rate"] = 0.0
+    block: nn.Module = BLOCKS.build(option, **context)
+    return block
+
+
+def _variant_for(block: str, attention: str, depthwise: str) -> dict[str, str]:
+    """Return the arguments that choose a variant of a block; raise ValueError if it would ignore one of them."""
+    known = parameters_of(BLOCKS.get(block))
+    variant = {}
+    for name, value, default in (("attention", attention, "sca"), ("depthwise", depthwise, "conv")):
+        if value == default:
+            continue
+        if name not in known:
+            raise ValueError(f"{name}: expected {default}, as the block {block} has no such argument, got {value!r}.")
+        variant[name] = value
+    return variant
 
 
 @NETWORKS.register
@@ -291,7 +327,7 @@ class NAFNetLocal(NAFNet):
         train_size: Shape of the training input, [b, c, h, w]; only height and width count.
         fast_imp: Use the official fast approximation of local pooling, see ``vsr.archs.local``.
         img_channel, width, middle_blk_num, enc_blk_nums, dec_blk_nums: See ``NAFNet``.
-        attention, skip, depthwise: See ``NAFNet``.
+        attention, skip, depthwise, block, skip_block: See ``NAFNet``.
     """
 
     def __init__(
@@ -307,6 +343,8 @@ class NAFNetLocal(NAFNet):
         attention: Literal["sca", "eca", "none"] = "sca",
         skip: Literal["identity", "fft"] = "identity",
         depthwise: Literal["conv", "doconv"] = "conv",
+        block: Annotated[str | Mapping[str, Any], "BLOCKS"] = "NAFBlock",
+        skip_block: Annotated[str | Mapping[str, Any] | None, "BLOCKS"] = None,
     ) -> None:
         super().__init__(
             img_channel=img_channel,
@@ -317,5 +355,7 @@ class NAFNetLocal(NAFNet):
             attention=attention,
             skip=skip,
             depthwise=depthwise,
+            block=block,
+            skip_block=skip_block,
             local={"train_size": train_size, "fast_imp": fast_imp},
         )

@@ -11,7 +11,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr.archs.blocks import check_counts, check_images, check_positive
+from vsr.archs.blocks import check_counts, check_images, check_positive, option_of
 from vsr.archs.local import localized
 from vsr.archs.nafnet import LayerNorm2d
 from vsr.archs.stereo_fusion import in_rows
@@ -174,8 +174,8 @@ class NAFNetSR(Network):
                 StochasticDepth(
                     NAFBlockSR(
                         width,
-                        extraction=_named(extraction_block),
-                        fusion=_named(fusion_block) if fusion else None,
+                        extraction=option_of(extraction_block),
+                        fusion=option_of(fusion_block) if fusion else None,
                         drop_out_rate=drop_out_rate,
                     ),
                     drop_rate=drop_path_rate,
@@ -246,8 +246,3 @@ class NAFSSR(NAFNetSR):
             extraction_block=extraction_block,
             fusion_block=fusion_block,
         )
-
-
-def _named(block: str | Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return a block's type and arguments; a plain name is its type."""
-    return {"type": block} if isinstance(block, str) else block

@@ -12,7 +12,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr.archs.blocks import bilinear_base, check_positive
+from vsr.archs.blocks import bilinear_base, check_positive, output_channels
 from vsr.archs.recurrent import check_clip
 from vsr.interfaces import Chunk, Features, RecurrentNetwork
 from vsr.ops import recompute
@@ -95,28 +95,41 @@ class NanoVSR(RecurrentNetwork):
         num_blocks: Blocks of each direction. Published, with ``num_feat``: 8 x 32, 12 x 48, 20 x 64, 30 x 96.
         deploy: Each block is a single convolution, also in training: for files that were saved after folding.
         scale: Output size / input size: 1 to 4. The authors' is 4; the others have one upsampling step instead of two.
+        num_in_ch: Channels of a frame: 1 for grey.
+        num_out_ch: Channels of the output, which adds detail to the first ones of the input; None: num_in_ch.
     """
 
     branches = ("backward", "forward")
     coupled = False  # neither branch reads the features of the other
     channels_last = True
 
-    def __init__(self, *, num_feat: int = 48, num_blocks: int = 12, deploy: bool = False, scale: int = 4) -> None:
+    def __init__(
+        self,
+        *,
+        num_feat: int = 48,
+        num_blocks: int = 12,
+        deploy: bool = False,
+        scale: int = 4,
+        num_in_ch: int = 3,
+        num_out_ch: int | None = None,
+    ) -> None:
         super().__init__()
+        self.num_in_ch = num_in_ch
+        num_out_ch = output_channels(num_in_ch, num_out_ch)
         check_positive(num_feat=num_feat, num_blocks=num_blocks)
         if scale not in (1, 2, 3, 4):
             raise ValueError(f"scale: expected 1, 2, 3 or 4, got {scale}.")
         self.scale = scale
-        self.feat_extract = block(3, num_feat, deploy=deploy)
+        self.feat_extract = block(num_in_ch, num_feat, deploy=deploy)
         self.forward_net = nn.ModuleList(block(num_feat, num_feat, deploy=deploy) for _ in range(num_blocks))
         self.backward_net = nn.ModuleList(block(num_feat, num_feat, deploy=deploy) for _ in range(num_blocks))
         self.fusion = nn.Conv2d(2 * num_feat, num_feat, 1)
         self.upsample1 = shuffle(num_feat, num_feat, 2) if scale == 4 else nn.Identity()
         self.upsample2 = shuffle(num_feat, 32, 2 if scale == 4 else scale)
-        self.conv_last = nn.Conv2d(32, 3, 3, padding=1)
+        self.conv_last = nn.Conv2d(32, num_out_ch, 3, padding=1)
 
     def propagate(self, x: Tensor, chunk: Chunk | None = None) -> Iterator[Tensor]:
-        check_clip(x)
+        check_clip(x, channels=self.num_in_ch)
         return super().propagate(x, chunk)
 
     def encode(self, frame: Tensor) -> Features:
@@ -141,4 +154,4 @@ class NanoVSR(RecurrentNetwork):
     def decode(self, features: Features) -> Tensor:
         fused = self.fusion(torch.cat((features["forward"], features["backward"]), 1))
         detail: Tensor = self.conv_last(self.upsample2(self.upsample1(fused)))
-        return detail + bilinear_base(features["frame"], 3, self.scale)
+        return detail + bilinear_base(features["frame"], detail.shape[1], self.scale)

@@ -73,19 +73,28 @@ class _BasicVSR(BasicVSR):
     """BasicVSR with OpenMMLab's parameter names. SpyNet stays as it is loaded: it is never trained."""
 
     def __init__(
-        self, *, num_feat: int, num_block: int, spynet_path: str | None, cpu_cache_length: int, scale: int
+        self,
+        *,
+        num_feat: int,
+        num_block: int,
+        spynet_path: str | None,
+        cpu_cache_length: int,
+        scale: int,
+        num_in_ch: int,
     ) -> None:
         FlowGuidedNetwork.__init__(self)
         self.scale = self.enlarges_by = scale
+        self.num_in_ch = num_in_ch
         self.num_feat, self.cpu_cache_length = num_feat, cpu_cache_length
         self.spynet = _SpyNet(load_path=spynet_path).requires_grad_(False)
-        self.backward_resblocks = ConvResidualBlocks(num_feat + 3, num_feat, num_block)
-        self.forward_resblocks = ConvResidualBlocks(num_feat + 3, num_feat, num_block)
+        self.backward_resblocks = ConvResidualBlocks(num_feat + num_in_ch, num_feat, num_block)
+        self.forward_resblocks = ConvResidualBlocks(num_feat + num_in_ch, num_feat, num_block)
         self.fusion = conv(2 * num_feat, num_feat, 1)
         if scale == 4:
             self.upsample1 = _Upsample(num_feat, num_feat)
         self.upsample2 = _Upsample(num_feat, 64, last_step(scale))
-        self.conv_hr, self.conv_last = conv(64, 64), conv(64, 3)
+        self.conv_hr = conv(64, 64)
+        self.conv_last = conv(64, num_in_ch)
 
     # the names that BasicVSR's own methods use
     backward_trunk = property(lambda self: self.backward_resblocks)
@@ -117,6 +126,7 @@ class RealBasicVSRNet(WithChunkMethods):
         is_sequential_cleaning: Clean frame by frame in training, too; that takes less memory.
         cpu_cache_length: Clips with more frames than this keep features and output in CPU memory.
         scale: Output size / input size: 2, 3 or 4.
+        num_in_ch: Channels of a frame, and of the output: 1 for grey.
     """
 
     branches, coupled = BasicVSR.branches, BasicVSR.coupled
@@ -136,8 +146,11 @@ class RealBasicVSRNet(WithChunkMethods):
         is_sequential_cleaning: bool = False,
         cpu_cache_length: int = 100,
         scale: int = 4,
+        num_in_ch: int = 3,
     ) -> None:
         super().__init__()
+        check_positive(num_in_ch=num_in_ch)
+        self.num_in_ch = num_in_ch
         self.scale = chosen_scale(scale)
         check_positive(mid_channels=mid_channels)
         check_counts(
@@ -149,7 +162,8 @@ class RealBasicVSRNet(WithChunkMethods):
             raise ValueError(f"dynamic_refine_thres: expected 0 to {ONE_PASS}, got {dynamic_refine_thres}.")
         self.threshold, self.is_sequential_cleaning = dynamic_refine_thres / 255, is_sequential_cleaning
         self.cpu_cache_length = cpu_cache_length
-        self.image_cleaning = Cleaning(ConvResidualBlocks(3, mid_channels, num_cleaning_blocks), conv(mid_channels, 3))
+        cleaning_blocks = ConvResidualBlocks(num_in_ch, mid_channels, num_cleaning_blocks)
+        self.image_cleaning = Cleaning(cleaning_blocks, conv(mid_channels, num_in_ch))
         if is_fix_cleaning:
             self.image_cleaning.requires_grad_(False)
         self.basicvsr = _BasicVSR(
@@ -158,6 +172,7 @@ class RealBasicVSRNet(WithChunkMethods):
             spynet_path=spynet_pretrained,
             cpu_cache_length=cpu_cache_length,
             scale=scale,
+            num_in_ch=num_in_ch,
         )
         self.cleaned: Tensor | None = None  # clips of the last forward pass in training, for their own loss
 
@@ -177,7 +192,7 @@ class RealBasicVSRNet(WithChunkMethods):
         Raises:
             ValueError: The chunk is ``exact``, but how often frames are cleaned depends on the whole clip.
         """
-        check_clip(x)
+        check_clip(x, channels=self.num_in_ch)
         if chunk is None:
             cleaned, _ = self.clean(x)
             self.cleaned = cleaned if self.training else None
@@ -187,7 +202,7 @@ class RealBasicVSRNet(WithChunkMethods):
                 f"dynamic_refine_thres: expected {ONE_PASS}, got {255 * self.threshold:g}, with which the whole clip "
                 "decides how often its frames are cleaned. Restore it without `exact`, or clean once."
             )
-        cleaned, chunk.left["cleanings"] = self.clean(x, chunk.states.get("cleanings"))
+        cleaned, chunk.final_states["cleanings"] = self.clean(x, chunk.states.get("cleanings"))
         return self.basicvsr.propagate(cleaned, chunk)
 
     def clean(self, x: Tensor, passes: Tensor | None = None) -> tuple[Tensor, Tensor]:

@@ -13,7 +13,7 @@ from torch import Tensor, nn
 
 from vsr.archs.basicvsr import warped
 from vsr.archs.blocks import FeedForward as FeedForward
-from vsr.archs.blocks import check_counts, check_positive
+from vsr.archs.blocks import check_counts, check_positive, output_channels
 from vsr.archs.edvr import chosen_scale, conv
 from vsr.archs.head import last_step
 from vsr.archs.recurrent import FlowGuidedNetwork
@@ -200,6 +200,8 @@ class RealViformer(FlowGuidedNetwork):
             the first one for all levels.
         cpu_cache_length: Clips with more frames than this keep their output in CPU memory.
         scale: Output size / input size: 2, 3 or 4.
+        num_in_ch: Channels of a frame: 1 for grey. The optical flow uses the first three, or the first one.
+        num_out_ch: Channels of the output, which adds detail to the first ones of the input; None: num_in_ch.
     """
 
     branches = ("forward",)
@@ -226,8 +228,12 @@ class RealViformer(FlowGuidedNetwork):
         squeeze_factor: Sequence[int] = (4, 4, 4),
         cpu_cache_length: int = 100,
         scale: int = 4,
+        num_in_ch: int = 3,
+        num_out_ch: int | None = None,
     ) -> None:
         super().__init__()
+        self.num_in_ch = num_in_ch
+        num_out_ch = output_channels(num_in_ch, num_out_ch)
         self.scale = chosen_scale(scale)
         check_positive(num_feat=num_feat, merge_head=merge_head, merge_compress_factor=merge_compress_factor)
         check_counts(cpu_cache_length=cpu_cache_length)
@@ -255,7 +261,7 @@ class RealViformer(FlowGuidedNetwork):
             ))  # fmt: skip
 
         self.shallow_extraction = nn.Sequential(
-            conv(3, num_feat),
+            conv(num_in_ch, num_feat),
             TransformerBlock(
                 num_feat,
                 heads[0],
@@ -280,7 +286,7 @@ class RealViformer(FlowGuidedNetwork):
         self.decoder_level1 = blocks(num_blocks[0], 2, 0)
         self.refinement = blocks(num_blocks[3], 2, 0)
         self.compress = conv(2 * num_feat, num_feat, 1)
-        self.add_output_layers(num_feat, scale)
+        self.add_output_layers(num_feat, scale, num_out_ch)
         if scale == 4:  # the first step outputs twice the features
             self.upconv1 = conv(2 * num_feat, 4 * num_feat)
         else:

@@ -6,7 +6,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr.archs.blocks import ResidualBlockNoBN, check_images, check_positive
+from vsr.archs.blocks import ResidualBlockNoBN, check_images, check_positive, grey_value
 from vsr.archs.edsr import check_range
 from vsr.archs.rcan import ChannelAttention
 from vsr.interfaces import Network
@@ -89,21 +89,24 @@ class RIDNet(Network):
         super().__init__()
         check_positive(num_block=num_block)
         check_range(img_range)
-        if (in_channels, out_channels) != (3, 3) or mid_channels < 16:
+        if in_channels not in (1, 3) or out_channels != in_channels or mid_channels < 16:
             raise ValueError(
-                "in_channels, mid_channels, out_channels: expected 3, 16 or more, and 3, "
+                "in_channels, mid_channels, out_channels: expected 3 or 1, 16 or more, and the first again, "
                 f"got {in_channels}, {mid_channels}, {out_channels}."
             )
         self.img_range = img_range
+        self.num_in_ch = in_channels
+        if in_channels == 1:
+            rgb_mean, rgb_std = (grey_value(values) for values in (rgb_mean, rgb_std))
         self.sub_mean = _shift([-img_range * mean for mean in rgb_mean], rgb_std)
         self.add_mean = _shift([img_range * mean for mean in rgb_mean], rgb_std)
-        self.head = nn.Conv2d(3, mid_channels, 3, padding=1)
+        self.head = nn.Conv2d(in_channels, mid_channels, 3, padding=1)
         self.body = nn.Sequential(*(EAM(mid_channels) for _ in range(num_block)))
-        self.tail = nn.Conv2d(mid_channels, 3, 3, padding=1)
+        self.tail = nn.Conv2d(mid_channels, out_channels, 3, padding=1)
 
     def forward(self, x: Tensor) -> Tensor:
         """Map images (b, 3, h, w), RGB in [0, 1], to the same shape."""
-        check_images(x, 3)
+        check_images(x, self.num_in_ch)
         x = x * self.img_range
         features = F.relu(self.head(self.sub_mean(x)))
         return (x + self.add_mean(self.tail(self.body(features)))) / self.img_range
@@ -117,8 +120,9 @@ def _branch(channels: int, first: int, second: int) -> nn.Sequential:
 
 def _shift(shift: Sequence[float], std: Sequence[float]) -> nn.Conv2d:
     """Return a 1x1 convolution that is initialised as (x + shift) / std."""
-    conv, deviation = nn.Conv2d(3, 3, 1), torch.tensor(std)
+    conv = nn.Conv2d(len(shift), len(shift), 1)
+    deviation = torch.tensor(std)
     with torch.no_grad():
-        conv.weight.copy_((torch.eye(3) / deviation[:, None])[..., None, None])
+        conv.weight.copy_((torch.eye(len(shift)) / deviation[:, None])[..., None, None])
         conv.bias.copy_(torch.tensor(shift) / deviation)  # type: ignore[union-attr]
     return conv

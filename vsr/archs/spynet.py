@@ -58,14 +58,15 @@ class SpyNet(Network):
     def forward(self, ref: Tensor, supp: Tensor) -> Tensor:
         """Return the flow (b, 2, h, w) that warps ``supp`` onto ``ref``; both (b, 3, h, w), RGB in [0, 1].
 
+        Grey images count as RGB with equal channels. Further channels, such as a mask, are ignored.
         It is float32 at least: at half precision flows of many pixels have no fractions.
 
         Raises:
             ValueError: the images have another format, or different shapes.
         """
-        if ref.dim() != 4 or ref.shape[1] != 3 or ref.shape != supp.shape:
+        if ref.dim() != 4 or ref.shape != supp.shape:
             raise ValueError(
-                f"ref, supp: expected two tensors (b, 3, h, w) of one shape, got {tuple(ref.shape)} and "
+                f"ref, supp: expected two tensors (b, c, h, w) of one shape, got {tuple(ref.shape)} and "
                 f"{tuple(supp.shape)}."
             )
         return self._between(self._pyramid(ref), self._pyramid(supp), (ref.shape[2], ref.shape[3]))
@@ -82,6 +83,8 @@ class SpyNet(Network):
 
     def _pyramid(self, images: Tensor) -> list[Tensor]:
         """Normalise (n, 3, h, w), enlarge it to multiples of 32, and return its levels, the coarsest first."""
+        if images.shape[1] != 3:
+            images = images[:, : 3 if images.shape[1] > 3 else 1]  # one channel is broadcast below
         size = [(side + COARSEST - 1) // COARSEST * COARSEST for side in images.shape[2:]]
         if tuple(size) != tuple(images.shape[2:]):
             images = F.interpolate(images, size=size, mode="bilinear", align_corners=False)

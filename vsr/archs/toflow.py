@@ -54,6 +54,7 @@ class TOFlow(Network):
 
     Args:
         adapt_official_weights: Put the middle frame first, as the authors' weights expect it.
+        num_in_ch: 3, or 1 for grey, which is restored as RGB with equal channels by the same weights.
     """
 
     temporal = "window"
@@ -63,8 +64,16 @@ class TOFlow(Network):
     mean: Tensor
     std: Tensor
 
-    def __init__(self, *, adapt_official_weights: bool = False) -> None:
+    def __init__(
+        self,
+        *,
+        adapt_official_weights: bool = False,
+        num_in_ch: int = 3,
+    ) -> None:
         super().__init__()
+        if num_in_ch not in (1, 3):
+            raise ValueError(f"num_in_ch: expected 3, or 1 for grey, got {num_in_ch}.")
+        self.num_in_ch = num_in_ch
         self.adapt_official_weights = adapt_official_weights
         self.register_buffer("mean", torch.tensor([0.485, 0.456, 0.406]).view(1, 3, 1, 1))
         self.register_buffer("std", torch.tensor([0.229, 0.224, 0.225]).view(1, 3, 1, 1))
@@ -76,8 +85,8 @@ class TOFlow(Network):
 
     def forward(self, x: Tensor) -> Tensor:
         """Map frames (b, 7, 3, h, w), RGB in [0, 1], to the middle one, (b, 3, h, w)."""
-        if x.dim() != 5 or x.shape[1:3] != (FRAMES, 3):
-            raise ValueError(f"x: expected (b, {FRAMES}, 3, h, w), got {tuple(x.shape)}.")
+        if x.dim() != 5 or x.shape[1:3] != (FRAMES, self.num_in_ch):
+            raise ValueError(f"x: expected (b, {FRAMES}, {self.num_in_ch}, h, w), got {tuple(x.shape)}.")
         height, width = x.shape[3:]
         padded = pad_to_multiple(x.flatten(0, 1), 2**LEVELS).unflatten(0, x.shape[:2])
         frames = (padded - self.mean) / self.std
@@ -89,4 +98,5 @@ class TOFlow(Network):
         warped.insert(0 if self.adapt_official_weights else middle, reference)
         features = F.relu(self.conv_2(F.relu(self.conv_1(torch.cat(warped, 1)))))
         restored = self.conv_4(F.relu(self.conv_3(features))) + reference
-        return restored[..., :height, :width] * self.std + self.mean
+        rgb = restored[..., :height, :width] * self.std + self.mean
+        return rgb if self.num_in_ch == 3 else rgb.mean(1, keepdim=True)

@@ -142,9 +142,9 @@ def multi_flow_warp(features: Tensor, flows: Tensor) -> Tensor:
     Raises:
         ValueError: the number of groups does not divide the channels, or the flows differ in size from the features.
     """
-    groups, rest = divmod(flows.shape[1], 3)
+    groups = flows.shape[1] // 3  # no divmod: in a trace, sizes are tensors
     fit = features.shape[:1] + features.shape[2:] == flows.shape[:1] + flows.shape[2:]
-    if rest or groups == 0 or features.shape[1] % groups or not fit:
+    if flows.shape[1] % 3 or groups == 0 or features.shape[1] % groups or not fit:
         raise ValueError(
             f"flows: expected (b, 3*g, h, w) with g a divisor of the {features.shape[1]} channels of features "
             f"{tuple(features.shape)}, got {tuple(flows.shape)}."

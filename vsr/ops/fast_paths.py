@@ -50,8 +50,9 @@ def accelerate(network: T) -> T:
 def accelerate_modules(modules: Sequence[nn.Module]) -> None:
     """Give their fast paths to exactly these modules, in place."""
     for module in modules:
-        fast_class = _fast_class(type(module))
-        if fast_class is not type(module) and not is_parametrized(module):  # a parametrization lives in its own class
+        kind: type = type(module)
+        fast_class = _fast_class(kind)
+        if fast_class is not kind and not is_parametrized(module):  # a parametrization lives in its own class
             object.__setattr__(module, "__class__", fast_class)
     given = set(modules)
     for module in modules:

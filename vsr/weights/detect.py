@@ -13,7 +13,7 @@ from typing import Any
 from torch import Tensor
 
 from vsr.weights.detect_basicsr import duf, ecbsr, ridnet, toflow
-from vsr.weights.detect_clips import iart, lkvsr, miavsr, nanovsr, realbasicvsr, realviformer, tspanv2
+from vsr.weights.detect_clips import fastdvdnet, iart, lkvsr, miavsr, nanovsr, realbasicvsr, realviformer, tspanv2
 from vsr.weights.detect_images import (
     dncnn,
     edsr,
@@ -30,7 +30,7 @@ from vsr.weights.detect_images import (
     vgg_discriminator,
 )  # fmt: skip
 from vsr.weights.other_networks import IN_SPANDREL, name_other
-from vsr.weights.shapes import Assumed, Shapes, count, has_any, in_out, root, upsampled_by
+from vsr.weights.shapes import Assumed, Shapes, count, has_any, in_out, root, unless_rgb, upsampled_by
 
 log = logging.getLogger(__name__)
 
@@ -147,7 +147,13 @@ def _basicvsr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
         "num_feat": shapes["fusion.weight"][0],
         "num_block": count(shapes, r"backward_trunk\.main\.2\.(\d+)\."),
         "scale": upsampled_by(shapes),
+        **_channels_of_trunk(shapes),
     }
+
+
+def _channels_of_trunk(shapes: Shapes) -> dict[str, int]:
+    num_feat, frame_and_features, *_ = shapes["backward_trunk.main.0.weight"]
+    return unless_rgb(frame_and_features - num_feat, shapes["conv_last.weight"][0])
 
 
 def _iconvsr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
@@ -159,18 +165,21 @@ def _iconvsr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
         "num_block": count(shapes, r"backward_trunk\.main\.2\.(\d+)\."),
         "temporal_padding": (width // num_feat - 1) // 2,
         "scale": upsampled_by(shapes),
+        **_channels_of_trunk(shapes),
     }
 
 
 def _basicvsrpp(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
     assume("maximum offset in addition to the flow, as in all published networks", max_residue_magnitude=10)
     enlarges = "feat_extract.main.0.weight" in shapes
+    first = "feat_extract.main.0.weight" if enlarges else "feat_extract.0.weight"
     return {
         "type": "BasicVSRPlusPlus",
         "mid_channels": shapes["deform_align.backward_1.weight"][0],
         "num_blocks": count(shapes, r"backbone\.backward_1\.main\.2\.(\d+)\."),
         "is_low_res_input": enlarges,
         **({"scale": upsampled_by(shapes)} if enlarges else {}),
+        **unless_rgb(shapes[first][1], shapes["conv_last.weight"][0]),
     }
 
 
@@ -277,6 +286,7 @@ _FAMILIES: tuple[tuple[tuple[str, ...], Callable[[Shapes, Assumed], dict[str, An
     ((r"implicit_warp\.", r"swin_backbone\."), iart),
     ((r"patch_align\.",), miavsr),
     ((r"fusion\.weight", r"subpixels\."), lkvsr),
+    ((r"temp1\.inc\.convblock\.", r"temp2\.outc\."), fastdvdnet),
     ((r"feat_extract\.rbr_", r"forward_net\."), nanovsr),
     ((r"m_layers\.0\.blocks\.0\.c1_r\.", r"m_upsample\."), tspanv2),
     ((r"edvr\.pcd_align\.", r"backward_trunk\."), _iconvsr),

@@ -3,14 +3,15 @@
 import math
 from typing import Any
 
-from vsr.weights.shapes import Assumed, Shapes, count, root
+from vsr.weights.shapes import Assumed, Shapes, count, root, unless_rgb
 
 
 def duf(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
     assume("required by the published weights", adapt_official_weights=True)
     number = count(shapes, r"dense_block1\.dense_blocks\.(\d+)\.")
-    scale = root(shapes["conv3d_r2.weight"][0] // 3, "conv3d_r2.weight: channels out / 3")
-    return {"type": "DUF", "scale": scale, "num_layer": {3: 16, 9: 28, 21: 52}[number]}
+    channels = shapes["conv3d1.weight"][1]
+    scale = root(shapes["conv3d_r2.weight"][0] // channels, "conv3d_r2.weight: channels out / of a frame")
+    return {"type": "DUF", "scale": scale, "num_layer": {3: 16, 9: 28, 21: 52}[number], **unless_rgb(channels)}
 
 
 def toflow(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
@@ -21,11 +22,11 @@ def toflow(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
 
 def ridnet(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
     assume("the published network works on [0, 255]", img_range=255.0)
-    return {
-        "type": "RIDNet",
-        "mid_channels": shapes["head.weight"][0],
-        "num_block": count(shapes, r"body\.(\d+)\."),
-    }
+    mid_channels, channels, *_ = shapes["head.weight"]
+    option = {"type": "RIDNet", "mid_channels": mid_channels, "num_block": count(shapes, r"body\.(\d+)\.")}
+    if channels != 3:
+        option |= {"in_channels": channels, "out_channels": channels}
+    return option
 
 
 def ecbsr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:

@@ -1,8 +1,9 @@
-"""Detect the arguments of RealBasicVSR, RealViformer, IART, MIA-VSR, NanoVSR and TSPANv2 from their tensors."""
+"""Detect the arguments of newer video networks from their tensors."""
 
+import math
 from typing import Any
 
-from vsr.weights.shapes import Assumed, Shapes, count, root
+from vsr.weights.shapes import Assumed, Shapes, count, root, unless_rgb
 
 
 def realbasicvsr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
@@ -13,6 +14,7 @@ def realbasicvsr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
         "mid_channels": shapes["image_cleaning.0.main.0.weight"][0],
         "num_propagation_blocks": count(shapes, r"basicvsr\.backward_resblocks\.main\.2\.(\d+)\."),
         "num_cleaning_blocks": count(shapes, r"image_cleaning\.0\.main\.2\.(\d+)\."),
+        **unless_rgb(shapes["image_cleaning.0.main.0.weight"][1]),
     }
 
 
@@ -38,6 +40,7 @@ def realviformer(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
         "LayerNorm_type": "WithBias" if f"{first}norm1.body.bias" in shapes else "BiasFree",
         "ch_compress": inner < num_feat,
         "squeeze_factor": [num_feat // inner] * 3,
+        **unless_rgb(shapes["shallow_extraction.0.weight"][1], shapes["conv_last.weight"][0]),
     }
 
 
@@ -54,24 +57,40 @@ def miavsr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
 def lkvsr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
     del assume  # its tensors determine everything
     num_feat, channels, *_ = shapes["fusion.weight"]
+    outputs = shapes["subpixels.weight"][0]
+    num_in_ch = 1 if math.isqrt(outputs) ** 2 == outputs else 3  # three times a square is no square
     return {
         "type": "LKVSR",
         "num_feat": num_feat,
         "num_block": count(shapes, r"blocks\.(\d+)\."),
-        "num_frame": channels // 3,
-        "scale": root(shapes["subpixels.weight"][0] // 3, "subpixels.weight: channels / 3"),
+        "num_frame": channels // num_in_ch,
+        "scale": root(outputs // num_in_ch, "subpixels.weight: channels / 3"),
+        **unless_rgb(num_in_ch),
     }
 
 
 def nanovsr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
     del assume  # its tensors determine everything
     last_step = root(shapes["upsample2.conv.weight"][0] // 32, "upsample2.conv.weight: channels / 32")
+    first = next(shape for name, shape in shapes.items() if name.startswith("feat_extract.") and len(shape) == 4)
     return {
         "type": "NanoVSR",
         "num_feat": shapes["fusion.weight"][0],
         "num_blocks": count(shapes, r"forward_net\.(\d+)\."),
         "deploy": "feat_extract.rbr_reparam.weight" in shapes,
         "scale": 4 if "upsample1.conv.weight" in shapes else last_step,
+        **unless_rgb(first[1], shapes["conv_last.weight"][0]),
+    }
+
+
+def fastdvdnet(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
+    assume("the noise level, of 255, for calls without noise_map", default_noise=25.0)
+    num_feat, of_three_frames, *_ = shapes["temp1.inc.convblock.3.weight"]
+    return {
+        "type": "FastDVDnet",
+        "num_in_ch": shapes["temp1.outc.convblock.3.weight"][0],
+        "num_feat": num_feat,
+        "num_frame_feat": of_three_frames // 3,
     }
 
 

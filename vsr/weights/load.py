@@ -20,6 +20,7 @@ from vsr.weights import fmanet_weights
 from vsr.weights.detect import deduce, deduce_option
 from vsr.weights.files import holds, read_file, write_file
 from vsr.weights.find import local_path, not_found
+from vsr.weights.grey import folded_to_grey
 from vsr.weights.hub import refuse_imports
 from vsr.weights.input_kind import state_size_multiple, state_temporal
 from vsr.weights.key_maps import red_first, translate, unwrap
@@ -95,7 +96,7 @@ def load_network(
     path = local_path(path)
     option, weights = _with_option(path, options, param_key, bgr)
     network = build_network(option)
-    fill(network, weights, source=str(path))
+    fill(network, weights, source=str(path), fold_rgb=True)
     if option["type"] not in NETWORKS.table:
         state_size_multiple(network, option)
     channels = spec_of(network).input_channels
@@ -251,7 +252,9 @@ def _read(path: Path) -> dict[Any, Any]:
     return dict(parts)
 
 
-def fill(network: nn.Module, weights: Mapping[str, Tensor], *, source: str, strict: bool = True) -> set[str]:
+def fill(
+    network: nn.Module, weights: Mapping[str, Tensor], *, source: str, strict: bool = True, fold_rgb: bool = False
+) -> set[str]:
     """Copy ``weights`` into ``network``; return the names of the loaded tensors.
 
     Args:
@@ -261,20 +264,27 @@ def fill(network: nn.Module, weights: Mapping[str, Tensor], *, source: str, stri
         source: Name of the file, for messages.
         strict: Raise an error for any difference in names or shapes. Otherwise matching tensors are loaded, and
             the others are logged.
+        fold_rgb: Let a grey network start from the weights of its RGB form, see ``folded_to_grey``.
 
     Raises:
         ValueError: There is a difference and ``strict`` is set, or nothing matches.
     """
-    fitting = _fitting(network, weights, source=source, strict=strict)
+    fitting = _fitting(network, weights, source=source, strict=strict, fold_rgb=fold_rgb)
     network.load_state_dict(fitting, strict=False)
     return set(fitting)
 
 
-def _fitting(network: nn.Module, weights: Mapping[str, Tensor], *, source: str, strict: bool) -> dict[str, Tensor]:
+def _fitting(
+    network: nn.Module, weights: Mapping[str, Tensor], *, source: str, strict: bool, fold_rgb: bool = False
+) -> dict[str, Tensor]:
     """Return those of ``weights`` that match ``network``, by its names; see ``fill``."""
     own = network.state_dict()
     if weights.keys() != own.keys():
         weights = _translated(weights, source, own.keys())
+    if fold_rgb:
+        weights, folded = folded_to_grey(network, weights)
+        if folded:
+            log.info("%s: weights for RGB were folded into those of a grey network: %s", source, and_more(folded))
     unlike = [name for name in own if name in weights and own[name].shape != weights[name].shape]
     missing = [name for name in own if name not in weights]
     # Ignore scalars that belong to the trainer, such as the number of averaged steps.

@@ -41,3 +41,13 @@ def in_out(shapes: Shapes, first: str = "conv_first", last: str = "conv_last") -
 def upsampled_by(shapes: Shapes) -> int:
     """Return the scale of EDVR's and BasicVSR's upsampling: two steps of 2, or a single one of 2 or 3."""
     return 4 if "upconv1.weight" in shapes else root(shapes["upconv2.weight"][0] // 64, "upconv2.weight: channels / 64")
+
+
+def unless_rgb(num_in_ch: int, num_out_ch: int | None = None) -> dict[str, int]:
+    """Return the arguments for channels that differ from their defaults: three in, and as many out."""
+    arguments = {}
+    if num_in_ch != 3:
+        arguments["num_in_ch"] = num_in_ch
+    if num_out_ch is not None and num_out_ch != num_in_ch:
+        arguments["num_out_ch"] = num_out_ch
+    return arguments
