@@ -203,7 +203,7 @@ def test_a_wrong_option_is_named(small: dict[str, Any], option: dict[str, Any], 
         losses.build({**small, **option})
 
 
-@pytest.mark.parametrize("shape", [(1, 1, 8, 8), (3, 8, 8), (1, 3, 1, 8)])
+@pytest.mark.parametrize("shape", [(3, 8, 8), (1, 3, 1, 8)])
 def test_images_that_the_vgg_cannot_take_are_refused(small: dict[str, Any], shape: tuple[int, ...]) -> None:
     with pytest.raises(ValueError, match=r"expected images \(b, 3, h, w\) of at least 2 x 2 pixels, which conv2_2"):
         losses.build(small)(torch.rand(shape), torch.rand(shape))

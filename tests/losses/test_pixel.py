@@ -74,9 +74,9 @@ def test_a_weight_that_would_be_broadcast_is_refused() -> None:
         losses.build({"type": "L1Loss"})(image, image, torch.ones(1, 1, 4, 5))
 
 
-def test_the_luma_of_an_image_without_three_channels_is_refused() -> None:
+def test_the_luma_of_an_image_that_is_neither_rgb_nor_grey_is_refused() -> None:
     with pytest.raises(ValueError, match="pred: expected 3 channels"):
-        losses.build({"type": "PSNRLoss", "toY": True})(torch.rand(1, 1, 4, 4), torch.rand(1, 1, 4, 4))
+        losses.build({"type": "PSNRLoss", "toY": True})(torch.rand(1, 4, 4, 4), torch.rand(1, 4, 4, 4))
 
 
 @pytest.mark.parametrize(

@@ -274,11 +274,8 @@ def check_same_channels(lq: Tensor, gt: Tensor, name: str) -> None:
 
 def check_colours(images: Tensor, name: str) -> None:
     """Raise ValueError if images (..., c, h, w) are grey, for an augmentation that needs RGB."""
-    if images.shape[-3] == 1:
-        raise ValueError(
-            f"train.batch_augment: expected no {name} with color: gray, as it needs RGB. Remove it"
-            + (", and use datasets.train.degradations." if name == "Degrade" else ".")
-        )
+    if images.shape[-3] < 3:
+        raise ValueError(f"train.batch_augment: expected no {name} with color: gray, as it needs RGB. Remove it.")
 
 
 def _partners(rng: Rng, lq: Tensor) -> Tensor:

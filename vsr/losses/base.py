@@ -36,6 +36,20 @@ def checked_pair(pred: Tensor, target: Tensor) -> tuple[Tensor, Tensor]:
     return pred.to(dtype), target.to(dtype)
 
 
+def as_rgb(images: Tensor) -> Tensor:
+    """Return images or clips (b, ..., c, h, w) as RGB images (n, 3, h, w), for networks that were trained on those.
+
+    A grey image is repeated in all three channels, and a stereo pair becomes its two views.
+
+    Raises:
+        ValueError: They have another number of channels.
+    """
+    if images.dim() < 4 or images.shape[-3] not in (1, 2, 3, 6):
+        raise ValueError(f"pred: expected images (b, 3, h, w), grey ones or stereo pairs, got {tuple(images.shape)}")
+    colours = 3 if images.shape[-3] % 3 == 0 else 1
+    return images.reshape(-1, colours, *images.shape[-2:]).expand(-1, 3, -1, -1)
+
+
 def at_least_float32(values: Tensor) -> Tensor:
     return values.to(torch.promote_types(values.dtype, torch.float32))
 

@@ -5,7 +5,7 @@ from typing import Literal
 from torch import Tensor
 
 from vsr.interfaces import Loss
-from vsr.losses.base import checked_pair, checked_weight, no_autocast
+from vsr.losses.base import as_rgb, checked_pair, checked_weight, no_autocast
 from vsr.registry import LOSSES
 from vsr.utils.perceptual_networks import Judge, perceptual_judge
 
@@ -19,12 +19,10 @@ class _JudgedLoss(Loss):
         self.network, self._compare = perceptual_judge(kind, type(self).__name__)
 
     def forward(self, pred: Tensor, target: Tensor) -> Tensor:
-        """Return the weighted mean, scalar, for images (b, 3, h, w) or clips (b, t, 3, h, w) in [0, 1]."""
+        """Return the weighted mean, scalar, for images (b, c, h, w) or clips (b, t, c, h, w), RGB or grey."""
         pred, target = checked_pair(pred, target)
-        if pred.dim() < 4 or pred.shape[-3] != 3:
-            raise ValueError(f"pred: expected images (b, 3, h, w), got {tuple(pred.shape)}")
         with no_autocast(pred):
-            return self.loss_weight * self._compare(pred.flatten(0, -4), target.flatten(0, -4)).mean()
+            return self.loss_weight * self._compare(as_rgb(pred), as_rgb(target)).mean()
 
 
 @LOSSES.register

@@ -10,7 +10,7 @@ import torch
 from torch import Tensor, nn
 
 from vsr.interfaces import Loss
-from vsr.losses.base import checked_pair, checked_weight, no_autocast
+from vsr.losses.base import as_rgb, checked_pair, checked_weight, no_autocast
 from vsr.registry import LOSSES, suggest
 from vsr.utils import files
 from vsr.utils.download import digest_in, fetch_once
@@ -150,14 +150,14 @@ class PerceptualLoss(Loss):
         """Return the weighted terms that are in use, scalars: 'perceptual', 'style'.
 
         Args:
-            pred, target: Images of one shape, RGB, (b, 3, h, w) or (b, t, 3, h, w).
+            pred, target: Images (b, c, h, w) or clips (b, t, c, h, w) of one shape: RGB, grey, or stereo pairs.
 
         Raises:
-            ValueError: the shapes differ, there are not 3 channels, or the images are too small for the last layer.
+            ValueError: the shapes differ, the channels are none of these, or the images are too small.
         """
         pred, target = checked_pair(pred, target)
         least = self.vgg.least_side
-        if pred.dim() < 4 or pred.shape[-3] != 3 or min(pred.shape[-2:]) < least:
+        if pred.dim() < 4 or min(pred.shape[-2:]) < least:
             raise ValueError(
                 f"pred: expected images (b, 3, h, w) of at least {least} x {least} pixels, which "
                 f"{self.vgg.names[-1]} needs, got {tuple(pred.shape)}"
@@ -175,7 +175,7 @@ class PerceptualLoss(Loss):
         return terms
 
     def _normalised(self, images: Tensor) -> Tensor:
-        images = images.flatten(0, -4).to(self.mean.dtype)
+        images = as_rgb(images).to(self.mean.dtype)
         if self.range_norm:
             images = (images + 1) / 2
         return (images - self.mean) / self.std

@@ -1,6 +1,6 @@
 """Losses that compare two images pixel by pixel.
 
-All take images of equal shape, RGB in [0, 1], channels third from last: (b, c, h, w) or (b, t, c, h, w).
+All take images of equal shape, RGB or grey in [0, 1], channels third from last: (b, c, h, w) or (b, t, c, h, w).
 They compute in float32 or float64, whatever the type of the images.
 """
 
@@ -108,7 +108,7 @@ class PSNRLoss(Loss):
     Args:
         loss_weight: Factor on the result.
         reduction: Only 'mean' exists.
-        toY: Compare the luma (BT.601) of the two RGB images.
+        toY: Compare the luma (BT.601) of the two RGB images; grey images are compared as they are.
         eps: Added to the MSE. A larger one, such as 1e-4, keeps flat crops from outweighing all others.
     """
 
@@ -133,12 +133,12 @@ class PSNRLoss(Loss):
         """Return the scalar loss; every image (c, h, w) has the same weight.
 
         Raises:
-            ValueError: the shapes differ, or ``toY`` is set and the images do not have three channels.
+            ValueError: the shapes differ, or ``toY`` is set and the images are neither RGB nor grey.
         """
         error = torch.sub(*checked_pair(pred, target))
-        if self.to_y:
+        if self.to_y and error.shape[-3] > 2:  # a grey image, or a grey stereo pair, is its own luma
             if error.shape[-3] != 3:
-                raise ValueError(f"pred: expected 3 channels (RGB) for toY, got {tuple(pred.shape)}")
+                raise ValueError(f"pred: expected 3 channels (RGB) or grey images for toY, got {tuple(pred.shape)}")
             # the offset of luma cancels out in the difference
             red, green, blue = error.split(1, -3)
             error = (65.481 * red + 128.553 * green + 24.966 * blue) / 255

@@ -9,7 +9,7 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from vsr.interfaces import Loss
-from vsr.losses.base import checked_pair, checked_weight
+from vsr.losses.base import as_rgb, checked_pair, checked_weight
 from vsr.media.images import to_uint8
 from vsr.media.optical_flow import dis_flow
 from vsr.ops.warp import flow_warp
@@ -52,9 +52,11 @@ class TemporalLoss(Loss):
                 "Use a VideoRecurrent... data set with num_frame: 2 or more."
             )
         with torch.no_grad():
-            before, after = gt[:, :-1].flatten(0, 1), gt[:, 1:].flatten(0, 1)
+            rgb = as_rgb(gt).unflatten(0, gt.shape[:2])  # the flows and the confidence expect three channels
+            before = rgb[:, :-1].flatten(0, 1)
+            after = rgb[:, 1:].flatten(0, 1)
             if self.flow == "dis":
-                flow = _by_dis(gt)
+                flow = _by_dis(rgb)
             else:
                 flow = _by_network(network, after, before, tuple(batch["lq"].shape[-2:]))
             confidence = torch.exp(-SHARPNESS * (after - _moved(before, flow)).square().sum(1, keepdim=True))

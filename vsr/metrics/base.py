@@ -93,7 +93,7 @@ class ImageMetric(Metric):
         before: tuple[Array, Array] | None = None,
         disparity: Array | None = None,
     ) -> float:
-        """Return the value for two RGB images (h, w, 3), or (h, w, 6) for a stereo pair, or grey ones (h, w, 1).
+        """Return the value for two RGB images (h, w, 3), or (h, w, 6) for a stereo pair; grey: (h, w, 1 or 2).
 
         They are uint8, or floats in [0, 255]. The other arguments are not used.
 
@@ -132,9 +132,13 @@ class ImageMetric(Metric):
     def _views(self, image: Any) -> list[Any]:
         """Split an array or tensor (c, h, w) into its views and crop them."""
         channels, height, width = image.shape
-        if channels not in (1, 3, 6):
-            raise ValueError(f"restored: expected 1, 3 or 6 channels, got {tuple(image.shape)} as (c, h, w)")
-        views = [image[:3], image[3:]] if channels == 6 else [image]
+        if channels not in (1, 2, 3, 6):
+            raise ValueError(
+                f"restored: expected 1, 3 or 6 channels (2: a grey pair), got (c, h, w) {tuple(image.shape)}"
+            )
+        views = [image]
+        if channels in (2, 6):  # a stereo pair
+            views = [image[: channels // 2], image[channels // 2 :]]
         if self.left_only:
             views = [views[0][:, :, LEFT_MARGIN:]]
         crop = self.crop_border
@@ -180,7 +184,7 @@ def describe(name: str, *, test_y_channel: bool, crop_border: int, left_only: bo
     return ", ".join(part for part in parts if part)
 
 
-_BGR_TO_RGB = {1: [0], 3: [2, 1, 0], 6: [2, 1, 0, 5, 4, 3]}
+_BGR_TO_RGB = {1: [0], 2: [0, 1], 3: [2, 1, 0], 6: [2, 1, 0, 5, 4, 3]}
 
 
 def _mean(values: list[float]) -> float:

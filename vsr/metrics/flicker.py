@@ -44,7 +44,7 @@ class WarpingError(FollowingMetric):
         visible = _meet(back, np.asarray(_moved(forth.transpose(1, 2, 0), back)).transpose(2, 0, 1))
         if not visible.any():
             return 0.0  # a cut: nothing from the previous frame is visible
-        difference = (restored.astype(np.float32) - moved)[visible] / 255
+        difference = (frames[1].astype(np.float32) - moved)[visible] / 255
         return 1000 * float(np.square(difference).mean(dtype=np.float64))
 
 

@@ -35,7 +35,8 @@ def calculate_loss(
     """
     option = {"type": loss} if isinstance(loss, str) else dict(loss)
     built = as_loss(LOSSES.build(option))
-    stated, name = with_defaults(built, Loss, of_step=None), option.pop("type")
+    stated = with_defaults(built, Loss, of_step=None)
+    name = option.pop("type")
     if stated.adversarial or stated.of_step is not None:
         raise ValueError(
             f"calculate_loss: expected a loss of a frame and its GT, got {name}, which needs more. Use another one; "

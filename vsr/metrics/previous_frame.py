@@ -83,6 +83,8 @@ def checked(restored: Array, target: Array | None, before: tuple[Array, Array] |
     if any(frame.shape != restored.shape or frame.dtype != np.uint8 for frame in frames) or restored.ndim != 3:
         got = ", ".join(f"{frame.dtype} {frame.shape}" for frame in frames)
         raise ValueError(f"restored, target and before: expected uint8 (h, w, 3) of equal size, got {got}")
+    if restored.shape[2] == 1:  # grey
+        return [frame.repeat(3, axis=2) for frame in frames]
     if restored.shape[2] != 3:
         raise ValueError(f"restored: expected 3 channels, got {restored.shape}. {name} does not support stereo pairs")
     return frames

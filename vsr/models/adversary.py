@@ -69,7 +69,7 @@ class Adversary:
         source = self.path.pretrain_network_d
         if source:
             weights = read_weights(source, self.path.param_key_d)
-            fill(self.network, weights, source=source, strict=self.path.strict_load_d)
+            fill(self.network, weights, source=source, strict=self.path.strict_load_d, fold_rgb=True)
 
     def check_sample(self, gt: Tensor, where: str) -> None:
         """Raise ValueError if the discriminator does not accept this ground truth, which has no batch dimension."""

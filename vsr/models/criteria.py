@@ -93,7 +93,8 @@ def check_targets(routes: Mapping[str, Route], entries: Collection[str], where: 
         if route.target != "gt" and route.target not in entries:
             raise ValueError(
                 f"train.losses.{name}.target: expected an entry of the samples of {where} ({', '.join(entries)}), got "
-                f"'{route.target}'. Correct it, or let the data set read it: extra: {{{route.target}: FOLDER}}."
+                f"'{route.target}'. Let the data set read it (extra: {{{route.target}: FOLDER}}), or return it from "
+                "your own data set."
             )
 
 

@@ -65,7 +65,7 @@ class Freezing:
             raise ValueError(
                 f"{source}: expected all {len(self._parameters)} tensors that train.freeze freezes, found "
                 f"no matching one for {len(missing)}, such as {min(missing)}. Start from a network with the same "
-                "arguments, or train all parameters (train.mode: scratch)."
+                "arguments, or train all parameters: remove train.freeze, or train.mode."
             )
 
     def apply(self, step: int) -> bool:

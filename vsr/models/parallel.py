@@ -106,9 +106,9 @@ def check_equal_weights(network: nn.Module, option: str, step: int) -> None:
     if names:
         raise ValueError(
             f"{option}: expected the same weights in all processes after step {step}, got {len(names)} tensors that "
-            f"differ: {some(names)}. Each process would train its own network. A model class with its own training "
-            "step must call the network through self.parallel (net_g in a class for BasicSR), which averages the "
-            "gradients; and no code may change weights by the data of one process."
+            f"differ: {some(names)}. Each process would train its own network. A model class must leave the backward "
+            "pass to super().train_step, or call self.net_g if it is written for BasicSR; and it must not change "
+            "weights by the data of one process."
         )
 
 

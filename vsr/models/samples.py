@@ -9,6 +9,7 @@ from torch import Tensor, nn
 
 from vsr.interfaces import spec_of
 from vsr.media.images import to_uint8
+from vsr.utils.levels import to_levels
 
 
 def check_sizes(
@@ -80,7 +81,8 @@ def as_measured(frame: Tensor, target: np.ndarray | None) -> tuple[np.ndarray, n
     That is uint8, or unrounded float64 in [0, 255] if the ground truth has 16 bits per channel.
     """
     if target is None or target.dtype == np.uint8:
-        return to_uint8(frame), target
+        is_grey_pair = len(frame) == 2
+        return to_levels(frame, 8) if is_grey_pair else to_uint8(frame), target
     restored = 255 * frame.detach().cpu().double().clamp(0, 1)
     return restored.permute(1, 2, 0).contiguous().numpy(), target / 257
 

@@ -91,7 +91,7 @@ class TrainingParts(Restorer):
         loaded = set[str]()
         for network in (self.network_g, self.network_ema):
             if network is not None:
-                loaded = fill(network, weights, source=source, strict=self.options.path.strict_load_g)
+                loaded = fill(network, weights, source=source, strict=self.options.path.strict_load_g, fold_rgb=True)
         if self.trains:
             self.freezing.check_loaded(loaded, source)
         return loaded

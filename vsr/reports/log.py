@@ -141,7 +141,8 @@ class TrainLog:
         if data > 0.1 * seconds and not self._warned_of_data:
             self._warned_of_data = True
             log.warning(
-                "the loop waits for data %.0f%% of the time: raise num_worker_per_gpu of the set, or cache_data: true",
+                "the loop waits for data %.0f%% of the time: raise datasets.train.num_worker_per_gpu, or set "
+                "cache_data: true if its type has that option",
                 100 * data / seconds,
             )
         self.write(entry)

@@ -1,0 +1,86 @@
+"""The verdict at the end of a fine-tuning, and runs that began with a recipe which has been corrected since."""
+
+import logging
+import re
+from pathlib import Path
+
+import pytest
+import torch
+from idea_lab import OPTIONS
+from kit import validations
+from test_end_to_end import interrupted
+
+from vsr.config import dump_options, load_options
+from vsr.engine.train import train
+from vsr.models.corrected_recipes import keep_as_begun
+
+RECIPES = Path(__file__).parents[2] / "options" / "train"
+
+
+def tuning(tmp_path: Path, weight: float, *overrides: str):
+    """Return the options of a run that starts from this weight; 1 restores exactly."""
+    torch.save({"params": {"weight": torch.tensor(weight)}}, tmp_path / "start.pth")
+    (tmp_path / "run.yml").write_text(OPTIONS.format(root=tmp_path))
+    steps = ["train.total_iter=3", "logger.save_checkpoint_freq=1", "val.val_freq=1", "train.optim_g.lr=1"]
+    return load_options(tmp_path / "run.yml", [f"path.pretrain_network_g={tmp_path}/start.pth", *steps, *overrides])
+
+
+def verdict(caplog: pytest.LogCaptureFixture) -> logging.LogRecord:
+    return [record for record in caplog.records if record.getMessage().startswith("verdict")][-1]
+
+
+@pytest.fixture(autouse=True)
+def logged(caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level(logging.INFO)
+
+
+def test_the_gain_is_that_over_a_validation_before_the_first_step(tmp_path, caplog) -> None:
+    train(tuning(tmp_path, 0.5, "val.val_at=[0]"))
+    before, after = (validations(tmp_path / "run")[step, "val"]["l1"] for step in (0, 3))
+    assert verdict(caplog).levelname == "INFO"
+    assert verdict(caplog).getMessage() == (
+        f"verdict: l1 on val (lower is better) is {before:.4f} with the starting weights; "
+        f"{after:.4f} ({after - before:+.4f}) with the best weights, of step 3"
+    )
+
+
+@pytest.mark.parametrize("lost", ["start.pth", "run/starting_weights.pth"])  # earlier versions made no copy
+def test_a_resumed_run_has_the_same_verdict(tmp_path, caplog, monkeypatch, lost) -> None:
+    train(tuning(tmp_path, 0.5, "name=whole"))
+    expected = verdict(caplog).getMessage()
+    options = tuning(tmp_path, 0.5)
+    interrupted(monkeypatch, options, before=3)
+    (tmp_path / lost).unlink()
+    for _ in ("resumed", "finished"):
+        caplog.clear()
+        train(options)
+        assert verdict(caplog).getMessage() == expected
+    assert "measuring the weights" not in caplog.text
+
+
+def test_a_fine_tuning_that_does_harm_ends_with_a_warning(tmp_path, caplog) -> None:
+    train(tuning(tmp_path, 1.0, "train.optim_g.weight_decay=0.1"))
+    assert verdict(caplog).levelname == "WARNING"
+    assert re.search(
+        r"\(\+.*of step 1; .*with the last weights, of step 3.*gained nothing", verdict(caplog).getMessage()
+    )
+
+
+def test_a_run_of_fmanet_keeps_the_rate_that_it_began_with() -> None:
+    recipe = RECIPES / "FMANet" / "stage2_reds_x4.yml"
+    now = load_options(recipe)
+    before = load_options(recipe, ["train.lr_mul.degradation_learning_network=1.0"])
+    assert now.train.lr_mul["degradation_learning_network"] == 1 / 16
+    assert keep_as_begun(now, {"options": dump_options(before)}) == before
+    assert keep_as_begun(now, {"options": dump_options(before)}, force=True) == now
+    assert keep_as_begun(now, {"options": dump_options(now)}) == now
+
+
+def test_a_gan_keeps_the_real_images_that_it_began_with(tmp_path) -> None:
+    recipe = RECIPES / "RealBasicVSR" / "realbasicvsr_reds.yml"
+    now = load_options(recipe)
+    old = recipe.read_text().replace("gt: false", "gt: true").replace("[{type: SharpenGT}]", "[]")
+    (tmp_path / "old.yml").write_text(old.replace("base: ", f"base: {recipe.parent}/"))
+    before = load_options(tmp_path / "old.yml")
+    assert keep_as_begun(now, {"options": dump_options(before)}) == before != now
+    assert keep_as_begun(now, {"options": dump_options(now)}) == now
