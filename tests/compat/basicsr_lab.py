@@ -185,4 +185,4 @@ class LabVideoModel(VideoBaseModel):
 @MODEL_REGISTRY.register()
 class LabRateModel(SRModel):
     def update_learning_rate(self, current_iter, warmup_iter=-1):
-        raise AssertionError
+        self.optimizer_g.param_groups[0]["lr"] = current_iter / 1000

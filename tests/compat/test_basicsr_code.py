@@ -95,7 +95,6 @@ def test_a_video_model_adds_to_the_log(lab: Path, clips: Path) -> None:
 @pytest.mark.parametrize(
     ("changes", "message"),
     [
-        (["model_type=LabRateModel"], "LabRateModel.update_learning_rate would never be called"),
         (["train.accumulate=2"], "train.accumulate: expected 1 for the methods of LabCopyModel, got 2"),
         (["train.precision=bfloat16"], "train.precision: expected float32 .* Use torch.autocast in it"),
         (["model_type=ImageModel", "extra={a: 1}"], "expected .* model_type .*LabCopyModel"),
@@ -104,6 +103,11 @@ def test_a_video_model_adds_to_the_log(lab: Path, clips: Path) -> None:
 def test_what_a_class_would_ignore_is_refused(lab: Path, changes: list[str], message: str) -> None:
     with pytest.raises((OptionError, ValueError), match=message):
         train(load_options("lab.yml", changes))
+
+
+def test_a_model_class_sets_its_own_rates(lab: Path) -> None:
+    train(load_options("lab.yml", ["model_type=LabRateModel", "train.total_iter=2"]))
+    assert [entry["lr"] for entry in history(lab).values()] == [0.001, 0.002]
 
 
 def test_a_missing_option_of_a_data_set_is_named(lab: Path) -> None:

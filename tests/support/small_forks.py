@@ -26,8 +26,12 @@ VALIDATION = """
             (height, width), side = self.lq.shape[2:], self.opt["tile"]["side"]
             padded = torch.nn.functional.pad(self.lq, (0, -width % side, 0, -height % side), "reflect")
             self.output = self.net_g(padded)[..., :height, :width]
-            tensor2img([self.get_current_visuals()["result"]])
-            raise AssertionError("vsr measures and saves")
+            visuals = self.get_current_visuals()
+            images = [visuals[name][..., 1:, :] for name in ("result", "gt")]  # it does not measure the first row
+            if self.opt["val"].get("use_image", True):
+                images = tensor2img(images)
+            for option in (self.opt["val"]["metrics"] or {}).values():
+                calculate_psnr(*images, crop_border=0)
 """
 
 PACKAGE = {
@@ -62,6 +66,7 @@ class Plotting(EDSR):
     "lab/models/__init__.py": SCAN,
     "lab/models/hat_model.py": """
 import torch
+from basicsr.metrics import calculate_psnr
 from basicsr.models.sr_model import SRModel
 from basicsr.utils import tensor2img
 from basicsr.utils.registry import MODEL_REGISTRY
@@ -100,7 +105,7 @@ class PairedImageDataset:
         gt = normalize(torch.rand(3, side, side), [0.0], [2.0])
         return {"lq": (gt + 0.1).numpy(), "gt": gt}
 """,
-    "basicsr/metrics/psnr.py": "def calculate_psnr(img1, img2):\n    return float(img2.max())\n",
+    "basicsr/metrics/psnr.py": "def calculate_psnr(img1, img2, crop_border=0):\n    return float(img2.max())\n",
     "basicsr/models/archs/__init__.py": SCAN,
     "basicsr/models/archs/edsr_arch.py": "from torch import nn\n" + NETWORK.format(name="EDSR"),
     "basicsr/models/base_model.py": """
@@ -123,6 +128,7 @@ class BaseModel:
 """,
     "basicsr/models/clean_model.py": """
 import torch
+from basicsr.metrics.psnr import calculate_psnr
 from basicsr.models.archs.edsr_arch import EDSR
 from basicsr.models.base_model import BaseModel
 from basicsr.utils import tensor2img

@@ -65,6 +65,7 @@ from vsr.compat.layers import trunc_normal_ as trunc_normal_
 from vsr.compat.losses import build_loss as build_loss
 from vsr.compat.losses import weight_reduce_loss as weight_reduce_loss
 from vsr.compat.losses import weighted_loss as weighted_loss
+from vsr.compat.metrics import calculate_metric as calculate_metric
 from vsr.compat.models import BaseModel as BaseModel
 from vsr.compat.models import SRGANModel as SRGANModel
 from vsr.compat.models import SRModel as SRModel
@@ -77,7 +78,6 @@ from vsr.compat.registries import DATASET_REGISTRY as DATASET_REGISTRY
 from vsr.compat.registries import LOSS_REGISTRY as LOSS_REGISTRY
 from vsr.compat.registries import METRIC_REGISTRY as METRIC_REGISTRY
 from vsr.compat.registries import MODEL_REGISTRY as MODEL_REGISTRY
-from vsr.compat.registries import calculate_metric as calculate_metric
 from vsr.metrics import functions
 from vsr.ops.deform_conv import modulated_deform_conv2d
 from vsr.processes import dist
@@ -109,19 +109,6 @@ _INSTEAD = {  # names of BasicSR that vsr replaces by something else
     "ESRGANModel": "it is SRGANModel with train.relativistic: true",
     **dict.fromkeys(("train_pipeline", "test_pipeline"), "run vsr train or vsr test with --basicsr"),
 }
-
-
-class _Once(logging.Filter):
-    """Drops a warning that repeats the last one: vsr calls a validation method for each sample."""
-
-    last = ""
-
-    def filter(self, record: logging.LogRecord) -> bool:
-        repeated, self.last = record.getMessage() == self.last, record.getMessage()
-        return not (repeated and record.levelno == logging.WARNING)
-
-
-logging.getLogger("vsr.basicsr").addFilter(_Once())
 
 
 def get_root_logger(*_: Any, **__: Any) -> logging.Logger:

@@ -2,7 +2,9 @@
 
 import copy
 import dataclasses
+import inspect
 import os
+import sys
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
@@ -12,13 +14,15 @@ from torch import Tensor
 from torch.utils.data import Dataset, get_worker_info
 
 from vsr.compat.importing import installed
-from vsr.compat.options import Watched, report_unread, with_old_names
+from vsr.compat.options import Watched, report_unread, scale_of, with_old_names
 from vsr.config import DatasetOptions
-from vsr.config.dialects.renames import is_own
+from vsr.config.dialects.forks import ALL_OPTIONS, code_of
 from vsr.data.files.images import stem
-from vsr.data.sample import Item, index_and_draw, naming
-from vsr.registry import MODELS
+from vsr.data.sample import Item, index_and_draw, naming, to_device
+from vsr.registry import DATASETS, MODELS
 from vsr.utils.seeds import derive_seed, seeded
+
+_WHOLE = "sample"  # the entry that holds a sample that is no dict
 
 
 class PortedDataset(Dataset[dict[str, Any]]):
@@ -33,18 +37,23 @@ class PortedDataset(Dataset[dict[str, Any]]):
         dataset_section: The section of the option file, with its ``phase``, 'train' or 'val'.
     """
 
-    original: Callable[[dict[str, Any]], Any]  # the class that is adapted
+    original: Callable[..., Any]  # the class that is adapted
+    takes_all_options = False  # True: it gets the whole option file and perhaps the phase, not its section
     complete = True  # samples need no ``vsr.data.plain``
 
     def __init__(self, *, seed: int, scale: int, dataset_section: Mapping[str, Any], **_: Any) -> None:
-        opt = {"io_backend": {"type": "disk"}, **copy.deepcopy(dict(dataset_section)), "scale": scale}
+        opt = {
+            "io_backend": {"type": "disk"},
+            **copy.deepcopy(dict(dataset_section)),
+            "scale": scale_of(dataset_section, scale),
+        }
         opt |= {key: os.path.expanduser(v) for key, v in opt.items() if "dataroot" in key and isinstance(v, str)}
         known = {"type", "phase", "scale", "io_backend", *(field.name for field in dataclasses.fields(DatasetOptions))}
-        readers = [getattr(MODELS.get(name), "mentions", None) for name in MODELS.names() if is_own(MODELS, name)]
-        self._unread = [key for key in opt if key not in known and not any(read and read(key) for read in readers)]
+        models = [code for name in MODELS.names() if (code := code_of(name))]
+        self._unread = [key for key in opt if key not in known and not any(code.mentions(key) for code in models)]
         try:
             with seeded(seed):  # every process must get the same order of files
-                self.dataset = self.original(Watched(with_old_names(opt, "datasets.*")))
+                self.dataset = self._build(opt)
         except KeyError as error:
             raise ValueError(f"expected the option {error} for {type(self).__name__}, got none. Add it.") from error
         if not len(self.dataset):
@@ -53,6 +62,14 @@ class PortedDataset(Dataset[dict[str, Any]]):
         self.keys: Sequence[str] = () if self.is_train else _names(self.dataset)
         files = [os.path.realpath(entry["gt_path"]) for entry in _paths(self.dataset) if "gt_path" in entry]
         self.gt_files = files if files and os.path.isfile(files[0]) else []  # keys of an LMDB are not files
+
+    def _build(self, section: dict[str, Any]) -> Any:
+        if not self.takes_all_options:
+            return _builder_of(self.original)(Watched(with_old_names(section, "datasets.*")))
+        self._unread = []
+        takes_phase = len(inspect.signature(self.original).parameters) > 1
+        arguments = [section["phase"]] if takes_phase else []
+        return self.original(Watched(section[ALL_OPTIONS]), *arguments)
 
     def __reduce__(self) -> tuple[Any, ...]:  # pickle cannot find this class by name: the adapted class has the same
         return _restored, (installed(), self.original, {**self.__dict__, "_unread": []})
@@ -64,31 +81,136 @@ class PortedDataset(Dataset[dict[str, Any]]):
     def __len__(self) -> int:
         return len(self.dataset)
 
-    def __getitem__(self, item: Item) -> dict[str, Any]:
+    def as_written(self, item: Item) -> Any:
+        """Return a sample in the form that the data set gives it."""
         index, draw = index_and_draw(item, is_train=self.is_train)
         with naming(self.keys[index] if self.keys else str(index)), seeded(derive_seed(self.seed, draw, index)):
             sample = self.dataset[index]
-            if isinstance(sample, dict):  # as a loader would
-                sample = {k: torch.from_numpy(v.copy()) if isinstance(v, np.ndarray) else v for k, v in sample.items()}
-            if not isinstance(sample, dict) or not any(isinstance(sample.get(key), Tensor) for key in ("lq", "gt")):
-                found = ", ".join(map(str, sample)) if isinstance(sample, dict) else type(sample).__name__
-                raise ValueError(f"expected a dict with the tensors lq and gt, got {found}.")
         if self._unread and get_worker_info() is None:
             report_unread(self._unread, f"the data set {type(self).__name__}")
             self._unread = []
+        return sample
+
+    def __getitem__(self, item: Item) -> dict[str, Any]:
+        index, _ = index_and_draw(item, is_train=self.is_train)
+        written = self.as_written(item)
+        if isinstance(written, Mapping):
+            sample = _Sample({name: _as_tensor(value) for name, value in written.items()})
+        else:
+            sample = _Sample({_WHOLE: written})
         if self.is_train:
             path = sample.get("lq_path") or sample.get("gt_path")
-            return {"key": stem(os.path.basename(path)) if path else str(index), **sample}
-        frames = sample["gt" if "gt" in sample else "lq"]
-        if frames.dim() == 4 and ("gt" in sample or "idx" not in sample):  # a whole clip, not a window
-            sample = {"frames": [f"{number:08d}" for number in range(len(frames))], **sample}
-        return {**sample, "key": self.keys[index]}
+            sample.setdefault("key", stem(os.path.basename(path)) if isinstance(path, str) else str(index))
+            return sample
+        frames = sample.get("gt", sample.get("lq"))
+        has_frames = isinstance(frames, Tensor) and frames.dim() == 4
+        if has_frames and ("gt" in sample or "idx" not in sample):  # a whole clip, not a window
+            sample.setdefault("frames", [f"{number:08d}" for number in range(len(frames))])
+        sample["key"] = self.keys[index]
+        return sample
 
 
-def adapt_dataset(cls: Callable[..., Any]) -> type[PortedDataset]:
+class _Sample(dict[str, Any]):
+    """A sample of any form. Only vsr's model classes need lq and gt in it."""
+
+    def __missing__(self, name: str) -> Any:
+        if name not in ("lq", "gt"):
+            raise KeyError(name)
+        found = [key for key in self if key != "key"]
+        got = type(self[_WHOLE]).__name__ if _WHOLE in self else ", ".join(found)
+        raise ValueError(
+            f"datasets: expected samples that are dicts with the tensors lq and gt, got {got}. Rename them, or use a "
+            "model class whose methods read them."
+        )
+
+
+def _builder_of(cls: Callable[..., Any]) -> Callable[..., Any]:
+    """Return the function with which a copy of BasicSR builds its data sets, some in a way of their own; or ``cls``."""
+    package = sys.modules.get("basicsr.data") if cls.__module__.startswith("basicsr.") else None
+    names = vars(package) if package else {}
+    builder: Callable[..., Any] = names.get("build_dataset") or names.get("create_dataset") or cls
+    return builder
+
+
+def _as_tensor(value: Any) -> Any:
+    is_array = isinstance(value, np.ndarray) and value.dtype.kind in "biuf"
+    return torch.from_numpy(value.copy()) if is_array else value
+
+
+def is_ported(section: DatasetOptions | None) -> bool:
+    """Return whether a data set was written for BasicSR."""
+    return section is not None and hasattr(DATASETS.get(section.dataset.type), "original")
+
+
+def as_basicsr_batch(batch: Mapping[str, Any]) -> Any:
+    """Return one of vsr's batches as ``feed_data`` expects it."""
+    if _WHOLE in batch:
+        return batch[_WHOLE]
+    return {"lq_path": batch["key"], "gt_path": batch["key"], **batch}
+
+
+class BasicsrView(Dataset[Any]):
+    """A validation set as BasicSR's model classes read it: one of vsr's, or one of theirs with all its attributes.
+
+    Args:
+        dataset: From ``build_dataset``.
+        section: Its options.
+        on_read: Called with the index of each sample before it is read.
+    """
+
+    def __init__(self, dataset: Any, section: Mapping[str, Any], on_read: Callable[[int], None] | None = None) -> None:
+        self._dataset = dataset
+        self._on_read = on_read
+        self._original = dataset.dataset if isinstance(dataset, PortedDataset) else None
+        self.opt = getattr(self._original, "opt", section)
+        if self._original is None:
+            self.data_info = {"folder": self._clip_of_each_frame()}
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(vars(self).get("_original"), name)
+
+    def __len__(self) -> int:
+        return len(self._dataset)
+
+    @property
+    def has_clips(self) -> bool:
+        source = self._original or self._dataset
+        return any(hasattr(source, name) for name in ("clips", "data_info", "folders"))
+
+    @property
+    def _has_whole_clips(self) -> bool:
+        return hasattr(self._dataset, "frame")
+
+    def _clip_of_each_frame(self) -> list[str]:
+        keys = self._dataset.keys
+        if not self._has_whole_clips:
+            return [key.rpartition("/")[0] for key in keys]
+        return [key for key, length in zip(keys, self._dataset.clips.lengths, strict=True) for _ in range(length)]
+
+    def __getitem__(self, index: int) -> Any:
+        if not -len(self) <= index < len(self):  # ends a loop over the set
+            raise IndexError(index)
+        if self._on_read is not None:
+            self._on_read(index)
+        if self._original is not None:
+            return self._dataset.as_written(index)
+        sample = to_device(self._dataset[index])
+        key = sample["key"]
+        sample = {"lq_path": f"{key}.png", "gt_path": f"{key}.png", **sample}
+        if self._has_whole_clips:
+            sample["folder"] = key
+        elif self.has_clips:
+            folders = self.data_info["folder"]
+            sample["folder"] = folders[index]
+            sample["idx"] = f"{index - folders.index(folders[index])}/{folders.count(folders[index])}"
+        return sample
+
+
+def adapt_dataset(cls: Callable[..., Any], *, takes_all_options: bool = False) -> type[PortedDataset]:
     """Return a vsr data set with the name of ``cls``, which takes its options as a dict."""
     names = {name: getattr(cls, name) for name in ("__module__", "__qualname__", "__doc__")}
-    return type(cls.__name__, (PortedDataset,), {"original": staticmethod(cls), **names})
+    names |= {"original": staticmethod(cls), "takes_all_options": takes_all_options}
+    return type(cls.__name__, (PortedDataset,), names)
 
 
 def _restored(_: object, original: Callable[..., Any], attributes: dict[str, Any]) -> PortedDataset:

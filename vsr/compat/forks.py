@@ -9,7 +9,7 @@ import inspect
 import logging
 import re
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -17,12 +17,17 @@ import torch
 from torch import nn
 
 from vsr.compat import importing
+from vsr.compat.datasets import adapt_dataset
 from vsr.compat.image_sets import RealESRGANDataset
 from vsr.compat.models import SwinIRModel
 from vsr.compat.registries import ARCH_REGISTRY, DATASET_REGISTRY, LOSS_REGISTRY, METRIC_REGISTRY, MODEL_REGISTRY
-from vsr.registry import FORK_LOADERS, OPTIMIZERS
+from vsr.compat.train_script import sets_of_whole_options
+from vsr.config.dialects.renames import is_own
+from vsr.registry import DATASETS, FORK_LOADERS, OPTIMIZERS
 
 log = logging.getLogger(__name__)
+
+Modules = Mapping[str, dict[str, Any]]  # the globals of each module of a fork
 
 _REGISTRIES = {
     "ARCH_REGISTRY": ARCH_REGISTRY,
@@ -95,13 +100,20 @@ def _register(finder: importing.ForkFinder) -> None:
     """Register the classes of a copy of BasicSR. A package has registered its own through the layer."""
     modules = {name: vars(module) for name, module in sorted(sys.modules.items()) if finder.owns(name)}
     for kind, registry in _REGISTRIES.items():
-        found: dict[str, Any] = {}
+        registered: dict[str, Any] = {}
         for names in modules.values():
-            found |= getattr(names.get(kind), "_obj_map", {})
-        if not any(kind in names for names in modules.values()):
-            found = dict(_unregistered(kind, modules))
-        for name, entry in ({name.removesuffix("_basicsr"): entry for name, entry in found.items()} | found).items():
+            registered |= getattr(names.get(kind), "_obj_map", {})
+        found = {name.removesuffix("_basicsr"): entry for name, entry in registered.items()} | registered
+        # A copy may find classes by the names of their files, as BasicSR 1.2 does, even if it has a registry.
+        of_copy = {name: names for name, names in modules.items() if name.startswith("basicsr.")}
+        uses_vsrs = any(names.get(kind) is registry for names in modules.values())
+        for name, entry in _unregistered(kind, of_copy if uses_vsrs else modules):
+            if not is_own(registry.table, name):
+                found.setdefault(name, entry)  # of two classes with one name, a fork takes the first
+        for name, entry in found.items():
             registry.override(name, entry)
+    for entry in sets_of_whole_options(finder.folder):
+        DATASETS.override(entry.__name__, adapt_dataset(entry, takes_all_options=True))
     for registry, entry in ((DATASET_REGISTRY, RealESRGANDataset), (MODEL_REGISTRY, SwinIRModel)):
         if entry.__name__ not in registry:  # vsr's equivalents do not work with the fork's classes
             registry.register(entry)
@@ -109,21 +121,31 @@ def _register(finder: importing.ForkFinder) -> None:
         OPTIMIZERS.register(vars(torch.optim)[name])
 
 
-def _unregistered(kind: str, modules: dict[str, dict[str, Any]]) -> Iterator[tuple[str, Any]]:
-    """Yield the names and classes that BasicSR 1.2 would find in place of one of the registries."""
-    for module, names in modules.items():
-        for name, entry in names.items():
-            if not (inspect.isclass(entry) or inspect.isfunction(entry)) or entry.__module__ != module:
-                continue
-            is_module = inspect.isclass(entry) and issubclass(entry, nn.Module)
-            if {
-                "ARCH_REGISTRY": module.endswith("_arch") and (is_module or inspect.isfunction(entry)),
-                "DATASET_REGISTRY": module.endswith("_dataset") and hasattr(entry, "__getitem__"),
-                "LOSS_REGISTRY": ".losses" in module and is_module,
-                "METRIC_REGISTRY": ".metrics" in module and name.startswith("calculate_"),
-                "MODEL_REGISTRY": module.endswith("_model") and hasattr(entry, "feed_data"),
-            }[kind]:
+def _unregistered(kind: str, modules: Modules) -> Iterator[tuple[str, Any]]:
+    """Yield the names and classes that BasicSR 1.2 would find in place of one of the registries.
+
+    Those that a package exports come first: a fork looks up its losses and metrics there.
+    """
+    exported = [names for names in modules.values() if "__path__" in names]
+    for names in (*exported, *modules.values()):
+        for name, entry in list(names.items()):
+            is_code = inspect.isclass(entry) or inspect.isfunction(entry)
+            if is_code and entry.__module__ in modules and _is_component(kind, names["__name__"], name, entry):
                 yield name, entry
+
+
+def _is_component(kind: str, module: str, name: str, entry: Any) -> bool:
+    """Return whether a class or function of a fork belongs in a registry, if a module has it under this name."""
+    is_module = inspect.isclass(entry) and issubclass(entry, nn.Module)
+    if kind == "ARCH_REGISTRY":
+        return module.endswith("_arch") and (is_module or entry.__module__ == module)
+    if kind == "DATASET_REGISTRY":
+        return module.endswith("_dataset") and hasattr(entry, "__getitem__")
+    if kind == "LOSS_REGISTRY":
+        return ".losses" in module and is_module
+    if kind == "METRIC_REGISTRY":
+        return ".metrics" in module and name.startswith("calculate_") and name != "calculate_metric"
+    return module.endswith("_model") and hasattr(entry, "feed_data")
 
 
 def _text(file: Path) -> str:

@@ -7,6 +7,7 @@ file fails only when the imported name is used, and a file that fails does not s
 import ast
 import functools
 import importlib
+import os
 import re
 import sys
 import warnings
@@ -19,6 +20,8 @@ from typing import Any
 
 import torch
 from torch.utils import checkpoint
+
+from vsr.compat import without_gpu
 
 LAYER = "vsr.compat.basicsr"
 # The modules of BasicSR 1.0 to 1.4. Each has all names of the layer.
@@ -39,7 +42,7 @@ class ForkFinder(MetaPathFinder):
     def __init__(self, folder: Path, packages: Collection[str]) -> None:
         self.folder, self.packages = folder, {"basicsr", *packages}
         self.failures: dict[str, BaseException] = {}  # by the file that could not be imported
-        self.unpatched = torch.Tensor.cuda, checkpoint.checkpoint
+        self.unpatched: dict[tuple[Any, str], Any] = {}  # PyTorch's own functions, by their owner and name
 
     def __reduce__(self) -> tuple[Any, ...]:  # a spawned worker needs the finder before it unpickles a data set
         return install, (self.folder, self.packages)
@@ -67,28 +70,39 @@ def installed() -> ForkFinder | None:
 
 
 def install(folder: Path, packages: Collection[str]) -> ForkFinder:
-    """Make a fork importable, unless one is already.
-
-    Without a GPU, ``.cuda()`` then does nothing. Activation checkpoints get the form that also works with frozen and
-    unused parameters in several processes; for the old default BasicSR needs a static graph.
-    """
+    """Make a fork importable, unless one is already."""
     if finder := installed():
         return finder
     finder = ForkFinder(folder, packages)
     _forget(finder)  # an installed BasicSR
     sys.meta_path.insert(0, finder)
     sys.path.append(str(folder))
-    checkpoint.checkpoint = functools.partial(checkpoint.checkpoint, use_reentrant=False)
-    if not torch.cuda.is_available():
-        torch.Tensor.cuda = lambda self, *_, **__: self  # type: ignore[method-assign]
+    for (owner, name), function in _replacements().items():
+        finder.unpatched[owner, name] = getattr(owner, name)
+        setattr(owner, name, function)
     return finder
+
+
+def _replacements() -> dict[tuple[Any, str], Any]:
+    """Return the functions of PyTorch that have to differ for a fork to run here, by their owner and name."""
+    found = {} if torch.cuda.is_available() else without_gpu.replacements()
+    if int(os.environ.get("WORLD_SIZE", "1")) > 1:
+        found[checkpoint, "checkpoint"] = functools.partial(_checkpoint_in_ddp, checkpoint.checkpoint)
+    return found
+
+
+def _checkpoint_in_ddp(original: Any, *args: Any, **kwargs: Any) -> Any:
+    """Checkpoint in the form that works with frozen and unused parameters; the default form needs a static graph."""
+    with checkpoint.set_checkpoint_early_stop(False):  # like the default, recompute a block to its end
+        return original(*args, **{"use_reentrant": False, **kwargs})
 
 
 def uninstall(finder: ForkFinder) -> None:
     """Undo ``install``, and forget the fork's modules."""
     sys.meta_path.remove(finder)
     sys.path[:] = [place for place in sys.path if place != str(finder.folder)]
-    torch.Tensor.cuda, checkpoint.checkpoint = finder.unpatched  # type: ignore[method-assign]
+    for (owner, name), function in finder.unpatched.items():
+        setattr(owner, name, function)
     _forget(finder)
 
 
@@ -122,6 +136,8 @@ class _Tolerant(SourceFileLoader):
         with warnings.catch_warnings(action="ignore"):  # without bytecode they would appear in every process
             tree = ast.parse(self.get_data(self.path), self.path)
             tree.body = [part for statement in tree.body for part in _guarded(statement)]
+            if not torch.cuda.is_available():
+                without_gpu.name_the_cpu(tree)
             return compile(tree, self.path, "exec", dont_inherit=True)
 
     def exec_module(self, module: ModuleType) -> None:

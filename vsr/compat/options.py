@@ -9,8 +9,9 @@ from typing import Any, ClassVar
 import torch
 
 from vsr.config import Options
-from vsr.config.dialects.forks import HARMLESS, SECTIONS, TRANSLATED
+from vsr.config.dialects.forks import HARMLESS, TRANSLATED, UNNAMED, defaults_of_vsr
 from vsr.config.dialects.renames import MOVES
+from vsr.config.dialects.unread import SECTIONS
 from vsr.config.dump import to_data
 from vsr.processes import dist
 
@@ -21,6 +22,10 @@ class Watched(dict[str, Any]):
     """A section of the options that records which keys are read."""
 
     read: ClassVar[set[str]] = set()  # from any section: a model class may read the keys of a data set
+    defaults: Mapping[str, Any] = {}  # for keys that the file lacks; ``get`` and ``in`` do not see them
+
+    def __missing__(self, key: str) -> Any:
+        return self.defaults[key]
 
     def __getitem__(self, key: str) -> Any:
         self.read.add(key)
@@ -45,6 +50,11 @@ def report_unread(paths: Iterable[str], reader: str) -> None:
         log.warning("%s: no effect so far: read neither by vsr nor by %s", ", ".join(unread), reader)
 
 
+def scale_of(dataset: Mapping[str, Any], scale: int) -> Any:
+    """Return the scale of a data set: that of the file, unless only the data set has one."""
+    return dataset.get("scale", 1) if scale == 1 else scale
+
+
 def with_old_names(section: Mapping[str, Any], path: str) -> dict[str, Any]:
     """Return a section, such as 'datasets.*', with each value also under the older names of its key."""
     start = len(path) + 1
@@ -53,52 +63,87 @@ def with_old_names(section: Mapping[str, Any], path: str) -> dict[str, Any]:
 
 
 class Opt(Watched):
-    """The options as a dict, together with the objects from which vsr builds the model.
+    """The options as BasicSR's ``parse_options`` returns them, together with the objects that vsr's base classes use.
 
     Args:
         options: The run's options.
         device: The model's device.
         train: Whether the model trains.
+        host: The model of vsr that runs the class.
     """
 
-    def __init__(self, options: Options, device: torch.device, *, train: bool) -> None:
-        super().__init__(_translated(to_data(options), device, train))
-        self.options, self.device, self.train = options, device, train
+    def __init__(self, options: Options, device: torch.device, *, train: bool, host: Any = None) -> None:
+        super().__init__(_as_written(options, train))
+        self.options = options
+        self.device = device
+        self.train = train
+        self.host = host
+        world_size = dist.world_size()
+        self.update(is_train=train, dist=world_size > 1, rank=dist.rank(), world_size=world_size, auto_resume=True)
+        self["num_gpu"] = world_size if device.type == "cuda" else 0
+        self["root_path"] = options.basicsr or "."
+        if "use_static_graph" in self.keys():  # it could not thaw; vsr finds unused parameters instead
+            self["use_static_graph"] = False
+        if options.train and options.train.freeze:
+            self["find_unused_parameters"] = True
 
     def report_unread(self, reader: str, claims: Callable[[str], bool]) -> None:
         """Warn of keys in ``extra`` that the model class has not read, unless vsr has translated them."""
         extra = self.options.extra or {}
-        sections = {f"{name}.": extra.get(name) or {} for name in SECTIONS if name} | {"": extra}
-        keys = [(above, key) for above, section in sections.items() for key in section if above or key not in SECTIONS]
-        report_unread([above + key for above, key in keys if key not in TRANSLATED or claims(key)], reader)
+        paths = [key for key in extra if key not in SECTIONS]
+        paths += [f"{section}.{key}" for section in SECTIONS if section for key in extra.get(section) or {}]
+        keys = {path: path.rpartition(".")[2] for path in paths}
+        report_unread([path for path, key in keys.items() if key not in TRANSLATED or claims(key)], reader)
 
     def __deepcopy__(self, memo: dict[int, Any]) -> "Opt":
-        new = Opt(self.options, self.device, train=self.train)
+        new = Opt(self.options, self.device, train=self.train, host=self.host)
         new.clear()
         new.update(copy.deepcopy(dict(self), memo))
         return new
 
 
-def _translated(data: dict[str, Any], device: torch.device, train: bool) -> dict[str, Any]:
-    if data.get("train"):
-        data["train"] |= {f"{name}_opt": loss for name, loss in data["train"].pop("losses").items()}
-    for key, dataset in data["datasets"].items():
-        name = dataset["name"] or key
-        dataset |= {"name": name, "phase": key.partition("_")[0], "scale": data["scale"]}
-        data["datasets"][key] = Watched(with_old_names(dataset, "datasets.*"))
-    defaults = {key: data["path"][key] or "params" for key in ("param_key_g", "param_key_d")}
-    data["path"] = with_old_names(data["path"] | defaults, "path")
-    root = Path(data["path"]["experiments_root" if train else "results_root"], data["name"])
-    folders = {"models": "models", "training_states": "training_states", "visualization": "visualization", "log": ""}
-    data["path"] |= {name: str(root / folder) for name, folder in folders.items()}
-    data["path"]["experiments_root" if train else "results_root"] = str(root)
+def _as_written(options: Options, train: bool) -> dict[str, Any]:
+    """Return the options under BasicSR's keys, with ``extra`` in its places and without vsr's defaults."""
+    data = to_data(options)
     extra = data.pop("extra") or {}
-    data = merged({key: value for key, value in data.items() if value is not None}, extra)
-    data |= {name: Watched(data[name]) for name in SECTIONS if name in data}
-    world = dist.world_size()
-    data |= {"is_train": train, "dist": world > 1, "rank": dist.rank(), "world_size": world}
-    data["num_gpu"] = world if device.type == "cuda" else 0
-    return {"root_path": data.get("basicsr", "."), **data}
+    for section in filter(None, (data, data["train"])):
+        for key in [key for key, value in section.items() if isinstance(value, dict) and value.get("type") == UNNAMED]:
+            del section[key]
+    if data["train"]:
+        data["train"] |= {f"{name}_opt": loss for name, loss in data["train"]["losses"].items()}
+    data["val"]["metrics"] = {name: _without_better(metric) for name, metric in data["val"]["metrics"].items()} or None
+    data["path"] = with_old_names(data["path"], "path")
+    for key, dataset in data["datasets"].items():
+        dataset |= {"name": dataset["name"] or key, "phase": key.partition("_")[0]}
+        dataset["scale"] = scale_of(dataset, options.scale)
+        data["datasets"][key] = Watched(with_old_names(dataset, "datasets.*"))
+    for name in SECTIONS:
+        if name and data[name] is not None:
+            unset = _unset(name, data[name])
+            written = {key: value for key, value in data[name].items() if key not in unset}
+            data[name] = Watched(merged(written, extra.pop(name, None) or {}))
+            data[name].defaults = unset
+    data["path"].defaults |= {"param_key_g": "params", "param_key_d": "params"}
+    data["path"].update(_folders(options, train))
+    unset = _unset("", data)
+    return merged({key: value for key, value in data.items() if key not in unset}, extra)
+
+
+def _unset(name: str, section: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the entries of a section that BasicSR would lack: empty ones, and vsr's own options at their defaults."""
+    defaults = defaults_of_vsr(name)
+    return {key: value for key, value in section.items() if value is None or defaults.get(key) == value}
+
+
+def _without_better(section: Mapping[str, Any]) -> dict[str, Any]:
+    return {key: value for key, value in section.items() if key != "better" or value is not None}
+
+
+def _folders(options: Options, train: bool) -> dict[str, str]:
+    key = "experiments_root" if train else "results_root"
+    root = Path(getattr(options.path, key), options.name)
+    folders = {name: str(root / name) for name in ("models", "training_states", "visualization")}
+    return {key: str(root), "log": str(root), "root": options.basicsr or ".", **folders}
 
 
 def merged(below: Mapping[str, Any], above: Mapping[str, Any]) -> dict[str, Any]:

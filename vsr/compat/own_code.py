@@ -1,82 +1,106 @@
 """Find out what a model class for BasicSR does itself, and call its methods with the arguments that they expect."""
 
 import inspect
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
+from types import CodeType
 from typing import Any
 
-from torch import Tensor
-
-from vsr.compat.options import Opt
-from vsr.models.restoration import RestorationModel
+_BUILT_BY_VSR = ("pixel_opt", "perceptual_opt")  # the losses that vsr's ``SRModel`` sets as attributes
 
 
-class OwnCode(RestorationModel):
-    """The part of ``BaseModel`` that knows the user's classes."""
+@dataclass(frozen=True)
+class OwnCode:
+    """The part of a model class that its author has written.
 
-    own_classes: tuple[type, ...] = ()  # the classes of the user among the bases of a registered class
-    independent = False  # True: they are based on a copy of BasicSR, and use nothing that this class builds
-    grad_scaler: Any = None  # for an ``optimize_parameters`` that takes one
+    Attributes:
+        classes: The class and its bases, without those of vsr.
+        independent: None of its bases is vsr's: it comes with a copy of BasicSR, and builds everything itself.
+    """
 
-    def __init__(self, opt: Opt) -> None:
-        self.opt, self.is_train = opt, opt.train
-        self.steps_itself, self.sets_rates = self.defines("optimize_parameters"), self.defines("setup_schedulers")
-        self.takes_teacher = not self.steps_itself
-        self._step, self._reported = 0, False
-        super().__init__(options=opt.options, device=opt.device, train=opt.train)
+    classes: tuple[type, ...]
+    independent: bool
 
     @classmethod
-    def defines(cls, *methods: str) -> bool:
-        """Return whether the user's classes define one of these methods."""
-        return any(name in vars(kind) for kind in cls.own_classes for name in methods)
+    def of(cls, model_class: type) -> "OwnCode":
+        bases = model_class.__mro__[:-1]
+        own = tuple(base for base in bases if not base.__module__.startswith("vsr."))
+        return cls(own, independent=own == bases)
 
-    @classmethod
-    def claims(cls, key: str) -> bool:
-        """Return whether the class handles a key of option files itself, so that vsr must not translate it."""
-        if key == "scheduler":
-            return cls.defines("setup_schedulers")
-        if cls.independent:
-            return True
-        if key.endswith("_opt") and (key in ("pixel_opt", "perceptual_opt") or not cls.defines("optimize_parameters")):
+    @property
+    def steps(self) -> bool:
+        """Whether it has its own training step."""
+        return self.defines("optimize_parameters")
+
+    @property
+    def validates(self) -> bool:
+        """Whether it has its own loop over a validation set."""
+        return self.defines("validation", "nondist_validation", "dist_validation")
+
+    @property
+    def tests_without_average(self) -> bool:
+        """Whether its ``test`` runs net_g even if there is a net_g_ema."""
+        test = next((vars(kind)["test"] for kind in self.classes if "test" in vars(kind)), None)
+        if not inspect.isfunction(test):
             return False
-        return cls.mentions(key)
+        names = inspect.unwrap(test).__code__.co_names
+        return "net_g" in names and "net_g_ema" not in names and "super" not in names
 
-    @classmethod
-    def mentions(cls, key: str) -> bool:
-        """Return whether a method of the user's classes contains this key."""
-        methods = [value for kind in cls.own_classes for value in vars(kind).values() if inspect.isfunction(value)]
-        return any(_mentions(inspect.unwrap(method).__code__, key) for method in methods)
+    def defines(self, *methods: str) -> bool:
+        """Return whether it has one of these methods."""
+        return any(name in vars(kind) for kind in self.classes for name in methods)
 
-    def feed_data(self, data: Mapping[str, Any]) -> None:
-        """Take a batch, already on the device: set ``lq`` and ``gt``."""
-        self.lq: Tensor = data["lq"].to(self.device)
-        if "gt" in data:
-            self.gt: Tensor = data["gt"].to(self.device)
+    def mentions(self, key: str) -> bool:
+        """Return whether one of its methods contains this text as a constant."""
+        methods = [value for kind in self.classes for value in vars(kind).values() if inspect.isfunction(value)]
+        return any(key in _texts(inspect.unwrap(method).__code__) for method in methods)
 
-    def feed_train_data(self, data: Mapping[str, Any]) -> None:
-        """Take a training batch; Restormer and its forks mix samples here."""
-        self._call(self.feed_data, data)
-
-    def _call(self, method: Callable[..., Any], *given: Any) -> None:
-        """Call a method with ``given``, followed by what forks' training loops pass: a GradScaler, the step."""
-        known = {"scaler": self.grad_scaler, "tb_logger": None}
-        parameters = list(inspect.signature(method).parameters.values())[len(given) :]
-        names = [p.name for p in parameters if p.default is p.empty and p.kind is p.POSITIONAL_OR_KEYWORD]
-        if len(set(names) - known.keys()) > 1:
-            raise ValueError(
-                f"{method.__qualname__}: expected the arguments current_iter, scaler or tb_logger, got "
-                f"{', '.join(names)}. Give the others a default."
-            )
-        if parameters and not given and not names:  # the step has a default
-            names = ["current_iter"]
-        method(*given, *(known.get(name, self._step) for name in names))
-
-    def _report_unread(self) -> None:
-        if not self._reported:
-            self._reported = True
-            self.opt.report_unread(type(self).__name__, self.claims)
+    def claims(self, key: str) -> bool:
+        """Return whether it handles a key of option files, so that vsr must not translate the key as well."""
+        if key == "scheduler":
+            return self.defines("setup_schedulers")
+        if self.independent:
+            return True
+        if key in _BUILT_BY_VSR or (key.endswith("_opt") and not self.steps):
+            return False
+        return self.mentions(key)
 
 
-def _mentions(constant: Any, text: str) -> bool:
-    """Return whether a text is among the constants of compiled code."""
-    parts = constant.co_consts if inspect.iscode(constant) else constant
-    return any(_mentions(part, text) for part in parts) if isinstance(parts, tuple | frozenset) else constant == text
+def _texts(constant: Any) -> Iterator[str]:
+    """Yield the strings among the constants of compiled code."""
+    if isinstance(constant, CodeType):
+        constant = constant.co_consts
+    if isinstance(constant, str):
+        yield constant
+    elif isinstance(constant, tuple | frozenset):
+        for part in constant:
+            yield from _texts(part)
+
+
+def call(method: Callable[..., Any], *first: Any, step: int | str, known: Mapping[str, Any]) -> Any:
+    """Call a method as the fork's own ``train.py`` would: forks differ in the number and order of arguments.
+
+    Args:
+        method: Of a model.
+        first: The arguments that it always begins with.
+        step: For ``current_iter``, or the only required parameter of an unknown name.
+        known: Values for parameters of these names.
+
+    Raises:
+        ValueError: It requires more.
+    """
+    parameters = list(inspect.signature(method).parameters.values())[len(first) :]
+    named = [each for each in parameters if each.kind in (each.POSITIONAL_OR_KEYWORD, each.KEYWORD_ONLY)]
+    if any(each.kind is each.VAR_POSITIONAL for each in parameters) and not named and "save_img" in known:
+        return method(*first, step, known["tb_logger"], known["save_img"])  # it hands them on to a base class
+    values = {"current_iter": step, **known}
+    arguments = {each.name: values[each.name] for each in named if each.name in values}
+    unknown = [each.name for each in named if each.name not in values and each.default is each.empty]
+    if not first and not arguments and not unknown and named:  # the step has another name, and a default
+        unknown = [named[0].name]
+    if len(unknown) > 1 or (unknown and "current_iter" in arguments):
+        raise ValueError(
+            f"{method.__qualname__}: expected arguments among {', '.join(values)}, got {', '.join(unknown)}. "
+            "Give the others a default."
+        )
+    return method(*first, **arguments, **dict.fromkeys(unknown, step))

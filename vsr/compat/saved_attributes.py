@@ -4,71 +4,139 @@ import logging
 from collections.abc import Collection, Mapping
 from typing import Any
 
+import numpy as np
 import torch
 from torch import Tensor, nn
-from torch.nn.parallel import DistributedDataParallel
+from torch.nn.parallel import DataParallel, DistributedDataParallel
 
 from vsr.interfaces import Loss
 
 log = logging.getLogger(__name__)
 
-_OF_A_STEP = ("lq", "gt", "output", "log_dict")  # each step sets them again
+_NOT_SAVED = (
+    *("opt", "is_train", "device"),  # the constructor sets them
+    *("lq", "gt", "output", "log_dict", "metric_results", "collected_metrics"),  # each step or validation sets them
+    "schedulers",  # they run again from the first step
+)
+_SCALARS = (bool, int, float, str)
 
 
-def kept_attributes(model: object, own: Collection[str], start: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the attributes of ``model`` to save in a training state, without those in ``own``.
+class SavedAttributes:
+    """The attributes of a model that its training may change.
 
-    Networks, optimisers and other objects with a ``state_dict`` are saved as that. vsr's losses never change. Numbers
-    and strings that still have their value from ``start`` come from the options, which may differ when the run resumes.
+    Args:
+        model: For BasicSR, just built.
     """
-    found = {}
-    for name, value in vars(model).items():
-        if name in own or name in _OF_A_STEP or isinstance(value, Loss | type):
-            continue
-        if type(value) in (bool, int, float, str) and name in start and start[name] == value:
-            continue
-        is_loss = name.startswith("cri_") and isinstance(value, nn.Module)
-        if is_loss and not any(parameter.requires_grad for parameter in value.parameters()):  # it may contain a VGG
-            continue
-        if any(value is each for each in vars(model).get("schedulers", ())):  # they run again from the first step
-            continue
-        stateful = hasattr(value, "state_dict")
-        content = bare(value).state_dict() if stateful else _detached(value)
-        if _is_plain(content):
-            found[name] = content
-        elif stateful or isinstance(value, list | tuple | dict):
-            log.warning(
-                "%s.%s is not saved in the training state, which holds only tensors and plain values: a resumed run "
-                "starts with its initial value", type(model).__name__, name,
-            )  # fmt: skip
-    return found
 
+    def __init__(self, model: Any) -> None:
+        self._model = model
+        # As long as they keep these values they come from the options, which may differ when the run resumes.
+        self._initial = {name: value for name, value in vars(model).items() if type(value) in _SCALARS}
+        self._warned = set[str]()
 
-def restore_attributes(model: Any, found: Mapping[str, Any]) -> None:
-    """Set the attributes of a model that ``kept_attributes`` returned."""
-    for name, content in found.items():
-        value = getattr(model, name, None)
-        if hasattr(value, "load_state_dict"):
-            bare(value).load_state_dict(content)
-        else:
-            setattr(model, name, content.to(model.device) if isinstance(content, Tensor) else content)
+    def state_dict(self, elsewhere: Collection[Any]) -> dict[str, Any]:
+        """Return the attributes by name, without the objects that are saved ``elsewhere``."""
+        skipped = {id(value) for value in (*elsewhere, *getattr(self._model, "schedulers", ()))}
+        state = {}
+        for name, value in vars(self._model).items():
+            if id(bare(value)) in skipped or self._is_constant(name, value):
+                continue
+            content = _content(value, skipped)
+            if _is_plain(content):
+                state[name] = content
+            elif isinstance(content, list | tuple | dict) and name not in self._warned:
+                self._warned.add(name)
+                log.warning(
+                    "%s.%s is not saved in the training state, which holds only tensors and plain values: a resumed "
+                    "run starts with its initial value", type(self._model).__name__, name,
+                )  # fmt: skip
+        return state
+
+    def _is_constant(self, name: str, value: Any) -> bool:
+        if name in _NOT_SAVED or isinstance(value, Loss | type):
+            return True
+        if type(value) in _SCALARS:
+            return name in self._initial and self._initial[name] == value
+        is_loss = name.startswith("cri_") and isinstance(value, nn.Module)  # it may contain a whole VGG
+        return is_loss and not any(parameter.requires_grad for parameter in value.parameters())
+
+    def load_state_dict(self, state: Mapping[str, Any], device: torch.device) -> None:
+        for name, content in state.items():
+            value = getattr(self._model, name, None)
+            if _has_state(value):
+                _load(value, content)
+            elif isinstance(value, nn.Parameter):  # an optimiser holds this object
+                value.data.copy_(content)
+            elif isinstance(content, Tensor) and not isinstance(value, Tensor):
+                setattr(self._model, name, content.to(device))
+            elif isinstance(content, Tensor):
+                setattr(self._model, name, content.to(value.device))
+            else:
+                setattr(self._model, name, content)
 
 
 def bare(value: Any) -> Any:
-    """Return a network without its DistributedDataParallel wrapper."""
-    return value.module if isinstance(value, DistributedDataParallel) else value
+    """Return a network without its wrapper for several GPUs."""
+    return value.module if isinstance(value, DistributedDataParallel | DataParallel) else value
 
 
-def _detached(value: Any) -> Any:
-    return value.detach() if isinstance(value, Tensor) and not isinstance(value, nn.Parameter) else value
+def networks_of(model: Any) -> dict[str, nn.Module]:
+    """Return the networks of a model by attribute; those in a list or dict as 'attribute.key'."""
+    found = {}
+    for name, value in vars(model).items():
+        if isinstance(value, list | tuple):
+            value = dict(enumerate(value))
+        parts = {f"{name}.{key}": part for key, part in value.items()} if isinstance(value, dict) else {name: value}
+        found |= {key: part for key, part in parts.items() if isinstance(part, nn.Module)}
+    return found
+
+
+def _has_state(value: Any) -> bool:
+    """Return whether a value is a network, an optimiser or the like, or a list or dict with one."""
+    if isinstance(value, dict):
+        value = list(value.values())
+    if isinstance(value, list | tuple):
+        return any(map(_has_state, value))
+    return hasattr(value, "load_state_dict")
+
+
+def _content(value: Any, skipped: Collection[int]) -> Any:
+    """Return what to save of a value; None in place of the objects with these ids."""
+    if id(bare(value)) in skipped:
+        return None
+    if hasattr(value, "state_dict"):
+        return bare(value).state_dict()
+    if isinstance(value, Tensor):
+        return value.detach()
+    if isinstance(value, np.generic):  # metrics return these
+        return value.item()
+    if type(value) is dict:
+        return {key: _content(part, skipped) for key, part in value.items()}
+    if type(value) in (list, tuple):
+        return type(value)(_content(part, skipped) for part in value)
+    return value
+
+
+def _load(value: Any, content: Any) -> None:
+    """Load the result of ``_content`` into the networks and optimisers in a value."""
+    if content is None:
+        return
+    if hasattr(value, "load_state_dict"):
+        if content or not isinstance(value, torch.amp.GradScaler):  # that of a run on a CPU is empty
+            bare(value).load_state_dict(content)
+    elif isinstance(value, dict):
+        for key in value.keys() & content.keys():
+            _load(value[key], content[key])
+    elif isinstance(value, list | tuple):
+        for part, saved in zip(value, content, strict=False):
+            _load(part, saved)
 
 
 def _is_plain(value: Any) -> bool:
     """Whether a training state can hold a value: it is read without running code."""
     if isinstance(value, Mapping):
-        return type(value).__module__ in ("builtins", "collections") and all(
-            _is_plain(part) for pair in value.items() for part in pair
-        )
+        is_builtin = type(value).__module__ in ("builtins", "collections")
+        return is_builtin and all(_is_plain(part) for pair in value.items() for part in pair)
     if isinstance(value, list | tuple):
         return type(value) in (list, tuple, torch.Size) and all(map(_is_plain, value))
-    return value is None or type(value) in (bool, int, float, str, Tensor, nn.Parameter)
+    return value is None or type(value) in _SCALARS or isinstance(value, Tensor)

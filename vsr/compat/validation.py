@@ -1,174 +1,248 @@
-"""Restore one sample through a model class's own validation method, which may pad, cut tiles or rearrange frames.
-
-The method gets a loader of this one sample, without metrics and saving, and is stopped when it converts its result to
-an image. vsr then measures and saves the result, and divides the samples among the processes.
-"""
+"""Run the validation method of a model class for BasicSR over a whole set, and return the figures that it computed."""
 
 import contextlib
-import functools
-import sys
-from collections import OrderedDict
-from collections.abc import Iterable, Iterator, Mapping
+import logging
+from collections.abc import Callable, Iterator
+from dataclasses import astuple
 from typing import Any
 
 import torch
-from torch import Tensor
-from tqdm import tqdm
+from torch.nn.parallel import DistributedDataParallel
 
+from vsr.compat.datasets import BasicsrView
+from vsr.compat.listening import WHOLE_SET, Board, Listener, Value, as_records, stated_totals
+from vsr.compat.metrics import calculate_metric, metric_data
 from vsr.compat.options import Opt
-from vsr.compat.own_code import OwnCode
-from vsr.interfaces import Array, Metric
-from vsr.models.restoration import Batch
+from vsr.compat.own_code import OwnCode, call
+from vsr.compat.saved_attributes import networks_of
+from vsr.data.loading.loader import build_val_loader
+from vsr.processes import dist
+from vsr.utils.records import Record
+from vsr.utils.seeds import seeded
+
+log = logging.getLogger(__name__)
 
 
-class Validating(OwnCode):
-    """The part of ``BaseModel`` that restores and measures validation and test samples."""
-
-    def __init__(self, opt: Opt) -> None:
-        self._tests = self._tiles = False
-        self._tested: Batch = {}
-        self._visuals: dict[str, Tensor] = {}  # of the last sample
-        super().__init__(opt)
-
-    def test(self) -> None:
-        """Restore ``lq`` with the averaged weights; tiles and self-ensemble follow the options."""
-        self.output: Tensor = super().restore({**self._tested, "lq": self.lq})
-        self._tiles = True
-
-    def get_current_visuals(self) -> Mapping[str, Tensor]:
-        """Return the images from the last ``test``; 'result' is measured and saved."""
-        images = {"lq": self.lq, "result": self.output, "gt": vars(self).get("gt")}
-        return OrderedDict((name, image.detach()) for name, image in images.items() if image is not None)
-
-    def validation(self, dataloader: Any, current_iter: int, tb_logger: Any, save_img: bool = False) -> None:
-        """Restore the one sample of the loader; vsr measures and saves it."""
-        self.nondist_validation(dataloader, current_iter, tb_logger, save_img)
-
-    def nondist_validation(self, dataloader: Any, current_iter: int, tb_logger: Any, save_img: bool) -> None:
-        for data in dataloader:
-            self._call(self.feed_data, data)
-            self.test()
-            self.get_current_visuals()
-
-    dist_validation = nondist_validation
-
-    def test_selfensemble(self) -> None:
-        self.output = self._restored(self.lq, self_ensemble=True)
-
-    def _log_validation_metric_values(self, *_: Any) -> None:
-        """Do nothing: vsr logs the values, and keeps the best ones."""
-
-    _initialize_best_metric_results = _update_best_metric_result = _log_validation_metric_values
-
-    def restore(self, batch: Batch) -> Tensor:
-        """Return the result of the class's validation for a prepared batch."""
-        self._tests, self._tiles, self._tested = True, False, batch
-        self.is_train = False  # BasicSR's validation sets it too, so that feed_data does not change the images
-        try:
-            with torch.inference_mode(False), torch.no_grad():  # the class may keep tensors for training
-                copied = {name: value.clone() if isinstance(value, Tensor) else value for name, value in batch.items()}
-                self._visuals = _validated(self, copied, self._step)
-        finally:
-            self._tests, self.is_train = False, self.opt.train
-        result = self._visuals["result"].to(self.device)
-        self.enlarges = max(1, result.shape[-2] // batch["lq"].shape[-2])
-        if self.options.train is None:
-            self._report_unread()
-        val = self.options.val
-        if not self._tiles and (val.tile or val.self_ensemble):
-            option = "tile" if val.tile else "self_ensemble"
-            raise ValueError(
-                f"val.{option}: expected none, because test() of {type(self).__name__} does not use it. Remove it."
-            )
-        return result
-
-    def restored(self, batches: Iterable[Batch]) -> Iterator[tuple[Batch, Tensor]]:
-        """Yield each batch with the GT that the class has shown for it, and its result."""
-        for batch, frames in super().restored(batches):
-            gt = self._visuals.get("gt")
-            shown = "gt" in batch and gt is not None and gt.shape == frames.shape and batch["gt"].dtype != torch.uint16
-            yield {**batch, "gt": self._visuals["gt"].cpu()} if shown else batch, frames
-
-    def measured(self, metric: Metric, restored: Array, target: Array | None, batch: Batch) -> float:
-        """Measure as BasicSR 1.2 does if val.use_image or val.rgb2bgr is false: tensors, or images in RGB."""
-        call = getattr(metric, "call", None) if self.independent and target is not None else None  # see FunctionMetric
-        if call and not self.opt["val"].get("use_image", True):
-            return float(call(self._visuals["result"].cpu(), self._visuals["gt"].cpu()))
-        if call and not self.opt["val"].get("rgb2bgr", True):
-            return float(call(restored, target))
-        return super().measured(metric, restored, target, batch)
-
-
-class _OneSample(list[Any]):
-    """A loader of one batch; its ``dataset`` has the sample itself, which BasicSR's video models read."""
-
-    def __init__(self, entry: Mapping[str, Any], opt: Mapping[str, Any], *, batched: bool = True) -> None:
-        super().__init__([entry])
-        self.opt = opt
-        if batched:
-            sample = {name: value[0] if isinstance(value, Tensor | list) else value for name, value in entry.items()}
-            self.dataset = _OneSample(sample, opt, batched=False)
-        else:
-            self.data_info = {name: [value] for name, value in entry.items()}
-
-
-class _Restored(BaseException):
+class _Interrupted(BaseException):
     """Leaves the validation method, also through its ``except Exception``."""
 
 
-def _validated(model: Any, batch: Mapping[str, Any], step: int) -> dict[str, Tensor]:
-    """Return the images of ``model.validation`` for a batch of one: 'result', and 'gt' if it has one, in [0, 1]."""
-    visuals: dict[str, Any] = {}
-    limits, get_visuals, feed_data = [0, 1], model.get_current_visuals, model.feed_data
+class OwnValidation:
+    """Calls ``validation`` of a model on every process, as BasicSR's ``train.py`` and ``test.py`` do.
 
-    @functools.wraps(feed_data)
-    def feed(data: Mapping[str, Any], *args: Any, **kwargs: Any) -> Any:
-        # Video models reshape the tensors in place afterwards, which relies on their being copied to a GPU.
-        return feed_data({k: v.detach() if isinstance(v, Tensor) else v for k, v in data.items()}, *args, **kwargs)
+    Args:
+        model: For BasicSR.
+        code: Of its class.
+        opt: The options that it was built with.
+    """
 
-    def record(*args: Any, **kwargs: Any) -> Any:
-        found = get_visuals(*args, **kwargs)
-        visuals.update(found)
-        return found
+    def __init__(self, model: Any, code: OwnCode, opt: Opt) -> None:
+        self._model = model
+        self._code = code
+        self._opt = opt
+        self._metrics = {name: entry.metric for name, entry in opt.options.val.metrics.items()}
+        self._logged = set[str]()
+        self._measures = False  # whether the method is known to compute metrics
 
-    def stop(convert: Any, tensor: Any, *args: Any, **kwargs: Any) -> Any:
-        if not visuals and "output" not in vars(model):  # an image of the input
-            return convert(tensor, *args, **kwargs)
-        limits[:] = kwargs.get("min_max", limits)
-        raise _Restored
+    def run(self, dataset: Any, key: str, step: int, stop: Callable[[], bool]) -> list[Record]:
+        """Validate on ``datasets.<key>``; every process returns all records. ``stop`` ends a single process early."""
 
-    key = batch["key"][0]
-    loader = _OneSample({"folder": [key], "idx": ["0/1"], **batch}, model.opt["datasets"].get(model.set_key, {}))
-    vars(model).pop("output", None)
-    with contextlib.ExitStack() as stack, contextlib.suppress(_Restored):
-        stack.enter_context(_replaced(model.opt, dist=False, rank=0, world_size=1))
-        # Video models would allocate their results on a GPU even for an empty mapping.
-        stack.enter_context(_replaced(model.opt["val"], metrics={} if batch["lq"].dim() == 4 else None))
-        for module in {kind.__module__ for kind in model.own_classes}:
-            names = vars(sys.modules[module])
-            quiet = {"tqdm": functools.partial(tqdm, disable=True)} if names.get("tqdm") is tqdm else {}
-            convert = functools.partial(stop, names.get("tensor2img"))
-            stack.enter_context(_replaced(names, tensor2img=convert, get_dist_info=lambda: (0, 1), **quiet))
-        for name, method in {"get_current_visuals": record, "feed_data": feed}.items():
-            setattr(model, name, method)
-            stack.callback(delattr, model, name)
-        model.validation(loader, step, None, False)
-    images = {"result": visuals.get("result", vars(model).get("output")), "gt": visuals.get("gt", batch.get("gt"))}
-    if not isinstance(images["result"], Tensor):
-        raise ValueError(
-            f"{type(model).__name__}: expected the restored images of a validation as 'result' of get_current_visuals, "
-            f"or in self.output, got {', '.join(visuals) or 'nothing'}."
-        )
-    low, high = limits
-    return {name: ((x - low) / (high - low)).clamp(0, 1) for name, x in images.items() if isinstance(x, Tensor)}
+        def before_sample() -> None:
+            if dist.world_size() == 1 and stop():  # others would wait for this one in the method's own exchanges
+                raise _Interrupted
+
+        def on_value(name: str, value: float) -> None:
+            values.append(Value(loader.key, name, value))
+
+        loader = _Loader(dataset, key, self._opt, before_sample)
+        board = Board()
+        values: list[Value] = []
+        save_img = self._opt.options.val.save_img
+        if save_img is None:
+            save_img = not self._opt.train
+        with self._watching_visuals(loader, values) as spare:
+            self._call(loader, step, board, save_img, on_value)
+        dist.wait_for_all()  # in many classes rank 0 does all the work
+        stated = dist.broadcast_json(stated_totals(self._model, board, self._metrics, values))
+        values = _gathered(values)
+        self._measures = bool(values or stated)
+        if not self._measures and (values := _gathered(spare)):
+            self._warn_once(f"{type(self._model).__name__} measures nothing itself: vsr has measured its visuals")
+        records = as_records(values, stated, of_images=not loader.dataset.has_clips)
+        if not stop():
+            self._log_limits(records)
+        # Without metrics nothing was heard, but the samples were restored all the same.
+        return records or [Record(name, image=True) for name in dataset.keys]
+
+    @contextlib.contextmanager
+    def _watching_visuals(self, loader: "_Loader", heard: list[Value]) -> Iterator[list[Value]]:
+        """Measure the results of ``get_current_visuals``, for a method that only restores; yield the values.
+
+        Those of a sample are measured when the next one is taken, and only if nothing has been ``heard`` by then.
+        """
+        values: list[Value] = []
+        waiting: dict[str, Any] = {}  # the visuals by the key of their sample
+        get_visuals = self._model.get_current_visuals
+
+        def measure() -> None:
+            for sample, visuals in waiting.items() if not heard else ():
+                values.extend(self._measured(sample, visuals))
+            waiting.clear()
+
+        def watching(*args: Any, **kwargs: Any) -> Any:
+            if loader.key not in waiting:
+                measure()
+            waiting[loader.key] = get_visuals(*args, **kwargs)
+            return waiting[loader.key]
+
+        if not self._measures:
+            self._model.get_current_visuals = watching
+        try:
+            yield values
+        finally:
+            vars(self._model).pop("get_current_visuals", None)
+        measure()
+
+    def _measured(self, sample: str, visuals: Any) -> list[Value]:
+        try:
+            return [
+                Value(sample, name, float(calculate_metric(data, metric.as_option())))
+                for data in metric_data(visuals)
+                for name, metric in self._metrics.items()
+            ]
+        except Exception as error:  # visuals and metrics of any form; the method may have measured in its own way
+            log.debug("%s: could not measure the visuals: %s", sample, error)
+            return []
+
+    def try_first_sample(self, dataset: Any, key: str) -> None:
+        """Validate until the first sample is measured, so that errors show before training; the model is not changed.
+
+        Several processes skip this: those without a sample would wait for the others.
+        """
+        if dist.world_size() > 1:
+            return
+        heard = set[str]()
+
+        def before_sample() -> None:
+            if loader.key:
+                raise _Interrupted
+
+        def on_value(name: str, _: float) -> None:
+            heard.add(name)
+            if heard == self._metrics.keys():
+                raise _Interrupted
+
+        loader = _Loader(dataset, key, self._opt, before_sample, trial=True)
+        attributes = dict(vars(self._model))
+        with keeping_modes(self._model):
+            self._call(loader, 0, Board(), False, on_value)
+        vars(self._model).clear()
+        vars(self._model).update(attributes)
+
+    def _call(self, loader: "_Loader", step: int, board: Board, save_img: bool, on_value: Any) -> None:
+        val = self._opt["val"]
+        known = {"tb_logger": board, "wandb_logger": None, "save_img": save_img}
+        known |= {name: val.get(name, True) for name in ("rgb2bgr", "use_image")}  # of BasicSR 1.2 and NAFNet
+        with (
+            contextlib.closing(loader),
+            seeded(self._opt.options.manual_seed),
+            _exchanging_nothing_else(self._model),
+            Listener(self._metrics, on_value).listening(kind.__module__ for kind in self._code.classes),
+            contextlib.suppress(_Interrupted),
+        ):
+            call(self._model.validation, loader, step=step if self._opt.train else self._opt["name"], known=known)
+
+    def _log_limits(self, records: list[Record]) -> None:
+        name = type(self._model).__name__
+        measured = {metric for record in records for metric in record.metrics}
+        if missing := [metric for metric in self._metrics if metric not in measured]:
+            self._warn_once(f"the validation of {name} has reported no value of {', '.join(missing)}")
+        if [record.key for record in records] == [WHOLE_SET]:
+            self._warn_once(f"the totals of {name} are no means of its metrics' values: frames are not listed")
+
+    def _warn_once(self, text: str) -> None:
+        if text not in self._logged:
+            self._logged.add(text)
+            log.warning("%s", text)
+
+
+class _Loader:
+    """A loader as BasicSR's classes expect it. Some iterate over it, others index its ``dataset``.
+
+    Attributes:
+        key: Of the sample that the model has taken last.
+    """
+
+    batch_size = 1
+
+    def __init__(
+        self, dataset: Any, key: str, opt: Opt, before_sample: Callable[[], None], trial: bool = False
+    ) -> None:
+        self.key = ""
+        self._keys = dataset.keys
+        self._before_sample = before_sample
+        self._trial = trial
+        section = opt["datasets"][key]
+        self.dataset = BasicsrView(dataset, section, on_read=self._take)
+        self._batches = build_val_loader(
+            BasicsrView(dataset, dict(section)), opt.options.datasets[key], key=key, rank=0, world_size=1,
+            pin_memory=False,
+        )  # fmt: skip
+
+    def _take(self, index: int) -> None:
+        self._before_sample()
+        self.key = self._keys[index]
+
+    def __len__(self) -> int:
+        return len(self.dataset)
+
+    def __iter__(self) -> Iterator[Any]:
+        for index, batch in enumerate(self._batches):
+            self._take(index)
+            yield batch
+        if self._trial:  # the method may save or remember its totals
+            raise _Interrupted
+
+    def close(self) -> None:
+        self._batches.close()
+
+
+def _gathered(values: list[Value]) -> list[Value]:
+    """Return the values of all processes. A sample that several have measured counts once."""
+    measured_by: dict[str, int] = {}
+    gathered = []
+    for rank, part in enumerate(dist.gather_json([astuple(value) for value in values])):
+        for value in (Value(*fields) for fields in part):
+            if measured_by.setdefault(value.sample, rank) == rank:
+                gathered.append(value)
+    return sorted(gathered, key=lambda value: value.sample) if dist.world_size() > 1 else gathered
 
 
 @contextlib.contextmanager
-def _replaced(names: dict[str, Any], **values: Any) -> Iterator[None]:
-    """Replace those entries that exist, for the duration of the block."""
-    before = {name: names[name] for name in values if name in names}
-    names.update({name: values[name] for name in before})
+def keeping_modes(model: Any) -> Iterator[None]:
+    """Restore which layers of a model's networks are in training mode: some stay in eval mode on purpose."""
+    modes = {layer: layer.training for network in networks_of(model).values() for layer in network.modules()}
     try:
         yield
     finally:
-        names.update(before)
+        for layer, training in modes.items():
+            layer.training = training
+
+
+@contextlib.contextmanager
+def _exchanging_nothing_else(model: Any) -> Iterator[None]:
+    """Let a validation method run whether one process calls the networks, or all of them."""
+    for network in networks_of(model).values():
+        if isinstance(network, DistributedDataParallel) and network.will_sync_module_buffers():
+            network._sync_buffers()  # its next call would do this, and wait for processes that do not validate
+            network.require_forward_param_sync = False
+    if torch.distributed.is_initialized():
+        yield
+        return
+    # NAFNet and its forks add up their results over processes, even if there is only one.
+    collectives = {name: getattr(torch.distributed, name) for name in ("reduce", "all_reduce", "barrier")}
+    vars(torch.distributed).update(dict.fromkeys(collectives, lambda *_, **__: None))
+    try:
+        yield
+    finally:
+        vars(torch.distributed).update(collectives)

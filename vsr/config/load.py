@@ -7,8 +7,8 @@ from typing import Any
 
 from vsr.config.base import mark_merging, merge, read_chain
 from vsr.config.check import Checker
-from vsr.config.dialects import forks
-from vsr.config.dialects.basicsr import refuse_absent, translate
+from vsr.config.dialects import forks, unread
+from vsr.config.dialects.basicsr import MODEL_TYPES, refuse_absent, translate
 from vsr.config.dialects.dependent import move_down
 from vsr.config.dialects.edvr_2019 import gpus_of_2019
 from vsr.config.packaged import find_demo_data, option_file
@@ -16,7 +16,6 @@ from vsr.config.protocols import expand_protocol
 from vsr.config.reader import Node, OptionError, read_override
 from vsr.config.rules import check_rules
 from vsr.config.schema import Options
-from vsr.registry import MODELS
 
 
 def load_options(path: str | Path, overrides: Sequence[str] = ()) -> Options:
@@ -68,12 +67,13 @@ def _merged(path: str | Path, overrides: Sequence[str], problems: list[str], che
     files = read_chain(option_file(path), changes)
     root, *above = layers = [*files, *changes]
     moved, gpus = move_down(layers), gpus_of_2019(layers)
-    claims = _import_code(layers, checker)
+    code = _import_code(layers, checker)
+    of_basicsr = bool(code) or checker.of_fork or any(str(layer.get("model_type")) in MODEL_TYPES for layer in layers)
     for layer in layers:
-        if claims:
-            forks.keep_as_written(layer, claims, problems)
-        if checker.of_fork:
-            forks.drop_outdated(layer)
+        if code:
+            forks.keep_as_written(layer, code, problems)
+        if of_basicsr:
+            unread.drop_outdated(layer, of_fork=checker.of_fork)
     translate(root, problems)
     for number, layer in enumerate(above, 1):
         is_file = number < len(files)
@@ -81,14 +81,20 @@ def _merged(path: str | Path, overrides: Sequence[str], problems: list[str], che
             mark_merging(layer, root)
         translate(layer, problems, over=root, gpus_2019=gpus)
         merge(root, layer, problems, is_file=is_file, keep={mark for mark in moved if moved[mark] > number})
-    if claims or checker.of_fork:
-        forks.drop_unknown(root, warn=claims is None)
+    if of_basicsr:
+        unread.drop_unread(root)
+    if code or checker.of_fork:
+        forks.drop_unknown(root, warn=code is None)
+    if code and code.independent:
+        forks.name_the_unnamed(root)
     if checker.of_fork:
-        forks.drop_idle(root)
+        forks.complete_sets(root)
+    if checker.of_fork and "METRICS" not in checker.unchecked:
+        forks.rename_metrics(root)
     return root
 
 
-def _import_code(layers: Sequence[Node], checker: Checker) -> forks.Claims | None:
+def _import_code(layers: Sequence[Node], checker: Checker) -> forks.OwnCode | None:
     """Load the fork and the modules that the options name: the translation depends on their classes."""
     fork, imports, model = (
         next((layer for layer in reversed(layers) if key in layer), layers[0])
@@ -98,10 +104,11 @@ def _import_code(layers: Sequence[Node], checker: Checker) -> forks.Claims | Non
     checker.import_modules(imports)
     for layer in layers:
         forks.name_classes(layer, lost)
-    claims = forks.claims_of(model.get("model_type"))
+    code = forks.code_of(model.get("model_type"))
     checker.of_fork = fork.get("basicsr") is not None
-    checker.own_step = claims is not None and MODELS.get(model["model_type"]).defines("optimize_parameters")  # type: ignore[attr-defined]
-    return claims
+    checker.own_step = code is not None and code.steps
+    checker.unchecked = forks.unchecked_tables(code)
+    return code
 
 
 def _expand_home(paths: Any) -> None:

@@ -124,6 +124,7 @@ def test_edvrs_file_of_2019_is_translated() -> None:
             "train": {
                 "name": "REDS", "interval_list": [1], "random_reverse": False, "use_shuffle": True, "use_rot": True,
                 "batch_size_per_gpu": 4,  # 32 on 8 GPUs
+                "color": "RGB",
                 "dataroot_gt": "../datasets/REDS/train_sharp_wval.lmdb",
                 "dataroot_lq": "../datasets/REDS/train_sharp_bicubic_wval.lmdb",
                 "num_frame": 5, "gt_size": 256, "num_worker_per_gpu": 3, "use_hflip": True, "type": "REDSDataset",

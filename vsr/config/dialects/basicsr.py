@@ -114,6 +114,7 @@ def translate(root: Node, problems: list[str], *, over: Node | None = None, gpus
         train.put("relativistic", True, root.where("model_type"))
     logged = str(root.get("model_type")) in MODEL_TYPES  # vsr's own files may use these spellings: nothing to log
     _drop_idle(root)
+    _warn_of_unread(root)
     _rename_model(root)
     _rename_discriminator(root)
     network = root.get("network_g")
@@ -164,6 +165,9 @@ def _read_as_nafnet(root: Node, over: Node | None) -> None:
     if "PairedStereoImageDataset" in types:
         log.info("%s: ImageRestorationModel with stereo pairs is read as StereoModel", root.where("model_type"))
         root["model_type"] = "StereoModel"
+    for _, name, _ in find_paths(root, ["datasets", "train", "dataroot_lq"]):
+        _mirror_as_nafnet(root["datasets"][name])
+    _sum_outputs_as_nafnet(root)
     val = root.get("val")
     metrics = val.get("metrics") if isinstance(val, Node) else None
     for metric in metrics.values() if isinstance(metrics, Node) else ():
@@ -171,6 +175,24 @@ def _read_as_nafnet(root: Node, over: Node | None) -> None:
             mark = metric.where("type")
             log.info("%s: calculate_ssim is read with ssim3d: true, the default of NAFNet", mark)
             metric.put("ssim3d", True, mark)
+
+
+def _mirror_as_nafnet(dataset: Node) -> None:
+    """NAFNet's data set mirrors the borders of pairs that are smaller than gt_size."""
+    is_vsrs = dataset.get("type") == "PairedImageDataset" and not is_own(vsr.registry.DATASETS, dataset["type"])
+    if is_vsrs and "enlarge_small" not in dataset:
+        log.info("%s: is read with enlarge_small: true, as NAFNet mirrors small images", dataset.where("type"))
+        dataset.put("enlarge_small", True, dataset.where("type"))
+
+
+def _sum_outputs_as_nafnet(root: Node) -> None:
+    """NAFNet's model adds up the pixel loss over all images of a list that the network returns."""
+    if not find_paths(root, ["network_g", "type"]) or not find_paths(root, ["train", "pixel_opt", "type"]):
+        return
+    loss = root["train"]["pixel_opt"]
+    if is_own(vsr.registry.NETWORKS, root["network_g"]["type"]) and "output" not in loss:
+        log.info("%s: is read with output: all, as NAFNet compares each output with GT", loss.where("type"))
+        loss.put("output", "all", loss.where("type"))
 
 
 def _clip_as_nafnet(train: Any, below: Any, problems: list[str]) -> None:
@@ -311,6 +333,19 @@ def _drop_idle(root: Node) -> None:
     if isinstance(val, Node) and model in MODEL_TYPES and "Recurrent" not in model and model != "BasicVSRModel":
         for key in [key for key in ("flip_seq", "center_frame_only") if val.get(key)]:
             log.info("%s: ignored: %s does not read it", val.take(key)[1], model)
+
+
+def _warn_of_unread(root: Node) -> None:
+    """Warn of options that vsr applies, although the model class of this name does not read them at home."""
+    model = str(root.get("model_type"))
+    unread = []
+    if model in ("SRModel", "SwinIRModel", "EDVRModel", "VideoBaseModel", "VideoRecurrentModel"):
+        unread = ["gan_opt"]
+    elif model == "ImageRestorationModel":
+        unread = ["gan_opt", "ema_decay"]
+    for key in unread:
+        if find_paths(root, ["train", key]) and root["train"][key]:
+            log.warning("%s: vsr applies it, but the original %s does not read it", root["train"].where(key), model)
 
 
 def _drop_ignored(root: Node, *, ours: bool) -> None:

@@ -6,30 +6,57 @@ are not translated as well: otherwise both it and vsr would cut tiles or mix bat
 
 import copy
 import dataclasses
-import functools
 import logging
 import os
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, Protocol
 
 from vsr.config.dialects.basicsr import IGNORED, MODEL_TYPES
-from vsr.config.dialects.renames import MOVES, find_paths, is_own, put, type_of_set
-from vsr.config.reader import Mark, Node, OptionError, show
-from vsr.config.schema import LoggerOptions, Options, PathOptions, TrainOptions, ValOptions, key_of
+from vsr.config.dialects.renames import MOVES, find_paths, is_own, mapping, put, sets
+from vsr.config.dialects.unread import OVERWRITTEN, SECTIONS
+from vsr.config.dump import to_data
+from vsr.config.reader import Mark, Node, OptionError, plain, show
+from vsr.config.schema import key_of
 from vsr.registry import DATASETS, FORK_LOADERS, LOSSES, METRICS, MODELS, NETWORKS, suggest
 
 log = logging.getLogger(__name__)
 
-Claims = Callable[[str], bool]  # whether a model class handles a key itself
-SECTIONS = {"": Options, "train": TrainOptions, "val": ValOptions, "path": PathOptions, "logger": LoggerOptions}
 # Keys that no class has to read; and keys that vsr translates, unless the class claims them.
-HARMLESS = frozenset(path.rpartition(".")[2] for path in (*IGNORED, *MOVES, *MOVES.values(), "use_static_graph"))
+HARMLESS = frozenset(path.rpartition(".")[2] for path in (*IGNORED, *MOVES, *MOVES.values(), *OVERWRITTEN))
+HARMLESS |= {"use_static_graph"}
 TRANSLATED = frozenset((
     "tile", "grids", "crop_size_h", "crop_size_w", "mixing_augs", "mixup", "tsa_iter", "fix_flow", "dcn_lr_mul",
     "flow_lr_mul", "lr_flow", "ldl_opt",
 ))  # fmt: skip
 _OF_THE_LOOP = ("num_gpu", "dist_params", "use_static_graph", "niter", "val_freq", "manual_seed")  # never claimed
+# The options that BasicSR has too, with the same meaning. All of ``path`` and ``logger`` are.
+_SHARED = {
+    "": (
+        "name", "model_type", "scale", "manual_seed", "find_unused_parameters", "datasets", "network_g", "network_d",
+        "path", "train", "val", "logger", "basicsr", "imports", "extra",
+    ),
+    "train": (
+        "total_iter", "optim_g", "optim_d", "scheduler", "warmup_iter", "ema_decay", "net_d_iters", "net_d_init_iters",
+        "r1_reg_weight", "net_d_reg_every",
+    ),
+    "val": ("val_freq", "save_img", "suffix", "metrics", "flip_seq", "center_frame_only"),
+}  # fmt: skip
+UNNAMED = "OfTheModelClass"  # the type of network_g and optim_g in a file that has none
+ALL_OPTIONS = "all_options"  # key in the section of a data set that reads the whole file
+
+
+class OwnCode(Protocol):
+    """What a model class for BasicSR does itself: see ``vsr.compat.own_code``."""
+
+    @property
+    def independent(self) -> bool: ...
+    @property
+    def steps(self) -> bool: ...
+    @property
+    def validates(self) -> bool: ...
+    def claims(self, key: str) -> bool: ...
+    def mentions(self, key: str) -> bool: ...
 
 
 def load_fork(top: Node) -> dict[str, str]:
@@ -50,21 +77,98 @@ def load_fork(top: Node) -> dict[str, str]:
     return lost
 
 
-def claims_of(model_type: Any) -> Claims | None:
-    """Return which keys a model class for BasicSR handles itself; None for other classes."""
-    return getattr(MODELS.get(model_type), "claims", None) if is_own(MODELS, model_type) else None
+def code_of(model_type: Any) -> OwnCode | None:
+    """Return what a model class for BasicSR does itself; None for other classes."""
+    return getattr(MODELS.get(model_type), "code", None) if is_own(MODELS, model_type) else None
 
 
-def keep_as_written(layer: Node, claims: Claims, problems: list[str]) -> None:
+def unchecked_tables(code: OwnCode | None) -> frozenset[str]:
+    """Return the registries whose components a model class builds in its own way, so that vsr cannot check them."""
+    if code is None:
+        return frozenset()
+    tables = {"NETWORKS", "OPTIMIZERS"} if code.independent else set()
+    return frozenset(tables | {"METRICS"} if code.validates else tables)
+
+
+def defaults_of_vsr(section: str) -> dict[str, Any]:
+    """Return the options of a section that BasicSR does not have, with their defaults as plain data."""
+    defaults = {}
+    for field in dataclasses.fields(SECTIONS[section]) if section in _SHARED else ():
+        if key_of(field) not in _SHARED[section]:
+            factory = field.default_factory
+            defaults[key_of(field)] = to_data(field.default if factory is dataclasses.MISSING else factory())
+    return defaults
+
+
+def keep_as_written(layer: Node, code: OwnCode, problems: list[str]) -> None:
     """Copy the keys that vsr does not have to ``extra``, and remove those that the class claims."""
-    for section, node, key in list(_other_keys(layer, ["scheduler"] if claims("scheduler") else [])):
+    is_saved = "imports" in layer and "dist" in layer  # the options.yml of a run has all keys, in vsr's meaning
+    if not is_saved:
+        _leave_namesakes(layer, code, problems)
+    for section, node, key in list(_other_keys(layer, ["scheduler"] if code.claims("scheduler") else [])):
         path = f"{section}.{key}".lstrip(".")
-        claimed = claims(key) and key not in _OF_THE_LOOP and (section == "train" or path not in MOVES)
-        if claimed or not (path in MOVES or (section == "train" and key.endswith("_opt"))):  # these are translated back
-            keys = ["extra", section, key] if section else ["extra", key]
-            put(layer, keys, copy.deepcopy(node[key]), node.where(key), problems)
-        if claimed:
+        is_renamed = path in MOVES and not (path == "model" and code_of(layer.get("model")) is None)
+        claimed = code.claims(key) and key not in _OF_THE_LOOP and (section == "train" or not is_renamed)
+        if is_saved and key == "scheduler" and node[key] is None:
+            continue
+        if claimed or not (is_renamed or (section == "train" and key.endswith("_opt"))):  # these are translated back
+            _copy_to_extra(layer, section, node, key, problems)
+        if claimed or (path == "model" and not is_renamed):
             node.take(key)
+
+
+def _leave_namesakes(layer: Node, code: OwnCode, problems: list[str]) -> None:
+    """Leave to the class the keys that it reads, and that only happen to be options of vsr, such as val.tile."""
+    for section in _SHARED:
+        node = layer.get(section) if section else layer
+        namesakes = [key for key in defaults_of_vsr(section) if key != "dist" and code.mentions(key)]
+        for key in [key for key in namesakes if isinstance(node, Node) and key in node]:
+            log.info("%s: is left to the model class, which reads it", node.where(key))
+            _copy_to_extra(layer, section, node, key, problems)
+            node.take(key)
+    paths = layer.get("path")
+    for key in [key for key in paths if key.startswith("param_key")] if isinstance(paths, Node) else ():
+        if paths[key] is None and not layer.on_path and key in ("param_key_g", "param_key_d"):  # the whole file
+            _copy_to_extra(layer, "path", paths, key, problems)
+
+
+def _copy_to_extra(layer: Node, section: str, node: Node, key: str, problems: list[str]) -> None:
+    keys = ["extra", section, key] if section else ["extra", key]
+    put(layer, keys, copy.deepcopy(node[key]), node.where(key), problems)
+
+
+def name_the_unnamed(root: Node) -> None:
+    """Fill in network_g and optim_g, which vsr requires, for a class that takes them from other keys."""
+    network = root.get("network_g")
+    if not isinstance(network, Node) or "type" not in network:
+        _replace_by_unnamed(root, "", root, "network_g")
+    train = root.get("train")
+    optimizer = train.get("optim_g") if isinstance(train, Node) else None
+    if isinstance(train, Node) and not (isinstance(optimizer, Node) and {"type", "lr"} <= optimizer.keys()):
+        _replace_by_unnamed(root, "train", train, "optim_g", lr=0.0)
+
+
+def complete_sets(root: Node) -> None:
+    """Name the data sets that a fork's own train.py chooses, and give them the whole file, as that program does."""
+    own = [name for name in DATASETS.names() if is_own(DATASETS, name)]
+    chosen = [name for name in own if getattr(DATASETS.get(name), "takes_all_options", False)]
+    sections = list(sets(root)) if chosen else []
+    for section in sections:
+        if "type" not in section and len(chosen) == 1:
+            log.info("%s: has no type; the fork's train.py uses %s", section.mark, chosen[0])
+            section.put("type", chosen[0], section.mark)
+        if ALL_OPTIONS in section:  # of the earlier run whose options.yml this is
+            section.take(ALL_OPTIONS)
+    whole = {key: plain(root[key]) for key in ("name", "scale", "manual_seed", "datasets") if key in root}
+    for section in sections:
+        if section.get("type") in chosen:
+            section.put(ALL_OPTIONS, {**plain(root.get("extra") or {}), **whole}, section.mark)
+
+
+def _replace_by_unnamed(root: Node, section: str, node: Node, key: str, **arguments: Any) -> None:
+    if node.get(key) is not None:
+        _copy_to_extra(root, section, node, key, [])
+    node.put(key, mapping(node.where(key), type=UNNAMED, **arguments), node.where(key))
 
 
 def drop_unknown(root: Node, *, warn: bool) -> None:
@@ -76,31 +180,13 @@ def drop_unknown(root: Node, *, warn: bool) -> None:
             log.warning("%s: ignored: neither vsr nor a model class of the fork reads it.%s", mark, hint)
 
 
-def drop_idle(root: Node) -> None:
-    """Remove options that BasicSR does not apply where they stand, and that vsr would refuse."""
-    if root.get("network_d") is None:
-        _drop(root, find_paths(root, ["train", "optim_d"]))
-    tests = [path for path in find_paths(root, ["datasets", "*", "gt_size"]) if path[1] != "train"]
-    _drop(root, [path for path in tests if not is_own(DATASETS, type_of_set(root, path[1]))])
-    for _, _, name, _ in find_paths(root, ["val", "metrics", "*", "type"]):  # some forks use the names of pyiqa
+def rename_metrics(root: Node) -> None:
+    """Translate the names of pyiqa's metrics, which some forks use."""
+    for _, _, name, _ in find_paths(root, ["val", "metrics", "*", "type"]):
         metric = root["val"]["metrics"][name]
         if metric["type"] not in METRICS.names() and f"calculate_{metric['type']}" in METRICS.names():
             log.info("%s: read as calculate_%s", metric.where("type"), metric["type"])
             metric["type"] = f"calculate_{metric['type']}"
-
-
-def drop_outdated(layer: Node) -> None:
-    """Remove keys in their old place if the file also has them in the new one."""
-    for old, new in MOVES.items():
-        for path in find_paths(layer, old.split(".")):
-            if find_paths(layer, [path[i] if key == "*" else key for i, key in enumerate(new.split("."))]):
-                _drop(layer, [path])
-
-
-def _drop(root: Node, paths: Sequence[tuple[str, ...]]) -> None:
-    for *above, key in paths:
-        _, mark = functools.reduce(Node.__getitem__, above, root).take(key)
-        log.info("%s: ignored: BasicSR does not use it here", mark)
 
 
 def _other_keys(root: Node, more: Sequence[str] = ()) -> Iterator[tuple[str, Node, str]]:
