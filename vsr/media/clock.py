@@ -66,12 +66,16 @@ def mended_times(times: Sequence[float | None], lengths: Sequence[float], tolera
     def returns(number: int, expected: float) -> bool:
         for later in range(number + 1, min(number + _LOOK_AHEAD, len(times))):
             expected += lengths[later - 1]
-            if (time := times[later]) is not None and abs(time - expected) <= tolerance:
+            time = times[later]
+            if time is not None and abs(time - expected) <= tolerance:
                 return True
         return False
 
+    if not times:
+        return []
     first = next((number for number, time in enumerate(times) if time is not None), 0)
-    expected, result = (times[first] or 0) - sum(lengths[:first]) if times else 0, []
+    expected = (times[first] or 0) - sum(lengths[:first])
+    result = []
     for number, time in enumerate(times):
         if time is None or (abs(time - expected) > tolerance and returns(number, expected)):
             time = expected
@@ -96,18 +100,25 @@ def steady_times(
     """
     known = [time for time in times if time is not None]
     ascending = all(time < later for time, later in itertools.pairwise(known))
-    frame, second = float(step), float(1 / unit)
+    frame = float(step)
+    second = float(1 / unit)
     longest = max(LONGEST_GAP * second, LONGEST_GAP * frame) if recording else float("inf")
     stored = mended_times(times, [frame] * len(times), longest if ascending else 2 * frame)
-    moved, last, jumps, shifts = list[int](), round(stored[0]), list[int](), [0]
+    last = round(stored[0])
+    moved: list[int] = []
+    jumps: list[int] = []
+    shifts = [0]
     for number, packet in enumerate(packets):
         time = round(stored[number]) + shifts[-1]
         if not -1.5 * frame < time - last <= longest:
             # a frame's packet is only complete when the next one begins
             lengths, ends = zip((0, -math.inf), *heard[max(0, packets[number - 1] - 2) : packet + 1], strict=True)
-            if time < last or (sum(lengths) + _APART) * second < time - last:
-                tail = max(ends) * second + shifts[-1] - last if time < last else 0
-                jumps.append(last + max(1, round(tail if tail > _CONTINUES * second else frame)))
+            starts_again = time < last
+            is_silent_gap = (sum(lengths) + _APART) * second < time - last
+            if starts_again or is_silent_gap:
+                sound_left = max(ends) * second + shifts[-1] - last
+                pause = sound_left if starts_again and sound_left > _CONTINUES * second else frame
+                jumps.append(last + max(1, round(pause)))
                 shifts.append(shifts[-1] + jumps[-1] - time)
                 time = jumps[-1]
         moved.append(time)

@@ -36,7 +36,8 @@ def describe(path: str | Path) -> str:
         for chapter in container.chapters():
             begin, end = (float(chapter[key] * fraction(chapter["time_base"])) for key in ("start", "end"))
             lines.append(f"  chapter {begin:.3f} to {end:.3f} s: {readable(chapter['metadata']).get('title', '')}")
-        if metadata := kept_metadata(readable(container.metadata)):
+        metadata = kept_metadata(readable(container.metadata))
+        if metadata:
             lines.append("  metadata: " + ", ".join(f"{key}={value}" for key, value in sorted(metadata.items())))
     return "\n".join(lines)
 
@@ -44,32 +45,49 @@ def describe(path: str | Path) -> str:
 def _first_frame(container: InputContainer) -> list[str]:
     """Return a line about the side data of the first frame."""
     stream = container.streams.best("video")
-    frame = next(container.decode(stream), None) if isinstance(stream, VideoStream) else None
+    if not isinstance(stream, VideoStream):
+        return []
+    frame = next(container.decode(stream), None)
     if frame is None:
         return []
-    facts = [f"rotated by {-frame.rotation % 360} degrees to be upright" if frame.rotation else ""]
-    facts += ["interlaced" if frame.interlaced_frame else ""]
-    if light := HdrLight.of(frame):
-        facts += [f"mastered for {light.display[9]:g} cd/m²" if light.display else ""]
-        facts += ["light levels {} and {} cd/m²".format(*light.levels) if light.levels else ""]
-    text = ", ".join(filter(None, facts))
-    return [f"  frames: {text}"] if text else []
+    facts = []
+    if frame.rotation:
+        facts.append(f"rotated by {-frame.rotation % 360} degrees to be upright")
+    if frame.interlaced_frame:
+        facts.append("interlaced")
+    light = HdrLight.of(frame)
+    if light and light.display:
+        facts.append(f"mastered for {light.display[-1]:g} cd/m²")
+    if light and light.levels:
+        facts.append("light levels {} and {} cd/m²".format(*light.levels))
+    return [f"  frames: {', '.join(facts)}"] if facts else []
+
+
+def _video_facts(stream: VideoStream) -> list[str]:
+    context = stream.codec_context
+    facts = [
+        f"{context.width}x{context.height}",
+        str(context.pix_fmt),
+        f"pixels {fraction(stream.sample_aspect_ratio, 1)}",
+        f"{float(stream.average_rate or 0):.5g} fps",
+    ]
+    if stream.frames:
+        facts.append(f"{stream.frames} frames")
+    numbers = {"matrix": context.colorspace, "transfer": context.color_trc, "primaries": context.color_primaries}
+    for kind, number in numbers.items():
+        names = {**_NAMES[kind], UNKNOWN: "unknown"}
+        facts.append(f"{kind} {names.get(int(number), int(number))}")
+    facts.append(f"range {_RANGES.get(int(context.color_range), 'unknown')}")
+    return facts
 
 
 def _stream(stream: Stream) -> str:
-    track, facts = Track.of(stream), list[str]()
+    facts: list[str] = []
     if isinstance(stream, VideoStream):
-        context = stream.codec_context
-        aspect = fraction(stream.sample_aspect_ratio, 1)
-        facts += [f"{context.width}x{context.height}", str(context.pix_fmt), f"pixels {aspect}"]
-        facts += [f"{float(stream.average_rate or 0):.5g} fps", f"{stream.frames} frames" if stream.frames else ""]
-        numbers = {"matrix": context.colorspace, "transfer": context.color_trc, "primaries": context.color_primaries}
-        for kind, number in numbers.items():
-            facts.append(f"{kind} {'unknown' if number == UNKNOWN else _NAMES[kind].get(int(number), int(number))}")
-        facts.append(f"range {_RANGES.get(int(context.color_range), 'unknown')}")
+        facts += _video_facts(stream)
     elif isinstance(stream, AudioStream):
         facts += [f"{stream.codec_context.sample_rate} Hz", stream.codec_context.layout.name]
     if stream.start_time and stream.time_base:
         facts.append(f"from {float(stream.start_time * stream.time_base):.3f} s")
     facts += [flag.name or "" for flag in Disposition if flag & stream.disposition]
-    return f"  {track}: {', '.join(filter(None, facts))}".removesuffix(": ")
+    return f"  {Track.of(stream)}: {', '.join(filter(None, facts))}".removesuffix(": ")

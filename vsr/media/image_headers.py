@@ -13,10 +13,11 @@ import zlib
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from vsr.media.image_tags import Directory, directories, exif_orientation
+from vsr.media.image_tags import directories, exif_orientation
+from vsr.media.tiff_forms import CMYK as CMYK
+from vsr.media.tiff_forms import PALETTE, RGB, WHITE_IS_ZERO, Tag, TiffForm, tiff_decoder, tiff_fault
 
 KINDS = "PNG, JPEG, JPEG 2000, BMP, TIFF, WebP or PPM"
-CMYK = "CMYK colours"  # a value of Header.trouble
 HEADER_BYTES = 1 << 16  # usually enough to reach the pixels
 MAX_PIXELS = 2**28  # 16384 x 16384, 805 MB decoded: a header with more is assumed to be damaged
 
@@ -25,11 +26,7 @@ _JPEG = b"\xff\xd8"
 _JP2 = b"\0\0\0\x0cjP  \r\n\x87\n"
 _JPEG_2000 = b"\xff\x4f\xff\x51"  # start of a codestream: alone in a file, or in a box of a JP2
 _RAW_EXIF = b"Raw profile type exif\0"  # the keyword under which ImageMagick 6 stores Exif as a text of a PNG
-_TIFF_NUMBERS = {2: "signed values", 3: "floating-point values", **dict.fromkeys((5, 6), "complex values")}
-_TIFF_COLOURS = {  # '': read
-    **dict.fromkeys((0, 1, 2, 3, 6), ""), 5: CMYK, **dict.fromkeys((8, 9, 10), "Lab colours"),
-    **dict.fromkeys((32803, 34892), "the raw data of a sensor"),
-}  # fmt: skip
+_START_OF_SCAN = 0xDA  # a marker of JPEG: entropy-coded data follow
 _CONVERT = ". Convert it to PNG"
 _OTHER_KINDS = {  # by their first bytes: files of other formats that often have a picture's suffix
     rb"GIF8": "GIF" + _CONVERT,
@@ -135,7 +132,10 @@ def is_truncated(data: bytes, header: Header) -> bool:
     if data.startswith(_JPEG):
         segments = _jpeg_segments(data)
         # the embedded preview before the scan may contain an end mark, too
-        return not segments or segments[-1][0] != 0xDA or data.find(b"\xff\xd9", segments[-1][1]) < 0
+        if not segments:
+            return True
+        marker, at = segments[-1]
+        return marker != _START_OF_SCAN or data.find(b"\xff\xd9", at) < 0
     if data.startswith((_JP2, _JPEG_2000)):
         return data.find(b"\xff\xd9", data.find(_JPEG_2000)) < 0  # the end mark never occurs within packets
     return len(data) < header.needed
@@ -163,7 +163,8 @@ def _trouble(*, colours: str = "", frames: int = 1, what: str = "pages") -> str:
 
 def _png_chunks(data: bytes) -> Iterator[tuple[bytes, int, int]]:
     """Yield the type, and the start and end of the content, of all chunks but the pixels, up to IEND."""
-    at, kind = 8, b""
+    at = len(PNG)
+    kind = b""
     while at + 8 <= len(data) and kind != b"IEND":
         length, kind = struct.unpack_from(">I4s", data, at)
         if kind != b"IDAT":
@@ -173,11 +174,14 @@ def _png_chunks(data: bytes) -> Iterator[tuple[bytes, int, int]]:
 
 def _exif_in(kind: bytes, content: bytes) -> bytes:
     """Return the Exif block in a chunk of a PNG; empty: none."""
+    if kind == b"eXIf":
+        return content
     if kind not in (b"tEXt", b"zTXt") or not content.startswith(_RAW_EXIF):
-        return content if kind == b"eXIf" else b""
+        return b""
     text = content.removeprefix(_RAW_EXIF)
     try:
-        text = zlib.decompressobj().decompress(text[1:], 1 << 20) if kind == b"zTXt" else text
+        if kind == b"zTXt":
+            text = zlib.decompressobj().decompress(text[1:], 1 << 20)
         return bytes.fromhex(b"".join(text.split()[2:]).decode())  # after its name and length
     except (zlib.error, ValueError):
         return b""
@@ -188,7 +192,11 @@ def _png(data: bytes, whole: bool) -> Header | None:
     if data[12:16] != b"IHDR":
         return None
     width, height, depth, colour = struct.unpack_from(">IIBB", data, 16)
-    alpha, exif, frames, transparent, needed = colour in (4, 6), b"", 1, None, len(data) + 1
+    alpha = colour in (4, 6)  # grey or RGB, with alpha
+    exif = b""
+    frames = 1
+    transparent = None
+    needed = len(data) + 1  # unless the last chunk is found
     for kind, at, end in _png_chunks(data):
         if end + 12 > len(data) and not whole:
             return None
@@ -208,30 +216,35 @@ def _png(data: bytes, whole: bool) -> Header | None:
 
 def _jpeg_segments(data: bytes) -> list[tuple[int, int]]:
     """Return (marker, position of the content) of the segments up to the first scan."""
-    found, at = [], 2
+    found = []
+    at = len(_JPEG)
     while at + 4 <= len(data) and data[at] in (0, 0xFF):
         marker = data[at + 1]
         if data[at] == 0 or marker == 0xFF:  # padding of some cameras, or a fill byte
             at += 1
             continue
         found.append((marker, at + 4))
-        if marker == 0xDA:  # start of scan: entropy-coded data follow
+        if marker == _START_OF_SCAN:
             break
         at += 2 + struct.unpack_from(">H", data, at + 2)[0]
     return found
 
 
 def _jpeg(data: bytes, whole: bool) -> Header | None:
-    orientation, header, marker = None, None, 0
+    orientation = None
+    header = None
+    marker = 0
     for marker, at in _jpeg_segments(data):
         if marker == 0xE1 and orientation is None and data[at : at + 6] == b"Exif\0\0":
             orientation = exif_orientation(data[at : at - 2 + struct.unpack_from(">H", data, at - 2)[0]])
         # SOF0 ... SOF15 contain the size, except for C4, C8 and CC, which are tables
         if 0xC0 <= marker <= 0xCF and marker not in (0xC4, 0xC8, 0xCC):
             bits, height, width, channels = struct.unpack_from(">BHHB", data, at)
-            colours = "" if channels in (1, 3) else CMYK if channels == 4 else f"{channels} channels"
+            colours = {1: "", 3: "", 4: CMYK}.get(channels, f"{channels} channels")
             header = Header(height, width, colours, bits=max(8, bits), decoder="pillow" if colours else "opencv")
-    return header._replace(orientation=orientation or 1) if header and (whole or marker == 0xDA) else None
+    if header is None or not (whole or marker == _START_OF_SCAN):
+        return None
+    return header._replace(orientation=orientation or 1)
 
 
 def _bmp(data: bytes) -> Header:
@@ -241,11 +254,19 @@ def _bmp(data: bytes) -> Header:
         compression = 0
     else:
         width, height, _, depth, compression = struct.unpack_from("<iiHHI", data, 18)
-    width, height = abs(width), abs(height)  # a negative height means rows from top to bottom
+    width = abs(width)
+    height = abs(height)  # a negative height means rows from top to bottom
     alpha = depth > 8 and compression == 3 and head >= 56 and struct.unpack_from("<I", data, 66)[0] != 0
-    needed = first + (width * depth + 31) // 32 * 4 * height if compression in (0, 3) else 0
-    trouble = "a JPEG or PNG inside a BMP" if compression in (4, 5) else f"{depth} bits per pixel" * (depth > 32)
-    trouble = trouble or "16 bits per pixel with alpha" * (alpha and depth == 16)
+    row_bytes = (width * depth + 31) // 32 * 4
+    is_uncompressed = compression in (0, 3)
+    needed = first + row_bytes * height if is_uncompressed else 0
+    trouble = ""
+    if compression in (4, 5):
+        trouble = "a JPEG or PNG inside a BMP"
+    elif depth > 32:
+        trouble = f"{depth} bits per pixel"
+    elif alpha and depth == 16:
+        trouble = "16 bits per pixel with alpha"
     # OpenCV shifts the rows of RLE8, does not scale 5 bits to 8, and returns the colours of OS/2's form as grey.
     # Pillow 11 drops pixels of RLE4.
     decoder = "opencv" if compression in (0, 2) and depth != 16 and head != 12 else "pillow"
@@ -253,7 +274,8 @@ def _bmp(data: bytes) -> Header:
 
 
 def _webp(data: bytes, whole: bool) -> Header | None:
-    needed, kind = struct.unpack_from("<I", data, 4)[0] + 8, data[12:16]
+    needed = struct.unpack_from("<I", data, 4)[0] + 8
+    kind = data[12:16]
     if kind == b"VP8 ":
         width, height = struct.unpack_from("<HH", data, 26)
         return Header(height & 0x3FFF, width & 0x3FFF, needed=needed)
@@ -263,23 +285,32 @@ def _webp(data: bytes, whole: bool) -> Header | None:
         return Header(*size, needed=needed, alpha=bool(bits >> 28 & 1))
     if kind != b"VP8X":
         return None
-    flags, width, height = data[20], *(struct.unpack("<I", data[at : at + 3] + b"\0")[0] + 1 for at in (24, 27))
-    orientation, frames, at, has_exif = 1, 0, 12, bool(flags & 8)
+    (flags,) = struct.unpack_from("B", data, 20)
+    width, height = (struct.unpack("<I", data[at : at + 3] + b"\0")[0] + 1 for at in (24, 27))
+    is_animated = bool(flags & 2)
+    lacks_exif = bool(flags & 8)  # it is announced, and not found yet
+    orientation = 1
+    frames = 0
+    at = 12
     while at + 8 <= len(data):
         name, length = struct.unpack_from("<4sI", data, at)
         if name == b"EXIF" and at + 8 + length <= len(data):
-            orientation, has_exif = exif_orientation(data[at + 8 : at + 8 + length]), False
+            orientation = exif_orientation(data[at + 8 : at + 8 + length])
+            lacks_exif = False
         frames += name == b"ANMF"
         at += 8 + length + length % 2
-    if has_exif and not whole:  # Exif data come after the pixels
+    if lacks_exif and not whole:  # Exif data come after the pixels
         return None
-    trouble = _trouble(frames=max(2, frames) if flags & 2 else 1, what="frames")
+    trouble = _trouble(frames=max(2, frames) if is_animated else 1, what="frames")
     return Header(height, width, trouble, orientation, needed, alpha=bool(flags & 16))
 
 
 def _pnm(data: bytes) -> Header | None:
     """Read the numbers at the start: P1 to P3 are text, P4 to P6 binary bits, grey and RGB."""
-    kind, numbers, first = data[1] - ord("0"), [], 0
+    kind = data[1] - ord("0")
+    count = 2 if kind in (1, 4) else 3  # width, height, and except for bits the value of white
+    numbers = []
+    first = 0
     for word in re.finditer(rb"#[^\n]*|[^\s#]+", data[:HEADER_BYTES][2:]):
         if word[0].startswith(b"#"):
             continue
@@ -287,19 +318,18 @@ def _pnm(data: bytes) -> Header | None:
             return None
         numbers.append(int(word[0]))
         first = word.end() + 3
-        if len(numbers) == (2 if kind in (1, 4) else 3):
+        if len(numbers) == count:
             break
     else:
         return None
-    width, height = numbers[:2]
-    row = {4: (width + 7) // 8, 5: width, 6: 3 * width}.get(kind, 0)
-    deep = len(numbers) == 3 and numbers[2] > 255
-    row *= 1 + deep
-    most = numbers[2] if len(numbers) == 3 else 255
+    width, height, most = [*numbers, 255][:3]
     if most > 65535:
         return Header(height, width, bits=32)
-    white = None if most in (0, 255, 65535) or (kind < 4 and not deep) else most  # OpenCV only scales text of 8 bits
-    return Header(height, width, needed=first + row * height if row else 0, bits=16 if deep else 8, white=white)
+    bits = 16 if most > 255 else 8
+    values_in_row = {4: (width + 7) // 8, 5: width, 6: 3 * width}.get(kind, 0)  # 0: text has no fixed length
+    needed = first + values_in_row * bits // 8 * height if values_in_row else 0
+    is_scaled = most in (0, 255, 65535) or (kind < 4 and bits == 8)  # OpenCV only scales text of 8 bits
+    return Header(height, width, needed=needed, bits=bits, white=None if is_scaled else most)
 
 
 def _jpeg_2000(data: bytes) -> Header | None:
@@ -315,8 +345,10 @@ def _jpeg_2000(data: bytes) -> Header | None:
         colours = "subsampled colours"
     boxes = data[:at]
     space = boxes.find(b"colr\1")  # method 1: an enumerated colour space; 16 is sRGB, 17 grey
-    if space >= 0 and (number := struct.unpack_from(">I", data, space + 7)[0]) not in (16, 17):
-        colours = f"colours of kind {number}"
+    if space >= 0:
+        (number,) = struct.unpack_from(">I", data, space + 7)
+        if number not in (16, 17):
+            colours = f"colours of kind {number}"
     if b"pclr" in boxes:
         colours = "a palette"
     if any(sample[0] & 128 for sample in samples):
@@ -332,47 +364,29 @@ def _tiff(data: bytes, whole: bool) -> Header | None:
     if not pages or (pages[-1].next >= len(data) and not whole):  # further pages may follow
         return None
     page = pages[0]
-    kind, samples, bits = page.number(262, 1), page.number(277, 1), max(page.numbers(258), default=1)
-    colours = {2: 3, 5: 4, 6: 3, 8: 3, 9: 3, 10: 3}.get(kind, 1)  # by PhotometricInterpretation
-    extra = {0: "band", 1: "premultiplied"}.get(page.number(338, 2), "alpha") if samples > colours else ""
-    if samples not in (colours, colours + 1) or (extra == "band" and kind != 2) or (extra and kind in (5, 6)):
-        fault = f"{samples} bands"
-    elif extra and (kind == 0 or bits < 8 or (kind == 3 and page.number(284, 1) == 2)):  # programs disagree on these
-        fault = f"alpha with {'white as 0' if kind == 0 else 'a palette' if kind == 3 else f'{bits} bits'}"
-    elif page.number(254, 0) & 1 and (len(pages) > 1 or page.numbers(330)):
-        fault = "a preview as its first page"
-    elif kind in (3, 6) and bits > 8:
-        fault = f"{'a palette' if kind == 3 else 'YCbCr'} of {bits} bits"
-    else:
-        fault = _TIFF_NUMBERS.get(page.number(339, 1)) or _TIFF_COLOURS.get(kind, f"colours of kind {kind}")
-    # bit 0 of NewSubfileType marks a smaller version of another page
-    frames = sum(not other.number(254, 0) & 1 for other in pages) * page.number(32997, 1)
+    form = TiffForm.of(page)
+    is_preview = [bool(each.number(Tag.SUBFILE_TYPE, 0) & 1) for each in pages]
+    starts_with_preview = is_preview[0] and (len(pages) > 1 or bool(page.numbers(Tag.SUB_DIRECTORIES)))
+    frames = is_preview.count(False) * page.number(Tag.DEPTH, 1)
     ends = [0]
-    for offsets, counts in ((273, 279), (324, 325)):  # strips, then tiles
-        ends += map(sum, zip(page.numbers(offsets), page.numbers(counts), strict=False))
-    orientation = page.number(274, 1)
-    decoder = _tiff_decoder(page, kind, samples, bits, extra)
-    if decoder == "pillow" and data.startswith(b"MM\0+") and bits == 8 and kind < 3:  # it lacks big-endian BigTIFF
+    for offsets, lengths in ((Tag.STRIP_OFFSETS, Tag.STRIP_BYTES), (Tag.TILE_OFFSETS, Tag.TILE_BYTES)):
+        ends += map(sum, zip(page.numbers(offsets), page.numbers(lengths), strict=False))
+    orientation = page.number(Tag.ORIENTATION, 1)
+    decoder = tiff_decoder(page, form)
+    is_big_endian_bigtiff = data.startswith(b"MM\0+")
+    if decoder == "pillow" and is_big_endian_bigtiff and form.bits == 8 and form.kind < PALETTE:  # which it lacks
         decoder = "tifffile"
     return Header(
-        page.number(257, 0), page.number(256, 0), _trouble(colours=fault, frames=frames),
-        orientation if 1 <= orientation <= 8 else 1, max(ends), turned=decoder != "tifffile", alpha=bool(extra),
-        bits=max(8, bits), grey=kind < 2, decoder=decoder, white=0 if kind == 0 and decoder != "pillow" else None,
-        extra=extra if decoder != "pillow" else "",
-    )  # fmt: skip
-
-
-def _tiff_decoder(page: Directory, kind: int, samples: int, bits: int, extra: str) -> str:
-    """Choose the library that reads a form of TIFF correctly.
-
-    OpenCV mixes up planes of 16 bits, flips tiles of 8 bits in place, multiplies colours of 8 bits by alpha, and drops
-    the alpha of grey. Pillow reduces 16 bits to 8, and drops bands. tifffile lacks LZW and JPEG.
-    """
-    planes = samples > 1 and page.number(284, 1) == 2
-    usual = page.number(259, 1) in (1, 5, 8, 32773, 32946)  # compression: none, LZW, Deflate, PackBits
-    if bits > 8:
-        return "opencv" if usual and not planes and samples != 2 else "tifffile"
-    if bits == 8 and usual and kind in (1, 2) and extra in ("", "band") and not page.numbers(324):
-        return "opencv"
-    in_pillow = {"": True, "alpha": kind == 2 or not planes, "premultiplied": kind == 2 and not planes, "band": False}
-    return "pillow" if in_pillow[extra] else "tifffile"
+        page.number(Tag.HEIGHT, 0),
+        page.number(Tag.WIDTH, 0),
+        _trouble(colours=tiff_fault(page, form, starts_with_preview), frames=frames),
+        orientation=orientation if 1 <= orientation <= 8 else 1,
+        needed=max(ends),
+        turned=decoder != "tifffile",
+        alpha=bool(form.extra),
+        bits=max(8, form.bits),
+        grey=form.kind < RGB,
+        decoder=decoder,
+        white=0 if form.kind == WHITE_IS_ZERO and decoder != "pillow" else None,
+        extra=form.extra if decoder != "pillow" else "",
+    )

@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import math
 from collections import Counter
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from dataclasses import dataclass
@@ -20,16 +21,25 @@ DEINTERLACE_MODES = ("auto", "off", "frames", "fields", "film")
 CYCLE = 5  # video frames that hold four frames of film
 NTSC_FIELD = Fraction(1001, 60000)  # seconds
 
-_SAMPLES, _SAMPLE_FRAMES = 12, 22
+_SAMPLES = 12
+_SAMPLE_FRAMES = 22
 _FAR = 50  # a sample starts at the key frame before it if that is further away than this
 _HEIGHTS = range(48, 1089)  # in which unmarked video is examined; smaller frames give too few lines for a verdict
 _ORDERS = {"tff": ", top field first", "bff": ", bottom field first"}
-_WHOLE, _VIDEO, _PARTLY = "no combing", "interlacing", "combing in some scenes"
-_PULLDOWN, _SHIFTED = "film with 3:2 pulldown", "film with shifted fields"
-_NOISE, _MOTION = 4, 0.002  # levels of 255: in a pixel, and above that on average
+
+# Kinds of video, in the words of the log
+_WHOLE = "no combing"
+_VIDEO = "interlacing"
+_PARTLY = "combing in some scenes"
+_PULLDOWN = "film with 3:2 pulldown"
+_SHIFTED = "film with shifted fields"
+
+_NOISE = 4  # levels of 255 in a pixel
+_MOTION = 0.002  # levels above the noise, on average
 _BLOCK = (4, 4)
 _FITS = 0.5  # a gain that shows a fit of two fields
-_CLEAR, _PLAIN = 0.25, 0.35  # a lean that shows the order of combed fields; one that alone shows interlacing
+_CLEAR = 0.25  # a lean that shows the order of combed fields
+_PLAIN = 0.35  # a lean that alone shows interlacing
 
 
 @dataclass(frozen=True)
@@ -84,6 +94,7 @@ def choose_treatment(
         return Treatment(None)
     if mode == "auto" and not marked and first.height not in _HEIGHTS:
         return Treatment(marks)
+
     samples = []
     for start in starts:
         with contextlib.closing(take(start, start + _SAMPLE_FRAMES)) as frames:
@@ -91,25 +102,34 @@ def choose_treatment(
     marked = marked or any(sample.marked for sample in samples)
     found = _verdict(samples, marked=marked)
     if mode == "auto" and found == _WHOLE:
-        note = "marked as interlaced, but the frames show no combing; they are restored as they are"
-        return Treatment("", note=note) if marked else Treatment(marks)
+        if not marked:
+            return Treatment(marks)
+        return Treatment("", note="marked as interlaced, but the frames show no combing; they are restored as they are")
+
     combed = [sample for sample in samples if sample.kind not in ("", _WHOLE) and abs(sample.lean) > _CLEAR]
     order = next((name for name in _ORDERS if name in (marks or "")), "auto")
     if combed:
         order = "tff" if sum(sample.lean for sample in combed) > 0 else "bff"
     text = f"found {found}"
     if found != _WHOLE:
-        text += _ORDERS.get(order, "") + ("" if marked else ", not marked as such")
+        text += _ORDERS.get(order, "")
+        if not marked:
+            text += ", not marked as such"
+
     if mode == "film" or (mode == "auto" and found != _VIDEO):
         pulldown = found == _PULLDOWN or (mode == "film" and found != _SHIFTED)
-        done = "the fields are matched to whole frames" + (", and repeated frames are dropped" if pulldown else "")
-        return Treatment(_bwdif("frame", order, "interlaced"), order, pulldown=pulldown, note=f"{text}; {done}")
-    trusted = marked and all(sample.marked for sample in combed) and "deint=interlaced" in (marks or "")
-    if trusted and len({sample.lean > 0 for sample in combed}) > 1:  # the order changes within the video
+        text += "; the fields are matched to whole frames"
+        if pulldown:
+            text += ", and repeated frames are dropped"
+        return Treatment(_bwdif("frame", order, "interlaced"), order, pulldown=pulldown, note=text)
+
+    trusts_marks = marked and all(sample.marked for sample in combed) and "deint=interlaced" in (marks or "")
+    order_changes = len({sample.lean > 0 for sample in combed}) > 1
+    if trusts_marks and order_changes:
         order = "auto"
     if mode == "fields":
         return Treatment(_bwdif("field", order, "all"), doubled=True, note=f"{text}; each field becomes a frame")
-    which = "interlaced" if trusted and mode == "auto" else "all"
+    which = "interlaced" if trusts_marks and mode == "auto" else "all"
     done = "deinterlaced to one picture per frame (--deinterlace fields keeps both moments of each frame)"
     return Treatment(_bwdif("frame", order, which), note=f"{text}; {done}")
 
@@ -120,9 +140,12 @@ def _bwdif(unit: str, order: str, which: str) -> str:
 
 def _verdict(samples: Sequence[_Sample], *, marked: bool) -> str:
     """Return the kind of a video."""
-    # noise looks like combing, but has no order of fields
-    kinds = Counter(s.kind if marked or abs(s.lean) > _CLEAR else _WHOLE for s in samples if s.kind)
-    if kinds[_WHOLE] >= kinds.total() * (0.9 if marked else 0.5):
+    kinds: Counter[str] = Counter()
+    for sample in (sample for sample in samples if sample.kind):
+        may_be_noise = not marked and abs(sample.lean) <= _CLEAR  # it looks like combing, but has no order of fields
+        kinds[_WHOLE if may_be_noise else sample.kind] += 1
+    needed_share = 0.9 if marked else 0.5
+    if kinds[_WHOLE] >= needed_share * kinds.total():
         return _WHOLE
     if 4 * kinds[_VIDEO] > kinds.total():
         return _VIDEO
@@ -138,38 +161,71 @@ def _examine(frames: Iterable[VideoFrame]) -> _Sample:
     marked = any(frame.interlaced_frame for frame in window)
     if len(window) < CYCLE:  # too few to contradict the marks
         return _Sample(_VIDEO, marked)
-    size = -(-window[0].width // 2), window[0].height
-    greys = (frame.to_ndarray(format="gray", threads=ONE_THREAD) for frame in window)
-    lumas = [cv2.resize(grey, size, interpolation=cv2.INTER_AREA).astype(np.float32) for grey in greys]
-    gains, leans, in_frames, in_fields = dict[int, float](), [], 0.0, 0.0
-    for number in range(1, len(lumas) - 1):
-        before, own, after = (_combing(lumas[number], other) for other in lumas[number - 1 : number + 2])
-        field = lumas[number][::2]
-        in_frames, in_fields = in_frames + float(own.mean()), in_fields + float(_combing(field, field).mean())
-        earlier, later = _gain(own, before), _gain(own, after)
-        if known := [gain for gain in (earlier, later) if gain is not None]:
-            gains[number] = max(known)
-            leans.append((earlier or 0) - (later or 0))
-    if len(gains) < (2 if marked else CYCLE):
+    fits = _measure_fits(window)
+    gains = fits.gains
+    fewest = 2 if marked else CYCLE
+    if len(gains) < fewest:
         return _Sample("", marked)
-    lean = sum(leans) / len(leans) if abs(sum(leans)) > 0.8 * sum(map(abs, leans)) else 0
+    leans_agree = abs(sum(fits.leans)) > 0.8 * sum(map(abs, fits.leans))
+    lean = sum(fits.leans) / len(fits.leans) if leans_agree else 0
     # Fine detail in a slow pan fits no field well, but has no order of fields. Doubled lines have one, but no detail.
-    if in_frames < (0.1 if abs(lean) > _CLEAR else 0.7) * in_fields:
+    least_combing = 0.1 if abs(lean) > _CLEAR else 0.7
+    if fits.in_frames < least_combing * fits.in_fields:
         return _Sample(_WHOLE, marked)
+
+    # The shares of frames whose own field fits best, and of those that a neighbour's field fits better
     whole = sum(gain < -_FITS for gain in gains.values()) / len(gains)
     phases = Counter(number % CYCLE for number, gain in gains.items() if gain > _FITS)
     matched = phases.total() / len(gains)
-    cadence = max(phases[phase] + phases[(phase + 1) % CYCLE] for phase in range(CYCLE)) >= 0.85 * phases.total()
-    if matched >= 0.2 and whole >= 0.2 and cadence and whole + matched >= 0.7:
+    in_two_phases = max(phases[phase] + phases[(phase + 1) % CYCLE] for phase in range(CYCLE))
+    has_cadence = in_two_phases >= 0.85 * phases.total()  # pulldown combs two consecutive frames of each five
+    if matched >= 0.2 and whole >= 0.2 and has_cadence and whole + matched >= 0.7:
         return _Sample(_PULLDOWN, marked, lean)
     if whole >= 0.7 and abs(lean) < _PLAIN:  # compression blurs slight combing, but leaves the order of the fields
         return _Sample(_WHOLE, marked)
     return _Sample(_SHIFTED if matched >= 0.7 else _VIDEO, marked, lean)
 
 
+@dataclass
+class _Fits:
+    """How the top fields of consecutive frames fit the bottom fields.
+
+    Args:
+        gains: The ``_gain`` of the better neighbour, by the number of each frame in which something moves.
+        leans: The gain of the earlier neighbour minus that of the later one, for the same frames.
+        in_frames, in_fields: The sum of the combing within the frames, and for comparison within single fields.
+    """
+
+    gains: dict[int, float]
+    leans: list[float]
+    in_frames: float = 0.0
+    in_fields: float = 0.0
+
+
+def _measure_fits(frames: Sequence[VideoFrame]) -> _Fits:
+    size = math.ceil(frames[0].width / 2), frames[0].height
+    greys = (frame.to_ndarray(format="gray", threads=ONE_THREAD) for frame in frames)
+    lumas = [cv2.resize(grey, size, interpolation=cv2.INTER_AREA).astype(np.float32) for grey in greys]
+    fits = _Fits({}, [])
+    for number in range(1, len(lumas) - 1):
+        before, own, after = (_combing(lumas[number], other) for other in lumas[number - 1 : number + 2])
+        field = lumas[number][::2]
+        fits.in_frames += float(own.mean())
+        fits.in_fields += float(_combing(field, field).mean())
+        earlier = _gain(own, before)
+        later = _gain(own, after)
+        known = [gain for gain in (earlier, later) if gain is not None]
+        if known:
+            fits.gains[number] = max(known)
+            fits.leans.append((earlier or 0) - (later or 0))
+    return fits
+
+
 def _combing(top: NDArray[np.float32], bottom: NDArray[np.float32]) -> NDArray[np.float32]:
     """Return by how much each pixel of a bottom field lies outside its two neighbours in a top field."""
-    above, below, middle = top[:-2:2], top[2::2], bottom[1:-1:2]
+    above = top[:-2:2]
+    below = top[2::2]
+    middle = bottom[1:-1:2]
     return np.abs(middle - np.clip(middle, np.minimum(above, below), np.maximum(above, below)))
 
 
@@ -191,17 +247,23 @@ def film_times(times: Sequence[int], end: int, unit: Fraction) -> tuple[list[int
     Returns:
         The times and their end, in quarters of the unit; and the number of frames before each cycle and after the last.
     """
-    result, before, step, last = list[int](), [0], 0, 4 * end
+    result: list[int] = []
+    before = [0]
+    last = 4 * end
+    step = 0  # in quarters, between the four frames of a cycle; 0: the cycle has no pulldown
     for first in range(0, len(times), CYCLE):
         cycle = times[first : first + CYCLE]
-        length = (times[first + CYCLE] if first + CYCLE < len(times) else end) - cycle[0]
+        cycle_end = times[first + CYCLE] if first + CYCLE < len(times) else end
+        length = cycle_end - cycle[0]
         if len(cycle) == CYCLE:
-            step = length if abs(length * unit / NTSC_FIELD - 2 * CYCLE) < 1 else 0
+            is_ntsc = abs(length * unit / NTSC_FIELD - 2 * CYCLE) < 1
+            step = length if is_ntsc else 0
         if step:  # the last, incomplete cycle keeps its frames at the rate of the one before
             result += [4 * cycle[0] + number * step for number in range(min(len(cycle), CYCLE - 1))]
+            last = result[-1] + step
         else:
             result += [4 * time for time in cycle]
-        last = result[-1] + step if step else 4 * end
+            last = 4 * end
         before.append(len(result))
     return result, last, before
 
@@ -217,9 +279,11 @@ def without_repeats(pictures: Iterator[Picture], counts: Iterable[int], before: 
     """
     for count in counts:
         cycle = list(itertools.islice(pictures, CYCLE))
-        pairs, before = list(itertools.pairwise([before, *cycle])), cycle[-1] if cycle else None
+        pairs = list(itertools.pairwise([before, *cycle]))
+        before = cycle[-1] if cycle else None
         if len(cycle) > count:
-            del cycle[min(range(len(cycle)), key=[_change(*pair) for pair in pairs].__getitem__)]
+            changes = [_change(*pair) for pair in pairs]
+            del cycle[changes.index(min(changes))]
         yield from cycle
 
 

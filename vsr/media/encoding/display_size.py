@@ -5,15 +5,32 @@ import zlib
 from collections.abc import Iterator
 from fractions import Fraction
 from pathlib import Path
-from typing import IO
+from typing import IO, NamedTuple
 
 from vsr.media.encoding.cropping import element
 
 ROOM = "." * 96  # the end of the video track's title, which reserves bytes in the header
 
-_SEGMENT, _TRACKS, _ENTRY, _VIDEO, _NAME, _CRC, _VOID = "18538067", "1654ae6b", "ae", "e0", "536e", "bf", "ec"
-_WIDTH, _HEIGHT, _UNIT = "54b0", "54ba", "54b2"
+# IDs of Matroska's elements
+_SEGMENT = "18538067"
+_TRACKS = "1654ae6b"
+_ENTRY = "ae"
+_VIDEO = "e0"
+_NAME = "536e"
+_CRC = "bf"
+_VOID = "ec"
+_WIDTH = "54b0"
+_HEIGHT = "54ba"
+_UNIT = "54b2"
+
 _RATIO = 3  # a display unit, which WebM lacks
+_CRC_HEAD = b"\xbf\x84"  # its ID, and the length of 4 bytes
+
+
+class _Element(NamedTuple):
+    name: str  # its ID
+    whole: bytes  # with ID and length
+    content: bytes
 
 
 def store_display_size(path: Path, size: tuple[int, int], pixel_aspect: Fraction, *, webm: bool) -> None:
@@ -22,42 +39,62 @@ def store_display_size(path: Path, size: tuple[int, int], pixel_aspect: Fraction
     Args:
         size: The visible (width, height), in pixels.
     """
-    ratio = pixel_aspect * size[0] / size[1]
-    shown = {_WIDTH: ratio.numerator, _HEIGHT: ratio.denominator, _UNIT: _RATIO}
+    width, height = size
     if webm:
-        shown = {_WIDTH: round(size[0] * pixel_aspect), _HEIGHT: size[1]}
+        shown = {_WIDTH: round(width * pixel_aspect), _HEIGHT: height}
+    else:
+        ratio = pixel_aspect * width / height
+        shown = {_WIDTH: ratio.numerator, _HEIGHT: ratio.denominator, _UNIT: _RATIO}
     with path.open("rb+") as file:
-        next(name for name, _ in _heads(file) if name == _SEGMENT)
-        length = next(length for name, length in _heads(file) if name == _TRACKS)
-        start, old = file.tell(), file.read(length)
-        tracks = [(name, whole, data) for name, whole, data in _children(old) if name != _CRC]
-        new = element(_ENTRY, _entry(tracks[0][2], shown)) + b"".join(whole for _, whole, _ in tracks[1:])
-        checked = sum(len(whole) for _, whole, _ in tracks) < length
-        new += element(_VOID, bytes(length - 6 * checked - len(new) - len(element(_VOID, b""))))
+        _enter(file, _SEGMENT)
+        length = _enter(file, _TRACKS)
+        start = file.tell()
+        tracks = _with_display_size(file.read(length), shown)
         file.seek(start)
-        file.write(b"\xbf\x84" + zlib.crc32(new).to_bytes(4, "little") + new if checked else new)
+        file.write(tracks)
+
+
+def _with_display_size(old: bytes, shown: dict[str, int]) -> bytes:
+    """Return the content of the element with all tracks; it keeps its length, so nothing after it moves."""
+    children = list(_children(old))
+    has_crc = any(child.name == _CRC for child in children)
+    video, *others = (child for child in children if child.name != _CRC)
+    new = element(_ENTRY, _entry(video.content, shown)) + b"".join(other.whole for other in others)
+    room = len(old) - len(new) - len(element(_VOID, b""))
+    if not has_crc:
+        return new + element(_VOID, bytes(room))
+    new += element(_VOID, bytes(room - len(_CRC_HEAD) - 4))
+    return _CRC_HEAD + zlib.crc32(new).to_bytes(4, "little") + new
 
 
 def _entry(old: bytes, shown: dict[str, int]) -> bytes:
     """Return the content of a track entry with a display size, and without ``ROOM``."""
     parts = []
-    for name, whole, data in _children(old):
-        if name == _NAME:
-            title = data.removesuffix(ROOM.encode())
-            whole = element(name, title) if title else b""
-        elif name == _VIDEO:
-            kept = [whole for name, whole, _ in _children(data) if name not in (_WIDTH, _HEIGHT, _UNIT)]
-            whole = element(name, b"".join([*kept, *(element(key, n.to_bytes(4, "big")) for key, n in shown.items())]))
-        parts.append(whole)
+    for child in _children(old):
+        if child.name == _NAME:
+            title = child.content.removesuffix(ROOM.encode())
+            if title:
+                parts.append(element(_NAME, title))
+        elif child.name == _VIDEO:
+            kept = [each.whole for each in _children(child.content) if each.name not in (_WIDTH, _HEIGHT, _UNIT)]
+            added = [element(name, value.to_bytes(4, "big")) for name, value in shown.items()]
+            parts.append(element(_VIDEO, b"".join([*kept, *added])))
+        else:
+            parts.append(child.whole)
     return b"".join(parts)
 
 
-def _children(data: bytes) -> Iterator[tuple[str, bytes, bytes]]:
-    """Yield the ID, all bytes and the content of each element."""
-    file, start = io.BytesIO(data), 0
+def _enter(file: IO[bytes], wanted: str) -> int:
+    """Move to the content of the next element with this ID, and return its length."""
+    return next(length for name, length in _heads(file) if name == wanted)
+
+
+def _children(data: bytes) -> Iterator[_Element]:
+    file = io.BytesIO(data)
+    start = 0
     for name, length in _heads(file):
         end = file.tell() + length
-        yield name, data[start:end], data[end - length : end]
+        yield _Element(name, data[start:end], data[end - length : end])
         start = end
 
 
@@ -65,7 +102,9 @@ def _heads(file: IO[bytes]) -> Iterator[tuple[str, int]]:
     """Yield the ID and the length of each element, with the file at its content."""
     while name := _number(file):
         size = _number(file)
-        start, length = file.tell(), int.from_bytes(size, "big") & ((1 << 7 * len(size)) - 1)
+        value_bits = 7 * len(size)  # the others mark how many bytes the number has
+        length = int.from_bytes(size, "big") & ((1 << value_bits) - 1)
+        start = file.tell()
         yield name.hex(), length
         file.seek(start + length)
 
@@ -73,4 +112,6 @@ def _heads(file: IO[bytes]) -> Iterator[tuple[str, int]]:
 def _number(file: IO[bytes]) -> bytes:
     """Read a number whose leading zeros give its length."""
     first = file.read(1)
-    return first + file.read(8 - first[0].bit_length()) if first else b""
+    if not first:
+        return b""
+    return first + file.read(8 - first[0].bit_length())

@@ -45,7 +45,8 @@ def write_segment(plan: Plan, frames: Iterable[Picture], first: int, path: str |
         for packet in _encoded(plan, stream, frames, first):
             # x265 writes random decoding times for less than three frames
             packet.dts = plan.decoding_time(count, first) - plan.source.times[first]
-            packet.pts, packet.time_base = (packet.pts or 0) * plan.unit, plan.source.time_base
+            packet.pts = (packet.pts or 0) * plan.unit
+            packet.time_base = plan.source.time_base
             out.mux(packet)
             count += 1
         if not count:
@@ -55,21 +56,24 @@ def write_segment(plan: Plan, frames: Iterable[Picture], first: int, path: str |
 
 def _encoded(plan: Plan, stream: VideoStream, frames: Iterable[Picture], first: int) -> Iterator["Packet[VideoStream]"]:
     """Yield one packet for each frame, in decoding order."""
-    times, convert = plan.source.times, Converter(plan)
+    times = plan.source.times
+    convert = Converter(plan)
     for number, picture in enumerate(frames, first):
         if number >= len(times):
             raise ValueError(
                 f"{plan.target}: expected frames up to number {len(times) - 1}, the source's last, got more."
             )
         frame = convert(picture)
-        frame.pts, frame.time_base = (times[number] - times[first]) // plan.unit, plan.source.time_base * plan.unit
+        frame.pts = (times[number] - times[first]) // plan.unit
+        frame.time_base = plan.source.time_base * plan.unit
         yield from stream.encode(frame)
     yield from stream.encode(None)
 
 
 def _add_encoder(plan: Plan, out: OutputContainer, threads: int) -> VideoStream:
     """Add the video stream to a file."""
-    encoding, (right, bottom) = plan.encoding, plan.padding
+    encoding = plan.encoding
+    right, bottom = plan.padding
     options = dict(encoding.options)
     if plan.source.light and (name := LIGHT_OPTIONS.get(encoding.encoder)):
         options[name] = ":".join([*filter(None, [options.get(name)]), *plan.source.light.options(encoding.encoder)])
@@ -77,11 +81,14 @@ def _add_encoder(plan: Plan, out: OutputContainer, threads: int) -> VideoStream:
         os.environ.setdefault("SVT_LOG", "1")  # only errors
     stream = cast(VideoStream, out.add_stream(encoding.encoder, rate=plan.rate, options=options))
     context = stream.codec_context
-    context.width, context.height, context.pix_fmt = plan.width + right, plan.height + bottom, encoding.pix_fmt
+    context.width = plan.width + right
+    context.height = plan.height + bottom
+    context.pix_fmt = encoding.pix_fmt
     context.colorspace, context.color_range, context.color_trc, context.color_primaries = plan.colour
     context.sample_aspect_ratio = plan.source.pixel_aspect
     context.time_base = plan.source.time_base * plan.unit
-    context.thread_count, context.thread_type = threads, "AUTO"  # slice threading alone would reduce x264's quality
+    context.thread_count = threads
+    context.thread_type = "AUTO"  # slice threading alone would reduce x264's quality
     if encoding.tag:
         context.codec_tag = encoding.tag
     with kept_priority():
@@ -93,10 +100,11 @@ class Converter:
     """Converts RGB arrays to frames for the encoder, with the matrix of the plan."""
 
     def __init__(self, plan: Plan) -> None:
-        self._plan, self._reformatter = plan, VideoReformatter()
-        self._how: dict[str, Any] = {"format": plan.encoding.pix_fmt, "interpolation": _EXACT}
+        self._plan = plan
+        self._reformatter = VideoReformatter()
+        self._arguments: dict[str, Any] = {"format": plan.encoding.pix_fmt, "interpolation": _EXACT}
         if plan.colour.matrix != RGB:
-            self._how |= {"dst_colorspace": _MATRICES[plan.colour.matrix], "dst_color_range": ColorRange.MPEG}
+            self._arguments |= {"dst_colorspace": _MATRICES[plan.colour.matrix], "dst_color_range": ColorRange.MPEG}
 
     def __call__(self, picture: Picture) -> VideoFrame:
         right, bottom = self._plan.padding
@@ -108,7 +116,7 @@ class Converter:
         if right or bottom:
             picture = cast("Picture", np.pad(picture, ((0, bottom), (0, right), (0, 0)), "edge"))
         frame = VideoFrame.from_ndarray(picture, format="rgb24" if picture.dtype == np.uint8 else "rgb48le")
-        frame = self._reformatter.reformat(frame, **self._how)
+        frame = self._reformatter.reformat(frame, **self._arguments)
         # most encoders read the tags from their context, ProRes from the frames
         frame.colorspace, frame.color_range, frame.color_trc, frame.color_primaries = self._plan.colour
         return frame

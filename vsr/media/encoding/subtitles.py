@@ -26,6 +26,12 @@ class _Line(NamedTuple):
     packet: "Packet[Any]"
 
 
+class _Event(NamedTuple):
+    start: int
+    end: int
+    ass: bytes  # its fields and its text
+
+
 class Subtitles:
     """A subtitle track on its way to a new file: ``hear`` all its packets, ``add`` it, then take its ``packets``.
 
@@ -34,8 +40,11 @@ class Subtitles:
     """
 
     def __init__(self, source: VideoSource, track: Track, stream: SubtitleStream) -> None:
-        self._source, self._track, self._old = source, track, stream
-        self._lines, self._faults = list[_Line](), Counter[str]()
+        self._source = source
+        self._track = track
+        self._old = stream
+        self._lines: list[_Line] = []
+        self._faults: Counter[str] = Counter()
 
     @property
     def notes(self) -> list[str]:
@@ -49,24 +58,42 @@ class Subtitles:
         if packet.pts is None:
             self._faults["dropped for lack of a time"] += 1
             return
-        unit, zero, (first, stop) = fraction(packet.time_base), float(self._source.start), self._source.span
+        unit = fraction(packet.time_base)
+        zero = float(self._source.start)
+        first, stop = self._source.span
+        first = max(first, zero)
         start = self._source.clock.steady(float(packet.pts * unit), after, None)
         end = start + float((packet.duration or 0) * unit)
-        if start < stop and (start >= max(first, zero) or end > max(first, zero)):
-            start, end = (round((time - zero) / _MILLISECOND) for time in (max(start, zero), min(end, stop)))
-            self._lines.append(_Line(start, end, self._in_utf8(packet) if self._track.codec in _TEXTS else packet))
+        if start >= stop or (start < first and end <= first):
+            return
+        if self._track.codec in _TEXTS:
+            packet = self._in_utf8(packet)
+        new_start = round((max(start, zero) - zero) / _MILLISECOND)
+        new_end = round((min(end, stop) - zero) / _MILLISECOND)
+        self._lines.append(_Line(new_start, new_end, packet))
 
     def _in_utf8(self, packet: "Packet[Any]") -> "Packet[Any]":
-        data, counted = bytes(packet), self._track.codec == "mov_text"  # it has a length before the text, styles after
-        end = 2 + int.from_bytes(data[:2], "big") if counted else len(data)
-        text = data[2 * counted : end]
-        utf16 = text.startswith(b"\xfe\xff")
-        repaired = (text.decode("utf-16", "replace") if utf16 else as_text(text)).encode()
+        text = bytes(packet)
+        styles = b""
+        has_length = self._track.codec == "mov_text"  # two bytes before the text; styles follow it
+        if has_length:
+            end = 2 + int.from_bytes(text[:2], "big")
+            styles = text[end:]
+            text = text[2:end]
+        if text.startswith(b"\xfe\xff"):
+            encoding = "UTF-16"
+            repaired = text.decode("utf-16", "replace").encode()
+        else:
+            encoding = "Windows-1252"
+            repaired = as_text(text).encode()
         if repaired == text:
             return packet
-        self._faults[f"read as {'UTF-16' if utf16 else 'Windows-1252'}, not being UTF-8"] += 1
-        new: Packet[Any] = Packet((len(repaired).to_bytes(2, "big") if counted else b"") + repaired + data[end:])
-        new.pts, new.duration, new.time_base = packet.pts, packet.duration, packet.time_base
+        self._faults[f"read as {encoding}, not being UTF-8"] += 1
+        length = len(repaired).to_bytes(2, "big") if has_length else b""
+        new: Packet[Any] = Packet(length + repaired + styles)
+        new.pts = packet.pts
+        new.duration = packet.duration
+        new.time_base = packet.time_base
         return new
 
     def add(self, out: OutputContainer, encoder: str) -> SubtitleStream:
@@ -77,7 +104,9 @@ class Subtitles:
             self._old.codec_context.open(strict=False)
             self._new.codec_context.subtitle_header = self._old.codec_context.subtitle_header
             events = list(self._decoded())
-            self._lines = list(self._encoded(self._one_at_a_time(events) if encoder == "mov_text" else events))
+            if encoder == "mov_text":
+                events = list(self._one_at_a_time(events))
+            self._lines = list(self._encoded(events))
         else:
             self._new = out.add_stream_from_template(self._old, opaque=True)
         self._new.time_base = _MILLISECOND
@@ -85,36 +114,38 @@ class Subtitles:
 
     def packets(self) -> Iterator["Packet[Any]"]:
         for start, end, packet in self._lines:
-            packet.stream, packet.time_base = self._new, _MILLISECOND
-            packet.pts, packet.dts, packet.duration = start, start, end - start
+            packet.stream = self._new
+            packet.time_base = _MILLISECOND
+            packet.pts = packet.dts = start
+            packet.duration = end - start
             yield packet
 
-    def _decoded(self) -> Iterator[tuple[int, int, bytes]]:
-        """Yield start, end and ASS event of each line."""
+    def _decoded(self) -> Iterator[_Event]:
         for start, end, packet in self._lines:
             try:
                 parts = self._old.codec_context.decode2(packet) or ()  # none for the gap between two lines
             except av.error.FFmpegError:
                 self._faults["dropped as damaged"] += 1
                 continue
-            yield from ((start, end, part.ass) for part in parts if isinstance(part, AssSubtitle))
+            yield from (_Event(start, end, part.ass) for part in parts if isinstance(part, AssSubtitle))
 
-    def _one_at_a_time(self, events: list[tuple[int, int, bytes]]) -> Iterator[tuple[int, int, bytes]]:
+    def _one_at_a_time(self, events: list[_Event]) -> Iterator[_Event]:
         """Yield events that do not overlap, as MP4 requires: those that are shown together become one."""
-        waiting, shown = events[::-1], list[tuple[int, int, bytes]]()
-        for start, end in itertools.pairwise(
-            sorted({time for event in events for time in (event[0], max(event[1], event[0] + 1))})
-        ):
-            shown = [event for event in shown if event[1] > start]
-            while waiting and waiting[-1][0] <= start:
+        starts = {event.start for event in events}
+        ends = {max(event.end, event.start + 1) for event in events}
+        waiting = events[::-1]
+        shown: list[_Event] = []
+        for start, end in itertools.pairwise(sorted(starts | ends)):
+            shown = [event for event in shown if event.end > start]
+            while waiting and waiting[-1].start <= start:
                 if shown:
                     self._faults["joined with a line that is shown at the same time"] += 1
                 shown.append(waiting.pop())
             if shown:
-                others = (text.split(b",", _FIELDS)[-1] for _, _, text in shown[1:])
-                yield start, end, rb"\N".join([shown[0][2], *others])
+                other_texts = (event.ass.split(b",", _FIELDS)[-1] for event in shown[1:])
+                yield _Event(start, end, rb"\N".join([shown[0].ass, *other_texts]))
 
-    def _encoded(self, events: Iterable[tuple[int, int, bytes]]) -> Iterator[_Line]:
+    def _encoded(self, events: Iterable[_Event]) -> Iterator[_Line]:
         for start, end, text in events:
             try:
                 packet = self._new.codec_context.encode_subtitle(SubtitleSet.create(text, 0, end - start))

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 from pathlib import Path
-from typing import TypeAlias, cast
+from typing import NamedTuple, TypeAlias, cast
 
 from av import Packet
 from av.audio.stream import AudioStream
@@ -21,22 +21,27 @@ from vsr.media.source import Track, VideoSource
 
 AnyPacket: TypeAlias = "Packet[Stream]"
 
+
+class _Support(NamedTuple):
+    codecs: set[str]  # that players support in a container
+    encoder: str  # for all others
+
+
 _LOSSY = {"aac", "mp3", "ac3", "eac3", "alac", "opus", "flac", "dts"}
 _PCM = {f"pcm_{kind}" for kind in ("s16le", "s16be", "s24le", "s24be", "s32le", "f32le", "u8")}
-_APPLE = ({"mov_text"}, "mov_text")
+_APPLE = _Support({"mov_text"}, "mov_text")
 _IMAGES = {"dvd_subtitle", "dvb_subtitle", "hdmv_pgs_subtitle", "xsub", "dvb_teletext", "arib_caption"}
-# Codecs that players support in each container, and the encoder for all others.
 _SOUND = {
-    "mp4": (_LOSSY, "aac"),
-    "mov": ({"aac", "mp3", "ac3", "eac3", "alac", *_PCM}, "aac"),
-    "matroska": ({*_LOSSY, *_PCM, "mp2", "vorbis", "truehd", "mlp", "wavpack", "tta"}, "flac"),
-    "webm": ({"opus", "vorbis"}, "libopus"),
+    "mp4": _Support(_LOSSY, "aac"),
+    "mov": _Support({"aac", "mp3", "ac3", "eac3", "alac", *_PCM}, "aac"),
+    "matroska": _Support({*_LOSSY, *_PCM, "mp2", "vorbis", "truehd", "mlp", "wavpack", "tta"}, "flac"),
+    "webm": _Support({"opus", "vorbis"}, "libopus"),
 }
 _SUBTITLES = {
     "mp4": _APPLE,
     "mov": _APPLE,
-    "matroska": ({"subrip", "ass", "webvtt", "hdmv_pgs_subtitle", "dvd_subtitle", "dvb_subtitle"}, "subrip"),
-    "webm": ({"webvtt"}, "webvtt"),
+    "matroska": _Support({"subrip", "ass", "webvtt", "hdmv_pgs_subtitle", "dvd_subtitle", "dvb_subtitle"}, "subrip"),
+    "webm": _Support({"webvtt"}, "webvtt"),
 }
 _COVERS = {"mjpeg": ("cover.jpg", "image/jpeg"), "png": ("cover.png", "image/png")}
 _QUICKTIME_LANGUAGES = {"deu": "ger", "nld": "dut", "swe": "sve", "ell": "gre", "isl": "ice", "zho": "chi"}
@@ -58,7 +63,8 @@ class Transfer:
 
 def plan_tracks(tracks: Sequence[Track], container: str) -> tuple[tuple[Transfer, ...], tuple[str, ...]]:
     """Return the tracks for a container, and one line for each track that is converted or dropped."""
-    transfers, notes = list[Transfer](), list[str]()
+    transfers: list[Transfer] = []
+    notes: list[str] = []
     for track in tracks:
         if "timecode" in track.metadata:  # containers create such a track from the video's metadata
             continue
@@ -81,19 +87,26 @@ def _way(track: Track, container: str) -> tuple[str, str]:
     elif track.kind == "subtitle":
         known, encoder = _SUBTITLES[container]
         if track.codec in _IMAGES - known:
-            if track.codec not in _SUBTITLES["matroska"][0]:
+            if track.codec not in _SUBTITLES["matroska"].codecs:
                 return "", f"{container} files do not support this kind of subtitles"
             return "", f"{container} files do not support picture subtitles; .mkv does"
     elif track.kind == "cover":
-        fits = container in ("mp4", "matroska") and track.codec in _COVERS
-        return "", "" if fits else f"{container} files do not support this kind of cover"
+        if container in ("mp4", "matroska") and track.codec in _COVERS:
+            return "", ""
+        return "", f"{container} files do not support this kind of cover"
     elif track.kind == "attachment":
-        return "", "" if container == "matroska" else f"{container} files do not support attachments; .mkv does"
+        if container == "matroska":
+            return "", ""
+        return "", f"{container} files do not support attachments; .mkv does"
+    elif track.kind == "video":
+        return "", "only one video is restored"
     else:
-        return "", "only one video is restored" if track.kind == "video" else "its content is unknown"
+        return "", "its content is unknown"
+    if not track.codec:
+        return "", "there is no decoder for it"
     if track.codec in known:
         return "", ""
-    return encoder, "" if track.codec else "there is no decoder for it"
+    return encoder, ""
 
 
 def kept_metadata(metadata: Mapping[str, str]) -> dict[str, str]:
@@ -109,9 +122,12 @@ def kept_metadata(metadata: Mapping[str, str]) -> dict[str, str]:
 
 def converted(transfer: Transfer, container: str) -> Transfer:
     """Return a transfer that converts its track, if the track is sound or text."""
-    kind, codec = transfer.track.kind, transfer.track.codec
-    encoders = _SOUND if kind == "audio" else _SUBTITLES if kind == "subtitle" and codec not in _IMAGES else None
-    return Transfer(transfer.track, encoders[container][1]) if encoders else transfer
+    track = transfer.track
+    if track.kind == "audio":
+        return Transfer(track, _SOUND[container].encoder)
+    if track.kind == "subtitle" and track.codec not in _IMAGES:
+        return Transfer(track, _SUBTITLES[container].encoder)
+    return transfer
 
 
 @contextlib.contextmanager
@@ -135,13 +151,16 @@ def opened_tracks(
         def opened(*tracks: Track) -> InputContainer:
             return stack.enter_context(open_media(video.path, late_tracks=any(track.late for track in tracks)))
 
-        container, packets = opened(*(transfer.track for transfer in transfers)), list[Iterable[AnyPacket]]()
-        heard = _heard(video, container, [transfer.track for transfer in transfers], tried)
+        tracks = [transfer.track for transfer in transfers]
+        heard = _heard(video, opened(*tracks), tracks, tried)
+        packets: list[Iterable[AnyPacket]] = []
         for transfer in transfers:
-            track, way = transfer.track, heard.get(transfer.track.index)
+            track = transfer.track
+            way = heard.get(track.index)
             new: Stream | None
             if isinstance(way, Sound):
-                new, again = way.add(out, transfer.encoder, _SOUND[out.format.name][1]), opened(track)
+                new = way.add(out, transfer.encoder, _SOUND[out.format.name].encoder)
+                again = opened(track)  # sound is too large to hold, so it is read twice
                 stream = cast(AudioStream, again.streams[track.index])
                 packets.append(way.packets(stream, _only(again, [stream])))
             elif way:
@@ -167,9 +186,15 @@ def _heard(
             ways[track.index] = Sound(source, track, cast(AudioStream, stream))
         elif track.kind == "subtitle":
             ways[track.index] = Subtitles(source, track, cast(SubtitleStream, stream))
-    indices, frames = [*ways, *([source.index] if source.clock.jumps else [])], 0
-    for packet in _only(container, [container.streams[index] for index in indices]) if ways else ():
-        if (way := ways.get(packet.stream.index)) is None:
+    if not ways:
+        return ways
+    indices = list(ways)
+    if source.clock.jumps:  # the place among the video's packets shows on which side of a jump a packet belongs
+        indices.append(source.index)
+    frames = 0
+    for packet in _only(container, [container.streams[index] for index in indices]):
+        way = ways.get(packet.stream.index)
+        if way is None:
             frames += 1
             continue
         way.hear(packet, frames)
@@ -206,7 +231,8 @@ def _add_attached(
 def _label(stream: Stream, track: Track, container: str) -> None:
     stream.metadata.clear()  # that of a template may be in a code page
     stream.metadata.update(kept_metadata(track.metadata))
-    if container == "mov" and (language := stream.metadata.get("language")) in _QUICKTIME_LANGUAGES:
+    language = stream.metadata.get("language", "")
+    if container == "mov" and language in _QUICKTIME_LANGUAGES:
         stream.metadata["language"] = _QUICKTIME_LANGUAGES[language]
     stream.disposition = track.disposition
 
