@@ -4,6 +4,9 @@ vspipe -c y4m -a source=in.mp4 -a plugin=ort -a device=CUDA THIS.vpy - | ffmpeg 
 mpv --vf=vapoursynth=THIS.vpy in.mp4
 """
 
+import functools
+import os
+import threading
 from pathlib import Path
 
 import vapoursynth as vs
@@ -14,14 +17,51 @@ FRAMES = $frames  # that the model takes at once
 RETURNS_ALL = $whole  # False: it returns the centre frame
 GREY, HALF = $grey, $half
 CONTEXT = FRAMES // 4  # if it returns all: frames at each end that the neighbouring chunk restores instead
+IN_MPV = "video_in" in globals()
+MATRICES = (1, 4, 5, 6, 7, 9)  # of ITU-T H.273, which VapourSynth converts without knowing the transfer
 
 plugin = globals().get("plugin", "ort" if hasattr(core, "ort") else "ov")
 device = globals().get("device", "CPU")  # ort: CPU, CUDA or DML; ov: CPU, GPU or NPU
 
 
+class MpvFrames:
+    """The frames of mpv, which holds only a few, and tells the length of a video only by failing after its end."""
+
+    def __init__(self, video):
+        self.video = video
+        self.held = {}
+        self.most_held = 2 * FRAMES + (os.cpu_count() or 1) + 16  # mpv asks for a frame per processor at once
+        self.count = 0
+        self.has_ended = False
+        self.lock = threading.Lock()
+
+    def clip(self, *, endless):
+        """Return the video; ``endless``: the last frame repeats, so that the frames before it have neighbours."""
+        blank = core.std.BlankClip(self.video)
+        return core.std.ModifyFrame(blank, blank, lambda n, f: self.frame(n, endless))
+
+    def frame(self, number, endless):
+        with self.lock:
+            while self.count <= number and not self.has_ended:
+                self.fetch()
+            if number >= self.count and not endless:
+                raise vs.Error("the video has ended")
+            return self.held[min(number, self.count - 1)]
+
+    def fetch(self):
+        try:
+            frame = self.video.get_frame(self.count).copy()
+        except vs.Error:
+            self.has_ended = True
+            return
+        if frame.props.get("_ColorSpace") in MATRICES:  # mpv's name for the matrix
+            frame.props["_Matrix"] = frame.props["_ColorSpace"]
+        self.held[self.count] = frame
+        self.held.pop(self.count - self.most_held, None)
+        self.count += 1
+
+
 def open_video():
-    if "video_in" in globals():  # from mpv
-        return globals()["video_in"]
     if "source" not in globals():
         raise ValueError("source: expected a video, got none. Add it: vspipe -a source=in.mp4")
     for name, function in (("bs", "VideoSource"), ("lsmas", "LWLibavSource"), ("ffms2", "Source")):
@@ -49,6 +89,11 @@ def shifted(clip, by):
     return clip[by:] + clip[last - half - by] * by if by else clip
 
 
+def plane_of(clip, name):
+    """Return a plane of the model's output. std.PropToClip would ask for a frame now, when mpv has only black ones."""
+    return core.std.ModifyFrame(clip, clip, lambda n, f: f.props[name])
+
+
 def in_chunks(clip):
     """Restore overlapping chunks; the last one ends with the clip."""
     clip = clip + clip[-1] * (FRAMES - len(clip)) if len(clip) < FRAMES else clip
@@ -56,7 +101,7 @@ def in_chunks(clip):
     covered = -(-last // step) * step
     inputs = [clip[i : i + covered : step] + clip[last + i] if last else clip[i] for i in range(FRAMES)]
     found = model(inputs, flexible_output_prop="plane")
-    frames = [core.std.PropToClip(found["clip"], f"plane{i}") for i in range(found["num_planes"])]
+    frames = [plane_of(found["clip"], f"plane{i}") for i in range(found["num_planes"])]
     if not GREY:
         frames = [core.std.ShufflePlanes(frames[i : i + 3], [0, 0, 0], vs.RGB) for i in range(0, len(frames), 3)]
     inner = [core.std.Interleave(frames[CONTEXT : CONTEXT + step], modify_duration=False)[:covered]] if last else []
@@ -69,9 +114,29 @@ def matrix_of(clip):
     return "709" if max(clip.width, clip.height) >= 1280 or min(clip.width, clip.height) > 576 else "170m"
 
 
-video = open_video()
+def with_colours_of(video, restored):
+    """Convert RGB to the matrix and range of each frame of the video: mpv shows the result with those of its input."""
+
+    @functools.cache
+    def converted(matrix, is_full):
+        named = {"matrix": matrix} if matrix in MATRICES else {"matrix_s": matrix_of(video)}
+        return core.resize.Bicubic(restored, format=video.format.id, range_s="full" if is_full else "limited", **named)
+
+    def like_frame(n, f):
+        return converted(f.props.get("_Matrix"), f.props.get("_ColorRange") == 0)
+
+    return core.std.FrameEval(converted(None, False), like_frame, prop_src=video)
+
+
+if IN_MPV:
+    from_mpv = MpvFrames(globals()["video_in"])
+    video = from_mpv.clip(endless=False)
+    padded = from_mpv.clip(endless=True)
+else:
+    video = padded = open_video()
+
 untagged = {"matrix_in_s": matrix_of(video)} if video.format.color_family == vs.YUV else {}
-rgb = core.resize.Bicubic(video, format=vs.RGBS, **untagged)
+rgb = core.resize.Bicubic(padded, format=vs.RGBS, **untagged)
 clip = core.std.Limiter(core.resize.Point(rgb, format=vs.GRAYS, matrix_s="170m") if GREY else rgb, 0, 1)
 if HALF:
     clip = core.resize.Point(clip, format=clip.format.replace(bits_per_sample=16).id)
@@ -85,5 +150,10 @@ restored = core.std.ShufflePlanes([restored], [0, 0, 0], vs.RGB) if GREY else re
 restored = core.std.Limiter(core.resize.Point(restored, format=vs.RGBS), 0, 1)
 restored = core.std.AssumeFPS(restored, video) if video.fps_num else restored
 restored = core.std.CopyFrameProps(restored, rgb)  # with the durations of the frames
-matrix = {} if video.format.color_family == vs.RGB else {"matrix_s": matrix_of(restored)}
-core.resize.Bicubic(restored, format=video.format.id, **matrix).set_output()
+if video.format.color_family == vs.RGB:
+    result = core.resize.Bicubic(restored, format=video.format.id)
+elif IN_MPV:
+    result = with_colours_of(video, restored)
+else:
+    result = core.resize.Bicubic(restored, format=video.format.id, matrix_s=matrix_of(restored))
+result.set_output()
