@@ -7,7 +7,6 @@ examples:
 """
 
 import argparse
-import hashlib
 import os
 import re
 import struct
@@ -15,11 +14,12 @@ import tempfile
 from pathlib import Path
 
 from vsr.cli.arguments import add_option_file, names_weights
+from vsr.utils.provenance import Seal, short_digest
 
 AXES = ("batch", "size")
 FOR_PLAYERS = ("center_frame", "state", "fade")
 # An exported file ends with digests: of its checkpoint's place, of the checkpoint's content, and of all bytes before.
-STAMP = re.compile(rb"(?P<place>[0-9a-f]{16}) (?P<weights>[0-9a-f]{16}) (?P<content>[0-9a-f]{16})")
+STAMP = re.compile(rb"(?P<place>[0-9a-f]{16}) (?P<weights>[0-9a-f]{16}) [0-9a-f]{16}")
 STAMP_BYTES = 50
 
 
@@ -62,14 +62,17 @@ def run(given: argparse.Namespace) -> int:
 
     logs.setup()
     _check_flags(given)
-    options, checkpoint = load_options(given.opt, given.overrides) if given.opt else None, given.checkpoint
+    options = load_options(given.opt, given.overrides) if given.opt else None
+    checkpoint = given.checkpoint
     if checkpoint is None and options is None:
         raise ValueError("checkpoint: expected a file, or an option file that names one. Add it.")
     param_key = given.param_key
     if checkpoint is None and options is not None:
         path = for_test(options, named=names_weights(given)).path
-        checkpoint, param_key = path.pretrain_network_g, param_key or path.param_key_g
-    source, target = find_weights(checkpoint), Path(given.file)
+        checkpoint = path.pretrain_network_g
+        param_key = param_key or path.param_key_g
+    source = find_weights(checkpoint)
+    target = Path(given.file)
     files = sorted(source.glob("*.pt")) if source.is_dir() else [source]  # FMA-Net has two
     place = _digest(os.fsencode(way_to(source, target.parent)))
     weights = _digest("".join(map(sha256, files)).encode())
@@ -78,14 +81,19 @@ def run(given: argparse.Namespace) -> int:
     _check_target(target, place, weights, overwrite=given.overwrite)
     network = load_network(source, options, param_key=param_key)
     form = {key: vars(given)[key] for key in ("batch", "num_frame", "dynamic")}
-    how = {key: vars(given)[key] for key in ("opset", "precision", "deform") if vars(given)[key] is not None}
     with tempfile.TemporaryDirectory() as folder:
         made = Path(folder, "exported")
         if given.layout == "players":
             played = for_players(network, **{key: vars(given)[key] for key in ("num_frame", *FOR_PLAYERS)})
-            report = export_for_players(played, made, given.size, **how)
+            deform = given.deform or "GridSample"
+            report = export_for_players(
+                played, made, given.size, opset=given.opset, precision=given.precision, deform=deform
+            )
         elif given.file.endswith(".onnx"):
-            report = export_onnx(network, made, given.size, **how, **form)
+            deform = given.deform or "DeformConv"
+            report = export_onnx(
+                network, made, given.size, opset=given.opset, precision=given.precision, deform=deform, **form
+            )
         else:
             program, report = export_program(network, given.size, **form)
             save_program(program, made)
@@ -111,7 +119,8 @@ def _check_flags(given: argparse.Namespace) -> None:
         raise ValueError(f"{given.file}: expected a name that ends in .onnx for --layout, --precision and --deform.")
     if players and (given.batch != 1 or "batch" in given.dynamic):
         raise ValueError("--batch, --dynamic batch: expected neither with --layout players, which has a batch of 1.")
-    if not players and (flags := [f"--{key}" for key in FOR_PLAYERS if vars(given)[key]]):
+    flags = [f"--{key}" for key in FOR_PLAYERS if vars(given)[key]]
+    if flags and not players:
         raise ValueError(f"{', '.join(flags)}: expected --layout players, got {given.layout}. Add it.")
     if not players and given.size is None:
         raise ValueError("--size: expected HEIGHT WIDTH, got none. Add it, or --layout players for any size.")
@@ -125,7 +134,7 @@ def _check_target(target: Path, place: bytes, weights: bytes, *, overwrite: bool
         return
     content = target.read_bytes()
     stamp = STAMP.fullmatch(content[-STAMP_BYTES:])
-    if stamp is None or stamp["content"] != _digest(content[: -len(stamp["content"])]):
+    if stamp is None or not Seal().is_intact(content):
         found = "one that vsr export did not write, or that was changed since"
     elif stamp["place"] != place and stamp["weights"] != weights:
         found = "the export of another checkpoint"
@@ -143,9 +152,8 @@ def _stamped(content: bytes, source: bytes, *, onnx: bool) -> bytes:
         content += entry.SerializeToString()[:-STAMP_BYTES]  # readers merge messages that follow each other
     else:
         content = content[:-2] + struct.pack("<H", STAMP_BYTES)  # a zip file ends with the length of its comment
-    content += source + b" "
-    return content + _digest(content)
+    return Seal().add(content + source + b" ")
 
 
 def _digest(content: bytes) -> bytes:
-    return hashlib.sha256(content).hexdigest()[:16].encode()
+    return short_digest(content).encode()

@@ -7,23 +7,26 @@ without it, it becomes GridSample and a convolution.
 
 import contextlib
 import copy
+import functools
+import inspect
 import io
 import logging
 import operator
 import warnings
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 import torch
 from torch import Tensor, nn
-from torch.export import ExportedProgram
+from torch.export import ExportedProgram, ShapesCollection
+from torch.utils._pytree import tree_leaves
 
 from vsr.inference.export_forms import AXES as AXES
 from vsr.inference.export_forms import Form, FreeForm
 from vsr.inference.inputs import evaluating, frames_first
-from vsr.interfaces import temporal_of
+from vsr.interfaces import outputs_of, spec_of
 from vsr.ops.deform_definition import by_grid_sample
 from vsr.ops.folding import folded
 from vsr.utils.files import atomic_write
@@ -35,18 +38,21 @@ DEFORM_CONV_OPSET = 19  # the first opset with DeformConv
 LEAST_OPSET = 18  # minimum of torch's exporter
 HALF_TOLERANCE = 0.05  # of float16 against float32: above its rounding, and far below an overflow
 
+Run = Callable[[Sequence[Tensor]], Any]  # runs a network or its export on the inputs of a form
+
 
 @dataclass(frozen=True)
 class Exported:
     """The result of an export.
 
     Args:
-        inputs: Shape of each input, such as '(batch, 5, 3, 4*height, 4*width)'.
+        inputs: Shape of each input, such as '(batch, 5, 3, 4*height, 4*width)'; extra inputs with their names.
         step: Dynamic sides must be multiples of it; 0: the size is fixed.
         opset: Of the ONNX model; 0 for a program.
         checked_by: The runtime used for the comparison: 'torch', 'onnxruntime 1.31.1' or 'onnx.reference 1.23.2'.
         difference: Largest |result - network| over all comparisons, relative to the largest |network|, or to 1 if that
             is smaller.
+        outputs: Names of the outputs of an ONNX model whose network returns a dict or a list.
     """
 
     inputs: tuple[str, ...]
@@ -54,11 +60,13 @@ class Exported:
     opset: int
     checked_by: str
     difference: float
+    outputs: tuple[str, ...] = ()
 
     def __str__(self) -> str:
         kind = f"ONNX opset {self.opset}" if self.opset else "torch.export program"
+        outputs = f", outputs {', '.join(self.outputs)}" if self.outputs else ""
         return (
-            f"{kind}, input {' and '.join(self.inputs)}, differs from the network by {self.difference:.1e} "
+            f"{kind}, input {' and '.join(self.inputs)}{outputs}, differs from the network by {self.difference:.1e} "
             f"(run by {self.checked_by})"
         )
 
@@ -85,7 +93,8 @@ def export_program(
 ) -> tuple[ExportedProgram, Exported]:
     """Trace a network into a torch.export program, in eval mode, and compare the two.
 
-    ``save_program`` writes it. Import vsr.ops before loading it with torch.export.load.
+    ``save_program`` writes it. Import vsr.ops before loading it with torch.export.load. It is called like the
+    network, with the ``extra_inputs`` as keywords, and returns what the network returns.
 
     Args:
         network: Any registered network, or one with the same attributes (temporal, size_multiple, min_size).
@@ -104,9 +113,12 @@ def export_program(
     network = frames_first(folded(network))
     with evaluating(network), torch.no_grad(), full_float32():
         form = Form(network, size, batch, num_frame, channels, dynamic)
+        _try_out(form)
+        if form.spec.extra_inputs:
+            network = _WithNamedInputs(network, form.argument_names, only_tensors=False)
         program = _trace(network, form)
         try:
-            difference = _compare(program.module(), form, tolerance, "the program")
+            difference = _compare(functools.partial(form.call, program.module()), form, tolerance, "the program")
         except AssertionError as error:  # a condition on sizes that only fails at run time
             raise UntraceableError(form, error) from error
     return program, Exported(form.names(), form.step, 0, "torch", difference)
@@ -148,6 +160,9 @@ def export_onnx(
     The model runs in onnxruntime's CPU provider if that is installed, else in the much slower reference evaluator
     of the onnx package: then keep ``size`` small.
 
+    The network's ``extra_inputs`` become further inputs with their names. Each tensor in a dict or list that it returns
+    becomes an output; the picture is called 'restored'.
+
     Args:
         path: The file to write; it only appears after a successful comparison.
         opset: Version of ONNX's standard operators; 19 or more with DeformConv.
@@ -160,14 +175,15 @@ def export_onnx(
         RuntimeError: The model's output differs from the network's.
     """
     network = frames_first(folded(network))
-    kind = FreeForm if "size" in dynamic and temporal_of(network) == "clip" else Form
+    kind = FreeForm if "size" in dynamic and spec_of(network).temporal == "clip" else Form
     form = kind(network, size, batch, num_frame, channels, dynamic)
     return write_onnx(form, path, opset=opset, precision=precision, deform=deform, tolerance=tolerance)
 
 
 def write_onnx(form: Form, path: str | Path, *, opset: int, precision: str, deform: str, tolerance: float) -> Exported:
     """Write the network of a form as ``export_onnx`` does."""
-    translations, network = onnx_translations(), form.network
+    translations = onnx_translations()
+    network = form.network
     if opset < LEAST_OPSET:
         raise ValueError(f"opset: expected {LEAST_OPSET} or more, got {opset}.")
     if precision not in ("float32", "float16"):
@@ -177,10 +193,18 @@ def write_onnx(form: Form, path: str | Path, *, opset: int, precision: str, defo
     with evaluating(network), torch.no_grad(), full_float32():
         half = precision == "float16"
         if half:  # on a CPU onnxruntime computes float16 in float32, so only PyTorch shows an overflow
-            network, tolerance = copy.deepcopy(network).half(), max(tolerance, HALF_TOLERANCE)
-            _compare(network, form, tolerance, "its float16 form", half=True)
+            network = copy.deepcopy(network).half()
+            tolerance = max(tolerance, HALF_TOLERANCE)
+            _compare(functools.partial(form.call, network), form, tolerance, "its float16 form", half=True)
+        outputs: tuple[str, ...] = ()
+        result = _try_out(form)
+        if form.output_names is None and (form.spec.extra_inputs or not isinstance(result, Tensor)):
+            form.input_names = form.argument_names
+            network = _WithNamedInputs(network, form.argument_names, only_tensors=True)
+            form.output_names = outputs = tuple(_output_names(result, form.input_names))
         program = _trace(network, form, half=half)
-        if deformable := {node.target for node in program.graph.nodes} & translations.keys():
+        deformable = {node.target for node in program.graph.nodes} & translations.keys()
+        if deformable:
             if deform == "GridSample":
                 with _quiet():
                     program = program.run_decompositions(dict.fromkeys(deformable, by_grid_sample))
@@ -199,7 +223,7 @@ def write_onnx(form: Form, path: str | Path, *, opset: int, precision: str, defo
                 raise UntraceableError(form, error) from error
             raise
     _write(path, content)
-    return Exported(form.names(), form.step, opset, runner, difference)
+    return Exported(form.names(), form.step, opset, runner, difference, outputs)
 
 
 def onnx_translations() -> dict[Callable[..., Any], Callable[..., Any]]:
@@ -228,20 +252,54 @@ def onnx_translations() -> dict[Callable[..., Any], Callable[..., Any]]:
     return {torch.ops.vsr.modulated_deform_conv2d.default: deform_conv}
 
 
-def _trace(network: nn.Module, form: Form, *, half: bool = False) -> ExportedProgram:
+class _WithNamedInputs(nn.Module):
+    """Calls a network through a signature that names each input: torch.export has no dynamic axes for ``**extras``.
+
+    Args:
+        only_tensors: Return a tuple of the result's tensors, because ONNX has neither dicts nor other values.
+    """
+
+    def __init__(self, network: nn.Module, names: Sequence[str], *, only_tensors: bool) -> None:
+        super().__init__()
+        self.network = network
+
+        def forward(*pictures: Tensor, **extras: Tensor) -> Any:
+            result = self.network(*pictures, **extras)
+            return tuple(_tensors(result).values()) if only_tensors else result
+
+        parameters = [inspect.Parameter(name, inspect.Parameter.POSITIONAL_OR_KEYWORD) for name in names]
+        forward.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]
+        self.forward = forward
+
+
+def _try_out(form: Form) -> Any:
+    """Return the result of the network for the form's inputs."""
     inputs = form.tensors()
     try:
-        form.network(*inputs)
+        return form.call(form.network, inputs)
     except (ValueError, RuntimeError) as error:
-        shape = tuple(inputs[0].shape)
-        raise ValueError(f"{form.name}: expected to run on {shape} before its export, but: {error}") from error
-    form.find_step(inputs)
-    inputs = tuple(x.half() if half else x for x in form.traced())
+        shapes = " and ".join(str(tuple(x.shape)) for x in inputs)
+        advice = " Its method example_inputs may give other extra inputs." if form.spec.extra_inputs else ""
+        raise ValueError(f"{form.name}: expected to run on {shapes} before its export, but: {error}{advice}") from error
+
+
+def _trace(network: nn.Module, form: Form, *, half: bool = False) -> ExportedProgram:
+    form.find_step()
+    inputs = _in_half(form.traced()) if half else form.traced()
+    shapes: Any = ShapesCollection()  # type: ignore[no-untyped-call]
+    for tensor, axes in zip(inputs, form.shapes(), strict=True):
+        shapes[tensor] = axes
     try:
         with _quiet():
-            return torch.export.export(network, inputs, dynamic_shapes=form.shapes())
+            return torch.export.export(
+                network, *form.arguments(inputs), dynamic_shapes=shapes if form.dynamic else None
+            )
     except Exception as error:  # torch raises many types, few of which are public
         raise UntraceableError(form, error) from error
+
+
+def _in_half(inputs: Sequence[Tensor]) -> tuple[Tensor, ...]:
+    return tuple(x.half() if x.is_floating_point() else x for x in inputs)
 
 
 def _translate(form: Form, program: ExportedProgram, translations: dict[Any, Any], opset: int) -> Any:
@@ -275,7 +333,7 @@ def _translate(form: Form, program: ExportedProgram, translations: dict[Any, Any
     return made.model_proto
 
 
-def _onnx_runner(content: bytes) -> tuple[Callable[..., list[Tensor]], str]:
+def _onnx_runner(content: bytes) -> tuple[Run, str]:
     """Return a function that runs an ONNX model on tensors, and its name."""
     import onnx
 
@@ -299,21 +357,23 @@ def _onnx_runner(content: bytes) -> tuple[Callable[..., list[Tensor]], str]:
     return _by_name(ReferenceEvaluator(model), names), f"onnx.reference {onnx.__version__}"
 
 
-def _by_name(session: Any, names: list[str]) -> Callable[..., list[Tensor]]:
-    def run(*inputs: Tensor) -> list[Tensor]:
+def _by_name(session: Any, names: list[str]) -> Run:
+    def run(inputs: Sequence[Tensor]) -> list[Tensor]:
         given = {name: x.cpu().numpy() for name, x in zip(names, inputs, strict=True)}
         return [torch.from_numpy(y) for y in session.run(None, given)]
 
     return run
 
 
-def _compare(run: Callable[..., Any], form: Form, tolerance: float, what: str, *, half: bool = False) -> float:
+def _compare(run: Run, form: Form, tolerance: float, what: str, *, half: bool = False) -> float:
     """Return the largest relative difference; raise RuntimeError if it is above ``tolerance``."""
     largest = 0.0
     for given in form.checks():
-        results = run(*(x.half() if half else x for x in given))
-        for got, wanted in zip(_tensors(results), _tensors(form.network(*given)), strict=True):
-            got, wanted = got.double().cpu(), wanted.double().cpu()
+        results = _tensors(run(_in_half(given) if half else given))
+        expected = _tensors(form.call(form.network, given))
+        for got, wanted in zip(results.values(), expected.values(), strict=True):
+            got = got.double().cpu()
+            wanted = wanted.double().cpu()
             if got.shape != wanted.shape:
                 raise RuntimeError(f"{form.name}: expected {tuple(wanted.shape)} of {what}, got {tuple(got.shape)}.")
             difference = float((got - wanted).abs().max() / max(1.0, float(wanted.abs().max())))
@@ -326,8 +386,24 @@ def _compare(run: Callable[..., Any], form: Form, tolerance: float, what: str, *
     return largest
 
 
-def _tensors(output: Any) -> list[Tensor]:
-    return [output] if isinstance(output, Tensor) else list(output)
+def _tensors(result: Any) -> dict[str, Tensor]:
+    """Return the tensors of a network's result by name: those of a list in their order, of a dict 'restored' first."""
+    outputs = outputs_of(result)
+    if isinstance(result, Mapping):
+        outputs = {"restored": outputs["restored"], **outputs}
+    tensors = {}
+    for name, output in outputs.items():
+        if isinstance(output, Tensor):
+            tensors[name] = output
+        else:  # such as a list of flows
+            inner = [leaf for leaf in tree_leaves(output) if isinstance(leaf, Tensor)]
+            tensors |= {f"{name}_{i}": tensor for i, tensor in enumerate(inner)}
+    return tensors
+
+
+def _output_names(result: Any, input_names: Sequence[str]) -> list[str]:
+    """Return the names of a result's tensors; in ONNX an output cannot have the name of an input."""
+    return [f"{name}_out" if name in input_names else str(name) for name in _tensors(result)]
 
 
 @contextlib.contextmanager

@@ -1,6 +1,8 @@
 """The inputs with which a network is exported and checked, and their dynamic axes."""
 
-from collections.abc import Sequence
+import math
+from collections.abc import Callable, Sequence
+from numbers import Real
 from typing import Any
 
 import torch
@@ -8,16 +10,15 @@ from torch import Tensor, nn
 from torch.export import Dim
 
 from vsr.inference.complexity import input_channels
-from vsr.inference.inputs import valid_side
-from vsr.interfaces import Network, with_defaults
+from vsr.interfaces import NetworkSpec, example_extras, size_factor, spec_of
 
 AXES = ("batch", "size")
-# A free size is traced at the first, and checked at the others: multiples of what networks pad to, and no multiples.
-TRACED, CHECKED = (1083, 1923), ((64, 128), (77, 50))
+TRACED = (1083, 1923)  # a free size is traced at this one,
+CHECKED = ((64, 128), (77, 50))  # and checked at these: multiples of what networks pad to, and no multiples
 
 
 class Form:
-    """The shapes of a network's inputs, and their dynamic axes."""
+    """The shapes of a network's inputs, and their dynamic axes. Its extra inputs follow the frames, in their order."""
 
     input_names: Sequence[str] | None = None  # None: as the exporter chooses
     output_names: Sequence[str] | None = None
@@ -37,48 +38,73 @@ class Form:
             raise ValueError(
                 f"dynamic: expected {' and '.join(AXES)}, got {', '.join(unknown)}. The number of frames is fixed."
             )
-        stated = with_defaults(network, Network, num_frame=None)
-        temporal, self.multiple, self.least = stated.temporal, stated.size_multiple, stated.min_size
-        if len(size) != 2 or min(size) < self.least or any(side % self.multiple for side in size):
+        self.network = network
+        self.name = type(network).__name__
+        self.spec = spec = spec_of(network)
+        if len(size) != 2 or any(side != spec.valid_side(side) for side in size):
             raise ValueError(
-                f"size: expected (height, width) of multiples of {self.multiple}, {self.least} or more, "
+                f"size: expected (height, width) of multiples of {spec.size_multiple}, {spec.min_size} or more, "
                 f"got {tuple(size)}."
             )
-        own = stated.num_frame if temporal == "window" else None
-        if temporal == "clip" and not num_frame:
-            raise ValueError("num_frame: expected the number of frames of a clip, got none. Add it.")
-        if num_frame and (temporal == "image" or own not in (None, num_frame)):
-            wants = f"{own}, the window of the network" if own else "none for a network of images"
-            raise ValueError(f"num_frame: expected {wants}, got {num_frame}. Remove it.")
-        self.network, self.size, self.dynamic = network, (size[0], size[1]), tuple(dynamic)
-        self.name = type(network).__name__
-        # a trace with batch size 1 is only valid for 1
-        self.batch = max(batch, 2) if "batch" in dynamic else batch
-        self.frames = () if temporal == "image" else (own or num_frame or 0,)
-        self.channels, self.count = channels or input_channels(network), 2 if stated.kind == "flow" else 1
+        self.size = (size[0], size[1])
+        self.dynamic = tuple(dynamic)
+        self.batch = max(batch, 2) if "batch" in dynamic else batch  # a trace with batch size 1 is only valid for 1
+        self.frames = _time_axis(spec, num_frame)
+        self.channels = channels or input_channels(network)
+        self.count = 2 if spec.kind == "flow" else 1  # of the inputs that are pictures
         self.step = 0  # step of dynamic sides; 0: they are fixed
+
+    @property
+    def argument_names(self) -> list[str]:
+        return ["x", *(f"x_{i}" for i in range(1, self.count)), *self.spec.extra_inputs]
 
     def tensors(self, size: Sequence[int] | None = None, *, more: int = 0) -> tuple[Tensor, ...]:
         """Return random inputs of the form's size or of another one, with ``more`` extra samples."""
         parameter = next(self.network.parameters(), torch.empty(0))
         draw = torch.Generator().manual_seed(0)
         shape = (self.batch + more, *self.frames, self.channels, *(size or self.size))
-        return tuple(torch.rand(shape, generator=draw).to(parameter) for _ in range(self.count))
+        pictures = [torch.rand(shape, generator=draw).to(parameter) for _ in range(self.count)]
+        return (*pictures, *self.extras(pictures[0]))
+
+    def extras(self, x: Tensor) -> list[Tensor]:
+        """Return examples of the extra inputs for x; a number becomes a tensor with one value per sample."""
+        examples = example_extras(self.network, x)
+        extras = []
+        for name in self.spec.extra_inputs:
+            example = examples[name]
+            if isinstance(example, Real):
+                example = x.new_full((len(x),), float(example))
+            if not isinstance(example, Tensor):
+                raise ValueError(
+                    f"{self.name}.example_inputs: expected a tensor or a number for {name}, which becomes an input of "
+                    f"the export, got {type(example).__name__}."
+                )
+            extras.append(example.to(x.device, copy=True))  # the tracer takes views of x for x itself
+        return extras
+
+    def arguments(self, inputs: Sequence[Tensor]) -> tuple[tuple[Tensor, ...], dict[str, Tensor]]:
+        """Divide inputs into the positional and the keyword arguments of the network."""
+        count = len(inputs) - len(self.spec.extra_inputs)
+        return tuple(inputs[:count]), dict(zip(self.spec.extra_inputs, inputs[count:], strict=True))
+
+    def call(self, network: Callable[..., Any], inputs: Sequence[Tensor]) -> Any:
+        positional, keywords = self.arguments(inputs)
+        return network(*positional, **keywords)
 
     def traced(self) -> tuple[Tensor, ...]:
         """Return the inputs of the trace."""
         return self.tensors()
 
-    def find_step(self, inputs: Sequence[Tensor]) -> None:
+    def find_step(self) -> None:
         """Find the step of dynamic sides: size_multiple, or the multiple to which the network pads internally."""
         if "size" not in self.dynamic:
             return
-        self.step = self.multiple
-        if self.multiple == 1:
-            height = inputs[0].shape[-2]
-            padded = _padded_side(self.network, inputs, 0)
+        self.step = self.spec.size_multiple
+        if self.step == 1:
+            height = self.size[0]
+            padded = self._padded_height(0)
             if padded >= height:  # otherwise the first layer belongs to a pyramid, and does not show the padding
-                self.step = _padded_side(self.network, inputs, padded - height + 1) - padded
+                self.step = self._padded_height(padded - height + 1) - padded
         if any(side % self.step for side in self.size):
             raise ValueError(
                 f"size: expected multiples of {self.step}, to which the network pads its input, got {self.size}: "
@@ -87,34 +113,72 @@ class Form:
 
     def checks(self) -> list[tuple[Tensor, ...]]:
         """Return the inputs of the trace, and further ones if some axes are dynamic."""
-        larger = (self.size[0] + self.step, self.size[1] + 2 * self.step)
-        others = [self.tensors(larger, more=int("batch" in self.dynamic))] if self.dynamic else []
-        return [self.tensors(), *others]
-
-    def shapes(self) -> tuple[dict[int, Any], ...] | None:
-        """Return the dynamic shapes for torch.export."""
         if not self.dynamic:
-            return None
-        axes: dict[int, Any] = {}
-        if "batch" in self.dynamic:
-            axes[0] = Dim("batch", min=1)
-        if self.step:
-            first = 2 + len(self.frames)
-            for i, name in enumerate(("height", "width")):
-                # a side of one step would be a special case if it is halved to a single pixel
-                side = Dim(name, min=max(2, -(-self.least // self.step)))
-                axes[first + i] = side * self.step if self.step > 1 else side
-        return tuple(dict(axes) for _ in range(self.count))
+            return [self.tensors()]
+        larger = (self.size[0] + self.step, self.size[1] + 2 * self.step)
+        return [self.tensors(), self.tensors(larger, more=int("batch" in self.dynamic))]
+
+    def shapes(self) -> tuple[dict[int, Any], ...]:
+        """Return the dynamic axes of each input for torch.export."""
+        # a side of one step would be a special case if it is halved to a single pixel
+        fewest_steps = max(2, math.ceil(self.spec.min_size / max(1, self.step)))
+        dims = {
+            "batch": Dim("batch", min=1),
+            "height": Dim("height", min=fewest_steps),
+            "width": Dim("width", min=fewest_steps),
+        }
+        return tuple(
+            {axis: dims[name] if factor == 1 else factor * dims[name] for axis, (name, factor) in free.items()}
+            for free in map(self._free_axes, Form.tensors(self))
+        )
 
     def axes(self) -> list[list[str]]:
         """Describe the axes of each input."""
-        factor = f"{self.step}*" if self.step > 1 else ""
-        sides = [f"{factor}height", f"{factor}width"] if self.step else [str(side) for side in self.size]
-        batch = "batch" if "batch" in self.dynamic else str(self.batch)
-        return [[batch, *map(str, self.frames), str(self.channels), *sides]] * self.count
+        described = []
+        for tensor in Form.tensors(self):
+            axes = list(map(str, tensor.shape))
+            for axis, (name, factor) in self._free_axes(tensor).items():
+                axes[axis] = name if factor == 1 else f"{factor}*{name}"
+            described.append(axes)
+        return described
+
+    def _free_axes(self, tensor: Tensor) -> dict[int, tuple[str, int]]:
+        """Return the dynamic axes of an input at the form's size: each is a named length times a factor."""
+        free = {}
+        if "batch" in self.dynamic and tensor.shape[:1] == (self.batch,):
+            free[0] = "batch", 1
+        factor = size_factor(tensor, self.size, self.spec.scale, batched=True)
+        if self.step and factor:
+            free[tensor.dim() - 2] = "height", factor * self.step
+            free[tensor.dim() - 1] = "width", factor * self.step
+        return free
+
+    def _padded_height(self, longer: int) -> int:
+        """Return the height at the first layer for an input that many pixels longer, by a run on the meta device."""
+        network = self.network
+        height, width = (side + longer for side in self.size)
+        positional, keywords = self.arguments([x.to("meta") for x in self.tensors((height, width))])
+        weights = [*network.named_parameters(), *network.named_buffers()]
+        shadow = {name: torch.empty_like(value, device="meta") for name, value in weights}
+        heights: list[int] = []
+        hooks = [
+            module.register_forward_pre_hook(lambda _, given: heights.append(given[0].shape[-2]))
+            for module in network.modules()
+            if isinstance(module, nn.Conv2d)
+        ]
+        try:
+            torch.func.functional_call(network, shadow, positional, keywords)
+        finally:
+            for hook in hooks:
+                hook.remove()
+        return heights[0] if heights else height
 
     def names(self) -> tuple[str, ...]:
-        return tuple(f"({', '.join(axes)})" for axes in self.axes())
+        """Describe each input, the extra ones with their names."""
+        shapes = [f"({', '.join(axes)})" for axes in self.axes()]
+        count = len(shapes) - len(self.spec.extra_inputs)
+        extras = (f"{name} {shape}" for name, shape in zip(self.spec.extra_inputs, shapes[count:], strict=True))
+        return (*shapes[:count], *extras)
 
     def name_axes(self, model: Any) -> None:
         """Name the dynamic axes of an ONNX model's inputs; ONNX infers those of its outputs."""
@@ -137,36 +201,33 @@ class FreeForm(Form):
     """
 
     def traced(self) -> tuple[Tensor, ...]:
-        return tuple(x.new_empty(*x.shape[:-2], *self.valid(TRACED)) for x in self.tensors())
+        pictures = [x.new_empty(*x.shape[:-2], *self.valid(TRACED)) for x in self.tensors()[: self.count]]
+        return (*pictures, *self.extras(pictures[0]))
 
     def valid(self, size: Sequence[int]) -> list[int]:
-        return [valid_side(self.network, side) for side in size]
+        return [self.spec.valid_side(side) for side in size]
 
-    def find_step(self, inputs: Sequence[Tensor]) -> None:
-        self.step = self.multiple
+    def find_step(self) -> None:
+        self.step = self.spec.size_multiple
 
     def checks(self) -> list[tuple[Tensor, ...]]:
         sizes = dict.fromkeys((self.size, *CHECKED))
         return [self.tensors(self.valid(size), more=i * ("batch" in self.dynamic)) for i, size in enumerate(sizes)]
 
-    def shapes(self) -> tuple[dict[int, Any], ...] | None:
-        return tuple(dict.fromkeys(axes, Dim.DYNAMIC) for axes in super().shapes() or ())
+    def shapes(self) -> tuple[dict[int, Any], ...]:
+        return tuple(dict.fromkeys(axes, Dim.DYNAMIC) for axes in super().shapes())
 
 
-def _padded_side(network: nn.Module, inputs: Sequence[Tensor], longer: int) -> int:
-    """Return the height at the first layer for an input that many pixels longer, using a run on the meta device."""
-    sides: list[int] = []
-    hooks = [
-        module.register_forward_pre_hook(lambda _, given: sides.append(given[0].shape[-2]))
-        for module in network.modules()
-        if isinstance(module, nn.Conv2d)
-    ]
-    states = (network.named_parameters(), network.named_buffers())
-    shadow = {name: torch.empty_like(value, device="meta") for group in states for name, value in group}
-    shapes = [(*x.shape[:-2], x.shape[-2] + longer, x.shape[-1] + longer) for x in inputs]
-    try:
-        torch.func.functional_call(network, shadow, tuple(torch.empty(shape, device="meta") for shape in shapes))
-    finally:
-        for hook in hooks:
-            hook.remove()
-    return sides[0] if sides else inputs[0].shape[-2] + longer
+def _time_axis(spec: NetworkSpec, num_frame: int | None) -> tuple[int, ...]:
+    """Return the length of the time axis of an input; nothing for an image network."""
+    if spec.temporal == "image":
+        if num_frame:
+            raise ValueError(f"num_frame: expected none for a network of images, got {num_frame}. Remove it.")
+        return ()
+    window = spec.num_frame if spec.temporal == "window" else None
+    if window and num_frame and num_frame != window:
+        raise ValueError(f"num_frame: expected {window}, the window of the network, got {num_frame}. Remove it.")
+    frames = window or num_frame
+    if not frames:
+        raise ValueError("num_frame: expected the number of frames of a clip, got none. Add it.")
+    return (frames,)

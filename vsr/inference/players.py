@@ -4,7 +4,6 @@ Shapes: t frames, c channels of a frame, h w its size, s the scale. The rules ar
 models in VapourSynth and mpv.
 """
 
-import hashlib
 import logging
 from collections.abc import Sequence
 from pathlib import Path
@@ -17,18 +16,21 @@ from torch import Tensor, nn
 from torch.utils._pytree import tree_flatten, tree_unflatten
 
 from vsr.inference.complexity import input_channels
+from vsr.inference.descriptor import RunMode, describe_network
 from vsr.inference.export import Exported, UntraceableError, write_onnx
 from vsr.inference.export_forms import CHECKED, Form, FreeForm
-from vsr.inference.inputs import agrees_with_forward, evaluating, frames_first, valid_side
-from vsr.interfaces import Chunk, Network, RecurrentNetwork, streams, temporal_of, with_defaults
+from vsr.inference.inputs import evaluating, frames_first
+from vsr.interfaces import Chunk, RecurrentNetwork, outputs_of, spec_of
+from vsr.ops.comparison import agree, noise
 from vsr.ops.folding import folded
 from vsr.propagation import is_backward
 from vsr.utils.files import atomic_write
+from vsr.utils.provenance import Seal
 
 log = logging.getLogger(__name__)
 
 CLIP_FRAMES = 9  # default for clip networks; the script keeps the inner 5
-SIGNATURE = "# vsr export replaces this script only while it has this digest: {}\n"
+SEAL = Seal("# vsr export replaces this script only while it has this digest: {}\n", at_start=True)
 
 
 class Played(nn.Module):
@@ -36,14 +38,19 @@ class Played(nn.Module):
 
     def __init__(self, network: nn.Module, frames: int, *, center_frame: bool = False) -> None:
         super().__init__()
-        self.network, self.frames, self.center_frame = network, frames, center_frame
-        stated = with_defaults(network, Network)
-        self.takes, self.channels = temporal_of(network), input_channels(network)
-        self.multiple, self.min_size = stated.size_multiple, max(stated.min_size, stated.size_multiple)
+        self.network = network
+        self.frames = frames
+        self.center_frame = center_frame
+        self.spec = spec_of(network)
+        self.takes = self.spec.temporal
+        self.channels = input_channels(network)
+        self.multiple = self.spec.size_multiple
+        self.min_size = max(self.spec.min_size, self.multiple)
 
     def forward(self, x: Tensor) -> Tensor:
         padded = self.padded(x)
-        out = self.network(padded if self.takes == "image" else padded.unflatten(1, (self.frames, self.channels)))
+        frames = padded if self.takes == "image" else padded.unflatten(1, (self.frames, self.channels))
+        out = outputs_of(self.network(frames))["restored"]
         if self.takes == "clip":
             out = out[:, self.frames // 2] if self.center_frame else out.flatten(1, 2)
         return self.cropped(out, padded, x)
@@ -69,41 +76,50 @@ class WithState(Played):
 
     def __init__(self, network: RecurrentNetwork) -> None:
         super().__init__(network, 1)
-        side, like = valid_side(network, 16), next(network.parameters(), torch.empty(0))
+        side = self.spec.valid_side(16)
+        like = next(network.parameters(), torch.empty(0))
         with torch.no_grad(), evaluating(network):
             leaves, self.layout = tree_flatten(self.step(like.new_zeros(1, self.channels, side, side), None)[1])
         if not all(isinstance(leaf, Tensor) and leaf.shape[2:] == (side, side) for leaf in leaves):
             raise ValueError("state: expected tensors of the frames' size as the network's state, got others.")
         self.widths = [self.channels, *(leaf.shape[1] for leaf in leaves)]
         self.starts_otherwise = False
-        if not agrees_with_forward(network, self.frame_by_frame, 3):
+        if not self._agrees_with_network(side):
             self.starts_otherwise = True  # no state is not the same as zeros: both are computed
-            if not agrees_with_forward(network, self.frame_by_frame, 3):
+            if not self._agrees_with_network(side):
                 raise ValueError("state: expected a network that needs only its state and the previous frame.")
+
+    def _agrees_with_network(self, side: int) -> bool:
+        """Return whether a short clip is restored as by ``forward``; True if the network refuses it."""
+        clip = noise(1, 3, self.channels, side, side)
+        return agree(self, lambda own, x: own.network(x), WithState.frame_by_frame, [(clip,)]) is not False
 
     def step(self, frame: Tensor, state: Tensor | None) -> tuple[Tensor, list[Any]]:
         """Return the restored frame, and the state that each branch leaves."""
-        chunk, branches = Chunk(range(1), range(1), exact=True), self.network.branches
+        chunk = Chunk(range(1), range(1), exact=True)
+        branches = self.network.branches
         if state is not None:
             previous, *leaves = state.split(self.widths, 1)
             states = tree_unflatten(leaves, self.layout)
             chunk.states = {branch: (previous, own) for branch, own in zip(branches, states, strict=True)}
         (out,) = self.network.propagate(frame[:, None], chunk)
-        return out, [chunk.left[branch][1] for branch in branches]
+        return out, [chunk.final_states[branch][1] for branch in branches]
 
     def forward(self, x: Tensor, state: Tensor) -> tuple[Tensor, Tensor]:  # type: ignore[override]
         frame = self.padded(x)
         results = tree_flatten(self.step(frame, state))[0]
         if self.starts_otherwise:
-            fresh, started = tree_flatten(self.step(frame, None))[0], state.abs().max() > 0
+            fresh = tree_flatten(self.step(frame, None))[0]
+            started = state.abs().max() > 0
             results = [torch.where(started, *pair) for pair in zip(results, fresh, strict=True)]
         return self.cropped(results[0], frame, x), torch.cat((frame, *results[1:]), 1)
 
     def empty_state(self, x: Tensor) -> Tensor:
-        return x.new_zeros(1, sum(self.widths), *(valid_side(self.network, side) for side in x.shape[2:]))
+        return x.new_zeros(1, sum(self.widths), *map(self.spec.valid_side, x.shape[2:]))
 
     def frame_by_frame(self, clip: Tensor) -> Tensor:
-        restored, state = [], self.empty_state(clip[:, 0])
+        restored = []
+        state = self.empty_state(clip[:, 0])
         for frame in clip.unbind(1):
             out, state = self(frame, state)
             restored.append(out)
@@ -117,14 +133,16 @@ class _StateForm(FreeForm):
         """Return a frame and a state: the first one at the form's own size, else that after another frame."""
         (x,) = super().tensors(size)
         state = self.network.empty_state(x)
-        return x, state if size is None or tuple(size) == self.size else self.network(x.flip(3), state)[1]
+        if size is not None and tuple(size) != self.size:
+            _, state = self.network(x.flip(3), state)
+        return x, state
 
     def traced(self) -> tuple[Tensor, ...]:
         x = super().traced()[0]
         return x, self.network.empty_state(x)
 
-    def shapes(self) -> tuple[dict[int, Any], ...] | None:
-        return 2 * (super().shapes() or ())
+    def shapes(self) -> tuple[dict[int, Any], ...]:
+        return 2 * super().shapes()
 
     def axes(self) -> list[list[str]]:
         rounded = f"_up_to_{self.network.multiple}n" if self.network.multiple > 1 else ""
@@ -151,23 +169,34 @@ def for_players(
     Raises:
         ValueError: The arguments do not fit the network.
     """
-    name, network = type(network).__name__, frames_first(folded(network))
-    stated, takes, channels = with_defaults(network, Network), temporal_of(network), input_channels(network)
-    if stated.kind != "restoration" or channels not in (1, 3):
-        got = f"the kind {stated.kind} with {channels} channels"
+    name = type(network).__name__
+    descriptor = describe_network(network)
+    network = frames_first(folded(network))
+    spec = spec_of(network)
+    channels = input_channels(network)
+    if descriptor.required_extras:
+        raise ValueError(
+            f"{name}: expected a default for its extra input {', '.join(descriptor.required_extras)}, because players "
+            "pass only frames. Give it one in forward, or export without --layout players."
+        )
+    if spec.extra_inputs:
+        log.info("%s is exported with the default of its extra input %s", name, ", ".join(spec.extra_inputs))
+    if spec.kind != "restoration" or channels not in (1, 3):
+        got = f"the kind {spec.kind} with {channels} channels"
         raise ValueError(f"{name}: expected a network that restores grey or RGB frames for players, got {got}.")
     if fade:
         if not isinstance(network, RecurrentNetwork):
             raise ValueError(f"fade: expected a recurrent network, got {name}. Remove it.")
         network = network.stabilized()
     if state:
-        if not streams(network) or network.context or any(map(is_backward, network.branches)):
+        loops = descriptor.mode is RunMode.LOOP
+        if not (loops and isinstance(network, RecurrentNetwork) and _only_looks_back(network)):
             raise ValueError(f"state: expected a recurrent network that only looks back, got {name}. Remove it.")
         if num_frame is not None or center_frame:
             raise ValueError("num_frame, center_frame: expected neither with state, which takes one frame.")
         return WithState(network)
-    if takes != "clip":
-        own = stated.num_frame if takes == "window" else 1
+    if spec.temporal != "clip":
+        own = spec.num_frame if spec.temporal == "window" and spec.num_frame else 1
         if num_frame not in (None, own):
             raise ValueError(f"num_frame: expected {own}, the frames that {name} takes, got {num_frame}. Remove it.")
         return Played(network, own)
@@ -175,6 +204,10 @@ def for_players(
     if frames < 1 or (center_frame and frames % 2 == 0):
         raise ValueError(f"num_frame: expected {'an odd' if center_frame else 'a'} number from 1 up, got {frames}.")
     return Played(network, frames, center_frame=center_frame)
+
+
+def _only_looks_back(network: RecurrentNetwork) -> bool:
+    return not network.context and not any(map(is_backward, network.branches))
 
 
 def export_for_players(
@@ -198,8 +231,9 @@ def export_for_players(
         form = kind(played, size or CHECKED[0], 1, None, played.frames * played.channels, dynamic)
         form.name = type(played.network).__name__
         form.advice = "Export it for one size: --size HEIGHT WIDTH" if kind is FreeForm else "Export it without state"
-        count = 1 + isinstance(played, WithState)
-        form.input_names, form.output_names = ["input", "state"][:count], ["output", "next_state"][:count]
+        has_state = isinstance(played, WithState)
+        form.input_names = ["input", "state"] if has_state else ["input"]
+        form.output_names = ["output", "next_state"] if has_state else ["output"]
         return write_onnx(form, path, opset=opset, precision=precision, deform=deform, tolerance=tolerance)
 
     if isinstance(played, WithState):
@@ -218,16 +252,13 @@ def write_script(played: Played, model: str | Path, *, precision: str = "float32
     path = Path(model).with_suffix(".vpy")
     if path.exists():
         found = path.read_bytes() if path.is_file() else b""
-        if found != _signed(found.partition(b"\n")[2]):
+        if not SEAL.is_intact(found):
             return False
-    whole, half = played.takes == "clip" and not played.center_frame, precision == "float16"
+    whole = played.takes == "clip" and not played.center_frame
+    half = precision == "float16"
     text = Template(Path(__file__).with_name("player.vpy").read_text(encoding="utf-8")).substitute(
         model=ascii(Path(model).name), frames=played.frames, whole=whole, grey=played.channels == 1, half=half
     )
     with atomic_write(path) as file:
-        file.write(_signed(text.encode()))
+        file.write(SEAL.add(text.encode()))
     return True
-
-
-def _signed(script: bytes) -> bytes:
-    return SIGNATURE.format(hashlib.sha256(script).hexdigest()[:16]).encode() + script
