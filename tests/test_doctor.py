@@ -17,6 +17,7 @@ from torch._subclasses.fake_tensor import FakeTensorMode
 from vsr import doctor
 from vsr.ops import library
 from vsr.processes import network_interface as interfaces
+from vsr.utils import nvidia
 from vsr.utils.precision import tf32
 
 
@@ -186,9 +187,10 @@ def test_a_gpu_machine_is_described(tmp_path: Path, monkeypatch: pytest.MonkeyPa
     version.write_text(
         "NVRM version: NVIDIA UNIX x86_64 Kernel Module  570.86.15  Wed Jan 15 2025\nGCC version: 12.2.0\n"
     )
-    monkeypatch.setattr(doctor, "DRIVER", version)
+    monkeypatch.setattr(nvidia, "DRIVER", version)
     assert doctor.driver().startswith("NVIDIA 570.86.15")
-    monkeypatch.setattr(doctor, "DRIVER", tmp_path / "none")
+    monkeypatch.setattr(nvidia, "DRIVER", tmp_path / "none")
+    monkeypatch.setenv("PATH", str(tmp_path))
     assert doctor.driver() == "no NVIDIA driver found"
 
     monkeypatch.setattr(torch.cuda, "is_available", lambda: False)

@@ -10,7 +10,6 @@ import importlib.util
 import math
 import os
 import platform
-import re
 import socket
 import subprocess
 import sys
@@ -30,7 +29,8 @@ from vsr.ops.build import BuildError
 from vsr.ops.deform_trial import PRECISIONS
 from vsr.processes import network_interface as interfaces
 from vsr.utils.files import cache_root
-from vsr.utils.precision import full_float32, tf32_allowed
+from vsr.utils.nvidia import driver_version, unused_gpu
+from vsr.utils.precision import full_float32, half_precision, has_tf32, tf32_allowed
 from vsr.utils.text import aligned
 
 TOLERANCE = 1e-4  # relative to the largest value of the definition's result, in float32
@@ -40,7 +40,6 @@ VARIABLES = (
     "CUDA_VISIBLE_DEVICES", "PYTORCH_ALLOC_CONF", "PYTORCH_CUDA_ALLOC_CONF", "VSR_CUDA_TF32", "NVIDIA_TF32_OVERRIDE",
     "MASTER_ADDR", "GLOO_SOCKET_IFNAME", "NCCL_SOCKET_IFNAME",
 )  # fmt: skip
-DRIVER = Path("/proc/driver/nvidia/version")
 
 
 class Case(NamedTuple):
@@ -182,6 +181,8 @@ def wait_for(device: torch.device) -> None:
 def installed() -> dict[str, str]:
     """Return what is installed, by name."""
     cuda = f"CUDA {torch.version.cuda}" if torch.version.cuda else "no CUDA"
+    if torch.version.hip:
+        cuda = f"ROCm {torch.version.hip}"
     abi = "new" if torch.compiled_with_cxx11_abi() else "old"
     return {
         "vsr": f"{vsr.__version__} ({vsr.__path__[0]})",
@@ -252,17 +253,18 @@ def instruction_set() -> str:
 
 def gpu(index: int) -> str:
     found = torch.cuda.get_device_properties(index)
-    return f"{found.name}, {found.major}.{found.minor}, {found.total_memory / 2**30:.0f} GiB"
+    device = torch.device("cuda", index)
+    precisions = f"{'TF32' if has_tf32(device) else 'no TF32'}, mixed precision in {half_precision(device)}"
+    return f"{found.name}, {found.major}.{found.minor}, {found.total_memory / 2**30:.0f} GiB, {precisions}"
 
 
 def driver() -> str:
     """Return the version of NVIDIA's driver, and whether torch can use it."""
-    try:
-        found = re.search(r"\d+\.\d[\d.]*", DRIVER.read_text(encoding="utf-8"))
-    except OSError:
+    found = driver_version()
+    if found is None:
         return "no NVIDIA driver found"
-    usable = "" if torch.cuda.is_available() else f", not usable by torch {torch.__version__}"
-    return f"NVIDIA {found[0] if found else '(unknown version)'}{usable}"
+    reason = unused_gpu()
+    return f"NVIDIA {found}, not used: {reason}" if reason else f"NVIDIA {found}"
 
 
 def gpu_kernels() -> str:

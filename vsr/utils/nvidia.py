@@ -1,0 +1,54 @@
+"""Find NVIDIA's driver without PyTorch, to explain why PyTorch does not use a GPU."""
+
+import os
+import re
+import shutil
+import subprocess
+from pathlib import Path
+
+import torch
+
+DRIVER = Path("/proc/driver/nvidia/version")  # only Linux has it, and WSL does not
+SECONDS = 10  # for nvidia-smi
+
+
+def driver_version() -> str | None:
+    """Return the version of NVIDIA's driver; None if there is none."""
+    try:
+        text = DRIVER.read_text(encoding="utf-8")
+    except OSError:
+        text = _ask_nvidia_smi()
+    if not text:
+        return None
+    found = re.search(r"\d+\.\d[\d.]*", text)
+    return found[0] if found else "(unknown version)"
+
+
+def unused_gpu() -> str:
+    """Return why PyTorch does not use the NVIDIA GPU of this machine, and what to do; '' if there is none to use."""
+    is_hidden = os.environ.get("CUDA_VISIBLE_DEVICES") in ("", "-1")
+    if torch.cuda.is_available() or is_hidden:
+        return ""
+    driver = driver_version()
+    if driver is None:
+        return ""
+    if torch.version.cuda is None:
+        return (
+            f"torch {torch.__version__} was built without CUDA, as pip's default for Windows is. "
+            "Install it as https://pytorch.org/get-started shows"
+        )
+    return (
+        f"torch {torch.__version__} for CUDA {torch.version.cuda} cannot use NVIDIA's driver {driver}. "
+        "Update the driver, or install torch for an earlier CUDA as https://pytorch.org/get-started shows"
+    )
+
+
+def _ask_nvidia_smi() -> str:
+    program = shutil.which("nvidia-smi")
+    if program is None:
+        return ""
+    command = [program, "--query-gpu=driver_version", "--format=csv,noheader"]
+    try:
+        return subprocess.run(command, capture_output=True, text=True, check=True, timeout=SECONDS).stdout.strip()
+    except (OSError, subprocess.SubprocessError):  # it is installed, but finds no GPU or no driver
+        return ""
