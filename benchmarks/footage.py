@@ -23,7 +23,7 @@ from PIL import Image
 
 import vsr
 from vsr.inference import restore_part
-from vsr.jobs.mixing import mixed_for
+from vsr.jobs.mixing import bicubic_share, mix_with_bicubic
 from vsr.weights.find import find_weights
 
 DEMO = Path(__file__).parent.parent / "datasets" / "demo" / "bigbuckbunny.mp4"
@@ -111,17 +111,20 @@ def main() -> None:
     for name in arguments.clips:
         whole = film(name, arguments.frames)
         for reduction, crf in itertools.product(arguments.reductions, arguments.crf):
-            small, chosen = resized(whole, 1 / scale, REDUCTIONS[reduction]), networks
+            small = resized(whole, 1 / scale, REDUCTIONS[reduction])
+            shares = {}
             if crf:
                 with tempfile.TemporaryDirectory() as folder:
                     small = compressed(small, crf, video := Path(folder, "small.mp4"))
-                    chosen = {weights: mixed_for(video, network) for weights, network in networks.items()}
+                    shares = {weights: bicubic_share(video, network) for weights, network in networks.items()}
             truth, small = middle(whole, small, arguments.side)
             plain = resized(small, scale, Image.Resampling.LANCZOS)
             clip, results = torch.from_numpy(small).permute(0, 3, 1, 2) / 255, []
-            for weights, network in chosen.items():
+            for weights, network in networks.items():
                 begun = time.process_time()
-                results.append(as_bytes(torch.stack(list(restore_part(network, InMemory(clip), 0, len(clip))))))
+                restored = restore_part(network, InMemory(clip), 0, len(clip))
+                mixed = [mix_with_bicubic(*pair, shares.get(weights, 0)) for pair in zip(restored, clip, strict=True)]
+                results.append(as_bytes(torch.stack(mixed)))
                 seconds[weights] += time.process_time() - begun
             results += [as_bytes(vsr.restore(networks[weights], clip)) for weights in recurrent]
             cells = " | ".join(measure(frames, plain, truth, PANS.get(name, (0, 0))) for frames in results)

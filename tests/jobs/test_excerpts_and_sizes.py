@@ -17,7 +17,7 @@ from videos import card, counting, numbers, write_video
 from vsr.cli.restore import DEINTERLACE, seconds
 from vsr.interfaces import Network
 from vsr.jobs import chain, clips, forecast, photo_channels, photos
-from vsr.jobs.options import fingerprint
+from vsr.jobs.job_hash import fingerprint
 from vsr.jobs.run import restore_files
 from vsr.jobs.sizes import Size
 from vsr.media.interlacing import DEINTERLACE_MODES

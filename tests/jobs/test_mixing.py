@@ -12,7 +12,7 @@ from videos import write_video
 
 from vsr.interfaces import RecurrentNetwork
 from vsr.jobs import clips, mixing
-from vsr.jobs.options import fingerprint
+from vsr.jobs.job_hash import fingerprint
 from vsr.jobs.preview import preview
 from vsr.jobs.run import restore_files
 from vsr.weights.load import load_network

@@ -14,8 +14,9 @@ from videos import counting, numbers, write_video
 
 import vsr
 from vsr.cli.main import main
+from vsr.inference import Settings
 from vsr.interfaces import Network
-from vsr.jobs import clips, pipes
+from vsr.jobs import clips
 from vsr.jobs.preview import preview
 from vsr.jobs.run import restore_files
 from vsr.media.source import VideoSource
@@ -25,7 +26,6 @@ from vsr.reports import side_by_side
 @pytest.fixture(autouse=True)
 def _short_segments(monkeypatch, tmp_path):
     monkeypatch.setattr(clips, "SEGMENT", 4)
-    monkeypatch.setattr(pipes, "_WINDOW", 0)
     monkeypatch.chdir(tmp_path)
 
 
@@ -51,7 +51,7 @@ def test_a_pipe_gives_the_frames_of_a_file(tmp_path, monkeypatch, count):
     y4m = piped(monkeypatch, b"", Doubled(), write_video(tmp_path / "in.mp4", counting(count)), "-")
     (tmp_path / "in.y4m").write_bytes(y4m)
     assert (y4m[:19], numbers(frames_of("in.y4m"))) == (b"YUV4MPEG2 W128 H96 ", list(range(count)))
-    options = {"how": {"ahead": 2, "behind": 1}, "then": [Mean()], "lossless": True}
+    options = {"settings": Settings(ahead=2, behind=1), "then": [Mean()], "lossless": True}
     restore_files(Mean(), ["in.y4m"], "file.mkv", **options)
     assert piped(monkeypatch, y4m, Mean(), "-", "pipe.mkv", **options) == b""
     np.testing.assert_array_equal(frames_of("pipe.mkv"), frames_of("file.mkv"))

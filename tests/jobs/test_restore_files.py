@@ -14,9 +14,9 @@ from videos import counting, numbers, write_video
 
 import vsr
 from vsr.jobs import chain, clips
+from vsr.jobs._old_functions import VideoJob
 from vsr.jobs.inputs import has_videos
 from vsr.jobs.run import restore_files
-from vsr.jobs.video import VideoJob
 from vsr.media.photo_files import Photo, read_photo, write_photo
 from vsr.media.source import VideoSource
 

@@ -1,5 +1,7 @@
 """Quick networks and inputs for tests of ``vsr restore``."""
 
+from types import SimpleNamespace
+
 import numpy as np
 import torch
 from torch.nn import functional as F
@@ -17,13 +19,18 @@ class Doubled(Network):
     def __init__(self, breaks_at=None, *, weight=1.0, events=None):
         super().__init__()
         self.weight = torch.nn.Parameter(torch.full((1,), weight))
-        self.calls, self.breaks_at, self.events = 0, breaks_at, events or {}
+        # In an object that is no part of the network's identity: a job that breaks is continued by one that does not.
+        self.script = SimpleNamespace(calls=0, breaks_at=breaks_at, events=events or {})
+
+    @property
+    def calls(self):
+        return self.script.calls
 
     def forward(self, x):
-        self.calls += 1
-        if self.calls == self.breaks_at:
+        self.script.calls += 1
+        if self.calls == self.script.breaks_at:
             raise KeyboardInterrupt
-        self.events.get(self.calls, lambda: None)()
+        self.script.events.get(self.calls, lambda: None)()
         frames = x.flatten(0, -4)
         return F.interpolate(frames * self.weight, scale_factor=2).unflatten(0, x.shape[:-3])
 

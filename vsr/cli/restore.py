@@ -3,8 +3,8 @@
 A video keeps its sound, subtitles, chapters and timing. The same command continues an interrupted job.
 
 examples:
-  vsr restore in.mp4 out.mp4
-  vsr restore in.mp4 --preview --weights basicvsr_reds4 --weights realbasicvsr_x4
+  vsr restore in.mp4 out.mp4 --weights builtin_x4
+  vsr restore in.mp4 --preview --weights builtin_x4 --weights realbasicvsr_x4
   vsr restore dvd.vob out.mp4 --start 12:30 --duration 10 --height 1080
   vsr restore noisy.mp4 out.mp4 --weights basicvsrpp_denoise --then basicvsr_reds4
   vsr restore photos/ restored/ --weights experiments/my_run --compare
@@ -15,16 +15,27 @@ examples:
 
 import argparse
 import logging
+import os
 import re
+import sys
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING
 
+from vsr.cli.main import STOPPED as STOPPED_STATUS
 from vsr.cli.main import importing
+
+if TYPE_CHECKING:
+    import torch
+
+    from vsr.jobs.default_weights import WeightsChoice
+    from vsr.jobs.inputs import Inputs
+    from vsr.jobs.job import RestoreJob
 
 log = logging.getLogger(__name__)
 
 STOPPED = "stopped: the same command continues"
-PHOTO_WEIGHTS, VIDEO_WEIGHTS = "realesrgan_x4plus", "basicvsr_reds4"  # defaults
+PHOTO_WEIGHTS = "realesrgan_x4plus"  # default
+VIDEO_WEIGHTS = "basicvsr_reds4"  # default
 DEINTERLACE = ("auto", "off", "frames", "fields", "film")
 
 
@@ -67,7 +78,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     network.add_argument("--compile", action="store_true", help="use torch.compile: a slow start, for long jobs")
 
     video = parser.add_argument_group("videos")
-    video.add_argument("--start", type=seconds, metavar="TIME", help="of an excerpt: 90, 1:30 or 0:01:30.5")
+    video.add_argument(
+        "--start", "--from", type=seconds, metavar="TIME",
+        help="of an excerpt: 90, 1:30 or 0:01:30.5; with torchrun write --from, because it takes --start for its own",
+    )  # fmt: skip
     video.add_argument("--duration", type=seconds, metavar="TIME", help="of an excerpt; default: to the end")
     video.add_argument(
         "--deinterlace", choices=DEINTERLACE, default="auto",
@@ -94,78 +108,105 @@ def seconds(text: str) -> float:
 
 def run(given: argparse.Namespace) -> int:
     with importing():
-        from vsr.inference import Tiling
-        from vsr.jobs.options import FileOptions
-        from vsr.jobs.preview import preview
+        from vsr.jobs.inputs import Inputs
+        from vsr.jobs.output_folder import OccupiedError
+        from vsr.jobs.preview import preview_jobs
+        from vsr.jobs.run import run_job
         from vsr.processes import dist, logs
-        from vsr.weights.find import find_weights
-        from vsr.weights.load import load_network
 
     logs.setup()
-    inputs, output = split_files(given.files, given.output)
+    inputs = Inputs(*split_files(given.files, given.output))
     device = dist.init(600, given.device)  # always: processes started by torchrun share the work
-    names = _chosen_weights(given, inputs, output)
-    networks = {name: load_network(find_weights(name), device=device) for name in [*names, *(given.then or ())]}
-    how = {name: vars(given)[name] for name in ("self_ensemble", "precision", "exact", "compile")}
-    how |= {"tiling": Tiling(given.tile, shrink=True, option="--tile"), "device": device}
-    options = {name: vars(given)[name] for name in FileOptions.__annotations__}
-    options |= {"weights": names[0], "then": [networks[name] for name in given.then or ()]}
+    _log_device(device, asked=given.device)
+    jobs = _jobs(given, inputs, device)
     failed = False
-    if not given.preview:
-        failed = _restore(given, networks[names[0]], inputs, output, how=how, **options)
-    elif dist.is_main():
-        labels = [Path(name).name for name in names]
-        labels = labels if len(set(labels)) == len(names) else names
-        preview(
-            {label: networks[name] for label, name in zip(labels, names, strict=True)},
-            inputs,
-            output,
-            how=how,
-            **options,
-        )
+    try:
+        if not given.preview:
+            [job] = jobs.values()
+            failed = bool(run_job(job, inputs).failed)
+        elif dist.is_main():
+            preview_jobs(jobs, inputs)
+    except OccupiedError as error:
+        if given.output is not None or not _like_two_matches(given.files):
+            raise
+        raise ValueError(  # without the advice --overwrite, which would destroy an input
+            f"{inputs.output}: expected a name for the result of {inputs.names[0]}, got {error.found}. If both are "
+            "inputs, as from a pattern, name a folder for the results with --output. Otherwise choose another name."
+        ) from error
+    except KeyboardInterrupt:
+        if not inputs.has_pipe:
+            raise
+        sys.stderr.write("stopped: the result is not complete, and a job with a pipe cannot be continued\n")
+        return STOPPED_STATUS
     dist.wait_for_all()  # torchrun kills the other processes as soon as one exits with status 1
     dist.shutdown()
     return int(failed)
 
 
-def _chosen_weights(given: argparse.Namespace, inputs: list[str], output: str | None) -> list[str]:
-    """Return all weights for a preview, else the last ones."""
-    from vsr.jobs import default_weights
-    from vsr.jobs.inputs import has_videos
+def _log_device(device: "torch.device", *, asked: str | None) -> None:
+    from vsr.utils.devices import VARIABLE, device_name
+    from vsr.utils.nvidia import unused_gpu
+
+    if device.type != "cpu":
+        log.info("computing on %s (%s)", device, device_name(device))
+        return
+    reason = "" if asked or os.environ.get(VARIABLE) else unused_gpu()
+    if reason:
+        log.warning("computing on the CPU, although there is a GPU: %s", reason)
+    else:
+        log.info("computing on the CPU")
+
+
+def _jobs(given: argparse.Namespace, inputs: "Inputs", device: "torch.device") -> dict[str, "RestoreJob"]:
+    """Return the job for each of the weights by a short label; there are several only in a preview."""
+    from vsr.inference import Settings, Tiling
+    from vsr.jobs.job import OPTIONS, RestoreJob
+    from vsr.weights.find import find_weights
+    from vsr.weights.load import load_network
+
+    settings = Settings(
+        device=device,
+        precision=given.precision,
+        tiling=Tiling(given.tile, shrink=True, option="--tile"),
+        self_ensemble=given.self_ensemble,
+        exact=given.exact,
+        compile=given.compile,
+    )
+    options = {name: vars(given)[name] for name in OPTIONS if name != "weights"}
+    names, choice = _choose_weights(given, inputs)
+    further = given.then or []
+    networks = {name: load_network(find_weights(name), device=device) for name in [*names, *further]}
+    then = [networks[name] for name in further]
+    labels = [Path(name).name for name in names]
+    if len(set(labels)) < len(names):
+        labels = names
+    return {
+        label: RestoreJob.of(networks[name], settings, then=then, choice=choice, weights=name, **options)
+        for label, name in zip(labels, names, strict=True)
+    }
+
+
+def _choose_weights(given: argparse.Namespace, inputs: "Inputs") -> tuple[list[str], "WeightsChoice | None"]:
+    """Return all weights for a preview, else the last ones; and the choice that a job with default weights records."""
+    from vsr.jobs.default_weights import WeightsChoice, available, choose_weights
 
     if not given.weights:
-        default = VIDEO_WEIGHTS if has_videos(inputs) else PHOTO_WEIGHTS
-        name = default_weights.available(default) if given.preview else default_weights.for_job(default, inputs, output)
-        log.info("weights: %s; --weights chooses others", name)
-        return [name]
+        default = VIDEO_WEIGHTS if inputs.has_videos() else PHOTO_WEIGHTS
+        choice = WeightsChoice(available(default)) if given.preview else choose_weights(default, inputs)
+        log.info("weights: %s; --weights chooses others", choice.name)
+        return [choice.name], choice
     if given.preview:
-        return list(dict.fromkeys(given.weights))
+        return list(dict.fromkeys(given.weights)), None
     *earlier, last = given.weights
-    if last in (VIDEO_WEIGHTS, PHOTO_WEIGHTS):
-        default_weights.for_job(last, inputs, output, insist=True)
     for name in (name for name in earlier if name != last):
         log.warning(
             "--weights %s is ignored: --weights %s comes after it. --then applies both, --preview compares them",
             name,
             last,
         )
-    return [last]
-
-
-def _restore(given: argparse.Namespace, network: Any, inputs: list[str], output: str | None, **options: Any) -> bool:
-    """Run the job; return whether some inputs have failed."""
-    from vsr.jobs.output_folder import OccupiedError
-    from vsr.jobs.run import restore_files
-
-    try:
-        return bool(restore_files(network, inputs, output, **options).failed)
-    except OccupiedError as error:
-        if given.output is not None or not _like_two_matches(given.files):
-            raise
-        raise ValueError(  # without the advice --overwrite, which would destroy an input
-            f"{output}: expected a name for the result of {inputs[0]}, got {error.found}. If both are inputs, as "
-            "from a pattern, name a folder for the results with --output. Otherwise choose another name."
-        ) from error
+    if last in (VIDEO_WEIGHTS, PHOTO_WEIGHTS):
+        return [last], choose_weights(last, inputs, insist=True)
+    return [last], None
 
 
 def split_files(files: list[str], output: str | None) -> tuple[list[str], str | None]:

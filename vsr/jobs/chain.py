@@ -2,34 +2,37 @@
 
 import dataclasses
 import functools
-import itertools
 import math
 import time
+from collections import deque
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import TypeVar
 
 import numpy as np
 import torch
 from torch import Tensor
 from torch.nn import functional as F
 
-from vsr.inference import AnyNetwork, FrameSource, Runner, Settings, Tiling, device_of, frames_first, infer
+from vsr.inference import AnyNetwork, FrameSource, NetworkDescriptor, Runner, Settings, Tiling
 from vsr.inference.inputs import upload
-from vsr.interfaces import Network, temporal_of, with_defaults
+from vsr.interfaces import spec_of
+from vsr.jobs.mixing import mix_with_bicubic
 from vsr.media.colour import is_grey
 from vsr.media.pictures import Picture
 from vsr.reports.comparison import Frames
 from vsr.utils.background import working_ahead
-from vsr.utils.levels import to_levels
+from vsr.utils.levels import check_finite, to_levels
 
 AHEAD = 8  # maximum number of frames queued for restoring or writing
 LUMA = (0.299, 0.587, 0.114)  # of red, green and blue
 
 Item = TypeVar("Item")
+OnFrames = Callable[[int], object]  # called with the number of newly restored frames
 
 
-@dataclasses.dataclass
+@dataclass
 class SomeFrames:
     """``Frames`` from their number and a function."""
 
@@ -42,27 +45,39 @@ class Chain:
 
     Args:
         networks: At least one.
+        bicubic_share: Of the first network's result; see ``vsr.jobs.mixing``.
     """
 
-    def __init__(self, networks: Sequence[AnyNetwork], **how: Any) -> None:
+    def __init__(self, networks: Sequence[NetworkDescriptor], settings: Settings, *, bicubic_share: float = 0) -> None:
         self.networks = list(networks)
-        tiling = how.get("tiling") or Tiling(shrink=True)
-        # a copy for each further network, whose frames may need smaller tiles
-        tilings = [tiling, *(dataclasses.replace(tiling) for _ in networks[1:])]
-        self.runners = [
-            Runner(network, Settings(**{**how, "tiling": tiling}))
-            for network, tiling in zip(networks, tilings, strict=True)
-        ]
-        self._meters = list(itertools.accumulate(networks[1:], lambda before, _: _Meter(before), initial=_Meter(None)))
+        self.settings = settings
+        self._bicubic_share = bicubic_share
+        self.runners: list[Runner] = []
+        self._meters: list[_Meter] = []
+        tiling = settings.tiling or Tiling(shrink=True)
+        meter = None
+        for network in networks:
+            self.runners.append(Runner(network, dataclasses.replace(settings, tiling=tiling)))
+            tiling = dataclasses.replace(tiling)  # a copy: the frames of the next network may need smaller tiles
+            meter = _Meter(before=meter)
+            self._meters.append(meter)
 
     @functools.cached_property
     def scale(self) -> int:
-        return math.prod(map(scale_of, self.networks))
+        return math.prod(network.spec.scale or _measured_scale(network) for network in self.networks)
+
+    @property
+    def context(self) -> int:
+        """The most frames before or after a segment that its result depends on, without ``exact``."""
+        around = max(self.settings.ahead, self.settings.behind)
+        return sum(max(around, network.spec.num_frame or 0) for network in self.networks)
 
     @property
     def pace(self) -> float | None:
         """Seconds per frame so far, without warming up; None until each network has restored something."""
-        return sum(meter.pace for meter in self._meters) if all(meter.frames for meter in self._meters) else None
+        if not all(meter.frames for meter in self._meters):
+            return None
+        return sum(meter.pace for meter in self._meters)
 
     def pictures(
         self,
@@ -72,7 +87,7 @@ class Chain:
         *,
         bits: int = 8,
         features: Path | None = None,
-        report: Callable[[int], object] | None = None,
+        report: OnFrames | None = None,
     ) -> Iterator[Picture]:
         """Yield the restored frames of a segment, (h, w, 3) in RGB; the result of a grey frame is grey.
 
@@ -80,46 +95,64 @@ class Chain:
             size: Height and width.
             bits: Per channel, 8 or 16.
             features: A folder for ``exact``.
-            report: Called with the number of newly restored frames.
+
+        Raises:
+            ValueError: A network returns values that are not finite.
         """
         tensors = _Tensors(source, self.runners[0].device)
         clip: FrameSource = tensors
-        for number, (runner, meter) in enumerate(zip(self.runners[:-1], self._meters, strict=False)):
-            clip = _Restored(runner, clip, features and features / f"network{number + 1}", meter)
-        meter = self._meters[-1]
+        stages = []
+        for number, (runner, meter) in enumerate(zip(self.runners, self._meters, strict=True), 1):
+            clip = _Restored(runner, clip, meter, features and features / f"network{number}")
+            stages.append(clip)
+        stages[0].bicubic_share = self._bicubic_share
+        last = stages[-1]
+        last.features = features
+        last.report = report
 
-        def count(frames: int) -> None:
-            meter.count(frames)
-            if report:
-                report(frames)
+        def rounded() -> Iterator[Picture]:
+            for number, frame in zip(segment, last.restore(segment), strict=True):
+                frame = resize(frame[None], *size)[0]
+                if number in tensors.grey:
+                    frame = _luma(frame)
+                yield to_levels(frame, bits)
 
-        def restored() -> Iterator[Picture]:
-            frames = self.runners[-1].segment(clip, segment.start, segment.stop, states=features, report=count)
-            for number, frame in zip(segment, frames, strict=True):
-                frame = resize(frame[None].float(), *size)[0]
-                yield to_levels(_luma(frame) if number in tensors.grey else frame, bits)
+        return last.meter.timed(rounded())
 
-        return meter.timed(restored())
+
+@dataclass(frozen=True)
+class _Mark:
+    frames: int
+    seconds: float
 
 
 class _Meter:
     """Measures the time of one network, without that of the one before, which works while this one reads."""
 
     def __init__(self, before: "_Meter | None") -> None:
-        self.frames, self.seconds = 0, 0.0
-        self._before, self._since = before, time.perf_counter()
-        self._marks: list[tuple[int, float]] = []  # frames and own seconds at the first and at the last count
+        self.frames = 0
+        self.seconds = 0.0
+        self._before = before
+        self._since = time.perf_counter()
+        self._first = self._last = _Mark(0, 0.0)
 
     @property
     def pace(self) -> float:
-        (first, start), (last, end) = self._marks
-        return (end - start) / (last - first) if last > first else end / last
+        """Seconds per frame; the first count includes warming up, and is used only if it is the only one."""
+        if self._last is self._first:
+            return self._last.seconds / self._last.frames
+        return (self._last.seconds - self._first.seconds) / (self._last.frames - self._first.frames)
 
     def count(self, frames: int) -> None:
-        if frames:
-            self.frames += frames
-            own = self.seconds + time.perf_counter() - self._since - (self._before.seconds if self._before else 0)
-            self._marks = [self._marks[0] if self._marks else (self.frames, own), (self.frames, own)]
+        if not frames:
+            return
+        self.frames += frames
+        own_seconds = self.seconds + time.perf_counter() - self._since
+        if self._before:
+            own_seconds -= self._before.seconds
+        self._last = _Mark(self.frames, own_seconds)
+        if not self._first.frames:
+            self._first = self._last
 
     def timed(self, items: Iterator[Item]) -> Iterator[Item]:
         self._since = time.perf_counter()
@@ -129,21 +162,57 @@ class _Meter:
             self._since = time.perf_counter()
 
 
-@dataclasses.dataclass
+@dataclass
 class _Restored:
     """The frames of a clip after a network, restored whenever they are read."""
 
     runner: Runner
     clip: FrameSource
-    features: Path | None
     meter: _Meter
+    features: Path | None
+    bicubic_share: float = 0
+    report: OnFrames | None = None
 
     def __len__(self) -> int:
         return len(self.clip)
 
     def read(self, first: int, stop: int) -> Iterator[Tensor]:
-        frames = self.runner.segment(self.clip, first, stop, states=self.features, report=self.meter.count)
-        return self.meter.timed(frame.float().clamp(0, 1) for frame in frames)
+        """Yield frames for the next network."""
+        return self.meter.timed(frame.clamp(0, 1) for frame in self.restore(range(first, stop)))
+
+    def restore(self, segment: range) -> Iterator[Tensor]:
+        """Yield frames in float32, not clamped."""
+        clip = _Keeping(self.clip, segment if self.bicubic_share else range(0))
+        frames = self.runner.segment(clip, segment.start, segment.stop, states=self.features, report=self._count)
+        for number, frame in enumerate(frames, segment.start):
+            frame = frame.float()
+            check_finite(frame, f"frame {number + 1} of the network's result")
+            if self.bicubic_share:
+                frame = mix_with_bicubic(frame, clip.kept.popleft(), self.bicubic_share)
+            yield frame
+
+    def _count(self, frames: int) -> None:
+        self.meter.count(frames)
+        if self.report:
+            self.report(frames)
+
+
+class _Keeping:
+    """A clip that keeps the frames with the ``wanted`` numbers when they are read."""
+
+    def __init__(self, clip: FrameSource, wanted: range) -> None:
+        self.kept: deque[Tensor] = deque()
+        self._clip = clip
+        self._wanted = wanted
+
+    def __len__(self) -> int:
+        return len(self._clip)
+
+    def read(self, first: int, stop: int) -> Iterator[Tensor]:
+        for number, frame in enumerate(self._clip.read(first, stop), first):
+            if number in self._wanted:
+                self.kept.append(frame)
+            yield frame
 
 
 class _Tensors:
@@ -154,7 +223,9 @@ class _Tensors:
     """
 
     def __init__(self, source: Frames | SomeFrames, device: torch.device | str | None) -> None:
-        self._source, self._device, self.grey = source, device, set[int]()
+        self.grey: set[int] = set()
+        self._source = source
+        self._device = torch.device(device or "cpu")
 
     def __len__(self) -> int:
         return self._source.frames
@@ -165,7 +236,7 @@ class _Tensors:
             for number, (picture, grey) in enumerate(pictures, first):
                 if grey:
                     self.grey.add(number)
-                yield upload(to_frame(picture), torch.device(self._device or "cpu"))
+                yield upload(to_frame(picture), self._device)
 
 
 def to_frame(picture: Picture) -> Tensor:
@@ -184,14 +255,16 @@ def resize(images: Tensor, height: int, width: int) -> Tensor:
 
 def scale_of(network: AnyNetwork) -> int:
     """Return the network's output size / input size, by a test run if it does not state it."""
-    scale: int | None = with_defaults(network, Network, scale=None).scale
-    if scale is None:
-        stated, side = with_defaults(frames_first(network), Network, num_frame=None), 64
-        count = stated.num_frame or (5 if temporal_of(network) == "clip" else None)
-        frames = torch.zeros(1, count, 3, side, side) if count else torch.zeros(1, 3, side, side)
-        scale = infer(network, frames.to(device_of(network, None))).shape[-1] // side
-    return scale
+    return spec_of(network).scale or _measured_scale(network)
+
+
+def _measured_scale(network: AnyNetwork | NetworkDescriptor) -> int:
+    runner = Runner(network, Settings(padding="replicate"))
+    side = 64
+    restored = next(runner.stream(torch.zeros(5, runner.spec.input_channels, side, side)))
+    return restored.shape[-1] // side
 
 
 def _luma(frame: Tensor) -> Tensor:
-    return (frame * upload(torch.tensor(LUMA), frame.device)[:, None, None]).sum(0).expand(3, -1, -1)
+    weights = upload(torch.tensor(LUMA), frame.device)
+    return (frame * weights[:, None, None]).sum(0).expand(3, -1, -1)

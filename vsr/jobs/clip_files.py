@@ -1,173 +1,224 @@
-"""Restore one video or folder of frames, or an excerpt of it, to a video or to pictures."""
+"""Restore one video, pipe or folder of frames: open it, cut the excerpt, choose the size, and open the output."""
 
-import bisect
+import contextlib
+import dataclasses
 import logging
-import math
-from collections.abc import Mapping, Sequence
 from fractions import Fraction
 from pathlib import Path
-from typing import Any
 
-from vsr.inference import AnyNetwork
-from vsr.jobs.chain import scale_of
-from vsr.jobs.clips import restore_clip, segments_of
+import torch
+
+from vsr.jobs.chain import AHEAD, Chain
+from vsr.jobs.clips import Sink, restore_segments, segments_of
+from vsr.jobs.default_weights import BUILT_IN
+from vsr.jobs.excerpts import Clip, cut_excerpt, find_excerpt
 from vsr.jobs.extras import Extras
+from vsr.jobs.forecast import SAMPLE
 from vsr.jobs.frame_files import FrameFolder, FrameSequence, sequence_names
 from vsr.jobs.frame_video import FrameVideo
 from vsr.jobs.inputs import COMPARED
-from vsr.jobs.mixing import mixed_for
-from vsr.jobs.names import is_pattern
-from vsr.jobs.options import FileOptions, encoding_of, is_excerpt
+from vsr.jobs.job import RestoreJob
+from vsr.jobs.job_hash import JobHash
+from vsr.jobs.mixing import bicubic_share
+from vsr.jobs.names import is_pattern, is_pipe
+from vsr.jobs.options import RATE as RATE
+from vsr.jobs.options import FileOptions
 from vsr.jobs.origins import file_id
 from vsr.jobs.output_folder import ResultFolder
+from vsr.jobs.pipes import PipeSink, opened_pipe
 from vsr.jobs.sizes import Size
-from vsr.jobs.video import VideoJob, remove_joined_parts
+from vsr.jobs.video import DamagedSegmentError, Segments, remove_joined_parts
 from vsr.media.encoding.encoders import CONTAINERS
-from vsr.media.photo_files import QUALITY
+from vsr.media.encoding.pipes import PipeSource, Y4mWriter
+from vsr.media.encoding.writer import plan_output
+from vsr.media.photo_files import check_room
 from vsr.media.source import VideoSource
 from vsr.processes import dist
 from vsr.reports.comparison import page_of_clips
 from vsr.reports.side_by_side import compare_frames
-from vsr.weights.suggestion import better_weights
+from vsr.utils.memory import free_memory
+from vsr.utils.progress import size_text
+from vsr.weights.suggestion import better_weights, compression_of
 
 log = logging.getLogger(__name__)
 
-RATE = 25.0  # frames a second of a video that is made of pictures
-_EARLY = Fraction(1, 2000)  # seconds by which a frame may precede a typed time, which is rounded
+SLOW_WEIGHTS = "basicvsr_reds4"  # on compressed video the built-in weights gain as much; see docs/builtin-weights.md
 
 
-def restore_clip_file(
-    network: AnyNetwork,
-    source: Path,
-    target: Path,
-    made_by: str,
-    how: Mapping[str, Any],
-    options: FileOptions,
-    *,
-    wait: bool = True,
-    results: ResultFolder | None = None,
-) -> bool:
-    """Restore a video or a folder of frames to a video, or to pictures if the target is not a video.
+def restore_source(job: RestoreJob, source: Path, target: Path, results: ResultFolder, *, wait: bool = True) -> bool:
+    """Restore a video, a pipe or a folder of frames to a video, a pipe or pictures.
 
     Args:
-        results: The target's folder, if several videos share it.
+        results: The target's folder, with the job's ``clip_hash``.
 
     Returns:
         Whether the result is complete. Without ``wait``, other processes may still work on it.
     """
-    is_video = target.suffix.lower() in CONTAINERS and not target.is_dir()
-    results = results or ResultFolder(target.parent, made_by, overwrite=options.get("overwrite", False))
-    done = is_video and results.has(target.name, [source])
-    if done:
-        log.info("%s was already restored in the same way; delete it to restore it again", target)
-        if not results.is_excerpt:
-            remove_joined_parts(target, results.origin(source))
-        if not options.get("compare"):
-            return True
-    elif is_video:
-        results.check([target.name], [source])
-        if results.is_outdated(target.name, [source]):
-            log.warning("%s: replacing the result of an earlier content of %s", target, source)
-        results.create()
-    clip = excerpt(open_clip(source, options, as_video=is_video), options)
-    network = network if done or how.get("exact") else mixed_for(source, network)
-    how = {**how, "then": options.get("then", ())}
-    size = result_size(clip, [network, *how["then"]], options, step=2 if is_video else 1)
-    if not is_video:
-        done = _to_pictures(network, clip, target, made_by, size, how, options, wait=wait)
-    elif isinstance(clip, VideoSource) and not done:
-        encoding = encoding_of(options, size)
-        done = VideoJob(
-            network, clip, target, made_by=made_by, encoding=encoding, results=results, wait=wait, **how
-        ).run()
-    if done and options.get("compare") and dist.is_main():
+    options = job.options
+    to_video = target.suffix.lower() in CONTAINERS and not target.is_dir() and not is_pipe(target)
+    to_pictures = not to_video and not is_pipe(target)
+    is_complete = to_video and _is_restored(source, target, results)
+    if is_complete and not options.compare:
+        return True
+
+    with contextlib.ExitStack() as pipes:
+        whole = open_clip(source, options, as_video=not to_pictures, pipes=pipes)
+        clip = cut_excerpt(whole, options)
+        if not is_complete:
+            chain = chain_for(job, source)
+            size = result_size(clip, chain, options, step=1 if to_pictures else 2)
+            sink: Sink
+            if to_pictures:
+                sink = _picture_sink(options, clip, target, _picture_hash(job, whole), size, wait)
+            elif to_video:
+                sink = _video_sink(job, clip, target, results, size, wait)
+            else:
+                sink = _pipe_sink(job, clip, target, size, pipes)
+            job.begin()
+            try:
+                is_complete = restore_segments(chain, clip, sink, size, quicker=_quicker_weights(job, source))
+            except DamagedSegmentError as error:
+                log.warning("%s; restoring these frames again", error)
+                is_complete = restore_segments(chain, clip, sink, size)
+
+    if is_complete and options.compare and dist.is_main():
         _compare(clip, target, options)
-    return done
+    return is_complete
 
 
-def open_clip(source: Path, options: FileOptions, *, as_video: bool) -> VideoSource | FrameFolder:
-    """Open a video, or a folder of frames, which has a frame rate if it is opened ``as_video``."""
-    if source.is_dir():
-        return FrameVideo(source, options.get("fps") or RATE) if as_video else FrameFolder(source)
-    video = VideoSource(source, hdr=options.get("hdr", "bt709"), deinterlace=options.get("deinterlace", "auto"))
-    if not options.get("then") and (advice := "weights" in options and better_weights(source, options["weights"])):
-        log.warning("%s", advice)
-    return video
+def _is_restored(source: Path, target: Path, results: ResultFolder) -> bool:
+    """Return whether a video is there as the job would write it; if not, raise ValueError if it may not be written."""
+    if results.has(target.name, [source]):
+        log.info("%s was already restored in the same way; delete it to restore it again", target)
+        if not results.job_hash.is_excerpt:
+            remove_joined_parts(target, results.origin(source))
+        return True
+    results.check([target.name], [source])
+    if results.is_outdated(target.name, [source]):
+        log.warning("%s: replacing the result of an earlier content of %s", target, source)
+    return False
 
 
-def excerpt(clip: VideoSource | FrameFolder, options: FileOptions) -> VideoSource | FrameFolder:
-    """Return the frames of a clip that appear from ``start`` on, for ``duration`` seconds.
+def open_clip(source: Path, options: FileOptions, *, as_video: bool, pipes: contextlib.ExitStack | None = None) -> Clip:
+    """Open a video, a pipe, or a folder of frames, which has a frame rate if it is opened ``as_video``.
+
+    Args:
+        pipes: Closes a pipe; required for one.
+    """
+    if is_pipe(source):
+        assert pipes is not None
+        stream = pipes.enter_context(opened_pipe(source, "rb"))
+        name = "standard input" if str(source) == "-" else str(source)
+        return PipeSource(stream, name, hdr=options.hdr, deinterlace=options.deinterlace).but(path=source)
+    if not source.is_dir():
+        return VideoSource(source, hdr=options.hdr, deinterlace=options.deinterlace)
+    if as_video:
+        return FrameVideo(source, options.rate)
+    return FrameFolder(source)
+
+
+def chain_for(job: RestoreJob, source: Path) -> Chain:
+    """Return the networks of a job as they run on this source, and warn if other weights suit it better."""
+    weights = job.options.weights
+    if weights and len(job.networks) == 1 and source.is_file():
+        advice = better_weights(source, weights)
+        if advice:
+            log.warning("%s", advice)
+    share = 0 if job.settings.exact else bicubic_share(source, job.networks[0].network)
+    return Chain(job.networks, job.settings, bicubic_share=share)
+
+
+def _quicker_weights(job: RestoreJob, source: Path) -> str:
+    """Return the advice for a long job, if the built-in weights would do as well."""
+    is_slow = str(job.options.weights) == SLOW_WEIGHTS and len(job.networks) == 1
+    if not is_slow or not source.is_file() or compression_of(source) is None:
+        return ""
+    return (
+        f"on compressed video like this, --weights {BUILT_IN} comes about as close to the original, and takes about a "
+        f"tenth of the time on a CPU. Compare them: --preview --weights {BUILT_IN} --weights {SLOW_WEIGHTS}"
+    )
+
+
+def result_size(clip: Clip, chain: Chain, options: FileOptions, *, step: int) -> tuple[int, int]:
+    """Return the height and width of the restored frames; see ``Size.of_result``.
 
     Raises:
-        ValueError: There are none.
+        ValueError: Frames of this size do not fit into the memory.
     """
-    if not is_excerpt(options):
-        return clip
-    times: Sequence[int]
-    if isinstance(clip, FrameFolder):
-        times, unit, zero = range(clip.frames), 1 / Fraction(options.get("fps") or RATE), Fraction(0)
-    else:
-        times, unit, zero = clip.times, clip.time_base, clip.start
-    start, duration = options.get("start") or 0, options.get("duration")
-    first, stop = (
-        bisect.bisect_left(times, (zero + Fraction(at) - _EARLY) / unit) for at in (start, start + (duration or 0))
-    )
-    stop = stop if duration else len(times)
-    if first == stop:
-        raise ValueError(
-            f"{clip.path}: expected frames from --start {start:g} on{' within --duration' if duration else ''}, got "
-            f"none: the last one is at {float(times[-1] * unit - zero):.2f} s."
-        )
-    log.info("%s: taking frames %d to %d of %d", clip.path, first + 1, stop, len(times))
-    return clip.cut(first, stop)
-
-
-def result_size(
-    clip: VideoSource | FrameFolder, networks: Sequence[AnyNetwork], options: FileOptions, *, step: int
-) -> tuple[int, int]:
-    """Return the height and width of the restored frames; see ``Size.of_result``."""
-    size, aspect = Size.of(options), Fraction(1) if isinstance(clip, FrameFolder) else clip.pixel_aspect
-    scale = math.prod(map(scale_of, networks)) if size == Size() else 1
+    size = options.size
+    aspect = Fraction(1) if isinstance(clip, FrameFolder) else clip.pixel_aspect
+    scale = chain.scale if size == Size() else 1  # finding the scale may take a test run
     height, width = size.of_result(clip.height, clip.width, scale, pixel_aspect=aspect, step=step)
     if size.height and size.width and (height, width) != (size.height, size.width):
         log.info("the picture keeps its shape: %dx%d fits into %dx%d", width, height, size.width, size.height)
+    _check_memory(clip, size, height, width)
     return height, width
 
 
-def _to_pictures(
-    network: AnyNetwork,
-    clip: VideoSource | FrameFolder,
-    target: Path,
-    made_by: str,
-    size: tuple[int, int],
-    how: Mapping[str, Any],
-    options: FileOptions,
-    *,
-    wait: bool,
-) -> bool:
-    pictures = FrameSequence(
-        target, clip, made_by, quality=options.get("quality", QUALITY), overwrite=options.get("overwrite", False),
-        wait=wait,
-    )  # fmt: skip
-    resized = size != (clip.height, clip.width) and not pictures.has(range(clip.frames))
-    if resized and len(segments_of(clip.frames)) > 1 and file_id(target) == file_id(clip.path):
+def _check_memory(clip: Clip, size: Size, height: int, width: int) -> None:
+    """Raise ValueError if the least that writing needs is too much: the system would kill the process."""
+    waiting_frames = min(clip.frames, max(AHEAD, SAMPLE))
+    need = 3 * height * width * (torch.float32.itemsize + waiting_frames)
+    free = free_memory(torch.device("cpu"))
+    if need > free:
+        raise ValueError(
+            f"{clip.path}: expected memory for frames of {width}x{height}, at least {size_text(need)}, got "
+            f"{size_text(free)}. {size.smaller_advice()}."
+        )
+
+
+def _video_sink(
+    job: RestoreJob, clip: Clip, target: Path, results: ResultFolder, size: tuple[int, int], wait: bool
+) -> Sink:
+    assert isinstance(clip, VideoSource)
+    results.create()
+    plan = plan_output(clip, target, **job.options.encoding(*size))
+    for note in plan.notes:
+        log.info("%s: %s", target, note)
+    segments = Segments(plan, results.job_hash, results=results, wait=wait)
+    # Clip networks and deinterlacing gave other frames in the versions that named the folder by dates.
+    same_frames = job.networks[0].spec.temporal != "clip" and not (clip.interlaced or clip.treatment)
+    segments.take_over(named_by_dates=same_frames)
+    segments.report_others()
+    return segments
+
+
+def _pipe_sink(job: RestoreJob, clip: Clip, target: Path, size: tuple[int, int], pipes: contextlib.ExitStack) -> Sink:
+    assert isinstance(clip, VideoSource)
+    writer = Y4mWriter(clip, pipes.enter_context(opened_pipe(target, "wb")), **job.options.encoding(*size))
+    for note in writer.plan.notes:
+        log.info("%s: %s", target, note)
+    return PipeSink(target, writer, exact=job.settings.exact)
+
+
+def _picture_hash(job: RestoreJob, whole: Clip) -> JobHash:
+    if find_excerpt(whole, job.options).begin is None:
+        return job.clip_hash
+    return dataclasses.replace(job.clip_hash, earlier=frozenset())  # earlier versions began one frame later
+
+
+def _picture_sink(
+    options: FileOptions, clip: Clip, target: Path, job_hash: JobHash, size: tuple[int, int], wait: bool
+) -> Sink:
+    pictures = FrameSequence(target, clip, job_hash, quality=options.quality, overwrite=options.overwrite, wait=wait)
+    check_room(pictures.names[0], *size)
+    in_place = isinstance(clip, FrameFolder) and file_id(target) == file_id(clip.path)
+    is_resized = size != (clip.height, clip.width)
+    if in_place and is_resized and len(segments_of(clip.frames)) > 1 and not pictures.has(range(clip.frames)):
         raise ValueError(f"{target}: expected another folder than the input, whose frames later segments still need.")
-    how = {**how, "exact": pictures.work.path / "features" if how.get("exact") else None}
-    bits = pictures.bits if clip.bits > 8 else 8
-    restore_clip(network, clip, pictures, name=str(target), bits=bits, size=size, space=pictures.space, **how)
-    return pictures.exists(range(clip.frames))
+    return pictures
 
 
-def _compare(clip: VideoSource | FrameFolder, target: Path, options: FileOptions) -> None:
-    restored: VideoSource | FrameFolder
+def _compare(clip: Clip, target: Path, options: FileOptions) -> None:
+    restored: Clip
     if target.is_file():
         restored = VideoSource(target, deinterlace="off")
     else:
         known = clip.names if isinstance(clip, FrameFolder) else None
         restored = FrameFolder(*sequence_names(target, known, clip.frames), limit=False)
     named = target.with_name(clip.path.name) if is_pattern(target) else target
-    place = Extras(named, COMPARED, [clip.path], options.get("overwrite", False))
+    place = Extras(named, COMPARED, [clip.path], options.overwrite)
     log.info("comparison: %s", place.write_page(page_of_clips(clip.path.name, clip, restored)))
     if isinstance(clip, VideoSource):
         frames = compare_frames(clip.read(), restored.read())
-        log.info("comparison: %s", place.write_video(clip, frames, Size.of(options).pixel_aspect))
+        log.info("comparison: %s", place.write_video(clip, frames, options.size.pixel_aspect))

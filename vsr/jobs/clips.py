@@ -1,17 +1,20 @@
-"""Restore a long clip in segments: an interrupted job continues, and several processes share the work."""
+"""The one path of frames from any source through the networks to any output.
 
-import bisect
-import itertools
+A clip is restored in segments, so that an interrupted job continues and several processes share the work.
+"""
+
 import logging
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import AbstractContextManager
 from functools import partial
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Protocol
 
-from vsr.inference import AnyNetwork
 from vsr.jobs.chain import AHEAD, Chain
 from vsr.jobs.chain import to_frame as to_frame
 from vsr.jobs.forecast import Forecast, Space
+from vsr.jobs.pipes import PipeBuffer
+from vsr.media.encoding.pipes import PipeSource
 from vsr.media.pictures import Picture
 from vsr.reports.comparison import Frames
 from vsr.utils.background import handing_over
@@ -23,7 +26,14 @@ SEGMENT = 120  # frames; the most that an interrupted job loses
 
 
 class Sink(Protocol):
-    """Receives restored frames, one segment at a time."""
+    """Receives restored frames, one segment at a time: a video file, numbered pictures, or a pipe."""
+
+    name: str  # for the log
+    bits: int  # per channel of the frames that it takes, 8 or 16
+    features: Path | None  # a folder for the features of ``exact``, while it is running
+
+    def running(self) -> AbstractContextManager[None]:
+        """Reserve the result for this job within the block; afterwards remove the work files if it is complete."""
 
     def has(self, segment: range) -> bool:
         """Return whether a segment is complete, written by this job or an earlier one."""
@@ -32,7 +42,13 @@ class Sink(Protocol):
         """Yield the segments that this process has to write."""
 
     def write(self, segment: range, frames: Iterator[Picture]) -> object:
-        """Write the frames of a segment atomically."""
+        """Write the frames of a segment."""
+
+    def space(self, sample: Sequence[Picture], left: int) -> Space | None:
+        """Return the disk space for ``left`` more frames like these consecutive ones; None: nothing is stored."""
+
+    def finish(self, segments: Sequence[range]) -> bool:
+        """Complete the result, and return whether it is there; other processes may still work on it."""
 
 
 def segments_of(frames: int) -> list[range]:
@@ -40,46 +56,46 @@ def segments_of(frames: int) -> list[range]:
     return [range(first, min(first + SEGMENT, frames)) for first in range(0, frames, SEGMENT)]
 
 
-def restore_clip(
-    network: AnyNetwork,
-    source: Frames,
-    target: Sink,
-    *,
-    name: str,
-    bits: int = 8,
-    size: tuple[int, int],
-    then: Sequence[AnyNetwork] = (),
-    exact: Path | None = None,
-    space: Callable[[Sequence[Picture], int], Space] | None = None,
-    **how: Any,
-) -> list[range]:
-    """Restore the segments of a clip that the target assigns to this process; return all segments.
+def restore_segments(chain: Chain, clip: Frames, sink: Sink, size: tuple[int, int], *, quicker: str = "") -> bool:
+    """Restore the segments of a clip that the sink assigns to this process; return whether the result is complete.
 
     Reading, restoring and writing run concurrently.
 
     Args:
-        network, then: See ``Chain``.
-        bits: Bits per channel of the output, 8 or 16.
         size: Height and width of the output.
-        exact: A folder for the features of recurrent networks, which then see the whole clip.
-        space: See ``Forecast``.
-        how: See ``Settings``.
+        quicker: See ``Forecast``.
     """
-    chain, segments = Chain([network, *then], exact=exact is not None, **how), segments_of(source.frames)
-    had = [each for each in segments if target.has(each)]
-    before = list(itertools.accumulate(map(len, had), initial=0))  # frames of the first 0, 1, 2 ... of these
-    progress = Progress(name, source.frames, unit="frames" if source.frames != 1 else "frame", done=before[-1])
-    forecast = Forecast(name, chain, source.frames, source.frames - before[-1], space)
-    for each in target.free(segments):
-        # all earlier segments are complete, or other processes work on them
-        progress.others(each.start + before[-1] - before[bisect.bisect(had, each.start, key=min)])
-        with handing_over(partial(target.write, each), AHEAD, "writing") as write:
-            for picture in chain.pictures(source, each, size, bits=bits, features=exact, report=progress.step):
-                write(forecast.see(picture))
-        forecast.log()
-    if had == segments:
-        log.info("%s: all frames were already restored in the same way", name)
-    elif all(map(target.has, segments)):
+    source: Frames | PipeBuffer = clip
+    with sink.running():
+        if isinstance(clip, PipeSource):
+            source = PipeBuffer(clip, chain.context)
+            total = None
+            done = []
+            todo = source.segments(SEGMENT)
+        else:
+            total = clip.frames
+            done = list(filter(sink.has, segments_of(total)))
+            todo = sink.free(segments_of(total))
+        frames_done = sum(map(len, done))
+        progress = Progress(sink.name, total, unit="frame" if total == 1 else "frames", done=frames_done)
+        forecast = Forecast(sink.name, chain, total, frames_done, sink.space, quicker)
+
+        for segment in todo:
+            # All earlier segments are complete, or other processes work on them.
+            progress.others(segment.start + sum(len(other) for other in done if other.start > segment.start))
+            pictures = chain.pictures(
+                source, segment, size, bits=sink.bits, features=sink.features, report=progress.step
+            )
+            with handing_over(partial(sink.write, segment), AHEAD, "writing") as write:
+                for picture in pictures:
+                    forecast.see(picture)
+                    write(picture)
+                forecast.log()  # before the segment is complete: then another process may remove the work folder
+
+        is_complete = sink.finish(segments_of(source.frames))
+    if frames_done == total:
+        log.info("%s: all frames were already restored in the same way", sink.name)
+    elif is_complete:
         progress.others(source.frames)
         progress.end()
-    return segments
+    return is_complete

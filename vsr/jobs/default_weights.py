@@ -1,12 +1,12 @@
 """Choose the weights of a job that names none: the default ones, or the built-in ones if these cannot be fetched."""
 
 import logging
-from collections.abc import Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
-from vsr.interfaces import Network
-from vsr.jobs.inputs import find_inputs, is_one_file
-from vsr.jobs.names import is_pattern, is_pipe, output_path
+from vsr.interfaces import NetworkSpec
+from vsr.jobs.inputs import Inputs, is_one_file
+from vsr.jobs.names import is_pattern
 from vsr.jobs.origins import short_hash
 from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.work_folder import folder_beside
@@ -15,6 +15,29 @@ from vsr.weights.find import fetch_if_missing
 log = logging.getLogger(__name__)
 
 BUILT_IN = "builtin_x4"
+
+
+@dataclass
+class WeightsChoice:
+    """The weights of a job, which the same command uses again.
+
+    Args:
+        results: The folder that still has to record the choice; None: nothing is to be recorded.
+        command: Identifies the inputs and the output in that record.
+    """
+
+    name: str
+    results: ResultFolder | None = None
+    command: str = ""
+
+    @property
+    def is_fallback(self) -> bool:
+        return self.name == BUILT_IN
+
+    def record(self) -> None:
+        if self.results is not None:
+            self.results.record_default_weights(self.command, self.name)
+            self.results = None
 
 
 def available(default: str) -> str:
@@ -31,26 +54,24 @@ def available(default: str) -> str:
     return default
 
 
-def for_job(default: str, inputs: Sequence[str], output: str | None, *, insist: bool = False) -> str:
-    """Return the weights with which this job has begun, or else the ``available`` ones, and record them.
+def choose_weights(default: str, inputs: Inputs, *, insist: bool = False) -> WeightsChoice:
+    """Return the weights with which this job has begun, or else the ``available`` ones.
 
     Other weights would restore everything again, although the user only repeats the command. With ``insist`` the user
     has named the default weights: they replace those in the record.
     """
-    if any(map(is_pipe, [*inputs, output or ""])):
-        return default if insist else available(default)
-    named = None if output is None else output_path(output)
-    found = find_inputs(Network(), inputs, named)
-    target = named or found.default_output()
-    found.check_output(target)
+    if inputs.has_pipe:
+        return WeightsChoice(default if insist else available(default))
+    target = inputs.target(inputs.find(NetworkSpec()))
     results = ResultFolder(target.parent if is_one_file(target) else target, "")
-    job = short_hash(([Path(name).name for name in inputs], target.name))  # the same after their folder has moved
-    recorded = results.default_weights(job)
-    if recorded and not insist and (target.exists() or folder_beside(target).exists() or is_pattern(target)):
+    command = short_hash(([Path(name).name for name in inputs.names], target.name))  # the same after a move
+    recorded = results.default_weights(command)
+    if insist:
+        return WeightsChoice(default, results if recorded not in (None, default) else None, command)
+    has_begun = target.exists() or folder_beside(target).exists() or is_pattern(target)
+    if recorded and has_begun:
         if recorded != default:
             log.info("this job has begun with the weights %s; --weights %s starts it again", recorded, default)
-        return recorded
-    name = default if insist else available(default)
-    if name != recorded and (recorded or not insist):
-        results.record_default_weights(job, name)
-    return name
+        return WeightsChoice(recorded)
+    name = available(default)
+    return WeightsChoice(name, results if name != recorded else None, command)

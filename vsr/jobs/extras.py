@@ -3,7 +3,6 @@
 import contextlib
 import itertools
 import logging
-import tempfile
 from collections.abc import Iterable, Iterator
 from fractions import Fraction
 from pathlib import Path
@@ -12,7 +11,6 @@ from vsr.jobs.names import lengthened
 from vsr.jobs.origins import file_ids
 from vsr.jobs.output_folder import ResultFolder
 from vsr.media.encoding.pipes import write_stream
-from vsr.media.encoding.writer import join, plan_output, write_segment
 from vsr.media.pictures import Picture
 from vsr.media.source import VideoSource
 from vsr.reports.comparison import Frames
@@ -51,15 +49,19 @@ class Extras:
     def write_video(self, source: VideoSource, frames: Iterator[Picture], pixel_aspect: Fraction | None) -> Path:
         """Write a frame for each frame of the source, with its sound; see ``plan_output``."""
         first = next(frames)
-        plan = plan_output(source, self.video, size=(first.shape[1], first.shape[0]), pixel_aspect=pixel_aspect)
-        with tempfile.TemporaryDirectory(prefix=".vsr.", dir=self.video.parent) as folder:
-            segment = Path(folder, "segment.mp4")
-            write_segment(plan, itertools.chain([first], frames), 0, segment)
-            join(plan, [segment], record=lambda _: self._results.record(self.video.name, ()))
+        write_stream(
+            source,
+            itertools.chain([first], frames),
+            self.video,
+            size=(first.shape[1], first.shape[0]),
+            pixel_aspect=pixel_aspect,
+            record=lambda _: self._results.record(self.video.name, ()),
+        )
         return self.video
 
 
 def compare_videos(source: VideoSource, restored: Frames, target: Path) -> None:
     """Write a video with the enlarged source on the left and the restored frames on the right."""
-    first = next(frames := compare_frames(source.read(), restored.read(0, source.frames)))
+    frames = compare_frames(source.read(), restored.read(0, source.frames))
+    first = next(frames)
     write_stream(source, itertools.chain([first], frames), target, size=(first.shape[1], first.shape[0]))

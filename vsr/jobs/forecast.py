@@ -3,6 +3,7 @@
 import logging
 import shutil
 import time
+from collections import deque
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import NamedTuple
@@ -14,8 +15,10 @@ from vsr.utils.progress import duration_text, size_text
 
 log = logging.getLogger(__name__)
 
-FRAMES, SECONDS = 24, 10.0  # measuring ends with the first of these limits
+FRAMES = 24  # measuring ends after so many frames,
+SECONDS = 10.0  # or after this time
 SAMPLE = 8  # frames that are encoded to measure their size
+LONG = 60  # seconds from which a job is worth a word on quicker weights
 
 
 class Space(NamedTuple):
@@ -32,8 +35,10 @@ class Forecast:
     Args:
         name: Of the result.
         chain: Restores the frames.
-        frames, left: Number of all frames, and of those that are not restored yet; None: unknown.
-        space: Returns the disk space for ``left`` frames like some consecutive ones; None: nothing is stored.
+        frames: Number of all frames; None: unknown.
+        done: Number of frames that an earlier job has restored.
+        space: See ``Sink.space``.
+        quicker: Advice that follows the line if the job is long.
     """
 
     def __init__(
@@ -41,46 +46,60 @@ class Forecast:
         name: str,
         chain: Chain,
         frames: int | None,
-        left: int | None,
-        space: Callable[[Sequence[Picture], int], Space] | None = None,
+        done: int,
+        space: Callable[[Sequence[Picture], int], Space | None],
+        quicker: str = "",
     ) -> None:
-        self._name, self._chain, self._frames, self._left, self._space = name, chain, frames, left, space
-        self._sample: list[Picture] = []
+        self._name = name
+        self._chain = chain
+        self._frames = frames
+        self._done = done
+        self._space = space
+        self._quicker = quicker
+        self._sample: deque[Picture] = deque(maxlen=SAMPLE)  # the last ones: many videos start in black
         self._times: list[float] = []
         self._logged = False
 
-    def see(self, picture: Picture) -> Picture:
-        """Measure with a restored frame, and return it."""
-        if not self._logged:
-            self._sample = [*self._sample, picture][-SAMPLE:]  # the last ones: many videos start in black
-            self._times.append(time.perf_counter())
-            if len(self._times) >= FRAMES or self._times[-1] - self._times[0] > SECONDS:
-                self.log()
-        return picture
+    def see(self, picture: Picture) -> None:
+        """Measure with a restored frame."""
+        if self._logged:
+            return
+        self._sample.append(picture)
+        self._times.append(time.perf_counter())
+        if len(self._times) >= FRAMES or self._times[-1] - self._times[0] > SECONDS:
+            self.log()
 
     def log(self) -> None:
         """Log the line with what has been measured so far, unless that has been done."""
-        if self._logged or not self._sample or (pace := self._chain.pace) is None:
+        network_pace = self._chain.pace
+        if self._logged or not self._sample or network_pace is None:
             return
-        pace = max(pace, (self._times[-1] - self._times[0]) / max(1, len(self._times) - 1))  # writing may be slower
+        writing_pace = (self._times[-1] - self._times[0]) / max(1, len(self._times) - 1)
+        pace = max(network_pace, writing_pace)
         height, width = self._sample[0].shape[:2]
-        if self._left is None:
+        if self._frames is None:
             log.info("%s: %dx%d; about %.3g frames per second", self._name, width, height, 1 / pace)
         else:
-            what = f"{width}x{height}, {self._frames} frame{'s' * (self._frames != 1)}"
-            space = self._space(self._sample, self._left) if self._space else None
-            log_forecast(self._name, what, pace * self._left / dist.world_size(), space)
-        self._logged, self._sample = True, []
+            left = self._frames - self._done
+            seconds = pace * left / dist.world_size()
+            what = f"{width}x{height}, {self._frames} {'frame' if self._frames == 1 else 'frames'}"
+            log_forecast(self._name, what, seconds, self._space(list(self._sample), left))
+            if self._quicker and seconds >= LONG:
+                log.info("%s: %s", self._name, self._quicker)
+        self._logged = True
+        self._sample.clear()
 
 
 def log_forecast(name: str, what: str, seconds: float, space: Space | None) -> None:
     """Log what a job makes and needs, and warn if the disk is too small."""
-    disk = ""
-    if space is not None:
-        joining = f" ({size_text(space.peak)} while joining)" if space.peak > space.result else ""
-        disk = f" and {size_text(space.result)} of disk{joining}"
-    log.info("%s: %s; will take about %s%s", name, what, duration_text(seconds), disk)
-    if space is not None and space.peak > (free := shutil.disk_usage(space.folder).free):
+    line = f"{name}: {what}; will take about {duration_text(seconds)}"
+    if space is None:
+        log.info("%s", line)
+        return
+    joining = f" ({size_text(space.peak)} while joining)" if space.peak > space.result else ""
+    log.info("%s and %s of disk%s", line, size_text(space.result), joining)
+    free = shutil.disk_usage(space.folder).free
+    if space.peak > free:
         log.warning(
             "%s: needs about %s of disk space, but only %s are free", name, size_text(space.peak), size_text(free)
         )

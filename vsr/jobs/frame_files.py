@@ -1,5 +1,6 @@
 """Read a clip from numbered pictures in a folder, and write a restored one."""
 
+import contextlib
 import copy
 import logging
 import os
@@ -11,7 +12,8 @@ from pathlib import Path
 import numpy as np
 
 from vsr.jobs.forecast import Space
-from vsr.jobs.names import folded, frame_names, is_pattern, numbered
+from vsr.jobs.job_hash import JobHash
+from vsr.jobs.names import NumberedNames, folded, frame_names, is_pattern, is_pipe, listed
 from vsr.jobs.origins import clip_identity, file_id, short_hash
 from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.work_folder import WorkFolder
@@ -56,11 +58,13 @@ class FrameFolder:
     """
 
     def __init__(self, path: str | Path, names: Sequence[str] | None = None, *, limit: bool = True) -> None:
-        self.path, self._limit = Path(path), limit
+        self.path = Path(path)
+        self._limit = limit
         self.names = list(names or frame_names(self.path))
         files = [self.path / name for name in self.names]
         headers = list(map_ahead(partial(photo_header, limit=limit), files, threads=THREADS))
-        self.frames, (self.height, self.width) = len(files), headers[0].size
+        self.frames = len(files)
+        self.height, self.width = headers[0].size
         for name, header in zip(self.names, headers, strict=True):
             if header.size != headers[0].size:
                 height, width = header.size
@@ -70,7 +74,8 @@ class FrameFolder:
                     "one by one with an image network."
                 )
         self.bits = 16 if any(header.bits > 8 for header in headers) else 8
-        if transparent := sum(header.alpha for header in headers):
+        transparent = sum(header.alpha for header in headers)
+        if transparent:
             log.warning("%s: the alpha channel of %d frames is ignored", self.path, transparent)
         self.icc_profile = read_photo(files[0], limit=limit).icc_profile
 
@@ -85,7 +90,8 @@ class FrameFolder:
     def cut(self, first: int, stop: int) -> "FrameFolder":
         """Return the frames from number ``first`` up to ``stop`` as a clip."""
         clip = copy.copy(self)
-        clip.names, clip.frames = self.names[first:stop], stop - first
+        clip.names = self.names[first:stop]
+        clip.frames = stop - first
         return clip
 
     def read(self, first: int = 0, stop: int | None = None) -> Generator[Pixels]:
@@ -98,24 +104,26 @@ class FrameFolder:
 
     def _frame(self, name: str) -> Pixels:
         pixels = read_photo(self.path / name, limit=self._limit).pixels
-        pixels = pixels[..., :3] if pixels.shape[2] > 2 else pixels[..., [0, 0, 0]]
-        return pixels.astype(np.uint16) * 257 if 8 * pixels.itemsize < self.bits else pixels
+        is_grey = pixels.shape[2] <= 2
+        pixels = pixels[..., [0, 0, 0]] if is_grey else pixels[..., :3]
+        if 8 * pixels.itemsize < self.bits:
+            return pixels.astype(np.uint16) * 257  # 255 becomes 65535
+        return pixels
 
 
 class FrameSequence:
-    """Writes a restored clip as pictures, each atomically; segments that already exist can be skipped.
+    """The ``Sink`` for pictures: writes each frame atomically; segments that already exist are skipped.
 
     Args:
         target: A folder, or a pattern such as ``out/frame_%06d.png``, with numbers from 1.
         source: The clip, or the number of its frames. In a folder the results get the names of the source's files,
             or frame_000001.png and so on if there are none.
-        made_by: Identifies the weights and options.
         quality: JPEG and WebP quality, 1 to 100.
         overwrite: See ``ResultFolder``.
         wait: See ``claim_segments``: several processes may share the clip.
 
     Attributes:
-        bits: Useful number of bits per channel: that of a source folder, as far as the format supports it.
+        bits: Per channel: 16 if the source has more than 8, and the format supports them.
         work: For locks and features; removed when all frames are there.
 
     Raises:
@@ -126,32 +134,62 @@ class FrameSequence:
         self,
         target: str | Path,
         source: FrameFolder | VideoSource | int,
-        made_by: str,
+        job_hash: JobHash | str,
         *,
         quality: int = QUALITY,
         overwrite: bool = False,
         wait: bool = True,
     ) -> None:
         check_quality(quality)
-        files = source if isinstance(source, FrameFolder) else None
-        count = source if isinstance(source, int) else source.frames
-        self._sources = [] if isinstance(source, int) else [source.path]
+        self.name = str(target)
         self._target = Path(target)
+        self._quality = quality
+        self._wait = wait
+        self._complete: set[range] = set()
+        self._is_finished = False
+        self._sources = [] if isinstance(source, int) else [source.path]
+        files = source if isinstance(source, FrameFolder) else None
+        self._profile = files.icc_profile if files else None
+
+        count = source if isinstance(source, int) else source.frames
         folder, self.names = sequence_names(self._target, files.names if files else None, count)
-        self.bits = min(files.bits if files else 16, *(format_of(name).bits for name in self.names))
-        self._profile, self._quality, self._wait = files.icc_profile if files else None, quality, wait
-        self._results = results = ResultFolder(folder, f"{made_by} {quality}", overwrite=overwrite)
+        of_all_formats = self.names if files else self.names[:1]
+        is_deep = isinstance(source, int) or source.bits > 8
+        self.bits = min(16 if is_deep else 8, *(format_of(name).bits for name in of_all_formats))
+
+        self._results = ResultFolder(folder, JobHash.of(job_hash).extended(quality), overwrite=overwrite)
+        self._has_work = self._check_missing()
+        if files and file_id(folder) == file_id(files.path) and list(self.names) != files.names:
+            raise ValueError(f"{target}: expected another folder than that of the frames. Choose another output.")
+        self._in_place = any(file_id(folder) == file_id(path) for path in self._sources)
+        self._results.create()
+
+        content = None
+        if self._sources and self._has_work:
+            content = self._results.origin(self._sources[0]).stored()["sha256"]
+        identity = short_hash((self._results.job_hash.value, content))
+        self.work = WorkFolder(temporary_beside(folder / f"{self.names[0]}.locks"), identity, None)
+        self.features: Path | None = self.work.path / "features"
+
+    def _check_missing(self) -> bool:
+        """Return whether frames are missing; raise ValueError if one of them may not be written."""
+        results = self._results
+        if any(map(is_pipe, self._sources)):  # of unknown length: it may reach any number
+            assert isinstance(self.names, NumberedNames)
+            results.check(self.names.existing(results.folder), self._sources)
+            return True
         missing = [name for name in self.names if not results.has(name, self._sources)]
         results.check(missing, self._sources)
-        if files and file_id(folder) == file_id(files.path) and self.names != files.names:
-            raise ValueError(f"{target}: expected another folder than that of the frames. Choose another output.")
         if missing and results.is_outdated(missing[0], self._sources):
-            log.warning("%s: replacing the frames of an earlier content of %s", target, self._sources[0])
-        results.create()
-        origin = results.origin(self._sources[0]) if self._sources and missing else None
-        identity = short_hash((results.made_by, origin and origin.stored()["sha256"]))
-        self.work = WorkFolder(temporary_beside(folder / f"{self.names[0]}.locks"), identity, None)
-        self._complete: set[range] = set()
+            log.warning("%s: replacing the frames of an earlier content of %s", self.name, self._sources[0])
+        return bool(missing)
+
+    @contextlib.contextmanager
+    def running(self) -> Iterator[None]:
+        with self.work.running(self._target) if self._has_work else contextlib.nullcontext():
+            yield
+        if self._is_finished:
+            self.work.remove()
 
     def has(self, segment: range) -> bool:
         """Return whether all frames of a segment exist, written by any process with the same options."""
@@ -165,16 +203,12 @@ class FrameSequence:
 
     def free(self, segments: Sequence[range]) -> Iterator[range]:
         """Yield the segments that this process has to write, each locked for it."""
-        if not all(map(self.has, segments)):
-            with self.work.running(self._target):
-                yield from claim_segments(segments, self.has, self.work.path, wait=self._wait)
-        if all(map(self.has, segments)):
-            self.work.remove()
+        return claim_segments(segments, self.has, self.work.path, wait=self._wait)
 
     def space(self, sample: Sequence[Pixels], left: int) -> Space:
         """Return the disk space of all frames, by encoding one."""
-        size = len(_encode((self.names[0], sample[-1]), self._profile, self._quality)[1])
-        return Space(self._results.folder, size * len(self.names), size * left)
+        _, data = _encode((self.names[0], sample[-1]), self._profile, self._quality)
+        return Space(self._results.folder, len(data) * len(self.names), len(data) * left)
 
     def write(self, segment: range, frames: Iterable[Pixels]) -> None:
         """Write the frames of a segment, arrays (h, w, 3) in RGB, uint8 or uint16."""
@@ -183,16 +217,50 @@ class FrameSequence:
         for name, data in map_ahead(encode, named, threads=THREADS):
             self._results.write(name, data, self._sources)
 
+    def finish(self, segments: Sequence[range]) -> bool:
+        """Return whether all frames are there; if so, let no frames of other jobs pass for a part of the sequence."""
+        count = segments[-1].stop
+        if not self.exists(range(count)):
+            return False
+        if self._sources and self._has_work and not self._in_place:
+            self._results.origin(self._sources[0]).check_unchanged()
+        self._is_finished = True
+        leftovers = self._remove_surplus(count) if isinstance(self.names, NumberedNames) else self._other_results()
+        if leftovers:
+            log.warning("%s: also holds %s, which this job did not write", self._results.folder, listed(leftovers))
+        return True
 
-def sequence_names(target: Path, known: Sequence[str] | None, count: int) -> tuple[Path, list[str]]:
+    def _remove_surplus(self, count: int) -> list[str]:
+        """Remove the frames after the last one, if this job replaces their sequence; return the names of the rest."""
+        assert isinstance(self.names, NumberedNames)
+        folder = self._results.folder
+        kept, removed = [], []
+        for name in self.names.existing(folder, after=count):
+            if self._results.is_replaceable(name, self._sources):
+                (folder / name).unlink(missing_ok=True)
+                removed.append(name)
+            elif (folder / name).exists():  # unless another process has just removed it
+                kept.append(name)
+        if removed:
+            log.info("%s: removed %s, the rest of the longer sequence that this job replaces", folder, listed(removed))
+        return kept
+
+    def _other_results(self) -> list[str]:
+        """Return the results in the folder that have no frame in the source, or lie outside its excerpt."""
+        own = set(self.names)
+        return [name for name in frame_names(self._results.folder) if name not in own and self._results.knows(name)]
+
+
+def sequence_names(target: Path, known: Sequence[str] | None, count: int) -> tuple[Path, Sequence[str]]:
     """Return the folder of a sequence and the names of its files; see ``FrameSequence``."""
     if is_pattern(target):
         format_of(target.name)
-        return target.parent, numbered(target, count)
+        return target.parent, NumberedNames(target, count)
     if known is None:
-        return target, [f"frame_{number:06d}.png" for number in range(1, count + 1)]
+        return target, NumberedNames(Path("frame_%06d.png"), count)
     names = [name if Path(name).suffix.lower() in FORMATS else f"{Path(name).stem}.png" for name in known]
-    if twice := [name for name, times in Counter(map(folded, names)).items() if times > 1]:
+    twice = [name for name, times in Counter(map(folded, names)).items() if times > 1]
+    if twice:
         raise ValueError(f"{target}: expected one result for each frame, got {twice[0]} twice. Name a pattern.")
     return target, names
 

@@ -17,17 +17,25 @@ class FrameVideo(VideoSource):
         if not rate > 0:
             raise ValueError(f"fps: expected a number above 0, got {rate}.")
         self._folder = FrameFolder(path)
-        self.path, self.frames, self.bits = self._folder.path, self._folder.frames, self._folder.bits
-        self.width, self.height = self._folder.width, self._folder.height
+        self.path = self._folder.path
+        self.frames = self._folder.frames
+        self.bits = self._folder.bits
+        self.width = self._folder.width
+        self.height = self._folder.height
         self.rate = Fraction(rate).limit_denominator(1001)  # 23.976 is 24000 / 1001
         self.time_base = 1 / self.rate
-        self.times, self.end = tuple(range(self.frames)), self.frames
-        self.start, self.pixel_aspect, self.rotation = Fraction(0), Fraction(1), 0
+        self.times = tuple(range(self.frames))
+        self.start = Fraction(0)
+        self.end = self.frames
+        self.pixel_aspect = Fraction(1)
+        self.rotation = 0
         self.colour = Colour(UNKNOWN, 0, UNKNOWN, UNKNOWN)
         self.hdr = self.light = None
         self.interlaced = self.captions = self.alpha = False
-        self.tracks, self.chapters = (), []
-        self.metadata, self.track_metadata = {}, {}
+        self.tracks = ()
+        self.chapters = []
+        self.metadata = {}
+        self.track_metadata = {}
 
     def read(self, first: int = 0, stop: int | None = None) -> Generator[Picture]:
         yield from self._folder.read(first, stop)

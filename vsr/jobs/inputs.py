@@ -6,15 +6,15 @@ import itertools
 import logging
 import os
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import NamedTuple, TypeVar
 
 from vsr.data.files.folders import kind_of, walk
 from vsr.data.files.stereo_layouts import pairs_in
-from vsr.interfaces import Network, temporal_of, with_defaults
-from vsr.jobs.names import distinct, is_pattern, is_pipe, lengthened, listed, matching
+from vsr.interfaces import NetworkSpec, spec_of
+from vsr.jobs.names import distinct, is_pattern, is_pipe, lengthened, listed, matching, output_path
 from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.work_folder import is_work_folder
 from vsr.media.encoding.encoders import CONTAINERS
@@ -41,6 +41,7 @@ class Found:
         named: The user named a single source, not a folder or pattern with several.
         clips: Folders whose pictures are the frames of a clip.
         photos: Pictures, or stereo pairs of them, to restore one by one.
+        notes, warnings: Lines for the log about inputs that are skipped or used otherwise.
     """
 
     root: Path
@@ -48,14 +49,24 @@ class Found:
     videos: list[Path] = field(default_factory=list)
     clips: list[Path] = field(default_factory=list)
     photos: list[Path | tuple[Path, Path]] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
 
     def __len__(self) -> int:
         return len(self.videos) + len(self.clips) + len(self.photos)
 
+    def report(self) -> None:
+        for line in self.warnings:
+            log.warning("%s", line)
+        for line in self.notes:
+            log.info("%s", line)
+
     def files(self) -> list[Path]:
         """Return the videos, photos and views."""
-        views = (each if isinstance(each, tuple) else (each,) for each in self.photos)
-        return [*self.videos, *itertools.chain.from_iterable(views)]
+        files = list(self.videos)
+        for photo in self.photos:
+            files += photo if isinstance(photo, tuple) else [photo]
+        return files
 
     def default_output(self) -> Path:
         """Return the default location of results: beside the source."""
@@ -64,13 +75,24 @@ class Found:
         source = self.videos[0] if self.videos else self.photos[0]
         if isinstance(source, tuple):
             return self.root / f"pair{ADDED}"
-        known, other = (CONTAINERS, ".mp4") if self.videos else (FORMATS, ".png")
-        suffix = source.suffix if source.suffix.lower() in known else other
+        if is_pipe(source):
+            return Path("-")
+        if self.videos:
+            suffix = source.suffix if source.suffix.lower() in CONTAINERS else ".mp4"
+        else:
+            suffix = source.suffix if source.suffix.lower() in FORMATS else ".png"
         return lengthened(source, f"{ADDED}{suffix}")
 
     def check_output(self, output: Path) -> None:
         """Raise ValueError if the output has the name of a file that vsr cannot write, or not from these inputs."""
         suffix = output.suffix.lower()
+        if is_pipe(output):
+            return
+        if any(map(is_pipe, self.videos[:1])) and not _is_clip(output):
+            raise ValueError(
+                f"{output}: expected '-', a pattern such as frames/%06d.png, or a name that ends in "
+                f"{', '.join(CONTAINERS)}, for a piped video."
+            )
         if output.is_dir():
             return
         if self.photos and suffix in CONTAINERS:
@@ -86,7 +108,7 @@ class Found:
             ValueError: The output is one file, but there are several sources.
         """
         suffix = output.suffix.lower()
-        is_file = _is_clip(output)
+        is_file = _is_clip(output) or is_pipe(output)
         if is_file and len(self) > 1:
             raise ValueError(f"{output}: expected a folder for {len(self)} results, got the name of one file.")
         if is_file or (self.named and source.is_dir()):
@@ -96,90 +118,182 @@ class Found:
                 f"{output}: expected a video, a folder, or a pattern for the frames such as "
                 f"{output.with_name('%06d')}{suffix}, got the name of one picture."
             )
-        return output / (source.relative_to(self.root) if source.is_dir() else self._video_names[source])
+        if source.is_dir():
+            return output / source.relative_to(self.root)
+        return output / self._video_names[source]
 
     @functools.cached_property
     def _video_names(self) -> dict[Path, str]:
         """The name of each video's result; that of a.avi is a.avi.mp4, unless another video is called so."""
         videos = sorted(self.videos, key=lambda video: video.suffix.lower() not in CONTAINERS)
-        below = [video.relative_to(self.root) for video in videos]
-        names = [
-            path if path.suffix.lower() in CONTAINERS else lengthened(path, ".mp4", keep_suffix=True) for path in below
-        ]
-        return dict(zip(videos, distinct([name.as_posix() for name in names]), strict=True))
+        names = []
+        for video in videos:
+            name = video.relative_to(self.root)
+            if name.suffix.lower() not in CONTAINERS:
+                name = lengthened(name, ".mp4", keep_suffix=True)
+            names.append(name.as_posix())
+        return dict(zip(videos, distinct(names), strict=True))
 
 
-def leading(networks: Sequence[Any]) -> Any:
-    """Return the network that decides what the inputs of several are: one for pairs or clips, if there is one."""
-    return max(networks, key=lambda each: (with_defaults(each, Network).kind == "stereo", temporal_of(each) != "image"))
+class _Listing(NamedTuple):
+    """The files directly in one folder."""
+
+    folder: Path
+    pictures: list[Path]
+    videos: list[Path]
 
 
-def find_inputs(network: Any, inputs: Iterable[str | Path], output: str | Path | None = None) -> Found:
-    """Return the inputs for a network among files, folders and patterns.
-
-    An image network, and one that ``takes_photos``, restores each picture separately. For other video networks, or if
-    the output is a video or a pattern, the pictures of a folder are a clip; for a stereo network they are pairs.
-    Earlier results in an output among the inputs, and the segments of unfinished videos, are skipped.
+class Inputs:
+    """The files, folders, patterns or pipe that a user has named, and the output. Each folder is listed once.
 
     Raises:
-        FileNotFoundError: A file does not exist, or there is nothing to restore.
-        ValueError: The network restores stereo pairs, but the pictures are no pairs, or the output is among them.
+        ValueError: The name of the output is invalid.
     """
-    own = _Output(output)
-    given = own.without_results(_given(inputs))
-    stereo = with_defaults(network, Network).kind == "stereo"
-    needs_clips = temporal_of(network) != "image" and not with_defaults(network, Network).takes_photos
-    clips = not stereo and (needs_clips or (output is not None and _is_clip(Path(output))))
-    folders = [path for path in given if path.is_dir()]
-    files = {path: is_picture(path) and not _moves(path) for path in given if not path.is_dir()}
-    pictures = [path for path, still in files.items() if still]
-    root = given[0] if given == folders[:1] else Path(os.path.commonpath([path.parent for path in given]))
-    found = Found(root, named=len(given) == 1 or (stereo and len(pictures) == 2))
-    found.videos += [path for path, still in files.items() if not still]
-    if stereo:
-        found.photos += _pairs(pictures, folders, output)
-        found.named = found.named and not folders
-    elif clips and len(pictures) > 1 and _fill_a_folder(pictures):
-        found.clips.append(pictures[0].parent)  # clip/*.png means the clip
-    else:
-        found.photos += pictures
-        if clips and len(pictures) > 1:
-            log.warning("%s: restored one by one. For a clip, name the folder of its frames", listed(pictures))
-    for folder in folders if not stereo else ():
-        _add_folder(found, folder, own, clips=clips)
-    found.videos, found.clips, found.photos = _once(found.videos), _once(found.clips), _once(found.photos)
-    if own.skipped:
-        log.info("%s: skipped as input, because it is part of the output", listed(own.skipped))
-    if not len(found):
-        raise FileNotFoundError(f"{', '.join(map(str, given))}: expected videos or pictures, found none there.")
+
+    def __init__(self, names: Iterable[str | Path], output: str | Path | None = None) -> None:
+        self.names = list(names)
+        self.output = None if output is None else output_path(output)
+        self.has_pipe = any(map(is_pipe, [*self.names, self.output or ""]))
+        self._listings = functools.cache(_list_folders)
+        self._moves = functools.cache(_moves)
+
+    def has_videos(self) -> bool:
+        """Return whether there is a video among the inputs; beside photos, animations do not count."""
+        if any(map(is_pipe, self.names)):
+            return True
+        files = [path for path in self._paths if not path.is_dir()]
+        for folder in filter(Path.is_dir, self._paths):
+            for listing in self._listings(folder):
+                files += [*listing.pictures, *listing.videos]
+        if any(kind_of(path) == "video" for path in files):
+            return True
+        return bool(files) and not any(map(self._is_still, files))
+
+    def target(self, found: Found) -> Path:
+        """Return the output, or the default one; raise ValueError if these inputs cannot be restored to it."""
+        target = self.output or found.default_output()
+        found.check_output(target)
+        return target
+
+    def find(self, spec: NetworkSpec) -> Found:
+        """Return what a network restores of the inputs.
+
+        An image network, and one that ``takes_photos``, restores each picture separately. For other video networks, or
+        if the output is a video or a pattern, the pictures of a folder are a clip; for a stereo network they are pairs.
+        Earlier results in an output among the inputs, and the segments of unfinished videos, are skipped.
+
+        Raises:
+            FileNotFoundError: A file does not exist, or there is nothing to restore.
+            ValueError: The network restores stereo pairs, but the pictures are no pairs, or the output is among them.
+        """
+        if self.has_pipe:
+            return self._find_for_pipe()
+        output = _Output(self.output)
+        paths = output.without_results(self._paths)
+        folders = [path for path in paths if path.is_dir()]
+        files = [path for path in paths if not path.is_dir()]
+        pictures = list(filter(self._is_still, files))
+
+        is_one_folder = len(paths) == len(folders) == 1
+        root = folders[0] if is_one_folder else Path(os.path.commonpath([path.parent for path in paths]))
+        found = Found(root, named=len(paths) == 1)
+        found.videos += itertools.filterfalse(self._is_still, files)
+        if spec.is_stereo:
+            self._add_pairs(found, pictures, folders)
+        else:
+            needs_clips = spec.temporal != "image" and not spec.takes_photos
+            as_clips = needs_clips or (self.output is not None and _is_clip(self.output))
+            _add_pictures(found, pictures, as_clips=as_clips)
+            for folder in folders:
+                self._add_folder(found, folder, output, as_clips=as_clips)
+
+        found.videos = _without_repeats(found.videos, found.notes)
+        found.clips = _without_repeats(found.clips, found.notes)
+        found.photos = _without_repeats(found.photos, found.notes)
+        if output.skipped:
+            found.notes.append(f"{listed(output.skipped)}: skipped as input, because it is part of the output")
+        if not len(found):
+            found.report()
+            raise FileNotFoundError(f"{', '.join(map(str, paths))}: expected videos or pictures, found none there.")
+        return found
+
+    @functools.cached_property
+    def _paths(self) -> list[Path]:
+        """The named files and folders, and those that match the patterns."""
+        paths: list[Path] = []
+        for name in self.names:
+            paths += [Path(name)] if is_pipe(name) else matching(name)
+        if not paths:
+            raise FileNotFoundError("input: expected a video, pictures or a folder, got nothing.")
+        return [path for path in paths if not is_work_folder(path.parent)] or paths
+
+    def _is_still(self, path: Path) -> bool:
+        return is_picture(path) and not self._moves(path)
+
+    def _find_for_pipe(self) -> Found:
+        if len(self._paths) != 1:
+            raise ValueError(f"a pipe holds one video, got {len(self._paths)} inputs. Name files instead.")
+        [source] = self._paths
+        if source.is_dir() and not is_pipe(source):
+            return Found(source, named=True, clips=[source])
+        return Found(source.parent, named=True, videos=[source])
+
+    def _add_folder(self, found: Found, folder: Path, output: "_Output", *, as_clips: bool) -> None:
+        """Add the videos below a folder, and its pictures as photos or as clips."""
+        for listing in self._listings(folder):
+            if as_clips and not all(map(self._moves, listing.pictures)):
+                found.videos += output.outside(listing.videos, folder)
+                found.clips += output.outside([listing.folder], folder)
+            else:
+                animations = filter(self._moves, listing.pictures)
+                found.videos += output.outside(sorted([*listing.videos, *animations]), folder)
+                found.photos += output.outside(list(itertools.filterfalse(self._moves, listing.pictures)), folder)
+        found.named = found.named and found.clips == [folder] and len(found) == 1
+
+    def _add_pairs(self, found: Found, pictures: list[Path], folders: list[Path]) -> None:
+        """Add the stereo pairs: two named pictures, and those in folders."""
+        if len(pictures) not in (0, 2):
+            raise ValueError(f"input: expected a left and a right view, got {len(pictures)} pictures. Name a folder.")
+        found.photos += itertools.pairwise(pictures)
+        for folder in folders:
+            if self.output is not None and folder.resolve() in self.output.resolve().parents:
+                raise ValueError(
+                    f"{self.output}: expected a folder outside {folder}: the results would be taken for more views."
+                )
+            videos = [video for listing in self._listings(folder) for video in listing.videos]
+            if videos:
+                found.warnings.append(f"{listed(videos)}: skipped, because the network restores stereo pairs")
+            found.photos += pairs_in(folder)
+        found.named = len(found) == 1 and not folders
+
+
+def find_inputs(network: object, inputs: Iterable[str | Path], output: str | Path | None = None) -> Found:
+    """Return the inputs for a network among files, folders and patterns; see ``Inputs.find``."""
+    found = Inputs(inputs, output).find(spec_of(network))
+    found.report()
     return found
 
 
-def _add_folder(found: Found, folder: Path, own: "_Output", *, clips: bool) -> None:
-    """Add the videos below a folder, and its pictures as photos or as clips."""
-    for place, images, videos in _walk(folder):
-        pictures = [place / name for name in sorted(images)]
-        is_clip = clips and not all(map(_moves, pictures))
-        moving = set() if is_clip else set(filter(_moves, pictures))
-        found.videos += own.outside(sorted([*(place / name for name in videos), *moving]), folder)
-        if is_clip:
-            found.clips += own.outside([place], folder)
-        else:
-            found.photos += own.outside([path for path in pictures if path not in moving], folder)
-    found.named = found.named and found.clips == [folder] and len(found) == 1
+def has_videos(inputs: Iterable[str | Path]) -> bool:
+    """See ``Inputs.has_videos``."""
+    return Inputs(inputs).has_videos()
 
 
-def _given(inputs: Iterable[str | Path]) -> list[Path]:
-    """Return the named files and folders, and those that match the patterns."""
-    given = [path for text in inputs for path in matching(text)]
-    if not given:
-        raise FileNotFoundError("input: expected a video, pictures or a folder, got nothing.")
-    return [path for path in given if not is_work_folder(path.parent)] or given
+def _add_pictures(found: Found, pictures: list[Path], *, as_clips: bool) -> None:
+    """Add pictures that were named one by one, or by a pattern."""
+    could_be_a_clip = as_clips and len(pictures) > 1
+    if could_be_a_clip and _fill_a_folder(pictures):
+        found.clips.append(pictures[0].parent)  # clip/*.png means the clip
+        return
+    found.photos += pictures
+    if could_be_a_clip:
+        found.warnings.append(f"{listed(pictures)}: restored one by one. For a clip, name the folder of its frames")
 
 
-def _once(sources: list[Item]) -> list[Item]:
-    if twice := [source for source, count in Counter(sources).items() if count > 1]:
-        log.info("%s: named more than once, restored once", listed(twice))
+def _without_repeats(sources: list[Item], notes: list[str]) -> list[Item]:
+    repeated = [source for source, count in Counter(sources).items() if count > 1]
+    if repeated:
+        notes.append(f"{listed(repeated)}: named more than once, restored once")
     return list(dict.fromkeys(sources))
 
 
@@ -217,31 +331,21 @@ class _Output:
     def _is_result(self, path: Path) -> bool:
         real = self._resolved(path)
         folders = [folder for folder in real.parents if folder in (real.parent, self._path)]
-        return real == self._path or any(self._records(f).knows(real.relative_to(f).as_posix()) for f in folders)
+        is_recorded = (self._records(folder).knows(real.relative_to(folder).as_posix()) for folder in folders)
+        return real == self._path or any(is_recorded)
 
     def _resolved(self, path: Path) -> Path:
         return self._real(path) if path.is_dir() else self._real(path.parent) / path.name
 
 
-def _walk(folder: Path) -> Iterator[tuple[Path, list[str], list[str]]]:
-    """Yield each folder with its pictures and its videos, except the segments of unfinished videos below it."""
-    for place, images, videos in walk(folder, every_kind=True, more_images=more_suffixes()):
-        if place == folder or not is_work_folder(place):
-            yield place, images, videos
-
-
-def _pairs(pictures: list[Path], folders: list[Path], output: str | Path | None) -> list[tuple[Path, Path]]:
-    """Return the stereo pairs: two named pictures, and those in folders."""
-    if len(pictures) not in (0, 2):
-        raise ValueError(f"input: expected a left and a right view, got {len(pictures)} pictures. Name a folder.")
-    for folder in folders:
-        if output is not None and folder.resolve() in Path(output).resolve().parents:
-            raise ValueError(
-                f"{output}: expected a folder outside {folder}: the results would be taken for more views."
-            )
-        if videos := [place / name for place, _, names in _walk(folder) for name in names]:
-            log.warning("%s: skipped, because the network restores stereo pairs", listed(videos))
-    return [*itertools.pairwise(pictures), *(pair for folder in folders for pair in pairs_in(folder))]
+def _list_folders(root: Path) -> list[_Listing]:
+    """List a folder and all below it, except those with the segments of unfinished videos."""
+    listings = []
+    for folder, images, videos in walk(root, every_kind=True, more_images=more_suffixes()):
+        if folder == root or not is_work_folder(folder):
+            pictures = [folder / name for name in sorted(images)]
+            listings.append(_Listing(folder, pictures, sorted(folder / name for name in videos)))
+    return listings
 
 
 def is_picture(path: str | Path) -> bool:
@@ -264,19 +368,6 @@ def _is_clip(output: Path) -> bool:
 def is_one_file(output: Path) -> bool:
     """Return whether an output names a video, a picture or numbered frames, and not a folder."""
     return not output.is_dir() and output.suffix.lower() in (*CONTAINERS, *FORMATS)
-
-
-def has_videos(inputs: Iterable[str | Path]) -> bool:
-    """Return whether there is a video among files, folders and patterns; beside photos, animations do not count."""
-    if any(map(is_pipe, inputs := list(inputs))):
-        return True
-    given = _given(inputs)
-    files = [path for path in given if not path.is_dir()]
-    for folder in (path for path in given if path.is_dir()):
-        files += [place / name for place, images, videos in _walk(folder) for name in (*images, *videos)]
-    if any(kind_of(path) == "video" for path in files):
-        return True
-    return bool(files) and all(not is_picture(path) or _moves(path) for path in files)
 
 
 def _fill_a_folder(pictures: list[Path]) -> bool:

@@ -3,22 +3,22 @@
 Such weights sharpen the artefacts with the picture, and may end below plain enlargement. See benchmarks/footage.py.
 """
 
-import copy
 import logging
 from pathlib import Path
 
+import torch
 from torch import Tensor
 from torch.nn import functional as F
 
 from vsr.inference import AnyNetwork
 from vsr.interfaces import RecurrentNetwork
-from vsr.jobs.options import fingerprint
-from vsr.propagation import Features
+from vsr.jobs.job_hash import fingerprint
 from vsr.weights.suggestion import compression_of
 
 log = logging.getLogger(__name__)
 
-SHARE, STRONG_SHARE = 0.35, 0.5  # of bicubic enlargement, for a compressed and a strongly compressed video
+SHARE = 0.35  # of bicubic enlargement, for a compressed video
+STRONG_SHARE = 0.5  # for a strongly compressed one
 # The published weights that are known to gain, by their ``fingerprint``: whatever their file is called, and only until
 # they are trained further. So the share follows from weights and source, which identify a job.
 FOR_CLEAN_FRAMES = {
@@ -27,24 +27,27 @@ FOR_CLEAN_FRAMES = {
 }
 
 
-def mixed_for(source: Path, network: AnyNetwork) -> AnyNetwork:
-    """Return the network for a video or a folder of frames: itself, or a copy that mixes and shares its weights."""
+def bicubic_share(source: Path, network: AnyNetwork) -> float:
+    """Return the share of bicubic enlargement in the result of a source; 0 unless it is a compressed video file."""
     if not isinstance(network, RecurrentNetwork) or not source.is_file():
-        return network
+        return 0
     name = FOR_CLEAN_FRAMES.get(fingerprint(network, {}))
-    if name is None or (compression := compression_of(source)) is None:
-        return network
+    if name is None:
+        return 0
+    compression = compression_of(source)
+    if compression is None:
+        return 0
     share = STRONG_SHARE if compression.strong else SHARE
     log.info(
         "%s: mixing %.0f%% of bicubic enlargement into the result, because the video is compressed (%s) and %s would "
         "sharpen the artefacts; --exact does not mix", source, 100 * share, compression.sign, name,
     )  # fmt: skip
+    return share
 
-    def decode(features: Features) -> Tensor:
-        restored = network.decode(features).clamp(0, 1)
-        plain = F.interpolate(features["frame"], restored.shape[-2:], mode="bicubic").clamp(0, 1)
-        return (1 - share) * restored + share * plain
 
-    mixing = copy.copy(network)
-    vars(mixing).update(decode=decode)
-    return mixing
+def mix_with_bicubic(restored: Tensor, frame: Tensor, share: float) -> Tensor:
+    """Mix a restored frame (c, s*h, s*w) with the enlarged input (c, h, w), which is uint8 or in [0, 1]."""
+    if frame.dtype == torch.uint8:
+        frame = frame / 255
+    enlarged = F.interpolate(frame[None].to(restored), restored.shape[-2:], mode="bicubic")[0]
+    return (1 - share) * restored.clamp(0, 1) + share * enlarged.clamp(0, 1)

@@ -9,6 +9,7 @@ import stat
 import unicodedata
 from collections.abc import Sequence
 from pathlib import Path
+from typing import overload
 
 from vsr.data.files.folders import kind_of
 from vsr.media.images import IMAGE_SUFFIXES, MORE_IMAGE_SUFFIXES, UNREAD_IMAGE_SUFFIXES, natural_key
@@ -41,9 +42,11 @@ def matching(text: str | Path) -> list[Path]:
         )
     pattern = os.path.expanduser(text)
     for tried in (pattern.replace("[", "[[]"), pattern):  # brackets are more often part of a name than of a pattern
-        if files := glob.glob(tried, recursive=True):
+        files = glob.glob(tried, recursive=True)
+        if files:
             return [absolute(file) for file in sorted(files)]
-    if hidden := _invisible(str(text)):
+    hidden = _invisible(str(text))
+    if hidden:
         found = f"nothing there. The name contains {hidden}: type it instead of pasting it."
     elif is_pattern(Path(text)):
         found = "nothing there. For numbered frames, name their folder."
@@ -63,9 +66,11 @@ def output_path(text: str | Path) -> Path:
     if is_pipe(text):
         return Path(text)
     path = Path(text if os.path.lexists(text) else os.path.expanduser(text))
-    if not os.path.lexists(path) and (hidden := _invisible(str(path)[0] + str(path)[-1], ordinary="")):
+    hidden = _invisible(str(path)[0] + str(path)[-1], ordinary="")
+    if hidden and not os.path.lexists(path):
         raise ValueError(f"{str(text)!a}: expected a name without {hidden} at its ends. Type it instead of pasting it.")
-    if os.path.islink(path) and not path.is_dir() and (real := Path(os.path.realpath(path))).suffix == path.suffix:
+    real = Path(os.path.realpath(path))
+    if os.path.islink(path) and not path.is_dir() and real.suffix == path.suffix:
         return real
     return path
 
@@ -96,10 +101,12 @@ def folded(name: str) -> str:
 
 def distinct(names: Sequence[str]) -> list[str]:
     """Return the names, with a number in each that a file system could take for an earlier one."""
-    given, last = set(map(folded, names)), dict[str, int]()
+    given = set(map(folded, names))
+    last: dict[str, int] = {}  # the last number that a name has got
     result = []
     for name in names:
-        key, new = folded(name), name
+        key = folded(name)
+        new = name
         while key in last and folded(new) in given:
             last[key] += 1
             new = lengthened(Path(name), f"_{last[key]}{Path(name).suffix}").as_posix()
@@ -127,19 +134,51 @@ def is_pattern(path: Path) -> bool:
     return "%" in path.name and is_picture and not path.is_dir()
 
 
-def numbered(pattern: Path, count: int) -> list[str]:
-    """Return the names of ``count`` frames by a pattern such as frame_%06d.png, from 1.
+class NumberedNames(Sequence[str]):
+    """The names of ``count`` frames by a pattern such as frame_%06d.png, with numbers from 1.
 
     Raises:
         ValueError: The pattern has no number, or several.
     """
-    fields = [field for field in _FIELD.finditer(pattern.name) if field[0] != "%%"]
-    if len(fields) != 1:
-        raise ValueError(f"{pattern}: expected one number in the pattern, such as frame_%06d.png.")
-    start, end = (
-        text.replace("%%", "%") for text in (pattern.name[: fields[0].start()], pattern.name[fields[0].end() :])
-    )
-    return [f"{start}{fields[0][0] % number}{end}" for number in range(1, count + 1)]
+
+    def __init__(self, pattern: Path, count: int) -> None:
+        fields = [field for field in _FIELD.finditer(pattern.name) if field[0] != "%%"]
+        if len(fields) != 1:
+            raise ValueError(f"{pattern}: expected one number in the pattern, such as frame_%06d.png.")
+        [field] = fields
+        self._numbers = range(1, count + 1)
+        self._format = field[0]
+        self._prefix = pattern.name[: field.start()].replace("%%", "%")
+        self._suffix = pattern.name[field.end() :].replace("%%", "%")
+
+    def __len__(self) -> int:
+        return len(self._numbers)
+
+    @overload
+    def __getitem__(self, index: int) -> str: ...
+    @overload
+    def __getitem__(self, index: slice) -> list[str]: ...
+    def __getitem__(self, index: int | slice) -> str | list[str]:
+        if isinstance(index, slice):
+            return list(map(self._name, self._numbers[index]))
+        return self._name(self._numbers[index])
+
+    def existing(self, folder: Path, after: int = 0) -> list[str]:
+        """Return the names in a folder that fit the pattern with a number above ``after``, in their order."""
+        numbers = []
+        for name in os.listdir(folder) if folder.is_dir() else ():
+            digits = name.removeprefix(self._prefix).removesuffix(self._suffix)
+            if digits.isdecimal() and self._name(int(digits)) == name:
+                numbers.append(int(digits))
+        return [self._name(number) for number in sorted(numbers) if number > after]
+
+    def _name(self, number: int) -> str:
+        return f"{self._prefix}{self._format % number}{self._suffix}"
+
+
+def numbered(pattern: Path, count: int) -> list[str]:
+    """Return the ``NumberedNames`` as a list."""
+    return list(NumberedNames(pattern, count))
 
 
 def frame_names(folder: Path) -> list[str]:

@@ -4,16 +4,19 @@ import functools
 import hashlib
 import logging
 import os
+import uuid
 from collections.abc import Iterable
 from pathlib import Path
 from typing import TypedDict
 
-from vsr.jobs.names import frame_names
+from vsr.jobs.names import frame_names, is_pipe
 from vsr.utils.files import file_version, sha256, way_to
+from vsr.utils.provenance import short_digest
 
 log = logging.getLogger(__name__)
 
 LARGE = 2 * 10**9  # bytes, which take some seconds to read
+PIPE = ""  # the path of a pipe in a record
 FileId = tuple[int, int] | str
 
 
@@ -28,14 +31,19 @@ class StoredOrigin(TypedDict):
 class Origin:
     """A photo, a video or a folder of frames, as it was when the job first looked at it.
 
+    The content of a pipe cannot be compared, so each pipe counts as a source that no other job has had.
+
     Args:
         folder: Of the results.
     """
 
     def __init__(self, path: Path, folder: Path) -> None:
-        self.path, self._way = path, way_to(path, folder)
+        self.path = path
+        self.is_pipe = is_pipe(path)
+        self._way = PIPE if self.is_pipe else way_to(path, folder)
         self._files = _files_of(path)
-        self._version, self.ids = self._read_version(), file_ids(self._files)
+        self._version = uuid.uuid4().hex if self.is_pipe else self._read_version()
+        self.ids = file_ids(self._files)
 
     def stored(self) -> StoredOrigin:
         """Return what identifies the source; the first call reads all of it."""
@@ -43,7 +51,8 @@ class Origin:
 
     def is_source(self, stored: StoredOrigin) -> bool:
         """Return whether a record means this source, which may have been edited or moved since, but not both."""
-        return stored["path"] == self._way or self.has_content(stored)
+        same_place = stored["path"] == self._way and not self.is_pipe
+        return same_place or self.has_content(stored)
 
     def has_content(self, stored: StoredOrigin) -> bool:
         return (stored["path"], stored["version"]) == (self._way, self._version) or stored["sha256"] == self._sha256
@@ -51,6 +60,13 @@ class Origin:
     def changed(self) -> bool:
         """Return whether the content has changed since the first call of ``stored``."""
         return self._read_version() != self._version and self._read_sha256() != self._sha256
+
+    def check_unchanged(self) -> None:
+        """Raise ValueError if a result would consist of two contents of this source."""
+        if self.changed():
+            raise ValueError(
+                f"{self.path}: expected the same content until the end of the job, got another. Start again."
+            )
 
     @functools.cached_property
     def dates(self) -> str:
@@ -64,6 +80,8 @@ class Origin:
         return self._read_sha256()
 
     def _read_sha256(self) -> str:
+        if self.is_pipe:
+            return self._version
         if not self.path.is_dir():
             return sha256(self.path)
         return hashlib.sha256(repr([(file.name, sha256(file)) for file in self._files]).encode()).hexdigest()
@@ -87,12 +105,17 @@ def file_ids(paths: Iterable[Path]) -> frozenset[FileId]:
 
 def clip_identity(path: Path) -> str:
     """Return a hash of the names, sizes and dates of a video or of frames, by which records without digests know it."""
-    return short_hash([(file.name, (status := file.stat()).st_size, status.st_mtime_ns) for file in _files_of(path)])
+    states = {file.name: file.stat() for file in _files_of(path)}
+    return short_hash([(name, status.st_size, status.st_mtime_ns) for name, status in states.items()])
 
 
 def short_hash(facts: object) -> str:
-    return hashlib.sha256(repr(facts).encode()).hexdigest()[:16]
+    return short_digest(repr(facts).encode())
 
 
 def _files_of(path: Path) -> list[Path]:
-    return [path / name for name in frame_names(path)] if path.is_dir() else [path]
+    if is_pipe(path):
+        return []
+    if path.is_dir():
+        return [path / name for name in frame_names(path)]
+    return [path]

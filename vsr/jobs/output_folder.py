@@ -1,7 +1,6 @@
 """The output folder of a job. A job replaces only what it has written itself, from the same source."""
 
 import contextlib
-import functools
 import hashlib
 import json
 import logging
@@ -10,22 +9,86 @@ import tempfile
 import threading
 import time
 from collections.abc import Callable, Collection, Iterable, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from vsr.jobs.origins import FileId, Origin, StoredOrigin, file_id
-from vsr.utils.files import atomic_write, file_version, sha256, temporary_beside
+from vsr.jobs.job_hash import EXCERPT, JobHash
+from vsr.jobs.origins import PIPE, FileId, Origin, StoredOrigin, file_id
+from vsr.utils.files import atomic_write, sha256, temporary_beside
+from vsr.utils.provenance import current_sha256
 
 log = logging.getLogger(__name__)
 
-RECORD = ".vsr-results.jsonl"  # in the folder: one line per written file
-EXCERPT = "-excerpt"  # in made_by of a result that has only some seconds of its source
+RECORD = ".vsr-results.jsonl"  # in the folder: a line per written file, and one with the file '' for default weights
 LATE = 10  # seconds; a file without a digest has been changed if it is this much newer than the record
 
-# A line of the record: file, bytes, modified, sha256, made_by, from (a list of StoredOrigin). Lines of earlier versions
-# have file, bytes, made_by and sources (sizes and dates); for frames, made_by contains the source's ``clip_identity``.
-# A line whose file is '' has job and weights instead.
-Entry = dict[str, Any]
+
+@dataclass(frozen=True)
+class Entry:
+    """The line of the record for one written file.
+
+    Lines of the first version have neither digests nor ``origins``. They know sources by ``dates``, or, for frames, by
+    the ``clip_identity`` that is a word of their ``job_hash``.
+
+    Args:
+        size: In bytes.
+        modified: In nanoseconds.
+        dates: The size and the date of each source.
+    """
+
+    size: int
+    job_hash: str
+    modified: int | None = None
+    sha256: str | None = None
+    origins: list[StoredOrigin] | None = None
+    dates: list[list[int]] | None = None
+
+    @classmethod
+    def of_line(cls, line: dict[str, Any]) -> "Entry":
+        return cls(
+            size=line["bytes"],
+            job_hash=line["made_by"],
+            modified=line.get("modified"),
+            sha256=line.get("sha256"),
+            origins=line.get("from"),
+            dates=line.get("sources"),
+        )
+
+    def line(self, name: str) -> dict[str, Any]:
+        return {
+            "file": name,
+            "bytes": self.size,
+            "modified": self.modified,
+            "sha256": self.sha256,
+            "made_by": self.job_hash,
+            "from": self.origins,
+        }
+
+    def has_content_of(self, origins: Sequence[Origin]) -> bool:
+        """Return whether the file was made from what these sources contain now."""
+        return self._all_match(Origin.has_content, origins)
+
+    def has_sources(self, origins: Sequence[Origin]) -> bool:
+        """Return whether the file was made from these sources, which may have been edited since."""
+        return self._all_match(Origin.is_source, origins)
+
+    def job_hash_for(self, origins: Sequence[Origin]) -> str:
+        """Return the hash of the job, without the words that identify these sources."""
+        if self.origins is not None:
+            return self.job_hash
+        of_sources = [origin.dates for origin in origins]
+        return " ".join(word for word in self.job_hash.split(" ") if word not in of_sources)
+
+    def _all_match(self, test: Callable[[Origin, StoredOrigin], bool], origins: Sequence[Origin]) -> bool:
+        if self.origins is not None:
+            return len(origins) == len(self.origins) and all(map(test, origins, self.origins))
+        if any(origin.is_pipe for origin in origins):
+            return False
+        if len(origins) == 1 and (origins[0].path.is_dir() or not self.dates):
+            return origins[0].dates in self.job_hash.split(" ")
+        states = (origin.path.stat() for origin in origins)
+        return self.dates == [[status.st_size, status.st_mtime_ns] for status in states]
 
 
 class OccupiedError(ValueError):
@@ -36,7 +99,8 @@ class OccupiedError(ValueError):
     """
 
     def __init__(self, path: Path, found: str) -> None:
-        self.path, self.found = path, found
+        self.path = path
+        self.found = found
         super().__init__(
             f"{path}: expected no such file, got {found}. Choose another output, or move the file away; "
             "--overwrite replaces it for good."
@@ -51,18 +115,20 @@ class ResultFolder:
 
     Args:
         folder: Created with the first file.
-        made_by: Identifies everything besides the sources that affects the results: weights and options.
         overwrite: Also replace the user's files, results of other sources, and a result's own source.
         inputs: The ``file_id`` of all files that the job reads. None of them is replaced by the result of another.
     """
 
     def __init__(
-        self, folder: str | Path, made_by: str, *, overwrite: bool = False, inputs: Collection[FileId] = ()
+        self, folder: str | Path, job_hash: JobHash | str, *, overwrite: bool = False, inputs: Collection[FileId] = ()
     ) -> None:
-        self.folder, self.made_by, self.overwrite, self._inputs = Path(folder), made_by, overwrite, inputs
-        self.is_excerpt = EXCERPT in made_by
+        self.folder = Path(folder)
+        self.job_hash = JobHash.of(job_hash)
+        self.overwrite = overwrite
+        self._inputs = inputs
         self._known: dict[str, list[Entry]] = {}  # by file, newest last
-        self._read = 0  # bytes of the record that are in _known
+        self._default_weights: dict[str, str] = {}  # by command
+        self._read = 0  # bytes of the record that are in these two
         self._reading = threading.Lock()
         self._began = time.time()
         self._temporary: dict[Path, list[Path]] = {}  # by folder, as found before the first write there
@@ -78,12 +144,10 @@ class ResultFolder:
         if entry is None:
             return False
         origins = list(map(self.origin, sources))
-        if "from" in entry:
-            same, made_by = _all_match(Origin.has_content, origins, entry), entry["made_by"]
-        else:
-            same, words = _has_old_dates(entry, origins), entry["made_by"].split(" ")
-            made_by = " ".join(word for word in words if all(word != origin.dates for origin in origins))
-        return made_by == self.made_by and (same or _is_among(self.folder / name, origins))
+        if not self.job_hash.matches(entry.job_hash_for(origins)):
+            return False
+        has_replaced_its_source = _is_among(self.folder / name, origins)
+        return has_replaced_its_source or entry.has_content_of(origins)
 
     def check(self, names: Iterable[str], sources: Iterable[Path]) -> None:
         """Raise ValueError if the job may not write one of these files; see ``overwrite``."""
@@ -98,8 +162,14 @@ class ResultFolder:
             in_place = _is_among(path, origins)
             if (in_place or file_id(path) in self._inputs) and not (in_place and self.overwrite):
                 raise ValueError(f"{path}: expected no such file, got an input file. Choose another output.")
-            if not self.overwrite and (found := self._foreign(name, origins)):
+            found = "" if self.overwrite else self._foreign(name, origins)
+            if found:
                 raise OccupiedError(path, found)
+
+    def is_replaceable(self, name: str, sources: Iterable[Path]) -> bool:
+        """Return whether a file is an untouched result of these sources, which this job replaces without asking."""
+        origins = list(map(self.origin, sources))
+        return not _is_among(self.folder / name, origins) and not self._foreign(name, origins)
 
     def knows(self, name: str) -> bool:
         """Return whether any job has written a file of this name."""
@@ -108,8 +178,11 @@ class ResultFolder:
 
     def is_outdated(self, name: str, sources: Iterable[Path]) -> bool:
         """Return whether a file is the result of an earlier content of its sources."""
-        entry = self._entry(name, trust_date=True) or {}
-        return "from" in entry and not _all_match(Origin.has_content, list(map(self.origin, sources)), entry)
+        entry = self._entry(name, trust_date=True)
+        origins = list(map(self.origin, sources))
+        if entry is None or entry.origins is None or any(origin.is_pipe for origin in origins):
+            return False
+        return not entry.has_content_of(origins)
 
     def create(self) -> None:
         """Create the folder, and raise OSError if files cannot be written there: before the work, not after it."""
@@ -151,42 +224,49 @@ class ResultFolder:
             written = temporary_beside(written)
         self._admit(name, sources, written.stat(), sha256(written))
 
-    def default_weights(self, job: str) -> str | None:
-        """Return the name that was last recorded for a job without ``--weights``."""
+    def default_weights(self, command: str) -> str | None:
+        """Return the name that was last recorded for a command without ``--weights``."""
         self._read_records()
-        return next((entry["weights"] for entry in reversed(self._known.get("", [])) if entry["job"] == job), None)
+        return self._default_weights.get(command)
 
-    def record_default_weights(self, job: str, name: str) -> None:
+    def record_default_weights(self, command: str, name: str) -> None:
         self.create()
-        self._append({"file": "", "job": job, "weights": name})
+        self._append({"file": "", "job": command, "weights": name})
 
     def _admit(self, name: str, sources: Sequence[Path], status: os.stat_result, digest: str) -> None:
         """Record a file: without a record it is the user's."""
-        entry = {
-            "file": name, "bytes": status.st_size, "modified": status.st_mtime_ns, "sha256": digest,
-            "made_by": self.made_by, "from": [self.origin(source).stored() for source in sources],
-        }  # fmt: skip
-        self._append(entry)
+        origins = [self.origin(source).stored() for source in sources]
+        entry = Entry(status.st_size, self.job_hash.value, status.st_mtime_ns, digest, origins)
+        self._append(entry.line(name))
 
-    def _append(self, entry: Entry) -> None:
+    def _append(self, line: dict[str, Any]) -> None:
         with (self.folder / RECORD).open("a", encoding="utf-8") as file:
-            file.write(json.dumps(entry) + "\n")
+            file.write(json.dumps(line) + "\n")
 
     def _foreign(self, name: str, origins: Sequence[Origin]) -> str:
-        """Describe an existing file if it is not an untouched result of these sources; else return ''."""
+        """Describe an existing file if it is not an untouched result that this job replaces; else return ''."""
         if (self.folder / name).is_symlink():
             return "a link"
         entry = self._entry(name, trust_date=False)
+        if entry is None and name in self._known:
+            return "one that vsr restore did not write like this: it was changed"
         if entry is None:
-            return "one that vsr restore did not write" + (" like this: it was changed" if name in self._known else "")
-        if self.is_excerpt and EXCERPT not in entry["made_by"]:
+            return "one that vsr restore did not write"
+        if not entry.has_sources(origins):
+            return f"the result of {self._sources_text(entry)}"
+        if self.job_hash.is_excerpt and EXCERPT not in entry.job_hash:
             return "the result of a whole input, not of an excerpt"
-        if "from" not in entry:
-            return "" if _has_old_dates(entry, origins) else "the result of another source, or of its earlier content"
-        if _all_match(Origin.is_source, origins, entry):
-            return ""
-        others = [os.path.normpath(self.folder.resolve() / stored["path"]) for stored in entry["from"]]
-        return f"the result of {' and '.join(others) or 'another input'}"
+        if self.job_hash.is_fallback and not self.job_hash.has_weights_of(entry.job_hash):
+            return "a result of other weights, which the built-in ones replace only if --weights names them"
+        return ""
+
+    def _sources_text(self, entry: Entry) -> str:
+        if entry.origins is None:
+            return "another source, or of its earlier content"
+        ways = [stored["path"] for stored in entry.origins]
+        if PIPE in ways:
+            return "an earlier pipe"
+        return " and ".join(os.path.normpath(self.folder.resolve() / way) for way in ways) or "another input"
 
     def _remove_leftovers(self, path: Path) -> None:
         """Remove what killed processes wrote of a file; a newer temporary file belongs to a running process."""
@@ -207,13 +287,17 @@ class ResultFolder:
         try:
             status = path.stat()
             self._read_records()  # after stat(): a file is recorded before it gets its name
-            entries = [entry for entry in reversed(self._known.get(name, [])) if entry["bytes"] == status.st_size]
-            if entries and "sha256" not in entries[0]:
+            entries = [entry for entry in reversed(self._known.get(name, [])) if entry.size == status.st_size]
+            if not entries:
+                return None
+            newest = entries[0]
+            if newest.sha256 is None:
                 untouched = trust_date or status.st_mtime <= (self.folder / RECORD).stat().st_mtime + LATE
-                return entries[0] if untouched else None
-            if entries and trust_date and entries[0]["modified"] == status.st_mtime_ns:
-                return entries[0]
-            return next((entry for entry in entries if entry.get("sha256") == _digest(path, file_version(path))), None)
+                return newest if untouched else None
+            if trust_date and newest.modified == status.st_mtime_ns:
+                return newest
+            digest = current_sha256(path)
+            return next((entry for entry in entries if entry.sha256 == digest), None)
         except (FileNotFoundError, NotADirectoryError):
             return None
 
@@ -222,34 +306,24 @@ class ResultFolder:
         missing = contextlib.suppress(FileNotFoundError, NotADirectoryError)
         with self._reading, missing, (self.folder / RECORD).open("rb") as file:
             file.seek(self._read)
-            for line in file:
-                if not line.endswith(b"\n"):
+            for text in file:
+                if not text.endswith(b"\n"):
                     return
-                self._read += len(line)
+                self._read += len(text)
                 try:
-                    # a line that a power failure has cut is followed by the next record
-                    entry = json.loads(line[max(0, line.rfind(b'{"file": ')) :])
-                    self._known.setdefault(entry["file"], []).append(entry)
+                    self._add_line(text)
                 except (ValueError, KeyError, TypeError):
                     log.debug("%s: skipped a damaged line", self.folder / RECORD)
 
-
-@functools.lru_cache(16)
-def _digest(path: Path, version: tuple[int, ...]) -> str:
-    return sha256(path)
+    def _add_line(self, text: bytes) -> None:
+        start = max(0, text.rfind(b'{"file": '))  # a line that a power failure has cut is followed by the next record
+        line = json.loads(text[start:])
+        if line["file"]:
+            entry = Entry.of_line(line)
+            self._known.setdefault(line["file"], []).append(entry)
+        else:
+            self._default_weights[line["job"]] = line["weights"]
 
 
 def _is_among(path: Path, origins: Iterable[Origin]) -> bool:
     return any(file_id(path) in origin.ids for origin in origins)
-
-
-def _all_match(test: Callable[[Origin, StoredOrigin], bool], origins: Sequence[Origin], entry: Entry) -> bool:
-    return len(origins) == len(entry["from"]) and all(map(test, origins, entry["from"]))
-
-
-def _has_old_dates(entry: Entry, origins: Sequence[Origin]) -> bool:
-    """Return whether sources have the sizes and dates of a record without digests."""
-    if len(origins) == 1 and (origins[0].path.is_dir() or not entry["sources"]):
-        return origins[0].dates in entry["made_by"].split(" ")
-    states = (origin.path.stat() for origin in origins)
-    return bool(entry["sources"] == [[status.st_size, status.st_mtime_ns] for status in states])

@@ -16,11 +16,12 @@ import torch
 
 from vsr.inference import AnyNetwork
 from vsr.jobs.forecast import Space, log_forecast
+from vsr.jobs.job import RestoreJob
+from vsr.jobs.job_hash import fingerprint as fingerprint
 from vsr.jobs.names import absolute, distinct, folded, lengthened, listed
-from vsr.jobs.options import fingerprint as fingerprint
 from vsr.jobs.origins import file_ids
 from vsr.jobs.output_folder import ResultFolder
-from vsr.jobs.photo_channels import PhotoOptions, PhotoRestorer, check_options
+from vsr.jobs.photo_channels import PhotoOptions, PhotoRestorer
 from vsr.jobs.photo_channels import restore_pair as restore_pair
 from vsr.jobs.photo_channels import restore_photo as restore_photo
 from vsr.media.image_headers import Header
@@ -43,7 +44,10 @@ from vsr.utils.progress import Progress
 log = logging.getLogger(__name__)
 
 Files = tuple[Path, ...]  # a photo, or the left and right view of a pair
+Source = str | Path | tuple[str | Path, str | Path]
 SAMPLE = 256  # side in pixels of the part of a large photo on which time and size are measured
+PHOTOS = 8  # the forecast follows so many small photos,
+SECONDS = 2.0  # or this time, without that of the first one
 IN_MEMORY = 4  # photos at a time with threads
 FATAL = (errno.ENOSPC, errno.EDQUOT, errno.EROFS)  # errors that would affect all other results
 
@@ -80,20 +84,25 @@ class PhotoTask:
 
 @dataclass
 class Outcome:
-    """The outcome of restoring photos.
+    """The outcome of a job.
 
     Args:
-        finished: Source and result of each restored photo, including those of an earlier run.
+        finished: Source and result of each restored photo or clip, including those of an earlier run.
         failed: The reason by source; if there are any, the command exits with status 1.
     """
 
     finished: list[tuple[Path, Path]] = field(default_factory=list)
     failed: dict[Path, str] = field(default_factory=dict)
 
+    def fail(self, source: Path, error: Exception) -> None:
+        """Note and log the error of one source."""
+        self.failed[source] = str(error)
+        log.error("%s", error if str(source) in str(error) else f"{source}: {error}")
+
 
 def restore_photos(
     network: AnyNetwork,
-    files: Iterable[str | Path | tuple[str | Path, str | Path]],
+    files: Iterable[Source],
     target: str | Path,
     *,
     root: str | Path | None = None,
@@ -120,31 +129,49 @@ def restore_photos(
         ValueError: There are no files, a result would replace a file of the user, or its format is unknown.
         OSError: The disk is full or not writable.
     """
-    check_quality(quality)
-    sources = list(
-        dict.fromkeys(tuple(map(Path, each)) if isinstance(each, tuple) else (Path(each),) for each in files)
-    )
-    folder, names = result_names(sources, Path(target), suffix, root)
-    check_options(network, options, views=min(map(len, sources)))
-    made_by, inputs = fingerprint(network, {**options, "quality": quality}), file_ids(itertools.chain(*sources))
-    results = ResultFolder(folder, made_by, overwrite=overwrite, inputs=inputs)
+    job = RestoreJob.of(network, quality=quality, overwrite=overwrite, **options)
+    return restore_photo_files(job, files, Path(target), root=root, suffix=suffix)
+
+
+def restore_photo_files(
+    job: RestoreJob, files: Iterable[Source], target: Path, *, root: str | Path | None = None, suffix: str = ""
+) -> Outcome:
+    """Restore photos as a part of a job; see ``restore_photos``."""
+    check_quality(job.options.quality)
+    sources = list(dict.fromkeys(map(_files_of, files)))
+    folder, names = result_names(sources, target, suffix, root)
+    restorer = PhotoRestorer(job, views=min(map(len, sources)))
+    inputs = file_ids(itertools.chain(*sources))
+    results = ResultFolder(folder, job.photo_hash, overwrite=job.options.overwrite, inputs=inputs)
     tasks = [PhotoTask(*pair) for pair in zip(sources, names, strict=True)]
     tasks = tasks[dist.rank() % dist.world_size() :: dist.world_size()]
+
     todo = _missing(tasks, results)
-    if len(todo) < len(tasks):
-        log.info("%s: skipped %d of %d photos, which are already restored", target, len(tasks) - len(todo), len(tasks))
+    skipped = len(tasks) - len(todo)
+    if skipped:
+        log.info("%s: skipped %d of %d photos, which are already restored", target, skipped, len(tasks))
     if todo:
         results.create()
-    unit = "photos" if len(tasks) != 1 else "photo"
-    progress = Progress(str(target), len(tasks), unit=unit, done=len(tasks) - len(todo))
-    for task in _Steps(PhotoRestorer(network, options), results, quality, str(target)).run(todo):
+    outcome = Outcome()
+    progress = Progress(str(target), len(tasks), unit="photo" if len(tasks) == 1 else "photos", done=skipped)
+    for task in _Steps(job, restorer, results, str(target)).run(todo):
         if task.error is not None:
-            _log_error(task)
+            outcome.fail(task.sources[0], task.error)
         progress.step()
-    outcome = _outcome(tasks, results)
+
+    for task in (task for task in tasks if task.error is None):
+        if task.is_done(results):
+            outcome.finished += task.results(folder)
+        else:
+            outcome.fail(task.sources[0], ValueError(f"{folder / task.names[0]} was moved or changed during the job"))
+    outcome.failed = dict(sorted(outcome.failed.items()))
     if todo:
         progress.end(f" ({len(outcome.failed)} failed)" if outcome.failed else "")
     return outcome
+
+
+def _files_of(source: Source) -> Files:
+    return tuple(map(Path, source)) if isinstance(source, tuple) else (Path(source),)
 
 
 def _missing(tasks: Iterable[PhotoTask], results: ResultFolder) -> list[PhotoTask]:
@@ -153,36 +180,20 @@ def _missing(tasks: Iterable[PhotoTask], results: ResultFolder) -> list[PhotoTas
     there = [task for task in todo if all(map(os.path.exists, task.sources))]  # the others fail when they are read
     for task in there:
         results.check(task.names, task.sources)
-    if outdated := [task.names[0] for task in there if results.is_outdated(task.names[0], task.sources)]:
+    outdated = [task.names[0] for task in there if results.is_outdated(task.names[0], task.sources)]
+    if outdated:
         log.warning("%s: replacing the result of an earlier content of its source", listed(outdated))
     return todo
-
-
-def _outcome(tasks: Iterable[PhotoTask], results: ResultFolder) -> Outcome:
-    """Return what has failed, and the results that are there at the end."""
-    outcome = Outcome()
-    for task in tasks:
-        if task.error is None and not task.is_done(results):
-            task.error = ValueError(f"{results.folder / task.names[0]} was moved or changed during the job")
-            _log_error(task)
-        if task.error is None:
-            outcome.finished += task.results(results.folder)
-        else:
-            outcome.failed[task.sources[0]] = str(task.error)
-    return outcome
-
-
-def _log_error(task: PhotoTask) -> None:
-    text = str(task.error)
-    log.error("%s", text if str(task.sources[0]) in text else f"{task.sources[0]}: {text}")
 
 
 class _Steps:
     """Reads, restores and writes each photo or pair."""
 
-    def __init__(self, restorer: PhotoRestorer, results: ResultFolder, quality: int, name: str) -> None:
-        self.restorer, self.results, self.quality, self.name = restorer, results, quality, name
-        self._unmeasured: Sequence[PhotoTask] = ()  # all tasks, until the forecast is logged
+    def __init__(self, job: RestoreJob, restorer: PhotoRestorer, results: ResultFolder, name: str) -> None:
+        self._job = job
+        self._restorer = restorer
+        self._results = results
+        self._forecast = _PhotoForecast(name, restorer, results.folder, job.options.quality)
 
     def run(self, tasks: Sequence[PhotoTask]) -> Iterator[PhotoTask]:
         """Yield the tasks when they are finished or have failed; first those that fail by their headers.
@@ -193,10 +204,14 @@ class _Steps:
             OSError: The disk is full or not writable.
         """
         yield from (task for task in map(_tried(self.inspect), tasks) if task.error)
-        self._unmeasured = tasks = [task for task in tasks if task.error is None]
+        tasks = [task for task in tasks if task.error is None]
+        if not tasks:
+            return
+        self._job.begin()
+        self._forecast.expect(tasks)
         _report_losses(tasks)
-        roomy = IN_MEMORY * max((task.memory for task in tasks), default=0) < free_memory(torch.device("cpu"))
-        each: Callable[..., Iterator[PhotoTask]] = map_ahead if roomy else map
+        has_room = IN_MEMORY * max(task.memory for task in tasks) < free_memory(torch.device("cpu"))
+        each: Callable[..., Iterator[PhotoTask]] = map_ahead if has_room else map
         restored = map(_tried(self.restore), each(_tried(self.read), tasks))
         for task in each(_tried(self.write), restored):
             if isinstance(task.error, OSError) and task.error.errno in FATAL:
@@ -206,46 +221,91 @@ class _Steps:
 
     def inspect(self, task: PhotoTask) -> None:
         task.headers = tuple(map(photo_header, task.sources))
-        for name, header in zip(task.names, task.headers, strict=True):
-            check_room(name, *self.restorer.size(*header.size))
         header = task.headers[0]
-        task.memory = self.restorer.memory(*header.size, len(task.headers), (3 + header.alpha) * -(-header.bits // 8))
-        self.restorer.check_memory(task.memory)
+        bytes_per_pixel = (3 + header.alpha) * math.ceil(header.bits / 8)
+        task.memory = self._restorer.memory(*header.size, len(task.headers), bytes_per_pixel)
+        for name, view in zip(task.names, task.headers, strict=True):
+            check_room(name, *self._restorer.size(*view.size))
+        self._restorer.check_memory(task.memory)
 
     def read(self, task: PhotoTask) -> None:
         task.photos = tuple(read_photo(path) for path in task.sources)
         for path in task.sources:
-            self.results.origin(path).stored()  # now: the file may change while the network runs
+            self._results.origin(path).stored()  # now: the file may change while the network runs
 
     def restore(self, task: PhotoTask) -> None:
-        tasks = self._unmeasured
-        if tasks and math.prod(task.headers[0].size) > 16 * SAMPLE**2:  # too large to wait for
-            top, left = (max(0, side - SAMPLE) // 2 for side in task.headers[0].size)
-            middle = [Photo(photo.pixels[top : top + SAMPLE, left : left + SAMPLE]) for photo in task.photos]
-            self.restorer(middle)  # warms up
-            self._measured(middle, task.names[0])
-        if self._unmeasured and (task is not tasks[0] or len(tasks) == 1):  # the first one warms up
-            task.photos = self._measured(task.photos, task.names[0])
-        else:
-            task.photos = self.restorer(task.photos)
+        task.photos = self._forecast.restore(task)
 
     def write(self, task: PhotoTask) -> None:
         for name, photo in zip(task.names, task.photos, strict=True):
-            self.results.write(name, encode_photo(name, photo, quality=self.quality), task.sources)
+            self._results.write(name, encode_photo(name, photo, quality=self._job.options.quality), task.sources)
 
-    def _measured(self, photos: Sequence[Photo], name: str) -> list[Photo]:
-        """Restore a photo or pair, and log the time and disk space that all would take at this rate."""
+
+class _PhotoForecast:
+    """Measures the first photos, and logs the time and disk space that all will take.
+
+    The fastest one counts: any photo may be slowed by warming up, and a tiny one by what each call costs.
+    """
+
+    def __init__(self, name: str, restorer: PhotoRestorer, folder: Path, quality: int) -> None:
+        self._name = name
+        self._restorer = restorer
+        self._folder = folder
+        self._quality = quality
+        self._tasks: Sequence[PhotoTask] = ()  # all, until the forecast is logged
+        self._paces: list[float] = []  # seconds per pixel of each measured photo
+        self._seconds = 0.0  # of all of them but the first
+        self._pixels = 0  # of the largest of them
+
+    def expect(self, tasks: Sequence[PhotoTask]) -> None:
+        self._tasks = tasks
+
+    def restore(self, task: PhotoTask) -> list[Photo]:
+        """Return the restored photo or pair of a task."""
+        height, width = task.headers[0].size
+        if self._tasks and height * width > 16 * SAMPLE**2:  # too large to wait for
+            top = max(0, height - SAMPLE) // 2
+            left = max(0, width - SAMPLE) // 2
+            middle = [Photo(photo.pixels[top : top + SAMPLE, left : left + SAMPLE]) for photo in task.photos]
+            self._measure(middle)  # warms up
+            self._log(self._measure(middle)[0], task.names[0])
+        if not self._tasks:
+            return self._restorer(task.photos)
+        restored = self._measure(task.photos)
+        if task is self._tasks[-1] or self._has_measured_enough():
+            self._log(restored[0], task.names[0])
+        return restored
+
+    def _has_measured_enough(self) -> bool:
+        if len(self._paces) < PHOTOS and self._seconds < SECONDS:
+            return False
+        mean_pixels = sum(math.prod(task.headers[0].size) for task in self._tasks) / len(self._tasks)
+        return self._pixels >= min(SAMPLE**2, mean_pixels / 2)
+
+    def _measure(self, photos: Sequence[Photo]) -> list[Photo]:
         start = time.perf_counter()
-        restored = self.restorer(photos)
-        pace = (time.perf_counter() - start) / sum(photo.pixels[..., 0].size for photo in photos)
-        density = len(encode_photo(name, restored[0], quality=self.quality)) / restored[0].pixels[..., 0].size
-        sizes, self._unmeasured = [header.size for task in self._unmeasured for header in task.headers], ()
-        results = [self.restorer.size(*size) for size in sizes]
+        restored = self._restorer(photos)
+        seconds = time.perf_counter() - start
+        if self._paces:
+            self._seconds += seconds
+            self._pixels = max(self._pixels, _pixels_of(photos[0]))
+        self._paces.append(seconds / sum(map(_pixels_of, photos)))
+        return restored
+
+    def _log(self, restored: Photo, name: str) -> None:
+        bytes_per_pixel = len(encode_photo(name, restored, quality=self._quality)) / _pixels_of(restored)
+        sizes = [header.size for task in self._tasks for header in task.headers]
+        results = [self._restorer.size(*size) for size in sizes]
         height, width = max(results, key=math.prod)
         what = f"{width}x{height}" if len(sizes) == 1 else f"{len(sizes)} photos of up to {width}x{height}"
-        space = round(density * sum(map(math.prod, results))) * dist.world_size()
-        log_forecast(self.name, what, pace * sum(map(math.prod, sizes)), Space(self.results.folder, space, space))
-        return restored
+        seconds = min(self._paces) * sum(map(math.prod, sizes))
+        space = round(bytes_per_pixel * sum(map(math.prod, results))) * dist.world_size()
+        log_forecast(self._name, what, seconds, Space(self._folder, space, space))
+        self._tasks = ()
+
+
+def _pixels_of(photo: Photo) -> int:
+    return math.prod(photo.pixels.shape[:2])
 
 
 def _tried(step: Callable[[PhotoTask], None]) -> Callable[[PhotoTask], PhotoTask]:
@@ -304,7 +364,9 @@ def _report_losses(tasks: Sequence[PhotoTask]) -> None:
     lines: dict[str, list[str]] = {}
     for task in tasks:
         for header, name in zip(task.headers, task.names, strict=False):
-            if text := losses(name, bits=header.bits, alpha=header.alpha):
-                lines.setdefault(text.partition(": ")[2], []).append(name)
+            text = losses(name, bits=header.bits, alpha=header.alpha)
+            if text:
+                _, _, loss = text.partition(": ")
+                lines.setdefault(loss, []).append(name)
     for text, names in lines.items():
         log.warning("%s: %s", listed(names), text)

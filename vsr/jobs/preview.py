@@ -1,22 +1,23 @@
 """``vsr restore --preview``: a few seconds with one or several networks beside Lanczos, as a video and a page."""
 
+import dataclasses
 import logging
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from fractions import Fraction
 from pathlib import Path
-from typing import Any, Unpack
+from typing import Any
 
-from vsr.inference import AnyNetwork
+from vsr.inference import AnyNetwork, Settings
 from vsr.jobs.chain import Chain, SomeFrames
-from vsr.jobs.clip_files import excerpt, open_clip
+from vsr.jobs.clip_files import chain_for, open_clip, result_size
+from vsr.jobs.excerpts import Clip, cut_excerpt
 from vsr.jobs.extras import Extras
 from vsr.jobs.frame_files import FrameFolder
-from vsr.jobs.inputs import Found, find_inputs, leading
-from vsr.jobs.mixing import mixed_for
-from vsr.jobs.names import is_pattern, is_pipe, output_path
-from vsr.jobs.options import FileOptions, check_file_options
-from vsr.jobs.sizes import Size
+from vsr.jobs.inputs import Found, Inputs
+from vsr.jobs.job import RestoreJob, leading_spec
+from vsr.jobs.names import is_pattern
+from vsr.jobs.options import FileOptions
 from vsr.media.photo_files import to_8_bits
 from vsr.media.pictures import Picture
 from vsr.media.source import VideoSource
@@ -37,8 +38,9 @@ def preview(
     inputs: Iterable[str | Path],
     output: str | Path | None = None,
     *,
+    settings: Settings | None = None,
     how: Mapping[str, Any] | None = None,
-    **options: Unpack[FileOptions],
+    **options: Any,
 ) -> Path:
     """Restore a few seconds of a video, or a few photos, with each network; return the page that shows them.
 
@@ -46,32 +48,46 @@ def preview(
 
     Args:
         networks: By their labels.
-        inputs, output, how: See ``restore_files``.
-        options: See ``FileOptions``. Without ``start`` the excerpt is in the middle of the video.
+        inputs, output, settings, how, options: See ``restore_files``.
+            Without ``start`` the excerpt is in the middle of the video.
 
     Raises:
         ValueError: The input is a pipe or stereo pairs, or as in ``restore_files``.
     """
-    check_file_options(options)
-    inputs, then = list(inputs), options.get("then", ())
-    if not 0 < len(networks) <= MOST:
-        raise ValueError(f"--weights: expected 1 to {MOST} for a preview, got {len(networks)}.")
-    if any(map(is_pipe, [*inputs, output or ""])):
+    jobs = {label: RestoreJob.of(network, settings, **(how or {}), **options) for label, network in networks.items()}
+    return preview_jobs(jobs, Inputs(inputs, output))
+
+
+def preview_jobs(jobs: Mapping[str, RestoreJob], inputs: Inputs) -> Path:
+    """Write the preview of jobs that differ only in their first network; see ``preview``."""
+    if not 0 < len(jobs) <= MOST:
+        raise ValueError(f"--weights: expected 1 to {MOST} for a preview, got {len(jobs)}.")
+    if inputs.has_pipe:
         raise ValueError("--preview: expected files, got a pipe. Name files, or use --start and --duration.")
-    target = None if output is None else output_path(output)
-    found = find_inputs(leading([*networks.values(), *then]), inputs, target)
+    found = inputs.find(leading_spec(job.leading_spec for job in jobs.values()))
+    found.report()
     if any(isinstance(photo, tuple) for photo in found.photos):
         raise ValueError("--preview: expected a video or photos, got stereo pairs. Restore one pair with --compare.")
-    if ignored := [
-        name for name, value in {**(how or {}), **options}.items() if name in ("exact", "compare") and value
-    ]:
+    first_job = next(iter(jobs.values()))
+    options = first_job.options
+    ignored = [name for name, is_set in (("exact", first_job.settings.exact), ("compare", options.compare)) if is_set]
+    if ignored:
         log.warning("--%s is ignored in a preview", " and --".join(ignored))
-    if found.videos:
-        networks = {name: mixed_for(found.videos[0], network) for name, network in networks.items()}
-    chains = {name: Chain([network, *then], **{**(how or {}), "exact": False}) for name, network in networks.items()}
-    place = Extras(_named_after(found, target), PREVIEW, found.files(), options.get("overwrite", False))
-    trial = _Trial(chains, Size.of(options))
-    page = _of_clip(found, trial, place, options) if found.videos or found.clips else _of_photos(found, trial)
+
+    clips = [*found.videos, *found.clips]
+    settings = dataclasses.replace(first_job.settings, exact=False)
+    place = Extras(_named_after(found, inputs.output), PREVIEW, found.files(), options.overwrite)
+    if clips:
+        if len(found) > 1:
+            log.info("%s: previewing this one of %d inputs", clips[0], len(found))
+        whole = open_clip(clips[0], dataclasses.replace(options, hdr="bt709"), as_video=True)
+        chains = {
+            label: chain_for(dataclasses.replace(job, settings=settings), clips[0]) for label, job in jobs.items()
+        }
+        page = _preview_clip(whole, _Trial(chains, options), place)
+    else:
+        chains = {label: Chain(job.networks, settings) for label, job in jobs.items()}
+        page = _preview_photos(found, _Trial(chains, options))
     log.info("preview: %s", place.write_page(page))
     return place.page
 
@@ -79,10 +95,12 @@ def preview(
 def _named_after(found: Found, target: Path | None) -> Path:
     """Return the file or folder beside which the preview is written."""
     clips = [*found.videos, *found.clips]
+    if not clips:
+        return target or (found.files()[0] if found.named else found.root)
     if target is None:
-        return clips[0] if clips else found.files()[0] if found.named else found.root
-    result = found.result(clips[0], target) if clips else target
-    return result.with_name(clips[0].name) if clips and is_pattern(result) else result
+        return clips[0]
+    result = found.result(clips[0], target)
+    return result.with_name(clips[0].name) if is_pattern(result) else result
 
 
 @dataclass
@@ -90,50 +108,58 @@ class _Trial:
     """Restores clips with all networks at once."""
 
     chains: Mapping[str, Chain]
-    size: Size  # of the results that the job would write
+    options: FileOptions
     share: float = 1.0  # of the pixels of a frame, in the last clip
     text: str = ""  # the sizes of the last clip and of its result
 
-    def panels(self, clip: VideoSource | FrameFolder, progress: Progress) -> Iterator[dict[str, Picture]]:
+    def panels(self, clip: Clip, progress: Progress) -> Iterator[dict[str, Picture]]:
         """Yield each frame enlarged with Lanczos and restored by each network, in one size and with square pixels."""
         aspect = clip.pixel_aspect if isinstance(clip, VideoSource) else Fraction(1)
-        scale = max(chain.scale for chain in self.chains.values())
-        height, width = self.size.of_result(clip.height, clip.width, scale, pixel_aspect=aspect, step=2)
-        factor, (most_rows, most_columns) = height / clip.height, largest_panel(1 + len(self.chains))
+        largest = max(self.chains.values(), key=lambda chain: chain.scale)
+        height, width = result_size(clip, largest, self.options, step=2)
+        factor = height / clip.height
+
+        most_rows, most_columns = largest_panel(1 + len(self.chains))
         middle = to_8_bits(next(clip.read(clip.frames // 2, clip.frames // 2 + 1)))
         part = detailed_part(middle, factor, (int(most_columns / aspect), most_rows))
         rows, columns = middle[part].shape[:2]
-        size = min(max(1, round(rows * factor)), most_rows), min(max(1, round(columns * factor * aspect)), most_columns)
+        panel_height = min(max(1, round(rows * factor)), most_rows)
+        panel_width = min(max(1, round(columns * factor * aspect)), most_columns)
+
         self.share = rows * columns / (clip.height * clip.width)
         self.text = f"{clip.width}x{clip.height} \N{RIGHTWARDS ARROW} {width}x{height}"
-        self.text += ", the part with the finest detail" if self.share < 1 else ""
+        if self.share < 1:
+            self.text += ", the part with the finest detail"
+
         cropped = SomeFrames(clip.frames, lambda *span: (picture[part] for picture in clip.read(*span)))
-        plain = (lanczos(picture, *size) for picture in cropped.read(0, clip.frames))
+        plain = (lanczos(picture, panel_height, panel_width) for picture in cropped.read(0, clip.frames))
         restored = [
-            chain.pictures(cropped, range(clip.frames), size, report=progress.step) for chain in self.chains.values()
+            chain.pictures(cropped, range(clip.frames), (panel_height, panel_width), report=progress.step)
+            for chain in self.chains.values()
         ]
         for pictures in zip(plain, *restored, strict=True):
             yield dict(zip((PLAIN, *self.chains), pictures, strict=True))
 
 
-def _of_clip(found: Found, trial: _Trial, place: Extras, options: FileOptions) -> bytes:
+def _preview_clip(whole: Clip, trial: _Trial, place: Extras) -> bytes:
     """Write the video of a preview, and return its page."""
-    source = [*found.videos, *found.clips][0]
-    if len(found) > 1:
-        log.info("%s: previewing this one of %d inputs", source, len(found))
-    whole = open_clip(source, {**options, "hdr": "bt709"}, as_video=True)
     assert isinstance(whole, VideoSource)
-    start, duration = options.get("start"), options.get("duration") or SECONDS
-    start = max(0.0, round((float(whole.frames / whole.rate) - duration) / 2, 2)) if start is None else start
-    clip = excerpt(whole, {**options, "start": start, "duration": duration})
+    duration = trial.options.duration or SECONDS
+    start = trial.options.start
+    if start is None:
+        length = float(whole.frames / whole.rate)
+        start = max(0.0, round((length - duration) / 2, 2))
+    clip = cut_excerpt(whole, dataclasses.replace(trial.options, start=start, duration=duration))
     assert isinstance(clip, VideoSource)
-    shots, shown = list[Shot](), spread(clip.frames, SHOTS)
+    shots: list[Shot] = []
+    shown = spread(clip.frames, SHOTS)
     progress = Progress("preview", clip.frames * len(trial.chains), unit="frames")
 
     def frames() -> Iterator[Picture]:
         for number, panels in enumerate(trial.panels(clip, progress)):
             if number in shown:
-                shots.append(Shot(f"at {start + float(number / clip.rate):.2f} s", trial.text, panels))
+                seconds = float(clip.times[number] * clip.time_base - whole.start)
+                shots.append(Shot(f"at {seconds:.2f} s", trial.text, panels))
             yield grid(panels)
 
     log.info("preview: %s", place.write_video(clip, frames(), Fraction(1)))
@@ -142,13 +168,14 @@ def _of_clip(found: Found, trial: _Trial, place: Extras, options: FileOptions) -
         pace = (chain.pace or 0) / trial.share
         times[name] = f"{pace:.2g} s", duration_text(pace * whole.frames)
         log.info("%s: about %s per frame, %s for all %d frames", name, *times[name], whole.frames)
-    return page_of_preview(source.name, shots, place.video.name, times)
+    return page_of_preview(whole.path.name, shots, place.video.name, times)
 
 
-def _of_photos(found: Found, trial: _Trial) -> bytes:
-    files, shots = found.files(), []
+def _preview_photos(found: Found, trial: _Trial) -> bytes:
+    files = found.files()
     chosen = [files[number] for number in spread(len(files), SHOTS)]
     progress = Progress("preview", len(chosen) * len(trial.chains), unit="photos")
+    shots = []
     for path in chosen:
         [panels] = trial.panels(FrameFolder(path.parent, [path.name]), progress)
         shots.append(Shot(path.name, trial.text, panels))

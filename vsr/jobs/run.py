@@ -1,28 +1,29 @@
 """Restore videos, frames, photos and stereo pairs from files to files."""
 
-import functools
-import inspect
+import dataclasses
 import logging
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
-from typing import Any, Unpack, overload
+from typing import Any, overload
 
+import torch
 from torch import Tensor
 
-from vsr.inference import AnyNetwork, Keywords, Settings, Tiling
+from vsr.inference import AnyNetwork, Precision, Settings, Tiling
 from vsr.inference import restore as restore_frames
 from vsr.interfaces import Array
-from vsr.jobs.clip_files import restore_clip_file as restore_clip_file
+from vsr.jobs.clip_files import restore_source
 from vsr.jobs.extras import Extras
-from vsr.jobs.inputs import COMPARED, Found, find_inputs, leading
-from vsr.jobs.names import is_pipe, output_path
-from vsr.jobs.options import FileOptions, check_file_options, fingerprint, report_unused
+from vsr.jobs.inputs import COMPARED, Found, Inputs
+from vsr.jobs.job import RestoreJob
+from vsr.jobs.names import is_pipe
+from vsr.jobs.options import FileOptions
 from vsr.jobs.origins import file_ids
 from vsr.jobs.output_folder import ResultFolder
-from vsr.jobs.photo_channels import PhotoOptions
-from vsr.jobs.photos import FATAL, Outcome, restore_photos
-from vsr.jobs.pipes import restore_pipe
+from vsr.jobs.photos import FATAL, Outcome, restore_photo_files
+from vsr.media.encoding.encoders import CONTAINERS
+from vsr.media.photo_files import FORMATS, format_of
 from vsr.processes import dist
 from vsr.reports.comparison import page_of_photos
 from vsr.utils.devices import choose_device
@@ -31,52 +32,96 @@ from vsr.weights.load import load_network
 
 log = logging.getLogger(__name__)
 
+NetworkOrName = AnyNetwork | str | Path
+
 
 @overload
+def restore(network: NetworkOrName, frames: str | Path, output: str | Path | None = None, **more: Any) -> Outcome: ...
+@overload  # an array could be iterated over, too
+def restore(network: NetworkOrName, frames: Array, **more: Any) -> Array: ...  # type: ignore[overload-overlap]
+@overload
+def restore(network: NetworkOrName, frames: Tensor, **more: Any) -> Tensor: ...
+@overload
+def restore(network: NetworkOrName, frames: Iterable[Any], **more: Any) -> Iterator[Any]: ...
 def restore(
-    network: AnyNetwork | str | Path, frames: str | Path, output: str | Path | None = None, **options: Any
-) -> Outcome: ...
-@overload
-def restore(  # type: ignore[overload-overlap]  # an array could be iterated over, too
-    network: AnyNetwork | str | Path, frames: Array, **options: Unpack[Keywords]
-) -> Array: ...
-@overload
-def restore(network: AnyNetwork | str | Path, frames: Tensor, **options: Unpack[Keywords]) -> Tensor: ...
-@overload
-def restore(network: AnyNetwork | str | Path, frames: Iterable[Any], **options: Unpack[Keywords]) -> Iterator[Any]: ...
-def restore(network: Any, frames: Any, output: Any = None, **options: Any) -> Any:
-    given, network = network, _loaded(network, options.get("device"))
+    network: NetworkOrName,
+    frames: Any,
+    output: str | Path | None = None,
+    *,
+    padding: str = "reflection_circle",
+    chunk: int = 0,
+    chunk_overlap: int = 6,
+    tile: int = 0,
+    tile_overlap: int = 16,
+    self_ensemble: bool = False,
+    tiling: Tiling | None = None,
+    device: torch.device | str | None = None,
+    precision: Precision = "float32",
+    **more: Any,
+) -> Any:
+    """Restore every frame of a video, in order: frames in memory, or from files to files.
+
+    The network's attribute ``temporal`` determines its input: an 'image' network gets single frames, a 'window' network
+    the ``num_frame`` frames around each frame, a 'clip' network all frames at once. It runs in eval mode.
+
+    Args:
+        network: The network, any function with the same signature, or weights as for `vsr restore --weights`.
+        frames: A tensor (t, 3, h, w) or an iterable of (3, h, w): RGB, floating point in [0, 1] or uint8. Or numpy
+            arrays: (t, h, w, 3), an image (h, w, 3), or an iterable of images. Or a file, a folder or a pattern.
+        output: For files, see ``restore_files``.
+        padding: How to fill windows beyond the clip's ends, see ``generate_frame_indices``.
+        chunk: Frames that a clip network gets at a time. 0: all frames in memory; of a file, as many as fit.
+        chunk_overlap: Frames in memory that neighbouring chunks share.
+        tile: Side, in input pixels, of the tiles in which frames are restored; 0: whole frames.
+        tile_overlap: Overlap of neighbouring tiles in input pixels.
+        self_ensemble: Average over the 8 flips and rotations, at 8 times the cost.
+        tiling: Instead of tile and tile_overlap: tiles that shrink if memory is insufficient.
+        device: Device to compute on; a module is moved there. None: that of the network's parameters.
+        precision: 'float32', 'tf32' (GPUs only), 'bfloat16', 'float16', or 'auto': the fastest with a loss below
+            0.01 dB.
+        more: For frames in memory, the network's ``extra_inputs``, such as ``mask=...``. For files, the options of
+            ``restore_files``; the networks in ``then`` may be names, too.
+
+    Returns:
+        (t, 3, s*h, s*w), or an iterator of (3, s*h, s*w): floating point, not clamped, on the frames' device. For
+        arrays: an array, or an iterator of arrays, of the same type. For files: their ``Outcome``.
+        ``vsr.inference.restore`` has the details.
+
+    Raises:
+        ValueError: The network does not restore images, a frame has another type or shape, an extra input is missing,
+            or an option is invalid.
+    """
+    loaded = _load_if_name(network, device)
     if not isinstance(frames, str | Path):
         if output is not None:
             raise ValueError(f"output: expected none for frames in memory, got {output}. Name the input's file, too.")
-        return restore_frames(network, frames, **options)
-    how = {name: options.pop(name) for name in list(options) if name not in FileOptions.__annotations__}
-    if tiles := {name.removeprefix("tile_"): how.pop(name) for name in ("tile", "tile_overlap") if name in how}:
-        how["tiling"] = Tiling(**tiles, shrink=True)
-    then = options.get("then", ())
-    options["then"] = [
-        _loaded(each, how.get("device")) for each in (then if isinstance(then, list | tuple) else [then])
-    ]
-    if given is not network:
-        options["weights"] = given
-    return restore_files(network, [frames], output, how=how, **options)
-
-
-def _loaded(network: AnyNetwork | str | Path, device: Any) -> AnyNetwork:
-    return (
-        load_network(find_weights(network), device=choose_device(device))
-        if isinstance(network, str | Path)
-        else network
+        return restore_frames(
+            loaded, frames, padding=padding, chunk=chunk, chunk_overlap=chunk_overlap, tile=tile,
+            tile_overlap=tile_overlap, self_ensemble=self_ensemble, tiling=tiling, device=device, precision=precision,
+            **more,
+        )  # fmt: skip
+    settings = Settings(
+        padding=padding,
+        chunk=chunk,
+        chunk_overlap=chunk_overlap,
+        tiling=tiling or Tiling(tile, tile_overlap, shrink=True),
+        self_ensemble=self_ensemble,
+        device=device,
+        precision=precision,
     )
+    then = more.pop("then", ())
+    if not isinstance(then, list | tuple):
+        then = [then]
+    if loaded is not network:
+        more["weights"] = network
+    job = RestoreJob.of(loaded, settings, then=[_load_if_name(further, device) for further in then], **more)
+    return run_job(job, Inputs([frames], output))
 
 
-restore.__doc__ = f"""{restore_frames.__doc__}
-    The network, and for files those in ``then``, may be a name, as for `vsr restore --weights`. Frames may be a
-    file, a folder or a pattern; then results go to ``output``, and ``restore_files`` is called, with its options.
-    """
-_first, _second, *_others = inspect.signature(restore_frames).parameters.values()
-_output = inspect.Parameter("output", inspect.Parameter.POSITIONAL_OR_KEYWORD, default=None)
-restore.__signature__ = inspect.Signature([_first, _second, _output, *_others])  # type: ignore[attr-defined]
+def _load_if_name(network: NetworkOrName, device: torch.device | str | None) -> AnyNetwork:
+    if isinstance(network, str | Path):
+        return load_network(find_weights(network), device=choose_device(device))
+    return network
 
 
 def restore_files(
@@ -84,8 +129,9 @@ def restore_files(
     inputs: Iterable[str | Path],
     output: str | Path | None = None,
     *,
+    settings: Settings | None = None,
     how: Mapping[str, Any] | None = None,
-    **options: Unpack[FileOptions],
+    **options: Any,
 ) -> Outcome:
     """Restore videos, folders of frames, photos or stereo pairs.
 
@@ -93,10 +139,12 @@ def restore_files(
 
     Args:
         network: See ``vsr.restore``.
-        inputs: See ``find_inputs``; '-': a video from the standard input.
+        inputs: See ``Inputs``; '-': a video from the standard input.
         output: A folder, or the file of a single result; a pattern such as 'out/%06d.png' for the frames of a video.
             '-': y4m to the standard output. None: beside the input, with '_restored' in its name.
-        how: See ``Settings``.
+        settings: How the networks run.
+        how: The earlier form of ``settings``: its fields by name.
+        options: The fields of ``FileOptions``, and ``then``: networks that restore the result further, in this order.
 
     Returns:
         The restored sources, and the failed ones with their errors. The error of a single source is raised.
@@ -104,49 +152,38 @@ def restore_files(
     Raises:
         FileNotFoundError, ValueError: there is nothing to restore, a file would be overwritten, or options are wrong.
     """
-    how, inputs = how or {}, list(inputs)
-    Settings(**how)  # checks them
-    check_file_options(options)
-    target = None if output is None else output_path(output)
-    if any(map(is_pipe, [*inputs, target or ""])):
-        return Outcome([restore_pipe(network, inputs, target or Path("-"), how, options)])
-    found = find_inputs(leading([network, *options.get("then", ())]), inputs, target)
-    target = target or found.default_output()
-    found.check_output(target)
-    report_unused(network, found, target, {**how, **options})
-    outcome = _restore_photos(network, found, target, how, options) if found.photos else Outcome()
-    if found.videos or found.clips:
-        _restore_clips(network, found, target, how, options, outcome)
-    return outcome
+    return run_job(RestoreJob.of(network, settings, **(how or {}), **options), Inputs(inputs, output))
 
 
-def _restore_photos(
-    network: AnyNetwork, found: Found, target: Path, how: Mapping[str, Any], options: FileOptions
-) -> Outcome:
-    given = {"alpha": "network", "outscale": None, **how, **options}  # results are known by these two, even if unset
-    used: dict[str, Any] = {name: given[name] for name in (*PhotoOptions.__annotations__, "quality") if name in given}
-    overwrite = options.get("overwrite", False)
-    outcome = restore_photos(network, found.photos, target, root=found.root, overwrite=overwrite, **used)
-    if options.get("compare") and outcome.finished and dist.is_main():
-        place = Extras(target, COMPARED, found.files(), overwrite)
-        log.info("comparison: %s", place.write_page(page_of_photos(outcome.finished)))
-    return outcome
+def run_job(job: RestoreJob, inputs: Inputs) -> Outcome:
+    """Restore all inputs; see ``restore_files``."""
+    if inputs.has_pipe:
+        _check_for_pipe(job, inputs)
+    found = inputs.find(job.leading_spec)
+    found.report()
+    target = inputs.target(found)
+    _report_unused(job, found, target)
 
+    outcome = Outcome()
+    if found.photos:
+        outcome = restore_photo_files(job, found.photos, target, root=found.root)
+        if job.options.compare and outcome.finished and dist.is_main():
+            place = Extras(target, COMPARED, found.files(), job.options.overwrite)
+            log.info("comparison: %s", place.write_page(page_of_photos(outcome.finished)))
 
-def _restore_clips(
-    network: AnyNetwork, found: Found, target: Path, how: Mapping[str, Any], options: FileOptions, outcome: Outcome
-) -> None:
-    """Restore the videos and folders of frames, and add them to the outcome."""
-    sources, made_by = [*found.videos, *found.clips], fingerprint(network, {**how, **options})
-    overwrite, inputs = options.get("overwrite", False), file_ids(found.videos)
-    folder = functools.cache(lambda path: ResultFolder(path, made_by, overwrite=overwrite, inputs=inputs))
+    sources = [*found.videos, *found.clips]
+    input_ids = file_ids(found.videos)
+    folders: dict[Path, ResultFolder] = {}
     # A clip on which other processes still work goes to the end of the queue: only there it is waited for.
     queue = deque((source, found.result(source, target), len(sources) == 1) for source in sources)
     while queue:
         source, result, wait = queue.popleft()
+        if result.parent not in folders:
+            folders[result.parent] = ResultFolder(
+                result.parent, job.clip_hash, overwrite=job.options.overwrite, inputs=input_ids
+            )
         try:
-            results = folder(result.parent)
-            if restore_clip_file(network, source, result, made_by, how, options, wait=wait, results=results):
+            if restore_source(job, source, result, folders[result.parent], wait=wait):
                 outcome.finished.append((source, result))
             elif wait:
                 raise ValueError(f"{result}: was moved or changed during the job. The same command restores it again.")
@@ -155,5 +192,41 @@ def _restore_clips(
         except (ValueError, RuntimeError, OSError) as error:
             if len(found) == 1 or (isinstance(error, OSError) and error.errno in FATAL):
                 raise
-            log.error("%s", error if str(source) in str(error) else f"{source}: {error}")
-            outcome.failed[source] = str(error)
+            outcome.fail(source, error)
+    return outcome
+
+
+def _check_for_pipe(job: RestoreJob, inputs: Inputs) -> None:
+    """Raise ValueError for what a pipe cannot do: be shared, or be read twice."""
+    if dist.world_size() > 1:
+        raise ValueError("a pipe holds one video of one process, got several processes. Name files instead.")
+    message = "{}: expected files, which can be read twice, got a pipe. Remove it, or name files."
+    if job.options.compare:
+        raise ValueError(message.format("--compare"))
+    if job.settings.exact and any(map(is_pipe, inputs.names)):
+        raise ValueError(message.format("--exact"))
+
+
+def _report_unused(job: RestoreJob, found: Found, target: Path) -> None:
+    """Log the options that affect no result of a job."""
+    clip_results = [found.result(source, target) for source in (*found.videos, *found.clips)]
+    writes_video = any(is_pipe(result) or result.suffix.lower() in CONTAINERS for result in clip_results)
+    pictures = [target] if target.suffix.lower() in FORMATS else found.files()
+    writes_lossy = any(path.suffix.lower() in FORMATS and format_of(path).name in ("JPEG", "WEBP") for path in pictures)
+    keeps_frame_formats = bool(found.clips) and not writes_video and target.suffix.lower() not in FORMATS
+    is_recurrent = any(network.spec.temporal == "clip" for network in job.networks)
+    uses = [  # options, whether they are used, and for what
+        (("codec", "crf", "pix_fmt", "lossless"), writes_video, "results that are videos"),
+        (("start", "duration"), bool(clip_results), "videos and folders of frames"),
+        (("fps",), bool(found.clips) and (writes_video or job.options.is_excerpt), "videos made from pictures"),
+        (("hdr", "deinterlace"), bool(found.videos), "videos"),
+        (("alpha",), bool(found.photos), "photos"),
+        (("quality",), writes_lossy or keeps_frame_formats, "JPEG and WebP"),
+        (("exact",), bool(clip_results) and is_recurrent, "recurrent networks on clips"),
+    ]
+    given = {**dataclasses.asdict(job.options), "exact": job.settings.exact}
+    defaults = {**dataclasses.asdict(FileOptions()), "exact": False}
+    for names, is_used, purpose in uses:
+        for name in names:
+            if not is_used and given[name] != defaults[name]:
+                log.warning("--%s is ignored: it is for %s", name.replace("_", "-"), purpose)

@@ -4,6 +4,8 @@ from dataclasses import dataclass
 from fractions import Fraction
 from typing import TypedDict
 
+LOOKS_LIKE_A_HEIGHT = 100  # an outscale from here on
+
 
 class SizeOptions(TypedDict, total=False):
     """The fields of ``Size``, for functions that forward them."""
@@ -37,10 +39,6 @@ class Size:
             if side is not None and self.outscale is not None:
                 raise ValueError(f"{name}: expected it or outscale, got both. Remove one.")
 
-    @classmethod
-    def of(cls, options: SizeOptions) -> "Size":
-        return cls(options.get("outscale"), options.get("height"), options.get("width"))
-
     @property
     def pixel_aspect(self) -> Fraction | None:
         """That of the result: 1 if a side is given; None: that of the source."""
@@ -62,12 +60,19 @@ class Size:
             nearest = max(step, round(side / step) * step)
             return min(nearest, most or nearest)
 
-        if self.height and not (self.width and self.height * shape > self.width):
+        is_too_wide = self.height and self.width and self.height * shape > self.width
+        if self.height and not is_too_wide:
             return self.height, rounded(self.height * shape, self.width)
         if self.width:
             return rounded(self.width / shape, self.height), self.width
         factor = self.outscale or scale
         return max(1, round(height * factor)), max(1, round(width * factor))
+
+    def smaller_advice(self) -> str:
+        """Return a sentence on how to get a smaller result."""
+        if self.outscale is not None and self.outscale >= LOOKS_LIKE_A_HEIGHT:
+            return f"--outscale is a factor; for a height of {self.outscale:g} pixels use --height {self.outscale:g}"
+        return "Choose a smaller size with --outscale, --height or --width"
 
 
 def check_outscale(outscale: float | None) -> None:

@@ -1,102 +1,29 @@
-"""Restore a video file through segments that survive an interruption."""
+"""Write a restored video file through segments that survive an interruption."""
 
 import contextlib
+import dataclasses
 import logging
 import tempfile
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
-from types import MappingProxyType
-from typing import Any
 
-import av
 import av.error
 
-from vsr.inference import AnyNetwork
-from vsr.interfaces import temporal_of
 from vsr.jobs.chain import scale_of as scale_of
-from vsr.jobs.clips import restore_clip, segments_of
+from vsr.jobs.clips import segments_of
 from vsr.jobs.forecast import Space
+from vsr.jobs.job_hash import JobHash
 from vsr.jobs.origins import Origin, short_hash
 from vsr.jobs.output_folder import OccupiedError, ResultFolder
 from vsr.jobs.work_folder import SOURCE, WorkFolder, folder_beside
 from vsr.media.encoding.plan import Plan
-from vsr.media.encoding.writer import join, plan_output, write_segment
+from vsr.media.encoding.writer import join, write_segment
 from vsr.media.pictures import Picture
 from vsr.media.reader import count_frames
-from vsr.media.source import VideoSource
 from vsr.processes.work_queue import SECONDS_BETWEEN_LOOKS as SECONDS_BETWEEN_LOOKS
 from vsr.processes.work_queue import claim_segments
 
 log = logging.getLogger(__name__)
-
-
-class VideoJob:
-    """Restores a video file, including its audio, subtitles, chapters and timing.
-
-    An interrupted job leaves its finished segments in ``TARGET.parts``, and a job with the same arguments continues
-    from them. Several processes may share one video, on one machine or on several with a shared folder.
-
-    Args:
-        network: See ``vsr.restore``.
-        made_by: Identifies the weights and options.
-        scale: Output size / input size.
-        encoding: Further arguments of ``plan_output``.
-        exact: See ``restore_clip``; its folder is beside the segments.
-        results, wait: See ``Segments``.
-        how: See ``restore_clip``.
-
-    Raises:
-        ValueError: The options conflict with each other or with the source, or a track cannot be read.
-    """
-
-    def __init__(
-        self,
-        network: AnyNetwork,
-        source: VideoSource,
-        target: Path,
-        *,
-        made_by: str,
-        scale: float = 1,
-        encoding: Mapping[str, Any] = MappingProxyType({}),
-        exact: bool = False,
-        results: ResultFolder | None = None,
-        wait: bool = True,
-        **how: Any,
-    ) -> None:
-        self.network, self.source = network, source
-        self.plan = plan_output(source, target, scale=scale, **encoding)
-        for note in self.plan.notes:
-            log.info("%s: %s", target, note)
-        self.segments = Segments(self.plan, made_by, results=results, wait=wait)
-        if temporal_of(network) != "clip" and not (source.interlaced or source.treatment):  # else frames differ now
-            self.segments.take_over()
-        self.segments.report_others()
-        self.how = {**how, "exact": self.segments.folder / "features" if exact else None}
-
-    def run(self) -> bool:
-        """Restore the missing segments, and join all; return False if other processes still work on the video.
-
-        Raises:
-            ValueError: The source is damaged, another job writes the target, or the segments cannot be joined.
-            OSError: The disk is full.
-        """
-        with self.segments.work.running(self.plan.target):
-            try:
-                done = self._restore()
-            except DamagedSegmentError as error:
-                log.warning("%s; restoring these frames again", error)
-                done = self._restore()
-        if done:
-            self.segments.remove()
-        return done
-
-    def _restore(self) -> bool:
-        deep = av.VideoFormat(self.plan.encoding.pix_fmt).components[0].bits > 8
-        segments = restore_clip(
-            self.network, self.source, self.segments, name=str(self.plan.target), bits=16 if deep else 8,
-            size=(self.plan.height, self.plan.width), space=self.segments.space, **self.how,
-        )  # fmt: skip
-        return self.segments.finish(segments)
 
 
 class DamagedSegmentError(ValueError):
@@ -104,49 +31,81 @@ class DamagedSegmentError(ValueError):
 
 
 class Segments:
-    """The segments of an unfinished video, in ``TARGET.parts``.
+    """The ``Sink`` for a video file, which gets the sound, subtitles, chapters and timing of its source.
 
-    Several processes may share one video, on one machine or on several with a shared folder: each takes the next free
-    segment, and one joins them.
+    An interrupted job leaves its finished segments in ``TARGET.parts``, and the same job continues from them. Several
+    processes may share one video, on one machine or on several with a shared folder: each takes the next free segment,
+    and one joins them.
 
     Args:
-        made_by: Identifies the weights and options; segments with other ones are not used.
+        job_hash: Segments of other jobs are not used.
         results: The target's folder, in which the joined file is recorded; None: an existing target is replaced.
         wait: See ``claim_segments``.
     """
 
-    def __init__(self, plan: Plan, made_by: str, *, results: ResultFolder | None = None, wait: bool = True) -> None:
-        self.plan, self._made_by, self._wait = plan, made_by, wait
-        self._results = results or ResultFolder(plan.target.parent, f"{made_by} {plan.identity}", overwrite=True)
+    def __init__(
+        self, plan: Plan, job_hash: JobHash | str, *, results: ResultFolder | None = None, wait: bool = True
+    ) -> None:
+        self.plan = plan
+        self.name = str(plan.target)
+        self.bits = plan.bits
+        self._job_hash = JobHash.of(job_hash)
+        self._wait = wait
+        self._plan_hash = plan.identity
+        self._results = results or ResultFolder(
+            plan.target.parent, self._job_hash.extended(self._plan_hash), overwrite=True
+        )
         self._origin = self._results.origin(plan.source.path)
-        identity = short_hash((plan.identity, made_by, self._origin.stored()["sha256"]))
-        self.work = WorkFolder(folder_beside(plan.target), identity, self._origin)
+        self.work = WorkFolder(folder_beside(plan.target), self._folder_name(self._job_hash.value), self._origin)
         self.folder = self.work.path
+        self.features: Path | None = self.folder / "features"
 
-    def take_over(self) -> None:
-        """Continue the stopped job of an earlier version, whose folder is named by the size and date of the source."""
-        status, frames = self.plan.source.path.stat(), self.plan.source.path.is_dir()
-        made_by = f"{self._made_by} {self._origin.dates}" if frames else self._made_by
-        with contextlib.suppress(OSError):  # there is none, or another process has taken it
-            old = self.work.root / short_hash((self.plan.identity, made_by, status.st_size, status.st_mtime_ns))
-            old.rename(self.folder)
+    def take_over(self, *, named_by_dates: bool = True) -> None:
+        """Continue the stopped job of an earlier version.
+
+        Args:
+            named_by_dates: Also one whose folder is named by the size and date of the source.
+        """
+        others = self.work.others()
+        if not others or self._origin.is_pipe:
+            return
+        names = set(map(self._folder_name, self._job_hash.earlier))
+        if named_by_dates:
+            names.update(map(self._folder_name_by_dates, (self._job_hash.value, *self._job_hash.earlier)))
+        for other in others:
+            if other.name in names:
+                with contextlib.suppress(OSError):  # this job has begun, or another process has taken it
+                    other.rename(self.folder)
 
     def report_others(self) -> None:
         """Log why the segments of other jobs are not used."""
-        for other in self.work.others():
-            if not any(other.glob(f"[0-9]*{self.plan.target.suffix}")):
-                continue
-            if self._results.is_excerpt or not self.work.is_of_this_source(other):
+        for other in filter(self._has_segments, self.work.others()):
+            if not self._replaces_others or not self.work.is_of_this_source(other):
                 log.info("%s: holds segments of another job, which are kept", other)
                 continue
-            changed = "weights, options or input" if (other / SOURCE).exists() else "weights, options, input or vsr"
+            changed = "network, options or input" if (other / SOURCE).exists() else "network, options, input or vsr"
             log.info(
                 "%s: not continuing the segments in %s, because the %s have changed. They are removed when the video "
                 "is complete", self.plan.target, other, changed,
             )  # fmt: skip
 
+    @contextlib.contextmanager
+    def running(self) -> Iterator[None]:
+        try:
+            with self.work.running(self.plan.target):
+                yield
+        except BaseException:
+            if self._origin.is_pipe:  # no job can continue these segments
+                if self._has_segments(self.folder):
+                    log.warning("%s: the frames so far are kept in %s, as playable videos", self.name, self.folder)
+                else:
+                    self.work.remove(others=False)
+            raise
+        if self._is_joined():
+            self.remove()
+
     def has(self, segment: range) -> bool:
-        return self._path(segment).exists() or self._joined()
+        return self._path(segment).exists() or self._is_joined()
 
     def write(self, segment: range, frames: Iterator[Picture]) -> None:
         self.folder.mkdir(parents=True, exist_ok=True)
@@ -158,19 +117,17 @@ class Segments:
 
     def space(self, sample: Sequence[Picture], left: int) -> Space:
         """Return the disk space of the video, without sound, by encoding one frame and some consecutive ones."""
-        with tempfile.TemporaryDirectory(prefix=".vsr.", dir=self.plan.target.parent) as folder:
-            path, sizes = Path(folder, f"sample{self.plan.target.suffix}"), []
-            for pictures in (sample[:1], sample):
-                write_segment(self.plan, pictures, 0, path)
-                sizes.append(path.stat().st_size)
+        key_size = self._encoded_size(sample[:1])
+        further_size = max(0, self._encoded_size(sample) - key_size) / max(1, len(sample) - 1)
         frames = self.plan.source.frames
-        keys, further = len(segments_of(frames)), max(0, sizes[1] - sizes[0]) / max(1, len(sample) - 1)
-        size = round(keys * sizes[0] + (frames - keys) * further)
-        return Space(self.plan.target.parent, size, size + size * left // frames)
+        key_frames = len(segments_of(frames))
+        size = round(key_frames * key_size + (frames - key_frames) * further_size)
+        missing_segments = size * left // frames
+        return Space(self.plan.target.parent, size, size + missing_segments)
 
     def remove(self) -> None:
-        """Remove the segments of the joined video, and unless it is an excerpt those of stopped jobs for it."""
-        self.work.remove(others=not self._results.is_excerpt)
+        """Remove the segments of the joined video, and those of the stopped jobs that it replaces."""
+        self.work.remove(others=self._replaces_others)
 
     def finish(self, segments: Sequence[range]) -> bool:
         """Join the segments to the target; return whether it is there. Without ``wait``, others may still work.
@@ -179,35 +136,67 @@ class Segments:
             ValueError: Joining has failed. The segments are kept.
             OSError: The disk is full.
         """
+        frames = segments[-1].stop
+        if self._origin.is_pipe:  # only now its length is known
+            self.plan = dataclasses.replace(self.plan, source=self.plan.source.cut(0, frames))
         if self._wait or all(map(self.has, segments)):
-            joining = range(self.plan.source.frames, self.plan.source.frames)  # claimed like one more segment
-            for _ in claim_segments([joining], lambda _: self._joined(), self.folder, wait=self._wait):
+            joining = range(frames, frames)  # claimed like one more segment
+            for _ in claim_segments([joining], lambda _: self._is_joined(), self.folder, wait=self._wait):
                 self._join(segments)
-        return self._joined()
+        return self._is_joined()
+
+    @property
+    def _replaces_others(self) -> bool:
+        """Whether this job makes the stopped jobs for the same source and target useless."""
+        return not (self._job_hash.is_excerpt or self._job_hash.is_fallback)
 
     def _join(self, segments: Sequence[range]) -> None:
-        source, target = self.plan.source.path, self.plan.target
-        if self._origin.changed():
-            raise ValueError(f"{source}: expected the same content until the end of the job, got another. Start again.")
-        paths = [self._path(segment) for segment in segments]
+        source = self.plan.source.path
+        target = self.plan.target
+        self._origin.check_unchanged()
         try:
             self._results.check([target.name], [source])
-            join(self.plan, paths, record=lambda _: self._results.record(target.name, [source]))
-        except OccupiedError as error:
-            raise ValueError(f"{error} The restored frames are kept: the same command then joins them.") from error
+            join(
+                self.plan, list(map(self._path, segments)), record=lambda _: self._results.record(target.name, [source])
+            )
         except (ValueError, FileNotFoundError, av.error.FFmpegError) as error:
-            if damaged := [path for path, segment in zip(paths, segments, strict=True) if not _holds(path, segment)]:
-                for path in damaged:
-                    path.unlink(missing_ok=True)
+            if self._origin.is_pipe:
+                raise ValueError(f"{target}: joining has failed: {error}") from error
+            if isinstance(error, OccupiedError):
+                raise ValueError(f"{error} The restored frames are kept: the same command then joins them.") from error
+            damaged = [self._path(segment) for segment in segments if not _holds(self._path(segment), segment)]
+            for path in damaged:
+                path.unlink(missing_ok=True)
+            if damaged:
                 raise DamagedSegmentError(f"{', '.join(map(str, damaged))}: missing or damaged") from error
             raise ValueError(
                 f"{target}: joining has failed: {error}. The restored frames are kept in {self.folder}, as videos that "
                 "can be played; the same command tries again."
             ) from error
 
-    def _joined(self) -> bool:
+    def _is_joined(self) -> bool:
         """Return whether the result is there, whichever process has joined it."""
         return self._results.has(self.plan.target.name, [self.plan.source.path])
+
+    def _encoded_size(self, pictures: Sequence[Picture]) -> int:
+        self.folder.mkdir(parents=True, exist_ok=True)
+        with tempfile.TemporaryDirectory(dir=self.folder) as folder:  # after a kill it goes with the segments
+            path = Path(folder, f"sample{self.plan.target.suffix}")
+            write_segment(self.plan, pictures, 0, path)
+            return path.stat().st_size
+
+    def _folder_name(self, job_hash: str) -> str:
+        return short_hash((self._plan_hash, job_hash, self._origin.stored()["sha256"]))
+
+    def _folder_name_by_dates(self, job_hash: str) -> str:
+        source = self.plan.source.path
+        if source.is_dir():
+            job_hash = f"{job_hash} {self._origin.dates}"
+        status = source.stat()
+        return short_hash((self._plan_hash, job_hash, status.st_size, status.st_mtime_ns))
+
+    def _has_segments(self, folder: Path) -> bool:
+        return any(folder.glob(f"[0-9]*{self.plan.target.suffix}"))
 
     def _path(self, segment: range) -> Path:
         return self.folder / f"{segment.start:08d}{self.plan.target.suffix}"

@@ -44,7 +44,9 @@ class WorkFolder:
     """
 
     def __init__(self, root: Path, identity: str, origin: Origin | None) -> None:
-        self.root, self.path, self._origin = root, root / identity, origin
+        self.root = root
+        self.path = root / identity
+        self._origin = origin
 
     @contextlib.contextmanager
     def running(self, result: Path) -> Iterator[None]:

@@ -63,10 +63,11 @@ class Track:
     @classmethod
     def of(cls, stream: Stream) -> "Track":
         cover = stream.type == "video" and stream.disposition & Disposition.attached_pic
+        codec = ""
         if stream.codec_context is not None:
             codec = stream.codec_context.codec.canonical_name
-        else:
-            codec = "" if stream.type == "attachment" else getattr(stream, "name", None) or ""
+        elif stream.type != "attachment":
+            codec = getattr(stream, "name", None) or ""
         kind = "cover" if cover else stream.type
         empty = (
             isinstance(stream, AudioStream) and stream.codec_context is not None and not stream.codec_context.channels
@@ -130,7 +131,8 @@ class VideoSource:
         self.path = Path(path)
         check_whole(self.path)
         first = first_frame(self.path)
-        if lost := unread_files(self.path):
+        lost = unread_files(self.path)
+        if lost:
             log.warning(
                 "%s: ffmpeg ignores %d of the files that were appended to it; restore them one by one", path, lost
             )
@@ -139,18 +141,18 @@ class VideoSource:
             self._describe_file(container)
             self.rate = fraction(stream.average_rate or stream.guessed_rate, 25)
             self.end = (stream.start_time or 0) + (stream.duration or 0)
-            marks, recording, unordered = (
-                deinterlacer(stream),
-                is_recording(container),
-                in_decoding_order(container, stream),
-            )
+            marks = deinterlacer(stream)
+            recording = is_recording(container)
+            unordered = in_decoding_order(container, stream)
             timeline = None if unordered else read_timeline(container, stream)
         self._index: Timeline | FrameIndex
         if timeline and not (recording and has_long_gap(timeline.times, self.time_base)):
-            self._index, times = timeline, timeline.times
+            self._index = timeline
+            times = timeline.times
         else:
             times = self._decoded_times(recording=recording, unordered=unordered)
-        self._bookmark, self._cycles = Bookmark(), list[int]()
+        self._bookmark = Bookmark()
+        self._cycles: list[int] = []  # with pulldown: the number of the first frame of each cycle
         self._set_times(times)
         starts = interlacing.sample_starts(self.frames, self._index.key_before)
         self._treat(interlacing.choose_treatment(deinterlace, first, marks, starts, self._stored), deinterlace)
@@ -168,9 +170,11 @@ class VideoSource:
             ValueError: The file has changed, or cannot be decoded. Damaged frames raise no error: they are decoded as
                 far as possible, and the first one is logged.
         """
-        number, stop = max(0, first), self.frames if stop is None else min(stop, self.frames)
+        number = max(0, first)
+        stop = self.frames if stop is None else min(stop, self.frames)
+        read = self._film if self._cycles else self._convert
         if number < stop:
-            with contextlib.closing((self._film if self._cycles else self._convert)(number, stop)) as pictures:
+            with contextlib.closing(read(number, stop)) as pictures:
                 for picture in pictures:
                     yield picture
                     number += 1
@@ -179,15 +183,21 @@ class VideoSource:
                 f"{self.path}: expected {self.frames} frames, got {number}. The file has changed; start again."
             )
 
-    def cut(self, first: int, stop: int) -> "VideoSource":
+    def cut(
+        self, first: int, stop: int, *, begin: Fraction | None = None, end: Fraction | None = None
+    ) -> "VideoSource":
         """Return the frames from number ``first`` up to ``stop`` as a video, with their sound, subtitles and chapters.
+
+        Args:
+            begin, end: Seconds, on the clock of ``times``, at which the first frame appears and the last one ends, if
+                they are shown for less than their whole time.
 
         Raises:
             ValueError: There are no such frames.
         """
         if not 0 <= first < min(stop, self.frames):
             raise ValueError(f"{self.path}: expected some of its {self.frames} frames, got {first} up to {stop}.")
-        return _Cut(self, first, min(stop, self.frames))
+        return _Cut(self, first, min(stop, self.frames), begin, end)
 
     def but(self, **properties: Any) -> Self:
         """Return the same frames with other properties for the output, such as ``pixel_aspect``."""
@@ -197,14 +207,16 @@ class VideoSource:
 
     def _film(self, first: int, stop: int) -> Generator[Picture]:
         """Yield frames like ``read``, from whole cycles of pulldown."""
-        start, end = bisect.bisect_right(self._cycles, first) - 1, bisect.bisect_left(self._cycles, stop)
+        start = bisect.bisect_right(self._cycles, first) - 1
+        end = bisect.bisect_left(self._cycles, stop)
         counts = (after - before for before, after in itertools.pairwise(self._cycles[start : end + 1]))
         with contextlib.closing(self._convert(max(0, CYCLE * start - 1), CYCLE * end)) as pictures:
-            film = interlacing.without_repeats(pictures, counts, next(pictures, None) if start else None)
+            picture_before = next(pictures, None) if start else None
+            film = interlacing.without_repeats(pictures, counts, picture_before)
             yield from itertools.islice(film, first - self._cycles[start], stop - self._cycles[start])
 
     def _convert(self, first: int, stop: int) -> Generator[Picture]:
-        return convert_frames(self.path, first, stop, self._continued, **self._how)
+        return convert_frames(self.path, first, stop, self._continued, **self._conversion)
 
     def _continued(self, start: int, stop: int | None) -> Generator[VideoFrame]:
         return self._bookmark.frames(self._stored, self._index.key_before(start), start, stop)
@@ -227,10 +239,13 @@ class VideoSource:
 
     def _describe(self, stream: VideoStream, frame: VideoFrame, hdr: str) -> None:
         """Read the properties of the stream and its first frame."""
-        self.index, self.time_base = stream.index, fraction(stream.time_base, Fraction(1, av.time_base))
-        self.codec, self.pixel_format = stream.codec_context.codec.canonical_name, frame.format.name
+        self.index = stream.index
+        self.time_base = fraction(stream.time_base, Fraction(1, av.time_base))
+        self.codec = stream.codec_context.codec.canonical_name
+        self.pixel_format = frame.format.name
         self.bits = max(part.bits for part in frame.format.components)
-        self.colour, self.interlaced = Colour.of(frame), bool(frame.interlaced_frame)
+        self.colour = Colour.of(frame)
+        self.interlaced = bool(frame.interlaced_frame)
         self.hdr = self.colour.hdr if hdr == "keep" else None
         self.light = HdrLight.of(frame) if self.hdr else None
         with_alpha = any(part.is_alpha for part in frame.format.components)
@@ -238,14 +253,20 @@ class VideoSource:
         # VP8 and VP9 store it beside the frames, where ffmpeg's decoders ignore it
         self.alpha |= any(key.lower() == "alpha_mode" and value == "1" for key, value in stream.metadata.items())
         self.captions = Type.A53_CC in frame.side_data
-        self.rotation, self.track_metadata = -frame.rotation % 360, readable(stream.metadata)
+        self.rotation = -frame.rotation % 360
+        self.track_metadata = readable(stream.metadata)
         shape = Shape.of(frame)
-        turned = any(name == "transpose" for name, _ in shape.turn)
-        self.width, self.height = (frame.height, frame.width) if turned else (frame.width, frame.height)
-        aspect = fraction(stream.sample_aspect_ratio, 1)
-        self.pixel_aspect = 1 / aspect if turned else aspect
-        pixels = "rgb24" if self.bits <= 8 else "rgb48le"
-        self._how: dict[str, Any] = {"pixels": pixels, "keep_hdr": self.hdr is not None, "quiet": True, "shape": shape}
+        self.width, self.height = shape.size
+        self.pixel_aspect = fraction(stream.sample_aspect_ratio, 1)
+        if any(name == "transpose" for name, _ in shape.turn):
+            self.height, self.width = shape.size
+            self.pixel_aspect = 1 / self.pixel_aspect
+        self._conversion: dict[str, Any] = {  # the arguments of ``Pictures``
+            "pixels": "rgb24" if self.bits <= 8 else "rgb48le",
+            "keep_hdr": self.hdr is not None,
+            "quiet": True,
+            "shape": shape,
+        }
 
     def _describe_file(self, container: InputContainer) -> None:
         """Read the other tracks, the chapters and the metadata."""
@@ -258,20 +279,26 @@ class VideoSource:
                     if track.index not in tracks or tracks[track.index].empty:
                         tracks[track.index] = replace(track, late=True)
         self.tracks = tuple(track for track in tracks.values() if track.index != self.index)
-        self.chapters, self.metadata = container.chapters(), readable(container.metadata)
+        self.chapters = container.chapters()
+        self.metadata = readable(container.metadata)
         for chapter in self.chapters:
-            chapter["time_base"], chapter["metadata"] = fraction(chapter["time_base"]), readable(chapter["metadata"])
+            chapter["time_base"] = fraction(chapter["time_base"])
+            chapter["metadata"] = readable(chapter["metadata"])
 
     def _decoded_times(self, *, recording: bool, unordered: bool) -> tuple[int, ...]:
         """Decode all frames to index them; return their times without jumps."""
         log.info("%s: counting the frames by decoding them", self.path)
         index = self._index = FrameIndex(self.path)
-        stored = sorted(index.times, key=lambda time: math.inf if time is None else time) if unordered else index.times
-        step, self.damaged = 1 / self.rate / self.time_base, index.damaged
+        self.damaged = index.damaged
+        stored = list(index.times)
+        if unordered:
+            stored.sort(key=lambda time: math.inf if time is None else time)
+        step = 1 / self.rate / self.time_base
         times, self.clock = steady_times(stored, index.packets, index.heard, step, self.time_base, recording=recording)
         if self.clock.jumps or self.end <= times[-1]:
             self.end = times[-1] + index.length
-        if jumps := self.clock.jumps:
+        jumps = self.clock.jumps
+        if jumps:
             if not 0 <= self.clock.times[0] - self.start < LONGEST_GAP:  # the sound begins after a jump
                 self.start = times[0] * self.time_base
             self.span = float(self.start) - 0.1, math.inf
@@ -285,24 +312,29 @@ class VideoSource:
     def _set_times(self, times: Sequence[int]) -> None:
         """Set the times of the frames, and correct ``rate``, ``end`` and ``time_base``, which are estimates before."""
         self.frames = len(times)
-        if exact := regular_times(times, self.time_base, self.rate):
+        exact = regular_times(times, self.time_base, self.rate)
+        if exact:
             self.times, self.time_base = exact
             self.end = self.times[-1] + int(1 / self.rate / self.time_base)
         else:
-            gap = (times[-1] - times[0]) // (len(times) - 1)
-            self.times, self.end = tuple(times), self.end if self.end > times[-1] else times[-1] + max(gap, 1)
+            self.times = tuple(times)
+            if self.end <= times[-1]:
+                mean_gap = (times[-1] - times[0]) // (len(times) - 1)
+                self.end = times[-1] + max(mean_gap, 1)
             self.rate = self.frames / ((self.end - times[0]) * self.time_base)
 
     def _treat(self, treatment: Treatment, mode: str) -> None:
         """Apply a treatment of fields to the times and to ``read``."""
-        self._how |= {"deinterlace": treatment.deinterlace, "match": treatment.match}
+        self._conversion |= {"deinterlace": treatment.deinterlace, "match": treatment.match}
         if treatment.note:
             self.treatment = treatment
             log.info("%s: %s", self.path, treatment.note)
         if treatment.doubled:
             pairs = itertools.pairwise([*self.times, self.end])
             times = [half for time, later in pairs for half in (2 * time, time + later)]
-            self.time_base, self.rate, self.end = self.time_base / 2, 2 * self.rate, 2 * self.end
+            self.time_base /= 2
+            self.rate *= 2
+            self.end *= 2
             self._set_times(times)
             return
         if mode in ("auto", "film") and (even := interlacing.even_film_times(self.times, self.time_base)):
@@ -311,19 +343,38 @@ class VideoSource:
             self._set_times(even)
         if treatment.pulldown:
             times, self.end, self._cycles = interlacing.film_times(self.times, self.end, self.time_base)
-            self.time_base, self.rate = self.time_base / 4, self.rate * (4 if len(times) < self.frames else 5) / 5
+            self.time_base /= 4
+            if len(times) < self.frames:  # one frame of each cycle is dropped
+                self.rate *= Fraction(4, 5)
             self._set_times(times)
 
 
 class _Cut(VideoSource):
     """Some consecutive frames of a video."""
 
-    def __init__(self, whole: VideoSource, first: int, stop: int) -> None:
+    def __init__(self, whole: VideoSource, first: int, stop: int, begin: Fraction | None, end: Fraction | None) -> None:
         vars(self).update(vars(whole))
-        self._whole, self._first = whole, first
-        self.frames, self.times = stop - first, whole.times[first:stop]
-        self.start, self.end = self.times[0] * self.time_base, whole.times[stop] if stop < whole.frames else whole.end
+        self._whole = whole
+        self._first = first
+        self.frames = stop - first
+        self.times = whole.times[first:stop]
+        self.end = whole.times[stop] if stop < whole.frames else whole.end
+        if begin is not None or end is not None:
+            self._shorten(begin, end)
+        self.start = self.times[0] * self.time_base
         self.span = float(self.start), float(self.end * self.time_base)
+
+    def _shorten(self, begin: Fraction | None, end: Fraction | None) -> None:
+        """Show the first and the last frame for a part of their time, to the millisecond."""
+        finer = math.ceil(self.time_base * 1000)
+        self.time_base /= finer
+        times = [time * finer for time in self.times]
+        self.end *= finer
+        if begin is not None:
+            times[0] = round(begin / self.time_base)
+        if end is not None:
+            self.end = max(round(end / self.time_base), times[-1] + 1)
+        self.times = tuple(times)
 
     def read(self, first: int = 0, stop: int | None = None) -> Generator[Picture]:
         stop = self.frames if stop is None else min(stop, self.frames)

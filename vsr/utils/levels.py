@@ -12,3 +12,14 @@ def to_levels(image: Tensor, bits: int) -> npt.NDArray[Any]:
     levels = image.detach().float().clamp(0, 1).nan_to_num_(0).mul_(2**bits - 1).round_()
     levels = levels.to(torch.uint8 if bits == 8 else torch.int32)  # torch has few operations for uint16
     return levels.permute(1, 2, 0).contiguous().cpu().numpy().astype(f"uint{bits}", copy=False)
+
+
+def check_finite(image: Tensor, name: str = "network") -> None:
+    """Raise ValueError if a network's result has NaN or infinite values, which ``to_levels`` would hide."""
+    if image.is_meta or not image.numel():
+        return
+    if not (image.amin() + image.amax()).isfinite():  # unlike image.isfinite(), this needs no second picture
+        raise ValueError(
+            f"{name}: expected finite values, got NaN or infinite ones. In precision float16 large values overflow: "
+            "use bfloat16 or float32. Otherwise the weights are damaged"
+        )

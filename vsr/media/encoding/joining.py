@@ -7,7 +7,7 @@ import itertools
 import logging
 import math
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from fractions import Fraction
 from pathlib import Path
 from typing import TYPE_CHECKING, cast
@@ -18,7 +18,7 @@ from av.video.stream import VideoStream
 from vsr.media.encoding.cropping import cropped_template
 from vsr.media.encoding.display_size import ROOM, store_display_size
 from vsr.media.encoding.plan import Plan
-from vsr.media.encoding.tracks import AnyPacket, Transfer, converted, kept_metadata, opened_tracks, time_of
+from vsr.media.encoding.tracks import AnyPacket, converted, kept_metadata, opened_tracks, time_of
 from vsr.media.opening import create_media, fraction, open_media, reason
 from vsr.media.source import VideoSource
 from vsr.utils.files import replacing
@@ -57,40 +57,56 @@ def join(plan: Plan, segments: Sequence[str | Path], *, record: Callable[[int], 
 
 def _assemble_what_works(plan: Plan, segments: Sequence[Path], path: Path) -> tuple[int, list[str]]:
     """Write a file like ``assemble``, without the parts that fail; return the number of frames, and notes."""
-    notes = list[str]()
+    complete = _attempt(plan, segments, path)
+    if complete.works:
+        return complete.frames, complete.notes
 
-    def attempt(plan: Plan, segments: Sequence[Path]) -> int | str:
-        """Return the number of frames, or the reason of the failure."""
-        notes.clear()
-        try:
-            return assemble(plan, segments, path, notes=notes)
-        except Exception as error:  # whatever is wrong with a track, it must not cost the restored frames
-            if isinstance(error, OSError) and error.errno != errno.EPERM:  # ffmpeg's -1 reads as EPERM
-                raise
-            return reason(error)
-
-    if isinstance(outcome := attempt(plan, segments), int):
-        return outcome, notes
-    bare, changes = replace(plan, transfers=()), []
-    if isinstance(cause := attempt(bare, segments[:1]), str):
+    # Find out with the first segment which parts can be written.
+    bare = replace(plan, transfers=())
+    changes = []
+    trial = _attempt(bare, segments[:1], path)
+    if not trial.works:
         bare = replace(bare, source=plan.source.but(chapters=[], metadata={}, track_metadata={}))
-        changes.append(f"chapters and metadata are dropped, because they cannot be written: {cause}")
-    kept = list[Transfer]()
+        changes.append(f"chapters and metadata are dropped, because they cannot be written: {trial.failure}")
+    kept = []
     for transfer in plan.transfers:
-        if isinstance(cause := attempt(replace(bare, transfers=(transfer,)), segments[:1]), int):
+        trial = _attempt(replace(bare, transfers=(transfer,)), segments[:1], path)
+        if trial.works:
             kept.append(transfer)
             continue
+        done = "dropped"
         other = converted(transfer, plan.container)
-        if works := other != transfer and isinstance(attempt(replace(bare, transfers=(other,)), segments[:1]), int):
+        if other != transfer and _attempt(replace(bare, transfers=(other,)), segments[:1], path).works:
             kept.append(other)
-        done = f"converted to {other.encoder.removeprefix('lib')}" if works else "dropped"
-        changes.append(f"{transfer.track} is {done}, because it cannot be written as planned: {cause}")
-    if isinstance(outcome := attempt(replace(bare, transfers=tuple(kept)), segments), int):
-        return outcome, [*changes, *notes]
-    return assemble(bare, segments, path), [
-        *changes,
-        f"all other tracks are dropped, because they cannot be written: {outcome}",
-    ]
+            done = f"converted to {other.encoder.removeprefix('lib')}"
+        changes.append(f"{transfer.track} is {done}, because it cannot be written as planned: {trial.failure}")
+
+    reduced = _attempt(replace(bare, transfers=tuple(kept)), segments, path)
+    if reduced.works:
+        return reduced.frames, [*changes, *reduced.notes]
+    changes.append(f"all other tracks are dropped, because they cannot be written: {reduced.failure}")
+    return assemble(bare, segments, path), changes
+
+
+@dataclass
+class _Attempt:
+    frames: int = 0
+    notes: list[str] = field(default_factory=list)
+    failure: str | None = None
+
+    @property
+    def works(self) -> bool:
+        return self.failure is None
+
+
+def _attempt(plan: Plan, segments: Sequence[Path], path: Path) -> _Attempt:
+    notes: list[str] = []
+    try:
+        return _Attempt(assemble(plan, segments, path, notes=notes), notes)
+    except Exception as error:  # whatever is wrong with a track, it must not cost the restored frames
+        if isinstance(error, OSError) and error.errno != errno.EPERM:  # ffmpeg's -1 reads as EPERM
+            raise
+        return _Attempt(failure=reason(error))
 
 
 def assemble(
@@ -101,12 +117,16 @@ def assemble(
     Args:
         tried, notes: See ``opened_tracks``.
     """
-    source, metadata, count = plan.source, kept_metadata(plan.source.metadata), 0
-    options, notes = {}, [] if notes is None else notes
+    source = plan.source
+    metadata = kept_metadata(source.metadata)
+    notes = [] if notes is None else notes
+    options = {}
     if plan.container in ("mp4", "mov"):
-        phone = any(key.startswith("com.") for key in metadata)  # location and camera, which need their own key format
-        options["movflags"] = "+faststart" + ("+use_metadata_tags" if phone else "")
+        options["movflags"] = "+faststart"
+        if any(key.startswith("com.") for key in metadata):  # a phone's location and camera need their own key format
+            options["movflags"] += "+use_metadata_tags"
     shaped = source.pixel_aspect != 1 and plan.container in ("matroska", "webm")
+    count = 0
     with create_media(path, plan.container, options) as out, open_media(segments[0]) as head:
         stream = _picture_stream(out, head.streams.video[0], plan)
         if shaped:
@@ -124,21 +144,27 @@ def assemble(
 
 def _chapters(source: VideoSource, notes: list[str]) -> list["Chapter"]:
     """Return the chapters within a video, in its times, in order and without overlap."""
-    length, found = round((source.end * source.time_base - source.start) * 1000), dict[int, "Chapter"]()
+    length = round((source.end * source.time_base - source.start) * 1000)  # in milliseconds, like all times here
+    is_excerpt = source.span[1] < math.inf
+    found: dict[int, Chapter] = {}
     for chapter in source.chapters:
-        start, end = (
-            round((chapter[key] * fraction(chapter["time_base"]) - source.start) * 1000) for key in ("start", "end")
-        )
+        unit = fraction(chapter["time_base"])
+        start = round((chapter["start"] * unit - source.start) * 1000)
+        end = round((chapter["end"] * unit - source.start) * 1000)
+        title = chapter["metadata"].get("title", "")
         if start >= length:
-            if source.span[1] == math.inf:  # otherwise it is only outside the part that was asked for
-                notes.append(
-                    f"the chapter '{chapter['metadata'].get('title', '')}' is dropped: it begins after the end"
-                )
-        elif start >= 0 or end > 0:
-            if max(0, start) in found:
-                notes.append(f"the chapter '{chapter['metadata'].get('title', '')}' is dropped: it begins with another")
-            times = {"start": max(0, start), "end": end if end > start else length, "time_base": Fraction(1, 1000)}
-            found.setdefault(max(0, start), cast("Chapter", {**chapter, **times}))
+            if not is_excerpt:
+                notes.append(f"the chapter '{title}' is dropped: it begins after the end")
+            continue
+        if start < 0 and end <= 0:
+            continue
+        if end <= start:  # it has no end
+            end = length
+        start = max(0, start)
+        if start in found:
+            notes.append(f"the chapter '{title}' is dropped: it begins with another")
+            continue
+        found[start] = {**chapter, "start": start, "end": end, "time_base": Fraction(1, 1000)}
     starts = [*sorted(found), length]
     return [
         {**found[start], "id": number, "end": min(found[start]["end"], later)}
@@ -158,7 +184,8 @@ def _picture_stream(out: OutputContainer, old: VideoStream, plan: Plan) -> Video
     else:
         stream = out.add_stream_from_template(old, opaque=True)
     context = stream.codec_context
-    context.sample_aspect_ratio, context.framerate = plan.source.pixel_aspect, plan.rate
+    context.sample_aspect_ratio = plan.source.pixel_aspect
+    context.framerate = plan.rate
     context.codec_tag = old.codec_context.codec_tag
     stream.time_base = plan.source.time_base
     stream.metadata.update(kept_metadata(plan.source.track_metadata))
@@ -167,7 +194,8 @@ def _picture_stream(out: OutputContainer, old: VideoStream, plan: Plan) -> Video
 
 def _pictures(plan: Plan, segments: Sequence[Path], stream: VideoStream) -> Iterator[AnyPacket]:
     """Yield the packets of all segments in decoding order, with the times of the source's frames."""
-    source, times = plan.source, plan.source.times
+    source = plan.source
+    times = source.times
     start = round(source.start / source.time_base)
     first = count = 0
     for segment in segments:
@@ -177,25 +205,40 @@ def _pictures(plan: Plan, segments: Sequence[Path], stream: VideoStream) -> Iter
                 raise ValueError(
                     f"{segment}: expected a segment like the first one, got other settings. Write it again."
                 )
-            begin, unit = None, fraction(old.time_base) / source.time_base
+            unit = fraction(old.time_base) / source.time_base
+            begin = None
             for packet in container.demux(old):
                 if not packet.size or packet.pts is None:
                     continue
                 if count == len(times):
                     raise ValueError(f"{segment}: expected {len(times)} frames in all segments, got more.")
-                begin = packet.pts if begin is None else begin
+                if begin is None:
+                    begin = packet.pts
                 number = _nearest(times, times[first] + (packet.pts - begin) * unit)
-                packet.time_base, packet.pts = source.time_base, times[number] - start
+                end = times[number + 1] if number + 1 < len(times) else source.end
+                packet.time_base = source.time_base
+                packet.pts = times[number] - start
                 packet.dts = plan.decoding_time(count) - start
-                packet.duration = (times[number + 1] if number + 1 < len(times) else source.end) - times[number]
+                packet.duration = end - times[number]
+                if count == len(times) - 1 and plan.container in ("mp4", "mov"):
+                    _last_until(cast(AnyPacket, packet), plan.decoding_time(0) - start + source.end - times[0])
                 packet.stream = stream
                 yield cast(AnyPacket, packet)
                 count += 1
         first = count
 
 
+def _last_until(packet: AnyPacket, end: int) -> None:
+    """Let the last packet's decoding last up to this time.
+
+    MP4 sums the decoding times to the length of a track. They lag behind, and would omit a still scene at the end.
+    """
+    assert packet.pts is not None and packet.dts is not None and packet.duration is not None  # noqa: PT018
+    packet.dts = max(packet.dts, min(packet.pts, end - packet.duration))
+    packet.duration = max(packet.duration, end - packet.dts)
+
+
 def _nearest(times: Sequence[int], time: Fraction) -> int:
-    number = bisect.bisect_left(times, time)
-    return min(
-        (number - 1, number), key=lambda near: abs(times[near] - time) if 0 <= near < len(times) else float("inf")
-    )
+    later = bisect.bisect_left(times, time)
+    neighbours = [number for number in (later - 1, later) if 0 <= number < len(times)]
+    return min(neighbours, key=lambda number: abs(times[number] - time))

@@ -3,34 +3,44 @@
 import itertools
 import logging
 import sys
-import tempfile
-from collections.abc import Generator, Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator
 from dataclasses import replace
 from fractions import Fraction
 from pathlib import Path
-from typing import IO, Any
+from typing import IO, Any, Self, cast
 
 import av.error
 import numpy as np
 from av import VideoFrame
+from av.container import InputContainer
+from av.video.stream import VideoStream
 
+from vsr.media.clock import LONGEST_GAP
 from vsr.media.encoding.plan import draft_plan
 from vsr.media.encoding.segments import Converter
 from vsr.media.encoding.writer import join, plan_output, write_segment
-from vsr.media.opening import fraction, open_pipe, packets_of, reason
+from vsr.media.opening import fraction, is_recording, open_pipe, packets_of, reason
 from vsr.media.pictures import Picture, Pictures, deinterlacer
 from vsr.media.source import VideoSource, check_options
+from vsr.utils.files import temporary_beside
 
 log = logging.getLogger(__name__)
 
-_Y4M = {"yuv420p": "420jpeg", "yuv422p": "422", "yuv444p": "444", "yuv420p10le": "420p10", "yuv422p10le": "422p10",
-        "yuv444p10le": "444p10"}  # fmt: skip
+_Y4M_FORMATS = {  # y4m's name of each pixel format
+    "yuv420p": "420jpeg",
+    "yuv422p": "422",
+    "yuv444p": "444",
+    "yuv420p10le": "420p10",
+    "yuv422p10le": "422p10",
+    "yuv444p10le": "444p10",
+}
 
 
 class PipeSource(VideoSource):
     """A video from a stream of bytes, in y4m or another format that ffmpeg reads without seeking.
 
-    Its rate is taken as constant, and its length is unknown: ``frames`` is ``sys.maxsize``. ``read`` works once.
+    Its rate is constant: a frame that stays longer is repeated. Its length is unknown, so ``frames`` is
+    ``sys.maxsize``. Each frame can be read only once.
 
     Args:
         name: For messages.
@@ -50,39 +60,198 @@ class PipeSource(VideoSource):
                 f"deinterlace: expected a file for 'film', got {name}. Use ffmpeg's -vf fieldmatch,decimate."
             )
         self.path = Path(name)
+        self._stream = _GuardedStream(stream)
         try:
-            container = open_pipe(stream)
+            container = open_pipe(cast(IO[bytes], self._stream))
             video = container.streams.video[0]
-            frames = self._decoded(container, video)
+            self.rate = fraction(video.average_rate or video.guessed_rate, 25)
+            frames = self._at_constant_rate(self._decoded(container, video), self.rate, is_recording(container))
             first = next(frames)
         except (av.error.FFmpegError, LookupError, StopIteration) as error:
+            self._stream.raise_error()
             cause = f" ({reason(error)})" if isinstance(error, av.error.FFmpegError) else ""
             raise ValueError(f"{name}: expected a video, got none{cause}. Give ffmpeg: -f yuv4mpegpipe -") from error
-        self._describe(video, first, hdr)
-        self._frames = itertools.chain([first], frames)
-        marks, each = deinterlacer(video), 2 if deinterlace == "fields" else 1
-        if marks and deinterlace in ("frames", "fields"):
-            marks = marks.replace("deint=interlaced", "deint=all").replace("send_frame", f"send_{deinterlace[:-1]}")
-        self._how["deinterlace"] = marks = "" if deinterlace == "off" else marks
-        if marks and (first.interlaced_frame or "deint=all" in marks):
-            log.info("%s: deinterlaced to one picture per %s", name, "field" if each == 2 else "frame")
         if len(container.streams) > 1:
             log.warning("%s: sound and subtitles in a pipe are dropped", name)
-        self.rate = fraction(video.average_rate or video.guessed_rate, 25) * (each if marks else 1)
-        self.time_base, self.start = 1 / self.rate, Fraction(0)
-        self.times, self.frames, self.end = range(sys.maxsize), sys.maxsize, sys.maxsize
-        self.tracks, self.chapters, self.metadata = (), [], {}
-
-    def _decoded(self, container: Any, video: Any) -> Iterator[VideoFrame]:
-        with container:
-            for packet in itertools.chain(packets_of(container, [video]), [None]):
-                try:
-                    yield from video.decode(packet)
-                except av.error.FFmpegError as error:
-                    log.warning("%s: a damaged frame is dropped: %s", self.path, reason(error))
+        self._describe(video, first, hdr)
+        self._choose_deinterlacer(video, first, deinterlace)
+        self._pictures = Pictures(name, **self._conversion).convert(itertools.chain([first], frames))
+        self.time_base = 1 / self.rate
+        self.start = Fraction(0)
+        self.frames = self.end = sys.maxsize
+        self.times = range(sys.maxsize)
+        self.tracks = ()
+        self.chapters = []
+        self.metadata = {}
 
     def read(self, first: int = 0, stop: int | None = None) -> Generator[Picture]:
-        yield from itertools.islice(Pictures(str(self.path), **self._how).convert(self._frames), first, stop)
+        """Yield the next frames; numbers count from the first frame that has not been read yet."""
+        yield from itertools.islice(self._pictures, first, stop)
+
+    def skip(self, count: int) -> int:
+        """Drop frames; return the number of frames seen, which is ``count`` + 1 unless the pipe has ended."""
+        seen = sum(1 for _ in self.read(0, count))
+        following = list(self.read(0, 1))
+        self._pictures = itertools.chain(following, self._pictures)
+        return seen + len(following)
+
+    def limited(self, count: int) -> Self:
+        """Return a source that ends after at most ``count`` more frames."""
+        return self.but(_pictures=self.read(0, count))
+
+    def _choose_deinterlacer(self, video: VideoStream, first: VideoFrame, mode: str) -> None:
+        arguments = "" if mode == "off" else deinterlacer(video)
+        if arguments and mode != "auto":
+            arguments = arguments.replace("deint=interlaced", "deint=all")
+        if arguments and mode == "fields":
+            arguments = arguments.replace("send_frame", "send_field")
+            self.rate *= 2
+        self._conversion["deinterlace"] = arguments
+        if arguments and (first.interlaced_frame or "deint=all" in arguments):
+            log.info("%s: deinterlaced to one picture per %s", self.path, "field" if mode == "fields" else "frame")
+
+    def _decoded(self, container: InputContainer, video: VideoStream) -> Iterator[VideoFrame]:
+        with container:
+            used = 0  # bytes up to the end of the last packet
+            for packet in packets_of(container, [video]):
+                self._stream.raise_error()
+                used = (packet.pos or 0) + packet.size
+                yield from self._decode(video, packet)
+            self._stream.raise_error()
+            yield from self._decode(video, None)
+            if container.format.name == "yuv4mpegpipe" and 0 < used < self._stream.bytes_read:
+                log.warning("%s: ends within a frame. Has the program that writes it failed?", self.path)
+
+    def _decode(self, video: VideoStream, packet: Any) -> list[VideoFrame]:
+        try:
+            return video.decode(packet)
+        except av.error.FFmpegError as error:
+            log.warning("%s: a damaged frame is dropped: %s", self.path, reason(error))
+            return []
+
+    def _at_constant_rate(self, frames: Iterable[VideoFrame], rate: Fraction, recording: bool) -> Iterator[VideoFrame]:
+        """Repeat each frame until the time of the next one, so that a still scene keeps its length."""
+        previous = None
+        due = 0.0  # seconds at which the next frame is expected
+        warned = False
+        for frame in frames:
+            time = due if frame.pts is None else float(frame.pts * fraction(frame.time_base))
+            jumps = recording and abs(time - due) > LONGEST_GAP
+            if previous is None or jumps:
+                previous = frame
+                due = time
+            late = float((time - due) * rate)  # in frames
+            repeats = max(0, int(late + 0.25))  # stored times are rounded
+            if not warned and (repeats or late < -rate):
+                warned = True
+                log.warning("%s: a pipe is read at a constant rate, %.3f fps; a file keeps its times", self.path, rate)
+            yield from itertools.repeat(previous, repeats)
+            yield frame
+            previous = frame
+            due += float((repeats + 1) / rate)
+
+
+class _GuardedStream:
+    """A stream that keeps Ctrl-C and errors for ``raise_error``: PyAV would print Ctrl-C, and take it for the end."""
+
+    def __init__(self, stream: IO[bytes]) -> None:
+        self.bytes_read = 0
+        self._stream = stream
+        self._error: BaseException | None = None
+        # Python raises a pending Ctrl-C when it enters a function, before any `try`. A generator resumes inside it.
+        reads = self._reads()
+        next(reads)
+        self.read = reads.send
+
+    def __getattr__(self, name: str) -> Any:  # a file that is redirected to the standard input can seek
+        return getattr(self._stream, name)
+
+    def raise_error(self) -> None:
+        if self._error is not None:
+            raise self._error from None
+
+    def _reads(self) -> Generator[bytes, int]:
+        data = b""
+        try:
+            while True:
+                size = yield data
+                data = self._stream.read(size)
+                self.bytes_read += len(data)
+        except (KeyboardInterrupt, OSError) as error:
+            self._error = error
+        while True:
+            yield b""
+
+
+class Y4mWriter:
+    """Writes the restored frames of a source to a stream. PyAV 18 cannot pass the shape of pixels to ffmpeg's writer.
+
+    For the arguments and the errors see ``plan_output``; y4m takes only ``pix_fmt`` of the encoder's options.
+    """
+
+    def __init__(
+        self,
+        source: VideoSource,
+        target: IO[bytes],
+        *,
+        size: tuple[int, int],
+        pixel_aspect: Fraction | None = None,
+        codec: str | None = None,
+        crf: int | None = None,
+        pix_fmt: str | None = None,
+        lossless: bool = False,
+    ) -> None:
+        if codec or crf is not None or lossless:
+            raise ValueError(
+                "codec, crf, lossless: expected none for a pipe, whose frames are not compressed. Remove it."
+            )
+        pix_fmt = pix_fmt or ("yuv420p10le" if source.hdr else "yuv420p")
+        if pix_fmt not in _Y4M_FORMATS:
+            raise ValueError(f"pix_fmt: expected one of {', '.join(_Y4M_FORMATS)} for a pipe, got {pix_fmt!r}.")
+        source = source.but(pixel_aspect=pixel_aspect or source.pixel_aspect, tracks=())
+        self.plan = draft_plan(source, Path("pipe.mkv"), size, codec="ffv1", crf=None, pix_fmt=pix_fmt, lossless=False)
+        self._target = target
+        self._convert = Converter(self.plan)
+        self._has_header = False
+
+    def write(self, frames: Iterable[Picture]) -> int:
+        """Append frames, and return their number."""
+        bytes_per_value = self.plan.bits // 8
+        count = 0
+        for picture in frames:
+            if not self._has_header:
+                self._write_header()
+            self._target.write(b"FRAME\n")
+            for plane in self._convert(picture).planes:
+                rows = np.frombuffer(bytes(plane), np.uint8).reshape(plane.height, -1)
+                self._target.write(rows[:, : bytes_per_value * plane.width].tobytes())
+            count += 1
+        self._target.flush()
+        return count
+
+    def _write_header(self) -> None:
+        plan = self.plan
+        source = plan.source
+        # After `-i`, ffmpeg 8 takes these options as an order to convert the colours.
+        log.info(
+            "y4m has no sound, subtitles or colour tags; name the colours before the input: "
+            "ffmpeg -colorspace %d -color_trc %d -color_primaries %d -i -",
+            plan.colour.matrix, plan.colour.transfer, plan.colour.primaries,
+        )  # fmt: skip
+        length = source.end - source.times[0]
+        rate = max((source.frames / (length * source.time_base)).limit_denominator(1001), Fraction(1, 1001))
+        if length != source.frames * plan.unit:
+            log.warning("%s: y4m has a constant rate, so its frames are spaced evenly, at %.3f fps", source.path, rate)
+        header = (
+            f"YUV4MPEG2 W{plan.width} H{plan.height} F{_ratio(rate)} Ip A{_ratio(source.pixel_aspect)} "
+            f"C{_Y4M_FORMATS[plan.encoding.pix_fmt]} XCOLORRANGE=LIMITED\n"
+        )
+        self._target.write(header.encode())
+        self._has_header = True
+
+
+def _ratio(value: Fraction) -> str:
+    return f"{value.numerator}:{value.denominator}"
 
 
 def write_stream(
@@ -90,68 +259,26 @@ def write_stream(
     frames: Iterable[Picture],
     target: Path | IO[bytes],
     *,
-    size: tuple[int, int],
-    pixel_aspect: Fraction | None = None,
-    codec: str | None = None,
-    crf: int | None = None,
-    pix_fmt: str | None = None,
-    lossless: bool = False,
+    record: Callable[[int], object] | None = None,
+    **encoding: Any,
 ) -> int:
-    """Write the restored frames of a source as they come, to a video file or as y4m to a stream; return their number.
+    """Write frames for a source in one piece, to a video file or as y4m to a stream; return their number.
 
-    For the other arguments and the errors see ``plan_output``; y4m takes only ``pix_fmt`` of the encoder's options.
+    Args:
+        record: See ``join``.
+        encoding: ``size``, and further arguments of ``plan_output``.
     """
     if not isinstance(target, Path):
-        if codec or crf is not None or lossless:
-            raise ValueError(
-                "codec, crf, lossless: expected none for a pipe, whose frames are not compressed. Remove it."
-            )
-        return _write_y4m(source.but(pixel_aspect=pixel_aspect or source.pixel_aspect), frames, target, size, pix_fmt)
-    plan = plan_output(
-        source, target, size=size, pixel_aspect=pixel_aspect, codec=codec, crf=crf, pix_fmt=pix_fmt, lossless=lossless
-    )
-    for note in plan.notes:
-        log.info("%s: %s", target, note)
-    segment = Path(tempfile.mkdtemp(prefix="vsr-frames-", dir=target.parent), f"frames{target.suffix}")
+        return Y4mWriter(source, target, **encoding).write(frames)
+    plan = plan_output(source, target, **encoding)
+    segment = temporary_beside(temporary_beside(target))  # always the same: the next run replaces a killed run's file
+    count = write_segment(plan, frames, 0, segment)
+    if count != source.frames:
+        plan = replace(plan, source=plan.source.cut(0, count))
     try:
-        count = write_segment(plan, frames, 0, segment)
+        join(plan, [segment], record=record)
     except BaseException:
-        segment.parent.rmdir()
-        raise
-    try:
-        join(plan if count == source.frames else replace(plan, source=plan.source.cut(0, count)), [segment])
-    except BaseException:
-        log.error("%s: the restored frames are kept in %s", target, segment)
+        log.error("%s: the frames are kept in %s", target, segment)
         raise
     segment.unlink()
-    segment.parent.rmdir()
-    return count
-
-
-def _write_y4m(
-    source: VideoSource, frames: Iterable[Picture], target: IO[bytes], size: tuple[int, int], pix_fmt: str | None
-) -> int:
-    """Write y4m by hand: PyAV 18 cannot pass the shape of the pixels to ffmpeg's writer."""
-    pix_fmt = pix_fmt or ("yuv420p10le" if source.hdr else "yuv420p")
-    if pix_fmt not in _Y4M:
-        raise ValueError(f"pix_fmt: expected one of {', '.join(_Y4M)} for a pipe, got {pix_fmt!r}.")
-    plan = draft_plan(source, Path("pipe.mkv"), size, codec="ffv1", crf=None, pix_fmt=pix_fmt, lossless=False)
-    log.info(
-        "y4m has no sound, subtitles or colour tags; pass ffmpeg -colorspace %d -color_trc %d -color_primaries %d",
-        plan.colour.matrix, plan.colour.transfer, plan.colour.primaries,
-    )  # fmt: skip
-    if source.end - source.times[0] != source.frames * plan.unit:
-        log.warning("%s: y4m has a constant rate, so its frames are spaced evenly, at %.3f fps", source.path, plan.rate)
-    rate, aspect = (f"{value.numerator}:{value.denominator}" for value in (plan.rate, source.pixel_aspect))
-    target.write(
-        f"YUV4MPEG2 W{size[0]} H{size[1]} F{rate} Ip A{aspect} C{_Y4M[pix_fmt]} XCOLORRANGE=LIMITED\n".encode()
-    )
-    convert, count, depth = Converter(plan), 0, 2 if "10" in pix_fmt else 1
-    for picture in frames:
-        target.write(b"FRAME\n")
-        for plane in convert(picture).planes:
-            rows = np.frombuffer(bytes(plane), np.uint8).reshape(plane.height, -1)
-            target.write(rows[:, : depth * plane.width].tobytes())
-        count += 1
-    target.flush()
     return count

@@ -17,8 +17,9 @@ from vsr.media.encoding.tracks import Transfer, plan_tracks
 from vsr.media.hdr import LIGHT_OPTIONS
 from vsr.media.source import VideoSource
 
+# Code points of ITU-T H.273
 _LIMITED, _FULL = 1, 2  # range
-_BT709, _PAL, _NTSC = 1, 5, 6  # primaries
+_BT709, _PAL, _NTSC, _BT2020 = 1, 5, 6, 9  # matrix, transfer or primaries
 _PAL_HEIGHTS = (288, 576)
 _MOST_BLOCKS, _BLOCK_RATE = 36864, 2073600  # in a frame, and per second
 
@@ -48,8 +49,18 @@ class Plan:
     @property
     def padding(self) -> tuple[int, int]:
         """Columns and rows that are stored but hidden, for codecs where two pixels share their colour."""
-        shared = self.encoding.pix_fmt[3:6] if self.encoding.codec in EVEN_CODECS else ""
-        return (self.width % 2 if shared in ("420", "422") else 0), (self.height % 2 if shared == "420" else 0)
+        if self.encoding.codec not in EVEN_CODECS:
+            return 0, 0
+        subsampling = self.encoding.pix_fmt[3:6]
+        columns = self.width % 2 if subsampling in ("420", "422") else 0
+        rows = self.height % 2 if subsampling == "420" else 0
+        return columns, rows
+
+    @property
+    def bits(self) -> int:
+        """Bits per channel of the RGB frames that the encoder should get: 16 if it stores more than 8."""
+        stored = av.VideoFormat(self.encoding.pix_fmt).components[0].bits
+        return 16 if stored > 8 else 8
 
     @property
     def rate(self) -> Fraction:
@@ -69,7 +80,8 @@ class Plan:
 
         It is the time of an earlier frame, so that each frame is decoded before it is shown.
         """
-        times, ahead = self.source.times, count - CODECS[self.encoding.codec].lead
+        times = self.source.times
+        ahead = count - CODECS[self.encoding.codec].lead
         if ahead >= 0:
             return times[first + ahead]
         return times[first] + ahead * max(1, (self.source.end - times[0]) // len(times))
@@ -116,8 +128,8 @@ def draft_plan(
         notes += ("embedded closed captions are dropped",)
     if source.alpha:
         notes += ("transparency is dropped",)
-    if not source.hdr and (wide := source.colour.beyond_bt709):
-        notes += (f"{wide} is converted to BT.709",)
+    if not source.hdr and source.colour.beyond_bt709:
+        notes += (f"{source.colour.beyond_bt709} is converted to BT.709",)
     if source.light and encoding.encoder not in LIGHT_OPTIONS:
         notes += (f"the HDR metadata (mastering display, light levels) is dropped: {encoding.codec} has none",)
     if encoding.codec == "h264" and _beyond_level(*size, source.rate):
@@ -130,7 +142,8 @@ def draft_plan(
 
 def _beyond_level(width: int, height: int, rate: Fraction) -> bool:
     """Return whether frames exceed H.264 level 5.2 (table A-1 of the standard), counted in blocks of 16x16 pixels."""
-    across, down = -(-width // 16), -(-height // 16)
+    across = math.ceil(width / 16)
+    down = math.ceil(height / 16)
     return (
         across * down > _MOST_BLOCKS or max(across, down) ** 2 > 8 * _MOST_BLOCKS or across * down * rate > _BLOCK_RATE
     )
@@ -138,15 +151,27 @@ def _beyond_level(width: int, height: int, rate: Fraction) -> bool:
 
 def _colour(source: VideoSource, size: tuple[int, int], encoding: Encoding) -> Colour:
     """Return the colour tags of restored frames: those of the source, with the matrix for the new size."""
-    old = source.colour
+    matrix = matrix_of_size(*size)
+    transfer = source.colour.transfer
+    primaries = source.colour.primaries
     if source.hdr:
-        matrix, transfer, primaries = 9, old.transfer, 9 if old.primaries == UNKNOWN else old.primaries
-    elif old.beyond_bt709:
-        matrix, transfer, primaries = matrix_of_size(*size), _BT709, _BT709
+        matrix = _BT2020
+        if primaries == UNKNOWN:
+            primaries = _BT2020
+    elif source.colour.beyond_bt709:  # reading has converted it
+        transfer = primaries = _BT709
     else:
-        matrix, transfer, primaries = matrix_of_size(*size), old.transfer, old.primaries
-        transfer = _BT709 if transfer in (0, UNKNOWN) else transfer
+        if transfer in (0, UNKNOWN):
+            transfer = _BT709
         if primaries in (0, UNKNOWN):
-            hd = matrix_of_size(source.width, source.height) == _BT709
-            primaries = _BT709 if hd else _PAL if source.height in _PAL_HEIGHTS else _NTSC
-    return Colour(RGB, _FULL, transfer, primaries) if encoding.is_rgb else Colour(matrix, _LIMITED, transfer, primaries)
+            primaries = _usual_primaries(source)
+    if encoding.is_rgb:
+        return Colour(RGB, _FULL, transfer, primaries)
+    return Colour(matrix, _LIMITED, transfer, primaries)
+
+
+def _usual_primaries(source: VideoSource) -> int:
+    """Return the primaries that players assume for a video of this size without tags."""
+    if matrix_of_size(source.width, source.height) == _BT709:
+        return _BT709
+    return _PAL if source.height in _PAL_HEIGHTS else _NTSC

@@ -54,12 +54,16 @@ def plan_output(
         ValueError: The options conflict with each other or with the source, or the encoder rejects them.
         OSError: The folder is not writable.
     """
-    target, source = Path(target), source.but(pixel_aspect=pixel_aspect) if pixel_aspect else source
+    target = Path(target)
+    if pixel_aspect:
+        source = source.but(pixel_aspect=pixel_aspect)
     size = size or (max(1, round(source.width * scale)), max(1, round(source.height * scale)))
     plan = draft_plan(source, target, size, codec=codec, crf=crf, pix_fmt=pix_fmt, lossless=lossless)
     target.parent.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(prefix=".vsr.", dir=target.parent) as folder:
-        segment, whole = Path(folder, "segment"), Path(folder, "whole")
+    tempfile.TemporaryFile(dir=target.parent).close()  # raises if the folder is not writable
+    with tempfile.TemporaryDirectory(prefix="vsr-") as folder:  # not beside the target, where a kill would leave it
+        segment = Path(folder, "segment")
+        whole = Path(folder, "whole")
         try:
             write_segment(plan, [np.zeros((plan.height, plan.width, 3), np.uint8)], 0, segment)
             assemble(plan, [segment], whole, tried=_TRIED)
@@ -80,11 +84,13 @@ def _missing(plan: Plan, path: Path) -> tuple[str, ...]:
         found = {key.lower() for key in container.metadata}
         named = [stream.language not in (None, "und") for stream in container.streams if stream.type in _SPOKEN]
     notes = []
-    if lost := sorted(key for key in kept_metadata(plan.source.metadata) if key.lower() not in found):
+    lost = sorted(key for key in kept_metadata(plan.source.metadata) if key.lower() not in found)
+    if lost:
         notes.append(f"metadata is dropped, which {plan.container} files do not support: {', '.join(lost)}")
     spoken = [transfer.track for transfer in plan.transfers if transfer.track.kind in _SPOKEN]
-    # MP4 leaves out a track of which the test had no packet
-    for track, has_language in zip(spoken, named, strict=True) if len(spoken) == len(named) else ():
+    if len(spoken) != len(named):  # MP4 leaves out a track of which the test had no packet
+        return tuple(notes)
+    for track, has_language in zip(spoken, named, strict=True):
         if not has_language and track.metadata.get("language", "und") != "und":
             notes.append(f"the language of {track} is dropped: {plan.container} files have no code for it")
     return tuple(notes)

@@ -1,0 +1,173 @@
+"""A job knows its results by the whole network, also those of earlier versions; a fall-back replaces none."""
+
+import json
+
+import pytest
+import torch
+from doubling import Doubled, frames_of, level_of, photo
+from videos import counting, numbers, write_video
+
+import vsr
+from vsr.cli import restore as command
+from vsr.cli.main import main
+from vsr.inference import Settings
+from vsr.interfaces import Network
+from vsr.jobs import clip_files, clips, forecast, inputs, photos
+from vsr.jobs.job import RestoreJob
+from vsr.jobs.origins import short_hash
+from vsr.jobs.output_folder import RECORD
+from vsr.jobs.run import restore_files
+from vsr.media.encoding.writer import plan_output
+from vsr.media.source import VideoSource
+from vsr.utils import nvidia
+from vsr.utils.files import sha256
+from vsr.weights import find
+
+# What commit 963a941 recorded for Doubled(): by `vsr restore`, and by vsr.restore(..., precision="float32", crf=20)
+CLIP_BY_COMMAND = "f7258d859e747fc8ef65d7f921f47298"
+PHOTO_BY_COMMAND = "497b85b103c13bf2173cc984f8ab7752"
+CLIP_BY_PROGRAM = "7199885d79c8857ee134bb1176d8dc8f"
+OF_COMMAND = {
+    "settings": Settings(precision="auto"), "outscale": None, "hdr": "bt709", "codec": None, "crf": None,
+    "pix_fmt": None, "lossless": False, "fps": None, "alpha": "network", "quality": 95,
+}  # fmt: skip
+
+
+@pytest.fixture(autouse=True)
+def _short_segments(monkeypatch, tmp_path, caplog):
+    monkeypatch.setattr(clips, "SEGMENT", 4)
+    monkeypatch.chdir(tmp_path)
+    caplog.set_level("INFO", logger="vsr")
+
+
+class Dimmed(Network):
+    extra_inputs = ("gain",)
+
+    def __init__(self, factor):
+        super().__init__()
+        self.factor = factor
+
+    def forward(self, x, gain=1.0):
+        return self.factor * gain * x
+
+
+def test_a_network_with_another_argument_has_other_results(tmp_path, caplog):
+    source = photo(tmp_path / "in.png", 100)
+    for factor, level in ((1.0, 100), (0.5, 50), (0.5, 50)):
+        vsr.restore(Dimmed(factor), source, "out.png")
+        assert level_of(tmp_path / "out.png") == level
+    assert caplog.text.count("already restored") == 1
+
+
+def test_files_get_the_default_of_an_extra_input_and_tensors_the_given_one(tmp_path, caplog):
+    class Needy(Dimmed):
+        def forward(self, x, gain):
+            return gain * x
+
+    video = write_video(tmp_path / "in.mp4", counting(2))
+    vsr.restore(Dimmed(1.0), video, "out.mp4")
+    assert "Dimmed runs with the default of its extra input gain" in caplog.text
+    with pytest.raises(ValueError, match="Needy: expected a default for its extra input gain"):
+        vsr.restore(Needy(1.0), video, "other.mp4")
+    with pytest.raises(ValueError, match="gain: expected frames in memory"):
+        vsr.restore(Dimmed(1.0), video, "other.mp4", gain=2.0)
+    frames, gain = torch.rand(2, 3, 8, 8), torch.rand(2, 1, 8, 8)
+    torch.testing.assert_close(vsr.restore(Needy(1.0), frames, gain=gain), gain * frames)
+
+
+def test_finding_the_scale_of_a_network_leaves_its_statistics(tmp_path):
+    network = torch.nn.Sequential(torch.nn.BatchNorm2d(3))
+    vsr.restore(network, write_video(tmp_path / "in.mp4", counting(1)), "out.mp4")
+    assert (network.training, network[0].num_batches_tracked) == (True, 0)
+
+
+def test_the_hashes_of_earlier_versions_are_known():
+    job = RestoreJob.of(Doubled(), **OF_COMMAND)
+    assert job.clip_hash.matches(CLIP_BY_COMMAND)
+    assert job.photo_hash.matches(PHOTO_BY_COMMAND)
+    assert RestoreJob.of(Doubled(), crf=20).clip_hash.matches(CLIP_BY_PROGRAM)
+    assert not RestoreJob.of(Doubled(), crf=20, self_ensemble=True).clip_hash.matches(CLIP_BY_PROGRAM)
+
+
+def test_a_stopped_job_and_a_result_of_an_earlier_version_are_recognised(tmp_path):
+    video = write_video(tmp_path / "in.mp4", counting(6))
+    with pytest.raises(KeyboardInterrupt):
+        restore_files(Doubled(breaks_at=6), [video], "out.mp4", crf=20)
+    [folder] = (tmp_path / "out.mp4.parts").iterdir()
+    plan = plan_output(VideoSource(video), "out.mp4", scale=2, crf=20)
+    folder.rename(folder.with_name(short_hash((plan.identity, CLIP_BY_PROGRAM, sha256(video)))))
+    restore_files(network := Doubled(), [video], "out.mp4", crf=20)
+    assert (network.calls, numbers(frames_of("out.mp4"))) == (2, list(range(6)))
+    line = json.loads((tmp_path / RECORD).read_text())
+    (tmp_path / RECORD).write_text(json.dumps({**line, "made_by": CLIP_BY_PROGRAM}) + "\n")
+    restore_files(network, [video], "out.mp4", crf=20)
+    assert network.calls == 2
+
+
+@pytest.fixture
+def offline(monkeypatch, tmp_path):
+    """Let downloads fail; w.pth has a tiny network."""
+
+    def fetch(*_, **__):
+        raise RuntimeError("no connection")
+
+    monkeypatch.setattr(find, "fetch", fetch)
+    monkeypatch.setattr(find, "cache_root", lambda: tmp_path / "cache")
+    network = vsr.build_network({"type": "SRVGGNetCompact", "num_feat": 4, "num_conv": 1})
+    torch.save({"params": network.state_dict()}, "w.pth")
+
+
+@pytest.mark.usefixtures("offline")
+def test_the_fall_back_replaces_only_its_own_results(tmp_path, capsys):
+    names = [photo(tmp_path / name, 90).name for name in ("a.png", "b.png")]
+    assert main(["restore", "a.png", "-o", "out", "-w", "w.pth"]) == 0
+    result = (tmp_path / "out" / "a.png").read_bytes()
+    assert main(["restore", *names, "-o", "out"]) == 1
+    assert "got a result of other weights" in capsys.readouterr().err
+    assert main(["restore", "b.png", "-o", "out"]) == main(["restore", "b.png", "-o", "out", "--outscale", "2"]) == 0
+    assert (tmp_path / "out" / "a.png").read_bytes() == result
+    assert main(["restore", *names, "-o", "out", "-w", "builtin_x4"]) == 0
+
+
+@pytest.mark.usefixtures("offline")
+def test_default_weights_list_a_folder_once_and_record_nothing_for_an_unreadable_video(tmp_path, monkeypatch, capsys):
+    walks, walk = [], inputs.walk
+    monkeypatch.setattr(inputs, "walk", lambda folder, **more: walks.append(folder) or walk(folder, **more))
+    (tmp_path / "in").mkdir()
+    (tmp_path / "in" / "a.mp4").write_bytes(b"no video")
+    assert main(["restore", "in", "in", "-o", "out"]) == 1
+    assert (len(walks), capsys.readouterr().err.count("named more than once")) == (1, 1)
+    assert not (tmp_path / "out").exists()
+
+
+@pytest.mark.parametrize(("codec", "long", "advised"), [("mpeg4", 0, True), ("mpeg4", 600, False), ("ffv1", 0, False)])
+def test_a_long_job_on_compressed_video_names_quicker_weights(tmp_path, monkeypatch, caplog, codec, long, advised):
+    monkeypatch.setattr(forecast, "LONG", long)
+    video = write_video(tmp_path / "in.mkv", counting(9), codec=codec)
+    assert clip_files.SLOW_WEIGHTS == command.VIDEO_WEIGHTS
+    restore_files(Doubled(), [video], "out.mp4", weights=command.VIDEO_WEIGHTS)
+    assert ("--weights builtin_x4" in caplog.text) == advised
+
+
+def test_one_slow_photo_does_not_decide_the_forecast(tmp_path, monkeypatch, caplog):
+    now = [0.0]
+    monkeypatch.setattr(photos.time, "perf_counter", lambda: now[-1])
+    seconds = {1: 0.4, 2: 1.5, 3: 0.4, 4: 0.4, 5: 0.4}
+    network = Doubled(events={call: lambda s=taken: now.append(now[-1] + s) for call, taken in seconds.items()})
+    restore_files(network, [photo(tmp_path / f"{number}.png") for number in range(5)], "out")
+    assert "5 photos of up to 32x24; will take about 2 s" in caplog.text
+
+
+@pytest.mark.usefixtures("offline")
+def test_the_command_names_the_cpu_and_why_a_gpu_is_not_used(tmp_path, monkeypatch, capsys):
+    monkeypatch.setattr(torch.cuda, "is_available", lambda: False)
+    monkeypatch.setattr(torch.version, "cuda", None)
+    monkeypatch.setattr(nvidia, "DRIVER", tmp_path / "none")  # as on Windows
+    monkeypatch.setattr(nvidia, "_ask_nvidia_smi", lambda: "572.16")
+    for name in ("CUDA_VISIBLE_DEVICES", "VSR_DEVICE"):
+        monkeypatch.delenv(name, raising=False)
+    words = ["restore", photo(tmp_path / "a.png").name, "-w", "w.pth"]
+    assert main(words) == 0
+    assert "on the CPU, although there is a GPU: torch" in capsys.readouterr().err
+    assert main([*words, "--device", "cpu"]) == 0
+    assert "computing on the CPU\n" in capsys.readouterr().err
