@@ -39,9 +39,11 @@ def build_dataset(
             options = _section_of(options)
         stages = [stage.as_option() for stage in options.degradations]
         if stages and "degradations" not in parameters_of(DATASETS.get(options.dataset.type)):
+            advice = "Remove them."
+            if key == "train" and "partition" not in parameters_of(DATASETS.get(options.dataset.type)):
+                advice = "Remove them; train.batch_augment has Degrade, which degrades batches on the device."
             raise ValueError(
-                f"degradations: expected none, got {len(stages)}: {options.dataset.type} makes no LQ. "
-                "Remove them; train.batch_augment has Degrade, which works with any training set."
+                f"degradations: expected none, got {len(stages)}: {options.dataset.type} makes no LQ. {advice}"
             )
         section = {**to_data(options), "name": options.name or key, "phase": key.partition("_")[0]}
         option = options.dataset.as_option()

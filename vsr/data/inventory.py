@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from vsr.data.files.clips import ClipSet
+from vsr.data.files.extras import Extras
 from vsr.data.files.images import Clip, holds_lmdb
 from vsr.data.known_files import known_files, parts_of
 
@@ -82,6 +83,8 @@ def _files(dataset: Any) -> Iterator[tuple[str, str]]:
     for part_name, part in parts_of(dataset).items():
         prefix = f"{part_name}/" if part_name else ""
         files = known_files(part)
+        if isinstance(files.extras, Extras):
+            yield from ((prefix + name, path) for name, path in files.extras.stored_files().items())
         clips = files.clips
         if isinstance(clips, ClipSet):
             for pair in clips.clips:

@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from vsr.data.files.clips import ClipSet
+from vsr.data.files.extras import Extras
 from vsr.data.files.images import Clip, Storage
 from vsr.data.files.pairs import Pair, PairReader
 from vsr.interfaces import DataSet, with_defaults
@@ -23,6 +24,7 @@ class KnownFiles(DataSet):
     views: Callable[[int], Sequence[Pair]] | None = None  # the files of one item; of stereo pairs left and right
     gt_images: Callable[[], list[tuple[str, str]]] | None = None  # name and path of every GT image, for single images
     stored_files: Callable[[], Mapping[str, str]] | None = None  # path of every file by a name relative to the roots
+    extras: Extras | None = None  # the files of the option extra
     view_files: Sequence[str] | None = None  # like gt_files, for both views of stereo pairs
     sample_sizes: Mapping[tuple[int, int], str] = {}  # the LQ sizes of training samples, each with a file or clip
     keys: Sequence[str] = ()  # the key of each sample

@@ -1,4 +1,4 @@
-"""Tune glibc's allocator for long videos. This file does not import torch.
+"""Tune glibc's allocator for long videos and for the workers of loaders. This file does not import torch.
 
 PyTorch aligns its tensors, and glibc caches the few bytes that it cuts off for that. These pieces keep freed tensors
 from being merged and reused, so the heap grows for hundreds of frames. The cache can only be disabled at a program's
@@ -6,6 +6,7 @@ start.
 """
 
 import contextlib
+import ctypes
 import os
 import platform
 import sys
@@ -18,13 +19,14 @@ SETTINGS = {
     "mmap_threshold": 32 << 20,  # the maximum; smaller blocks are reused without page faults
     "trim_threshold": 1 << 30,
 }
+_M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD = -1, -3  # of mallopt
+_KEPT_BY_WORKERS = 64 << 20  # bytes
 
 
 def restart_tuned() -> None:
     """Replace this process by the same command with ``SETTINGS``, unless the user has configured the allocator."""
     given = os.environ.get(VARIABLE, "")
-    configured = "glibc.malloc." in given or any(name.startswith("MALLOC_") for name in os.environ)
-    if sys.platform != "linux" or configured or not _started_directly() or platform.libc_ver()[0] != "glibc":
+    if not _may_tune() or not _started_directly():
         return
     if "VSR_TUNED" in os.environ:  # glibc removes its variable for programs with capabilities
         return
@@ -32,6 +34,23 @@ def restart_tuned() -> None:
     environment = {**os.environ, VARIABLE: ":".join(filter(None, tunables)), "VSR_TUNED": "1"}
     with contextlib.suppress(OSError):
         os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], environment)
+
+
+def keep_freed_memory() -> None:
+    """Let a loader's worker reuse the memory of a sample, unless the user has configured the allocator.
+
+    By default glibc returns it to the system after each frame, and the page faults take a sixth of a sample's time.
+    """
+    if _may_tune():
+        libc = ctypes.CDLL(None)
+        libc.mallopt(_M_MMAP_THRESHOLD, SETTINGS["mmap_threshold"])
+        libc.mallopt(_M_TRIM_THRESHOLD, _KEPT_BY_WORKERS)
+
+
+def _may_tune() -> bool:
+    given = os.environ.get(VARIABLE, "")
+    configured = "glibc.malloc." in given or any(name.startswith("MALLOC_") for name in os.environ)
+    return sys.platform == "linux" and not configured and platform.libc_ver()[0] == "glibc"
 
 
 def _started_directly() -> bool:

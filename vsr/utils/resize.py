@@ -17,7 +17,7 @@ Array = npt.NDArray[Any]
 Image = TypeVar("Image", Array, Tensor)
 Region = tuple[int, int, int, int]
 
-_BLOCK_BYTES = 1 << 18  # of output rows processed together: they stay in a core's cache for all taps
+_BLOCK_BYTES = 1 << 22  # of output rows computed together, which limits the copy of the input in float64
 
 
 def imresize(image: Image, scale: float, antialiasing: bool = True, region: Region | None = None) -> Image:
@@ -105,14 +105,18 @@ def _cubic(x: Array) -> Array:
 
 def _resample_rows(image: Array, indices: Array, weights: Array) -> Array:
     """Return sum_k weights[:, k] * image[indices[:, k]] in float64: (n, ...) from image (m, ...)."""
-    flat = np.ascontiguousarray(image).reshape(image.shape[0], -1)
-    result = np.zeros((len(indices), flat.shape[1]))
-    step = max(1, _BLOCK_BYTES // (8 * flat.shape[1]))
+    from scipy.sparse import csr_array  # takes 0.1 s, and most commands resize nothing
+
+    row_length = math.prod(image.shape[1:])
+    result = np.empty((len(indices), row_length))
+    step = max(1, _BLOCK_BYTES // (8 * row_length))
     for begin in range(0, len(indices), step):
         block = slice(begin, begin + step)
-        total = result[block]
-        product = np.empty_like(total)
-        for k in range(indices.shape[1]):
-            np.multiply(flat[indices[block, k]], weights[block, k, None], out=product)
-            total += product
+        sources = indices[block]
+        first = sources.min()
+        rows = np.ascontiguousarray(image[first : sources.max() + 1], np.float64).reshape(-1, row_length)
+        # A sparse product adds the taps in their order, whatever the size of the block; BLAS would not.
+        starts = np.arange(0, sources.size + 1, sources.shape[1])
+        matrix = csr_array((weights[block].flatten(), (sources - first).ravel(), starts), (len(sources), len(rows)))
+        result[block] = matrix @ rows
     return result.reshape(len(indices), *image.shape[1:])

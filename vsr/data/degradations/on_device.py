@@ -55,6 +55,8 @@ class Degrade(BatchAugment):
         for stage in ungrouped(self.stages):
             if isinstance(stage, RandomResize) and stage.drift:
                 raise ValueError("stages: expected RandomResize with drift: 0, as a batch has one size. Remove drift.")
+            if isinstance(stage, Resize) and "lanczos" in stage.modes:
+                raise ValueError("stages: expected Resize without lanczos, which the GPU lacks. Use mode: antialiased.")
             if not isinstance(stage, _SUPPORTED):
                 name = type(stage).__name__
                 raise ValueError(f"stages: expected stages that support the GPU, got {name}. Use it in the data set.")

@@ -240,9 +240,10 @@ def build_degradations(
     if not options:
         return None, dataroot_lq
     if dataroot_gt is None or dataroot_lq is not None:
+        advice = "Remove dataroot_lq, or degradations." if dataroot_gt is not None else "Remove degradations."
         raise ValueError(
             "degradations: expected a dataroot_gt to make LQ from, and no dataroot_lq, got "
-            f"dataroot_gt {dataroot_gt} and dataroot_lq {dataroot_lq}. Remove dataroot_lq, or degradations."
+            f"dataroot_gt {dataroot_gt} and dataroot_lq {dataroot_lq}. {advice}"
         )
     # At scale 1 data sets require LQ files: give them those of GT, which have the right size.
     return Degradations(options, scale=scale, keep=keep), dataroot_gt if scale == 1 else None

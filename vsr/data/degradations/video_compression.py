@@ -9,7 +9,7 @@ import av
 import av.error
 import cv2
 import numpy as np
-from av.video.reformatter import Interpolation
+from av.video.reformatter import Interpolation, VideoReformatter
 from av.video.stream import VideoStream
 
 from vsr.data.checks import check_extra_name
@@ -58,9 +58,12 @@ class VideoCompression(ClipStage):
         self.extra_name = check_extra_name(extra)
         for name in codec:
             if not _encodes_video(name):
-                raise ValueError(f"codec: expected a video encoder of PyAV, got '{name}'. Try libx264 or mpeg4.")
+                raise ValueError(f"codec: expected a video encoder of PyAV, got '{name}'. Try libx264.")
             if bitrate is None and not name.startswith("libx26"):
-                raise ValueError(f"bitrate: expected [min, max] for the codec {name}, which has no crf, got none.")
+                raise ValueError(
+                    f"bitrate: expected [min, max] for the codec {name}, which has no crf, got none. "
+                    "Set bitrate: [100000, 1000000], for example."
+                )
         if not codec:
             raise ValueError("codec: expected at least one name, got none.")
         self.codecs = tuple(codec)
@@ -180,6 +183,10 @@ class WebVideo(ClipStage):
         codec: Sequence[str] = ("libx264", "libx265"),
         prob: float = 1.0,
     ) -> None:
+        if not codec or not set(codec) <= {"libx264", "libx265"}:
+            raise ValueError(f"codec: expected some of libx264, libx265, got {list(codec)}.")
+        check_range("first_crf", first_crf, least=0, most=_HIGHEST_CRF)
+        check_range("second_crf", second_crf, least=0, most=_HIGHEST_CRF)
         self.upload = VideoCompression(crf_range=first_crf)
         self.site = VideoCompression(codec=codec, crf_range=second_crf)
         self.range, self.prob = check_range("resize_range", resize_range, above=0, most=1), check_prob(prob)
@@ -263,10 +270,17 @@ def _encoded(
         if bitrate is not None:
             context.bit_rate = bitrate
         context.options = {**options, **_fixed_options(codec)}
+        converter = VideoReformatter()  # one for all frames: to set it up takes longer than to convert a crop
+        packets = []
         for image in images:
             pixels = np.pad(np.rint(image.clip(0, 255)).astype(np.uint8), padding, "edge")
-            out.mux(stream.encode(av.VideoFrame.from_ndarray(pixels, format="rgb24")))
-        out.mux(stream.encode(None))
+            frame = av.VideoFrame.from_ndarray(pixels, format="rgb24")
+            packets += stream.encode(converter.reformat(frame, format=pix_fmt, threads=ONE_THREAD))
+        packets += stream.encode(None)
+        if codec == "libx265" and len(images) <= 2:  # it leaves their decoding times unset, and never reorders them
+            for packet in packets:
+                packet.dts = packet.pts
+        out.mux(packets)
     return file
 
 
@@ -293,7 +307,8 @@ def _decoded(file: io.BytesIO) -> list[Any]:
     file.seek(0)
     with av.open(file, "r") as back:
         back.streams.video[0].codec_context.thread_count = 1
+        converter = VideoReformatter()
         return [
-            frame.reformat(format="rgb24", interpolation=_EXACT, threads=ONE_THREAD).to_ndarray()
+            converter.reformat(frame, format="rgb24", interpolation=_EXACT, threads=ONE_THREAD).to_ndarray()
             for frame in back.decode(video=0)
         ]

@@ -72,7 +72,7 @@ class ExtraRoot:
         [name] = spelled_as([name], self._names)
         folder = self._folder_of(name, alone=alone)
         if folder is None:
-            return Clip(name, self.path, (self._files[name],))
+            return Clip("", self.path, (self._files[name],))
         files = self._folders[folder]
         if clip.main.numbered:  # the frames of a video have no names
             return Clip(name, self.path / folder, self._by_position(files, clip))

@@ -2,6 +2,7 @@
 
 import logging
 import os
+import posixpath
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from functools import partial
@@ -29,6 +30,7 @@ Array: TypeAlias = npt.NDArray[Any]
 ExtraOption: TypeAlias = Mapping[str, str | list[str]]  # by the name of the entry: a root, or one for each dataroot
 
 CHECKED_AT_START = 16  # evenly spaced files of each entry that are read before the first step
+DRAWN_BYTES = 4  # of a pixel of a degradation's map, float32
 
 
 class Extra:
@@ -124,15 +126,9 @@ class Extra:
         """Copy values of this entry, which may be views, into one tensor."""
         return stacked(values) if self.is_picture else torch.from_numpy(np.ascontiguousarray(np.stack(values)))
 
-    def places(self) -> Iterator[tuple[int, int]]:
-        """Yield the item and the position of every file."""
-        for item, clip in enumerate(self.files):
-            for position in range(len(clip.files)):
-                yield item, position
-
     def preload(self) -> None:
         """Load all files into memory; processes forked afterwards share them."""
-        paths = dict.fromkeys(self.files[item].path(position) for item, position in self.places())
+        paths = dict.fromkeys(clip.path(i) for clip in self.files for i in range(len(clip.files)))
         require_memory(len(paths) * self._load(self._first).nbytes, f"the files of extra.{self.name}")
         with prefixed(f"extra.{self.name}"):
             self._cached = {path: np.array(self._load(path)) for path in paths}
@@ -198,17 +194,8 @@ class Extra:
         )  # fmt: skip
 
 
-def open_extras(
-    option: ExtraOption | None,
-    find: Callable[[Sequence[ExtraRoot]], Sequence[Clip]],
-    pair_of: Callable[[int, int], Pair],
-    reader: PairReader,
-    *,
-    roots: int = 1,
-    drawn: Collection[str] = (),
-    cache_data: bool = False,
-) -> list[Extra]:
-    """Open the entries of the option ``extra``.
+class Extras:
+    """The entries of the option ``extra``; iterating yields each ``Extra``.
 
     Args:
         find: Returns the files of each item, given the entry's root for each of the data set's roots.
@@ -216,44 +203,75 @@ def open_extras(
         roots: Number of the data set's roots.
         drawn: Names of the entries that its degradations add.
         cache_data: Keep the files in memory.
+
+    Attributes:
+        bytes_per_lq_pixel: What the maps of files and of degradations add to a frame.
     """
-    check_one_source(option or {}, drawn)
-    extras = []
-    for name, given in (option or {}).items():
-        check_extra_name(name)
-        paths = list_roots(given)
-        if len(paths) not in (1, roots):
-            raise ValueError(
-                f"extra.{name}: expected one root, or one for each of the set's {roots}, got {len(paths)}. "
-                "Name them in the order of the dataroots."
-            )
-        storage = RootStorage()
-        opened = [ExtraRoot(path, name, storage) for path in paths]
-        files = find(opened * (roots // len(opened)))
-        extras.append(Extra(name, files, pair_of, reader, storage))
-        if cache_data:
-            extras[-1].preload()
-    return extras
+
+    def __init__(
+        self,
+        option: ExtraOption | None,
+        find: Callable[[Sequence[ExtraRoot]], Sequence[Clip]],
+        pair_of: Callable[[int, int], Pair],
+        reader: PairReader,
+        *,
+        roots: int = 1,
+        drawn: Collection[str] = (),
+        cache_data: bool = False,
+    ) -> None:
+        check_one_source(option or {}, drawn)
+        self._entries: list[Extra] = []
+        for name, given in (option or {}).items():
+            check_extra_name(name)
+            paths = list_roots(given)
+            if len(paths) not in (1, roots):
+                raise ValueError(
+                    f"extra.{name}: expected one root, or one for each of the set's {roots}, got {len(paths)}. "
+                    "Name them in the order of the dataroots."
+                )
+            storage = RootStorage()
+            opened = [ExtraRoot(path, name, storage) for path in paths]
+            extra = Extra(name, find(opened * (roots // len(opened))), pair_of, reader, storage)
+            if cache_data:
+                extra.preload()
+            self._entries.append(extra)
+        self.bytes_per_lq_pixel: int = sum(extra.bytes_per_lq_pixel for extra in self) + DRAWN_BYTES * len(drawn)
+
+    def __iter__(self) -> Iterator[Extra]:
+        return iter(self._entries)
+
+    def of_image(self, item: int, region: Region | None = None, flips: Flips | None = None) -> dict[str, Tensor]:
+        """Return the entries of a single image."""
+        return {extra.name: extra.of_image(item, region, flips) for extra in self}
+
+    def stored_files(self) -> dict[str, str]:
+        """Return the path of every file by a name that does not depend on the place of its root."""
+        return {
+            posixpath.join("extra", extra.name, clip.name, file): clip.path(position)
+            for extra in self
+            for clip in extra.files
+            for position, file in enumerate(clip.files)
+        }
 
 
-class ClipExtras:
-    """The further entries of a set of clips; the arguments are those of ``open_extras``."""
+class ClipExtras(Extras):
+    """The further entries of a set of clips."""
 
     def __init__(
         self, option: ExtraOption | None, clips: ClipSet, *, drawn: Collection[str] = (), cache_data: bool = False
     ) -> None:
         self._clips = clips
         self._items = {clip.name: item for item, clip in enumerate(clips.clips)}
-        self.entries = open_extras(
+        super().__init__(
             option, self._find, self._pair, clips.reader, roots=len(clips.roots), drawn=drawn, cache_data=cache_data
         )
 
-    def read(
+    def of_frames(
         self, clip: ClipPair, positions: Sequence[int], region: Region | None = None, flips: Flips | None = None
     ) -> dict[str, Tensor]:
         """Return the entries of a sample with these frames of a clip."""
         item = self._items[clip.name]
-        return {extra.name: extra.of_frames(item, positions, region, flips) for extra in self.entries}
+        return {extra.name: extra.of_frames(item, positions, region, flips) for extra in self}
 
     def _pair(self, item: int, position: int) -> Pair:
         return self._clips.clips[item].pair(position)
@@ -280,11 +298,6 @@ def check_one_source(option: ExtraOption, drawn: Collection[str]) -> None:
     for name in option:
         if name in drawn:
             raise ValueError(f"extra.{name}: expected one source, got files and a degradation. Rename one of them.")
-
-
-def extra_bytes(extras: Sequence[Extra], drawn: Collection[str]) -> int:
-    """Return the bytes that the maps of files and of degradations add to a sample, for each pixel of LQ."""
-    return sum(extra.bytes_per_lq_pixel for extra in extras) + 4 * len(drawn)
 
 
 def _is_array(path: str) -> bool:

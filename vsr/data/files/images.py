@@ -10,6 +10,7 @@ from typing import Any, NamedTuple, Protocol, TypeAlias
 from vsr.data.augment import Region
 from vsr.data.files.folders import Skipped, kind_of, unpack_hint
 from vsr.data.files.folders import walk as walk
+from vsr.data.files.png_crops import decode_crop
 from vsr.data.files.roots import Clip as Clip
 from vsr.data.files.roots import absolute
 from vsr.data.files.roots import existing as existing
@@ -19,7 +20,7 @@ from vsr.data.files.roots import named_clips as named_clips
 from vsr.data.files.roots import stem as stem
 from vsr.data.files.video_cache import read_cached
 from vsr.data.worker_status import note_file
-from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES, Frame, image_size, read_image
+from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES, Frame, image_size, read_bytes, read_image
 from vsr.registry import suggest
 from vsr.utils.drives import read_again
 
@@ -121,14 +122,15 @@ class DiskStorage:
         return name
 
     def crops(self, path: str) -> bool:
-        return False
+        return path.lower().endswith(".png")
 
     def read(self, path: str, region: Region | None = None) -> Frame:
         note_file(path)
-        image = read_again(partial(read_cached, partial(read_image, path, most_bits=16), path), path)
-        if region is None:
-            return image
-        return image[region.top : region.top + region.height, region.left : region.left + region.width]
+
+        def read() -> Frame:
+            return read_image(path, most_bits=16) if region is None else decode_crop(read_bytes(path), path, region)
+
+        return read_again(partial(read_cached, read, path), path)
 
     def size(self, path: str) -> tuple[int, int]:
         note_file(path)

@@ -24,8 +24,9 @@ import cv2
 import numpy as np
 
 from vsr.data.augment import Region
-from vsr.media.image_headers import HEADER_BYTES, most_pixels
-from vsr.media.images import END_BYTES, Array, Frame, decode_image, encoded_size, whole_size
+from vsr.data.files.png_crops import decode_crop
+from vsr.media.image_headers import HEADER_BYTES, PNG, most_pixels
+from vsr.media.images import END_BYTES, Array, Frame, encoded_size, whole_size
 
 ENCODINGS = ("png", "tiles", "raw")
 TILE = 64  # approximate side in pixels; see benchmarks/data.py
@@ -107,7 +108,7 @@ class Picture:
     @property
     def crops(self) -> bool:
         """Whether reading a part is faster than reading the whole."""
-        return self.kind != "png"
+        return self.kind != "png" or self._data[: len(PNG)] == PNG
 
     def read(self, region: Region | None = None) -> Frame:
         """Return the image (h, w, 3) RGB, uint8 or uint16, or a part of it, perhaps as a read-only view of the map."""
@@ -124,7 +125,7 @@ class Picture:
             return pixels[..., ::-1] if self._channels == 3 else np.repeat(pixels, 3, axis=2)
         if self.kind == "tiles":
             return self._tiles(region)
-        return decode_image(bytes(self._data), self._name, most_bits=16)[rows, columns]
+        return decode_crop(bytes(self._data), self._name, region)
 
     def _read_head(self) -> None:
         self._expect(_HEAD.size, "a header", at_least=True)

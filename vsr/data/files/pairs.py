@@ -167,7 +167,7 @@ class PairReader:
         if min(size) < 1:
             raise ValueError(
                 f"{self.shown(gt)}: expected at least {self.scale} pixels a side at scale {self.scale}, got "
-                f"{height}x{width}. Remove it, or lower gt_downscale."
+                f"{height}x{width}. Remove it{', or lower gt_downscale' if self.gt_downscale > 1 else ''}."
             )
         pair = Pair(gt, lq, size)
         self._check_gt(pair, (height, width))
@@ -185,7 +185,8 @@ class PairReader:
         if cached is not None:
             return (region or whole).of(cached)
         if pair.lq is not None:
-            if region is not None and self.storage.crops(path):
+            is_reduced = pair.lq == pair.gt and self.gt_downscale > 1
+            if region is not None and not is_reduced and self.storage.crops(path):
                 self._check_lq(pair, self.storage.size(path))
                 return _planes(self.storage.read(path, region))
             return (region or whole).of(self._remembered("lq", path, lambda: self._read_lq(pair)))

@@ -47,6 +47,8 @@ LOST_FRAMES = 2  # tolerated difference from the expected number before a file c
 BYTES_A_PIXEL = 1.5  # estimated size of a frame as PNG
 BYTES_A_DEEP_PIXEL = 5  # the same with 16 bits per channel
 UNCOMPRESSED = 2  # size of an uncompressed frame, of those estimates at most
+OVERESTIMATE = 3  # frames of cartoons and slides take this much less than those estimates
+_FEWER_FRAMES = "Use shorter or fewer videos, or let `vsr recipes new` choose excerpts."
 
 # Level 1 with the filter UP is twice as fast as the default filters, for writing and reading.
 _PNG = [cv2.IMWRITE_PNG_COMPRESSION, 1]
@@ -54,6 +56,9 @@ _PLAIN_PNG = [cv2.IMWRITE_PNG_COMPRESSION, 0]  # five times as fast again
 if hasattr(cv2, "IMWRITE_PNG_FILTER"):  # OpenCV 4.12
     _PNG += [cv2.IMWRITE_PNG_FILTER, cv2.IMWRITE_PNG_FILTER_UP]
     _PLAIN_PNG += [cv2.IMWRITE_PNG_FILTER, cv2.IMWRITE_PNG_FILTER_NONE]
+if hasattr(cv2, "IMWRITE_PNG_ZLIBBUFFER_SIZE"):  # OpenCV 4.13: a frame has few chunks to check, not hundreds
+    _PNG += [cv2.IMWRITE_PNG_ZLIBBUFFER_SIZE, 1 << 20]
+    _PLAIN_PNG += [cv2.IMWRITE_PNG_ZLIBBUFFER_SIZE, 1 << 20]
 
 _uncompressed: set[Path] = set()  # folders of frames
 _Use = tuple[Path, int, int | None, str | None, Collection[int] | None]  # the arguments of frames_of_video
@@ -141,6 +146,9 @@ def reserve_videos(paths: Sequence[Path], *, whole: bool = True, deinterlace: st
         paths: The videos.
         whole: Whether all frames will be used; otherwise the size is unknown, and there is no warning.
         deinterlace: See ``frames_of_video``.
+
+    Raises:
+        ValueError: All frames will be used, and they cannot fit on the disk.
     """
     if not paths:
         return
@@ -151,12 +159,29 @@ def reserve_videos(paths: Sequence[Path], *, whole: bool = True, deinterlace: st
         _uncompressed.update(folders)
     if not whole:
         return
-    needed, limit = sum(map(_size, paths, folders)), size_limit(root)
+    needed = sum(map(_size, paths, folders))
+    if root.is_dir():
+        _check_disk(root, needed)
+    limit = size_limit(root)
     if needed > limit:
         log.warning(
             "%s: the frames of %d videos take about %s, more than the limit of %s ($VSR_CACHE_GB). They are "
-            "kept while in use, then replaced by other sets.", root, len(paths), _readable(needed), _readable(limit),
+            "kept while in use, then replaced by other sets. %s", root, len(paths), _readable(needed),
+            _readable(limit), _FEWER_FRAMES,
         )  # fmt: skip
+
+
+def _check_disk(root: Path, needed: float) -> None:
+    """Raise ValueError if frames of this estimated size cannot fit, even if all others are removed from the cache."""
+    free = shutil.disk_usage(root).free
+    if needed <= OVERESTIMATE * free:
+        return
+    cached = sum(_stored(folder) for folder in root.iterdir() if folder.is_dir())
+    if needed > OVERESTIMATE * (free + cached):
+        raise ValueError(
+            f"{root}: expected room for the frames of these videos, about {_readable(needed)}, but "
+            f"{_readable(free + cached)} are free. {_FEWER_FRAMES} Or set $VSR_CACHE to a folder on a larger disk."
+        )
 
 
 def _is_small(sizes: Iterator[float], root: Path) -> bool:
@@ -298,16 +323,22 @@ def _merge(new: Path, folder: Path) -> None:
             file.replace(folder / file.name)
     else:
         new.rename(folder)
-    old = read_record(folder).get("bytes")
-    write_record(folder, bytes=size + (old if isinstance(old, int) else 0))
+    write_record(folder, bytes=size + _stored(folder))
+
+
+def _stored(folder: Path) -> int:
+    """Return the size in bytes of the frames that were decoded into a folder."""
+    size = read_record(folder).get("bytes")
+    return size if isinstance(size, int) else 0
 
 
 def _size(path: Path, folder: Path, frames: int | None = None) -> float:
-    """Estimate the size in bytes of ``frames`` of a video as files; None: of all missing ones."""
+    """Estimate the size in bytes of ``frames`` of a video as files; None: of all, by those in the cache if any."""
     if frames is None:
-        if isinstance(size := read_record(folder).get("bytes"), int):
-            return size
-        frames = estimated_frames(path)
+        known = read_record(folder).get("frames")
+        frames = known if isinstance(known, int) else estimated_frames(path)
+        if (stored := _stored(folder)) and (present := sum(1 for _ in folder.glob("*.png"))):
+            return stored * max(1, frames / present)
     header = read_header(path)
     return frames * header.width * header.height * (BYTES_A_DEEP_PIXEL if header.deep else BYTES_A_PIXEL)
 

@@ -10,7 +10,7 @@ from vsr.config.schema import DatasetOptions
 from vsr.data.loading.sampler import TrainSampler
 from vsr.data.loading.worker_start import start_method
 from vsr.data.loading.workers import SHARE, WatchedLoader
-from vsr.data.sample import collated
+from vsr.data.sample import collated, prefixed
 from vsr.interfaces import DataSet, with_defaults
 from vsr.processes import dist
 
@@ -67,10 +67,11 @@ def check_shared_memory(
     free, needed = shutil.disk_usage(path).free, bytes_per_batch * (workers * prefetch + 1) * processes
     if needed > free:
         each = f" of each of {processes} processes" if processes > 1 else ""
+        lower_queue = " or a lower num_prefetch_queue" if prefetch > 1 else ""  # validation prefetches one batch
         raise ValueError(
             f"num_worker_per_gpu: expected room in {path} for the {needed / 1e6:.0f} MB of batches that {workers} "
-            f"workers{each} prepare, but {free / 1e6:.0f} MB are free. Set num_worker_per_gpu: 0, use fewer workers "
-            f"or a lower num_prefetch_queue, or give the container more (docker run --shm-size={needed // 2**30 + 1}g)."
+            f"workers{each} prepare, but {free / 1e6:.0f} MB are free. Set num_worker_per_gpu: 0, use fewer workers"
+            f"{lower_queue}, or give the container more (docker run --shm-size={needed // 2**30 + 1}g)."
         )
 
 
@@ -79,12 +80,9 @@ def _loader(
     prefetch: int, **arguments: Any,
 ) -> WatchedLoader:  # fmt: skip
     """Return a loader of a part of the data set, after checking the memory for its workers."""
-    check_shared_memory(
-        batch_size * with_defaults(dataset, DataSet).sample_bytes,
-        workers,
-        prefetch,
-        processes=dist.local_world_size(),
-    )
+    batch_bytes = batch_size * with_defaults(dataset, DataSet).sample_bytes
+    with prefixed(f"datasets.{key}"):
+        check_shared_memory(batch_bytes, workers, prefetch, processes=dist.local_world_size())
     if "batch_sampler" not in arguments:
         arguments["batch_size"] = batch_size
     # Time out before the other processes do, because this one can name the sample.

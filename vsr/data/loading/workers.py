@@ -19,6 +19,7 @@ from vsr.data import worker_status as activity
 from vsr.data.loading import worker_start
 from vsr.data.sample import prefixed
 from vsr.processes import dist
+from vsr.utils.allocator import keep_freed_memory
 
 log = logging.getLogger(__name__)
 
@@ -209,6 +210,7 @@ def _prepare(notes: activity.Activity, worker: int, *, die_with_parent: bool) ->
         dist.die_with_parent()
     cv2.setNumThreads(0)
     torch.set_num_threads(1)
+    keep_freed_memory()
     # Ctrl-C reaches all processes of a terminal, but the main one still needs batches.
     for number in signal.Signals:
         if number.name in ("SIGINT", "SIGUSR1", "SIGHUP", "SIGBREAK"):

@@ -121,7 +121,7 @@ def _built(part: Mapping[str, Any], *, scale: int, seed: int) -> Any:
     if stages and "degradations" not in parameters_of(type(dataset)):
         raise ValueError(
             f"degradations: expected none, got {len(stages)}: {option['type']} makes no LQ. "
-            "Remove them; train.batch_augment has Degrade, which works with any training set."
+            "Remove them; train.batch_augment has Degrade, which degrades batches on the device."
         )
     if not with_defaults(dataset, DataSet, is_train=False).is_train:
         advice = "Set gt_size." if "gt_size" in parameters_of(type(dataset)) else "Change the type."

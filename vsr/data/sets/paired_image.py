@@ -14,7 +14,7 @@ from vsr.data.augment import Flips, GtSize, Planes, Region, crop_size, draw_flip
 from vsr.data.degradations.pipeline import Degradations, Degraded, build_degradations, drawn_maps
 from vsr.data.files.clips import check_roots, check_seed
 from vsr.data.files.extra_roots import ExtraRoot
-from vsr.data.files.extras import Extra, ExtraOption, extra_bytes, open_extras
+from vsr.data.files.extras import Extra, ExtraOption, Extras
 from vsr.data.files.image_pairs import find_pairs
 from vsr.data.files.images import Clip, RootPair, existing, open_storage, pair_roots, stem
 from vsr.data.files.names import check_template
@@ -117,14 +117,14 @@ class PairedImageDataset(Dataset[Sample]):
             self._pairs = [self._pair(index) for index in range(len(self))]
             self.reader.preload([(pair, self.has_gt) for pair in self._pairs], where=f"{len(self)} images")
         drawn = self.degradations.extra_names if self.degradations else []
-        self.extras = open_extras(
+        self.extras = Extras(
             extra, self._extra_files, self._pair, self.reader,
             roots=len(self._roots), drawn=drawn, cache_data=cache_data,
         )  # fmt: skip
         self.sample_sizes = {self.crop or size: name for size, name in sizes.items()}
         area = max(height * width for height, width in self.sample_sizes)
         image_bytes = (4 if color else 3) * (1 + self.has_gt * scale**2)
-        self.sample_bytes = area * (image_bytes + extra_bytes(self.extras, drawn))
+        self.sample_bytes = area * (image_bytes + self.extras.bytes_per_lq_pixel)
 
     def __len__(self) -> int:
         return len(self._names)
@@ -176,7 +176,7 @@ class PairedImageDataset(Dataset[Sample]):
             gt: Planes | None = self.degradations.ground_truth(self.reader.gt(pair))
         else:
             lq, gt = self._read(pair, None)
-        return self._sample(index, lq, gt, Flips(), {extra.name: extra.of_image(index) for extra in self.extras})
+        return self._sample(index, lq, gt, Flips(), self.extras.of_image(index))
 
     def _random_crop(self, index: int, draw: int) -> Sample:
         pair = self._pair(index)
@@ -192,8 +192,7 @@ class PairedImageDataset(Dataset[Sample]):
             lq, gt = self._degraded(self.reader.gt, pair, size, region, rng)
         else:
             lq, gt = self._read(pair, region)
-        extras = {extra.name: extra.of_image(index, region, flips) for extra in self.extras}
-        return self._sample(index, lq, gt, flips, extras)
+        return self._sample(index, lq, gt, flips, self.extras.of_image(index, region, flips))
 
     def _enlarged_crop(
         self, index: int, size: tuple[int, int], region: Region, flips: Flips, rng: np.random.Generator
@@ -282,7 +281,7 @@ class PairedImageDataset(Dataset[Sample]):
             own = [names for names in self._names if names.root == number]
             by_lq = [stem(names.lq or names.gt) for names in own]
             by_gt = [stem(names.gt or names.lq) for names in own]
-            files += [Clip(file, root.path, (file,)) for file in root.of_images(by_lq, by_gt)]
+            files += [Clip("", root.path, (file,)) for file in root.of_images(by_lq, by_gt)]
         return files
 
     def _check_sizes(self) -> dict[tuple[int, int], str]:

@@ -22,7 +22,7 @@ from vsr.data.augment import (
 from vsr.data.files.clips import check_roots, check_seed
 from vsr.data.files.disparity import find_disparities, read_disparity
 from vsr.data.files.extra_roots import ExtraRoot
-from vsr.data.files.extras import Extra, ExtraOption, extra_bytes, open_extras
+from vsr.data.files.extras import Extra, ExtraOption, Extras
 from vsr.data.files.images import Clip, existing, open_storage, stem
 from vsr.data.files.name_lists import read_image_list
 from vsr.data.files.names import log_left_out, pick, same_names
@@ -126,9 +126,9 @@ class PairedStereoImageDataset(Dataset[Sample]):
             self._pairs = [self.views(index) for index in range(len(self))]
             views = [(view, self.has_gt) for pair in self._pairs for view in pair]
             self.reader.preload(views, where=f"{len(self)} stereo pairs")
-        self.extras = open_extras(extra, self._extra_files, self._view, self.reader, cache_data=cache_data)
+        self.extras = Extras(extra, self._extra_files, self._view, self.reader, cache_data=cache_data)
         area = max(height * width for height, width in self.sample_sizes)
-        self.sample_bytes = 2 * area * (3 + 3 * self.has_gt * scale**2 + extra_bytes(self.extras, ()))
+        self.sample_bytes = 2 * area * (3 + 3 * self.has_gt * scale**2 + self.extras.bytes_per_lq_pixel)
         if self._disparities:
             self.sample_bytes += 4 * area * scale**2
 
@@ -209,12 +209,12 @@ class PairedStereoImageDataset(Dataset[Sample]):
         """Return the files of a further entry for each pair: one for each view, or one for both."""
         [root] = roots
         if root.has(self.keys[0]):
-            return [Clip(file, root.path, (file,)) for file in root.of_images(self.keys)]
+            return [Clip("", root.path, (file,)) for file in root.of_images(self.keys)]
         spellings = [[f"{key}/{root.name}{side}" for key in self.keys for side in (0, 1)]]
         for _, views in reversed(self._files.values()):  # LQ first
             spellings.append([stem(file) for key in self.keys for file in views.of(key)])
         files = root.of_images(*spellings)
-        return [Clip(key, root.path, (files[2 * i], files[2 * i + 1])) for i, key in enumerate(self.keys)]
+        return [Clip("", root.path, views) for views in zip(files[::2], files[1::2], strict=True)]
 
     def _disparity(self, index: int, left: Pair) -> Tensor:
         """Return the true disparity (s*h, s*w) of a left view, cropped like its GT."""
@@ -280,7 +280,7 @@ class PairedStereoImageDataset(Dataset[Sample]):
             width = self.scale * widest
             raise ValueError(
                 f"random_offset: expected views wider than the crop, to shift it in them, got {width} pixels for a "
-                f"crop of {width}. Lower gt_size_w, use whole images instead of patches, or remove random_offset."
+                f"crop of {width}. Use a narrower crop, whole images instead of patches, or remove random_offset."
             )
         return sizes
 

@@ -1,6 +1,7 @@
 """Training clips made of still photos: a camera moves over a photo, and cut-out layers move in front of it."""
 
 import math
+import os
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
@@ -13,7 +14,7 @@ from torch.utils.data import Dataset
 from vsr.data.augment import Flips, Planes, Region, draw_flips, draw_region
 from vsr.data.checks import check_prob, check_range
 from vsr.data.degradations.pipeline import Degradations, drawn_maps
-from vsr.data.files.extras import Extra, ExtraOption, check_one_source, extra_bytes
+from vsr.data.files.extras import DRAWN_BYTES, Extra, ExtraOption, check_one_source
 from vsr.data.files.pairs import Pair
 from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked, with_entries
 from vsr.data.sets.paired_image import PairedImageDataset
@@ -197,7 +198,7 @@ class PhotoClipDataset(Dataset[Sample]):
         self.reader, self.stored_files = self.photos.reader, self.photos.stored_files
         self.extras = self.photos.extras
         gt_frames = 1 if self.window else num_frame
-        lq_bytes = 3 + extra_bytes(self.extras, self.degradations.extra_names)
+        lq_bytes = 3 + self.extras.bytes_per_lq_pixel + DRAWN_BYTES * len(self.degradations.extra_names)
         self.sample_bytes = math.prod(self.crop) * (num_frame * lq_bytes + 3 * gt_frames * scale**2)
 
     def __len__(self) -> int:
@@ -236,6 +237,8 @@ class PhotoClipDataset(Dataset[Sample]):
 
     def _read(self, photo: int, region: Region) -> Planes:
         _, pair = self._named[photo]
+        if os.path.isfile(pair.name):  # the layers read several parts, so decode it once; LMDBs may have tiles
+            return region.scaled(self.scale).of(self.reader.gt(pair))
         return self.reader.gt(pair, region)
 
     def _moved(self, extra: Extra, index: int, scene: Scene, times: Sequence[float], region: Region) -> Tensor:

@@ -9,7 +9,7 @@ from torch.utils.data import Dataset
 
 from vsr.data.files.clips import Deinterlace
 from vsr.data.files.extra_roots import ExtraRoot
-from vsr.data.files.extras import ExtraOption, extra_bytes, open_extras
+from vsr.data.files.extras import ExtraOption, Extras
 from vsr.data.files.folders import Skipped, kind_of, unpack_hint, walk
 from vsr.data.files.images import Clip, existing, in_order, open_storage, stem
 from vsr.data.files.names import first_duplicate, log_left_out, pick, read_image_list
@@ -74,8 +74,8 @@ class SingleImageDataset(Dataset[Sample]):
             self._names = pick(listed, self._files, f"meta_info_file {meta_info_file}")
             log_left_out(f"meta_info_file {meta_info_file}", self._files, self._names, "images")
         sizes = [storage.size(self._files[name]) for name in self._names[:: -(-len(self) // CHECKED_AT_START)]]
-        self.extras = open_extras(extra, self._extra_files, self._pair, self.reader)
-        self.sample_bytes = ((4 if color else 3) + extra_bytes(self.extras, ())) * max(
+        self.extras = Extras(extra, self._extra_files, self._pair, self.reader)
+        self.sample_bytes = ((4 if color else 3) + self.extras.bytes_per_lq_pixel) * max(
             height * width for height, width in sizes
         )
 
@@ -103,7 +103,7 @@ class SingleImageDataset(Dataset[Sample]):
         with naming(stem(name)):
             lq = stacked([self.reader.lq(self._pair(index))])[0]
             sample = Sample(lq=studio_luma(lq) if self.color else lq, key=stem(name))
-            return with_entries(sample, {extra.name: extra.of_image(index) for extra in self.extras})
+            return with_entries(sample, self.extras.of_image(index))
 
     def _pair(self, index: int, position: int = 0) -> Pair:
         """Return the file of an item; it has only one ``position``, unlike a clip."""
@@ -111,7 +111,7 @@ class SingleImageDataset(Dataset[Sample]):
 
     def _extra_files(self, roots: Sequence[ExtraRoot]) -> list[Clip]:
         [root] = roots
-        return [Clip(file, root.path, (file,)) for file in root.of_images(self.keys)]
+        return [Clip("", root.path, (file,)) for file in root.of_images(self.keys)]
 
 
 def _files(root: Path, deinterlace: Deinterlace | None) -> dict[str, str]:

@@ -12,7 +12,7 @@ from vsr.data.augment import Flips, GtSize, Planes, Region, crop_size, draw_flip
 from vsr.data.degradations.pipeline import Degradations, build_degradations, drawn_maps, neighbours_of
 from vsr.data.files.clip_flows import ClipFlows
 from vsr.data.files.clips import ClipPair, ClipSet, Deinterlace, check_seed
-from vsr.data.files.extras import ClipExtras, ExtraOption, extra_bytes
+from vsr.data.files.extras import ClipExtras, ExtraOption
 from vsr.data.files.pairs import Pair
 from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked, with_entries
 
@@ -129,7 +129,7 @@ class TrainClips(Dataset[Sample]):
         self.extras = ClipExtras(extra, self.clips, drawn=self._drawn_names, cache_data=cache_data)
         self._area = max(height * width for height, width in self.sample_sizes)  # of an LQ frame
         gt_frames = 1 if self.window else num_frame
-        lq_bytes = 3 + extra_bytes(self.extras.entries, self._drawn_names)
+        lq_bytes = 3 + self.extras.bytes_per_lq_pixel
         self.sample_bytes = self._area * (num_frame * lq_bytes + 3 * gt_frames * scale**2)
         self.flows = ClipFlows(dataroot_flow, self.clips) if dataroot_flow is not None else None
         if self.flows is not None:
@@ -199,7 +199,7 @@ class TrainClips(Dataset[Sample]):
                 frames = stacked([flips.apply(frame) for frame in gt])
                 sample["gt"] = frames[0] if centre_only else frames
             self._complete(sample, clip, positions, position, region, flips)
-            return with_entries(sample, drawn, self.extras.read(clip, positions, region, flips))
+            return with_entries(sample, drawn, self.extras.of_frames(clip, positions, region, flips))
 
     def _read(
         self, clip: ClipPair, positions: list[int], with_gt: list[bool], region: Region

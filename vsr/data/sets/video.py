@@ -9,7 +9,7 @@ from torch.utils.data import Dataset
 from vsr.data.augment import Planes
 from vsr.data.degradations.pipeline import Degradations, build_degradations, drawn_maps
 from vsr.data.files.clips import ClipPair, ClipSet, Deinterlace
-from vsr.data.files.extras import ClipExtras, ExtraOption, extra_bytes
+from vsr.data.files.extras import ClipExtras, ExtraOption
 from vsr.data.files.pairs import Pair
 from vsr.data.sample import Sample, naming, stacked, with_entries
 from vsr.data.sets.train_clips import TrainClips as TrainClips
@@ -45,7 +45,7 @@ class TestClips(Dataset[Sample]):
         drawn = degradations.extra_names if degradations else []
         self.extras = ClipExtras(extra, clips, drawn=drawn, cache_data=cache_data)
         area = max(clip.size[0] * clip.size[1] for clip in clips.clips)
-        self._lq_bytes = area * (3 + extra_bytes(self.extras.entries, drawn))  # of a frame, with its further entries
+        self._lq_bytes = area * (3 + self.extras.bytes_per_lq_pixel)  # of a frame, with its further entries
         self._gt_bytes = 3 * area * clips.reader.scale**2 * self.has_gt
         if cache_data:
             clips.preload(with_gt=self.has_gt)
@@ -71,7 +71,7 @@ class TestClips(Dataset[Sample]):
             drawn = drawn_maps(degraded)
         else:
             lq = [reader.lq(clip.pair(i)) for i in positions]
-        return with_entries(Sample(lq=stacked(lq), key=key), drawn, self.extras.read(clip, positions))
+        return with_entries(Sample(lq=stacked(lq), key=key), drawn, self.extras.of_frames(clip, positions))
 
     def _gt(self, pair: Pair) -> Planes:
         gt = self.clips.reader.gt(pair)
@@ -250,7 +250,7 @@ class VideoRecurrentTestDataset(TestClips):
                 lq.append(self.clips.reader.lq(clip.pair(i)))
                 if self.has_gt:
                     gt.append(self._gt(clip.pair(i)))
-            sample = with_entries(Sample(lq=stacked(lq), key=clip.name), self.extras.read(clip, positions))
+            sample = with_entries(Sample(lq=stacked(lq), key=clip.name), self.extras.of_frames(clip, positions))
         sample["frames"] = [clip.frame(i) for i in positions]
         if gt:
             sample["gt"] = stacked(gt)

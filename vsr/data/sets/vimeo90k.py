@@ -141,7 +141,7 @@ class Vimeo90KRecurrentDataset(_Vimeo90K):
         sample = super().__getitem__(item)
         if not self.flip_sequence:
             return sample
-        of_frames = ["lq", "gt", *self._drawn_names, *(extra.name for extra in self.extras.entries if extra.per_frame)]
+        of_frames = ["lq", "gt", *self._drawn_names, *(extra.name for extra in self.extras if extra.per_frame)]
         return with_entries(
             sample, {name: _there_and_back(value) for name, value in sample.items() if name in of_frames}
         )
@@ -231,11 +231,13 @@ def _septuplets(arguments: dict[str, Any], *, train: bool, single_gt: int | None
     other = [clip for clip in found.clips if len(clip) != FRAMES]
     if other:
         named = "; ".join(f"clip '{clip.name}' has {len(clip)}" for clip in other[:NAMED])
+        general = "VideoTrainDataset" if single_gt is not None else "VideoRecurrentTrainDataset"
+        general = general if train else "VideoTestDataset"
         first = found.reader.shown(other[0].main.folder)
         raise ValueError(
             f"{first}: expected the {FRAMES} frames of a septuplet in each clip, got other numbers in "
             f"{len(other)} of {len(found.clips)}: {named}{'; ...' if len(other) > NAMED else ''}. Complete them, "
-            "or use VideoTrainDataset for clips of other lengths."
+            f"or use {general} for clips of other lengths."
         )
     if arguments["dataroot_gt"] and arguments["dataroot_lq"] and "DUF" not in str(arguments["dataroot_lq"]):
         _warn_of_duf(found)
