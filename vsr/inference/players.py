@@ -30,7 +30,8 @@ from vsr.utils.provenance import Seal
 log = logging.getLogger(__name__)
 
 CLIP_FRAMES = 9  # default for clip networks; the script keeps the inner 5
-SEAL = Seal("# vsr export replaces this script only while it has this digest: {}\n", at_start=True)
+SIGNATURE = "# vsr export replaces this script only while it has this digest: {}\n"
+SEAL = Seal(SIGNATURE, at_start=True)
 
 
 class Played(nn.Module):

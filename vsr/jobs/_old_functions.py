@@ -17,13 +17,13 @@ from vsr.jobs.clips import restore_segments, segments_of
 from vsr.jobs.default_weights import choose_weights
 from vsr.jobs.excerpts import Clip, cut_excerpt
 from vsr.jobs.forecast import Space
-from vsr.jobs.inputs import Inputs
+from vsr.jobs.inputs import Found, Inputs
 from vsr.jobs.job import RestoreJob, leading_spec
 from vsr.jobs.mixing import bicubic_share, mix_with_bicubic
 from vsr.jobs.options import FileOptions
 from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.photo_channels import PhotoRestorer
-from vsr.jobs.run import restore_files
+from vsr.jobs.run import report_unused_options, restore_files
 from vsr.jobs.video import Segments
 from vsr.media.encoding.writer import plan_output
 from vsr.media.pictures import Picture
@@ -149,6 +149,10 @@ def check_file_options(options: Keywords) -> FileOptions:
 
 def check_options(network: AnyNetwork, options: Keywords, *, views: int = 1) -> None:
     PhotoRestorer(RestoreJob.of(network, **options), views=views)
+
+
+def report_unused(network: AnyNetwork, found: Found, target: Path, options: Keywords) -> None:
+    report_unused_options(RestoreJob.of(network, **options), found, target)
 
 
 def is_excerpt(options: Keywords) -> bool:

@@ -162,7 +162,7 @@ def run_job(job: RestoreJob, inputs: Inputs) -> Outcome:
     found = inputs.find(job.leading_spec)
     found.report()
     target = inputs.target(found)
-    _report_unused(job, found, target)
+    report_unused_options(job, found, target)
 
     outcome = Outcome()
     if found.photos:
@@ -207,7 +207,7 @@ def _check_for_pipe(job: RestoreJob, inputs: Inputs) -> None:
         raise ValueError(message.format("--exact"))
 
 
-def _report_unused(job: RestoreJob, found: Found, target: Path) -> None:
+def report_unused_options(job: RestoreJob, found: Found, target: Path) -> None:
     """Log the options that affect no result of a job."""
     clip_results = [found.result(source, target) for source in (*found.videos, *found.clips)]
     writes_video = any(is_pipe(result) or result.suffix.lower() in CONTAINERS for result in clip_results)
