@@ -118,7 +118,8 @@ def test_the_hours_include_validations_and_saves_and_stages_get_one_fraction():
     assert second.steps == pytest.approx(2 * first.steps, abs=1)
     assert second.min_val_freq == 1200  # 120 validations, as in the recipe, would take half of the time
     steps = first.steps + second.steps
-    assert steps + steps / 1200 * 120 + steps / second.steps * 120 * 2 == pytest.approx(8 * 3600, rel=0.01)
+    validating = (steps / 1200 + 2) * 120  # each stage also measures the weights that it starts from
+    assert steps + validating + 2 * 120 * 2 == pytest.approx(8 * 3600, rel=0.01)  # and saves 120 times
 
 
 def test_hours_become_steps_once_and_a_killed_run_ends_with_the_same_weights(tiny, tmp_path, monkeypatch):

@@ -1,6 +1,7 @@
 """train.fit_batch: the recipe's samples and gradient on any processes and memory."""
 
 import logging
+import re
 
 import pytest
 import torch
@@ -121,3 +122,19 @@ def test_a_run_moves_from_several_processes_to_one(tiny, tmp_path, processes):
     assert status == 0, output
     train(load_options(tiny, FIT))
     assert_like_the_recipe(tiny, tmp_path, "tiny")
+
+
+def test_the_advice_for_a_data_set_without_gt_size_can_be_followed(tiny, monkeypatch):
+    forward = WindowNet.forward
+
+    def limited(network, x):
+        if network.training and x.shape[-1] > 8:
+            raise torch.OutOfMemoryError("out of memory")
+        return forward(network, x)
+
+    monkeypatch.setattr(WindowNet, "forward", limited)
+    whole = ["datasets.train.gt_size=whole", "datasets.val=null", "train.total_iter=1"]
+    with pytest.raises(RuntimeError, match="gt_size") as caught:
+        train(load_options(tiny, whole))
+    advice = re.search(r"datasets\.train\.schedule: {.*}}", str(caught.value))[0]
+    train(load_options(tiny, [*whole, advice.replace(": ", "=", 1).replace("SIDE", "16")]))

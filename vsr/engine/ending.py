@@ -50,7 +50,7 @@ def request_finish(options: Options) -> bool:
         scheduler = options.train.scheduler.type if options.train and options.train.scheduler else "none"
         raise ValueError(
             f"--finish: expected train.scheduler of the type WarmupStableDecayLR, got {scheduler}. To end this run "
-            "without a decay, set train.total_iter to the step that it has reached."
+            "without a decay, stop it by Ctrl-C: it saves its weights."
         )
     root = run_root(options)
     is_single = os.environ.get("WORLD_SIZE", "1") == "1"  # several processes would find the locks of each other

@@ -146,6 +146,8 @@ def _budget(recipe: Options, timing: Timing, fraction: float) -> Budget:
     )
     options = apply_budget(recipe, budget)
     validations = math.ceil(budget.steps / (options.val.val_freq or budget.steps)) + len(set(options.val.val_at))
+    if recipe.path.pretrain_network_g is not None:
+        validations += 1  # of the starting weights, for the verdict
     saves = math.ceil(budget.steps / options.logger.save_checkpoint_freq)
     return replace(budget, seconds=budget.steps * timing.step + validations * timing.validation + saves * timing.save)
 

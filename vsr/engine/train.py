@@ -11,6 +11,7 @@ from typing import Any
 import torch
 
 from vsr.config import Options
+from vsr.config.signatures import arguments
 from vsr.data.inventory import inventories
 from vsr.data.loading.bad_samples import REPORT, BadSamples
 from vsr.data.overlap import shared_frames
@@ -46,6 +47,8 @@ from vsr.reports.log import TrainLog
 from vsr.utils.precision import set_tf32
 
 log = logging.getLogger(__name__)
+
+SELECTING_KEYS = ("clips", "exclude_clips", "val_partition", "frames", "meta_info_file")  # of data sets
 
 
 class Outcome(enum.Enum):
@@ -241,7 +244,7 @@ def build(
     for val_set in val_sets:
         model.check_sample(val_set.first_sample(model), f"datasets.{val_set.key}", train=False)
         val_set.check_memory(model)
-        check_disjoint(data.dataset, val_set)
+        check_disjoint(data.dataset, val_set, options)
     dist.wait_for_all()
     start_from(model, given, folder, found, force=launch.force, earlier_stage=launch.earlier_stage)
     check_validation(model, val_sets, folder, is_finished=start >= options.train.total_iter)
@@ -261,13 +264,18 @@ def record_start(model: RestorationModel, given: Options, folder: RunFolder, sta
         (folder.root / MARKER).unlink(missing_ok=True)
 
 
-def check_disjoint(train_set: Any, val_set: EvaluationSet) -> None:
+def check_disjoint(train_set: Any, val_set: EvaluationSet, options: Options) -> None:
     """Raise ValueError if validation and training share frames."""
-    if shared := shared_frames(train_set, val_set.dataset):
-        raise ValueError(
-            f"datasets.{val_set.key}: expected frames that datasets.train does not hold, but they share {shared}. "
-            "Separate them by clips, exclude_clips, val_partition or frames."
-        )
+    shared = shared_frames(train_set, val_set.dataset)
+    if not shared:
+        return
+    advice = "Put them into separate folders"
+    known = {name for name, _, _ in arguments("DATASETS", options.datasets["train"].dataset.type)}
+    if keys := [key for key in SELECTING_KEYS if key in known]:
+        advice += f", or select others in datasets.train by {', '.join(keys)}"
+    raise ValueError(
+        f"datasets.{val_set.key}: expected frames that datasets.train does not hold, but they share {shared}. {advice}."
+    )
 
 
 def describe(model: RestorationModel, options: Options, data: StepBatches, folder: RunFolder) -> None:

@@ -191,7 +191,8 @@ class FaultWatch:
         options, before = self.options.on_divergence, self.model.roll_backs
         if len(before) >= options.max_roll_backs:
             times = f"{len(before)} times before (train.on_divergence.max_roll_backs: {options.max_roll_backs})"
-            raise RuntimeError(f"step {step}: {fault}; the run was rolled back {times}. Lower train.optim_g.lr.")
+            advice = "Lower train.optim_g.lr, and continue with --force."
+            raise RuntimeError(f"step {step}: {fault}; the run was rolled back {times}. {advice}")
         target = dist.broadcast_json(self._target(first) if dist.is_main() else None)
         if target is None:
             advice = "Lower train.optim_g.lr, and start again with --fresh."

@@ -134,7 +134,8 @@ def _smaller_samples(options: Options) -> str:
         return "smaller sizes for this step in datasets.train.schedule"
     if section.iters:
         return "smaller sizes for this step in datasets.train.gt_sizes or mini_batch_sizes"
-    if keys := [key for key in ("gt_size", "gt_size_h", "gt_size_w") if section.dataset.args.get(key)]:
+    sizes = {key: section.dataset.args.get(key) for key in ("gt_size", "gt_size_h", "gt_size_w")}
+    if keys := [key for key, size in sizes.items() if size not in (None, "whole")]:
         return f"a smaller datasets.train.{' and '.join(keys)}"
     if section.dataset.type == "MixedDataset":
         return "a smaller gt_size in each of datasets.train.datasets"

@@ -4,6 +4,7 @@ import logging
 from pathlib import Path
 
 from vsr.engine import checkpoint
+from vsr.engine.scaling import has_own_step
 from vsr.models.restoration import RestorationModel
 
 log = logging.getLogger(__name__)
@@ -36,14 +37,22 @@ def judge_offsets(model: RestorationModel, states: Path, step: int) -> int:
         source = "again from the start (--fresh): there is no state from before that step"
         if good:
             source = f"from {good} (path.resume_state) by --force"
-    part = "dcn" if "dcn" in layer else layer
     text = (
         f"step {step}: the offsets of {layer}{others} reach {value:.4g} pixels in the mean, more than "
         f"train.offset_watch.limit: {options.limit:g}, since step {first}{dropped}. Such a run mostly diverges: "
-        f"lower the rate of these layers (train.lr_mul: {{{part}: 0.1}}) or of all (train.optim_g.lr), warm up "
-        f"(train.warmup_iter), and continue {source}."
+        f"{_remedies(model, layer)}, and continue {source}."
     )
     if options.action == "stop":
         raise RuntimeError(text)
     log.warning("%s", text)
     return first if options.action == "roll_back" else 0
+
+
+def _remedies(model: RestorationModel, layer: str) -> str:
+    if has_own_step(model.options):  # such a class may build its own groups of parameters, and then refuses lr_mul
+        return "lower the rate (train.optim_g.lr), warm up (train.warmup_iter)"
+    part = "dcn" if "dcn" in layer else layer
+    return (
+        f"lower the rate of these layers (train.lr_mul: {{{part}: 0.1}}) or of all (train.optim_g.lr), warm up "
+        "(train.warmup_iter)"
+    )
