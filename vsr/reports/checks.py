@@ -65,7 +65,11 @@ def _budgets(runs: Sequence[Run]) -> list[str]:
     for run in runs:
         if run.budget_note:
             names.setdefault(run.budget_note, []).append(run.name)
-    return [f"{', '.join(each)}: training {note}" for note, each in names.items()]
+    lines = []
+    for note, each in names.items():
+        which = "all runs" if len(each) == len(runs) > 1 else ", ".join(each)
+        lines.append(f"{which}: training {note}")
+    return lines
 
 
 def sources(runs: Sequence[Run]) -> list[str]:
