@@ -186,6 +186,8 @@ def _test(
     for part, results in evaluate(model, test_sets, save, restore=other_frames if subject.frames else None):
         records[part.key] = list(results.records)
         log.info("\n%s", results.table())
+        if not subject.frames:
+            part.save_outputs(model, lambda name: frame_writer(root / "visualization" / name, options.val.suffix))
         model.compare(results.name, results.totals, results.baselines)
         if dist.is_main():
             fingerprints[results.name] = part.fingerprint
