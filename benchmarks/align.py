@@ -81,15 +81,15 @@ def measure(frames: list[np.ndarray], gt: str, case: str, folder: Path) -> str:
     shots = align(lq, gt, str(folder / "out"), Settings(scale=2))
     seconds, right, same, found = time.process_time() - begun, 0, 0, [(0.0, 0.0)]
     for shot in shots:
-        for clip, name, partner, _, _ in (row for row in shot["frames"] if row[4] == KEPT):
+        for clip, name, partner, _, _ in (row for row in shot.rows if row.result == KEPT):
             wanted = partners[int(name)]
             right += int(partner) == wanted
             same += int(partner) != wanted and cv2.absdiff(frames[int(partner)], frames[wanted]).mean() < 1
             if int(name) % 8 == 0:
-                top, left, height, width = 2 * np.array(shot["region"])
+                top, left, height, width = 2 * np.array(shot.fit.region)
                 written = read_image(folder / "out" / "gt" / clip / f"{name}.png")
                 found.append(errors(written, true[int(name)][top : top + height, left : left + width]))
-    kept = sum(row[4] == KEPT for shot in shots for row in shot["frames"])
+    kept = sum(row.result == KEPT for shot in shots for row in shot.rows)
     pixels, levels = np.max(found, 0)
     return (
         f"{case:20} {len(partners)} frames: {right} right, {same} same, {kept - right - same} wrong, "

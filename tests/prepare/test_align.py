@@ -3,6 +3,7 @@
 import csv
 import shutil
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import cv2
@@ -15,7 +16,7 @@ from videos import write_video
 
 from vsr.cli.main import main
 from vsr.media.images import read_image, write_image
-from vsr.prepare.align import job
+from vsr.prepare.align import clip, forecast
 from vsr.prepare.align.job import Settings, align
 from vsr.registry import DATASETS
 
@@ -91,7 +92,7 @@ def test_an_interrupted_job_continues_with_the_same_result(tmp_path: Path, monke
     lq = [halved(moved(frame, 2, 1, 1.05)) for frame in film[1:]]
     roots, settings = (write_folder(tmp_path / "lq", lq), write_folder(tmp_path / "gt", film)), Settings(most=8)
     align(*roots, str(tmp_path / "whole"), settings)
-    moves, take_place = [], job.take_place
+    moves, take_place = [], clip.take_place
 
     def interrupted(new: Path, path: Path) -> None:
         moves.append(path)
@@ -99,7 +100,7 @@ def test_an_interrupted_job_continues_with_the_same_result(tmp_path: Path, monke
             raise KeyboardInterrupt
         take_place(new, path)
 
-    monkeypatch.setattr(job, "take_place", interrupted)
+    monkeypatch.setattr(clip, "take_place", interrupted)
     with pytest.raises(KeyboardInterrupt):
         align(*roots, str(tmp_path / "out"), settings)
     with (tmp_path / "out/.work/0/lq.grey").open("rb+") as file:
@@ -116,12 +117,13 @@ def test_torn_lines_at_the_bottom_of_a_tape_are_cropped(tmp_path: Path) -> None:
     (found,) = align(
         write_folder(tmp_path / "lq", [lq]), write_folder(tmp_path / "gt", [gt]), str(tmp_path / "out"), Settings()
     )
-    assert found["frames"][0][4] == "kept"
-    assert found["region"] == pytest.approx([0, 0, 137, 192], abs=2)
+    assert found.rows[0].result == "kept"
+    assert found.fit.region == pytest.approx([0, 0, 137, 192], abs=2)
 
 
 def test_a_frame_that_gt_lacks_is_rejected_and_divides_the_clip() -> None:
-    runs = job._runs(list(enumerate([0, 1, 2, 2, 4, 5, 50])), [3, 3, 3, 6, 3, 3, 3], tolerance=25)
+    pairs = [clip.Partners(*pair) for pair in enumerate([0, 1, 2, 2, 4, 5, 50])]
+    runs = clip.find_runs(pairs, [3, 3, 3, 6, 3, 3, 3], 7 * [False], tolerance=25)
     assert runs == [("kept", [0, 1, 2]), ("differs", [3]), ("kept", [4, 5]), ("kept", [6])]
 
 
@@ -138,5 +140,40 @@ def test_bad_input_is_refused_and_nothing_is_overwritten(tmp_path: Path, capsys:
     refused("got one with other files", lq, gt, str(mine))
     refused("expected pairs, got none (not found in GT: 1)", lq, gt, out)
     write_image(tmp_path / "gt/000.png", shot(0)[0])
+    assert main(["data", "align", lq, gt, out]) == 0  # a run without pairs does not reserve its folder
+    write_image(tmp_path / "gt/000.png", shot(2)[0])
     refused("started with the same arguments, but it has GT: content", lq, gt, out)
     assert tree(mine) == tree(Path(lq))
+
+
+@pytest.mark.slow
+def test_blended_frames_are_rejected(tmp_path: Path) -> None:
+    film = shot(0, 10)
+    lq = [halved(frame) for frame in film[:9]]
+    for number, weight in ((3, 0.3), (4, 0.4), (5, 0.45)):
+        lq[number] = halved(cv2.addWeighted(film[number], 1 - weight, film[number + 1], weight, 0))
+    roots = write_folder(tmp_path / "lq", lq), write_folder(tmp_path / "gt", film)
+    align(*roots, str(tmp_path / "out"), Settings(min_frames=3, tolerance=100))
+    assert [row["result"] for row in rows(tmp_path / "out")] == 3 * ["kept"] + 3 * ["blended"] + 3 * ["kept"]
+
+
+@pytest.mark.parametrize("opacity", [1, 0.3])
+def test_a_logo_is_cropped_away(tmp_path: Path, opacity: float) -> None:
+    gt = shot(0, 1, 144, 192)[0]
+    lq = gt.copy()
+    lq[10:22, 145:175] = (1 - opacity) * lq[10:22, 145:175] + opacity * 255
+    roots = write_folder(tmp_path / "lq", [lq]), write_folder(tmp_path / "gt", [gt])
+    (found,) = align(*roots, str(tmp_path / "out"), Settings())
+    assert (found.rows[0].result, found.fit.had_logo) == ("kept", True)
+    assert 22 <= found.fit.region.top <= 32
+    np.testing.assert_array_equal(read_image(tmp_path / "out/lq/lq/000.png"), gt[found.fit.region.top :])
+
+
+def test_a_job_that_cannot_fit_on_the_disk_is_refused_before_any_work(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    roots = write_folder(tmp_path / "lq", shot(0)[:1]), write_folder(tmp_path / "gt", shot(0)[:1])
+    monkeypatch.setattr(forecast.shutil, "disk_usage", lambda _: SimpleNamespace(free=100))
+    with pytest.raises(OSError, match=r"expected room for about .* --most 30"):
+        align(*roots, str(tmp_path / "out"), Settings())
+    assert not (tmp_path / "out").exists()

@@ -296,3 +296,8 @@ def test_results_of_removed_sources_are_reported(tmp_path: Path, caplog: pytest.
         source.unlink()
     with target_folder(tmp_path / "out", {}):
         assert "made from 1 file that no longer exist" in caplog.text
+
+
+def test_a_full_disk_is_reported_with_the_folder_and_what_to_do(tmp_path: Path) -> None:
+    with pytest.raises(OSError, match=r"out: no space left .* same command again"), target_folder(tmp_path / "out", {}):
+        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))

@@ -11,6 +11,7 @@ import cv2
 import numpy as np
 
 from vsr.config.schema import Component, DatasetOptions, Options
+from vsr.data.augment import crop_size, holds
 from vsr.data.build import build_dataset
 from vsr.data.files.folders import noted
 from vsr.data.files.images import holds_lmdb
@@ -195,7 +196,9 @@ def _check_sizes(
     """Compare the sizes in the headers; return them by file, without files that cannot be read."""
     result.images = len(images)
     sizes: dict[str, tuple[int, int]] = {}
-    crop = section.dataset.args.get("gt_size") or 0
+    arguments = section.dataset.args
+    gt_size = None if arguments.get("enlarge_small") else arguments.get("gt_size")
+    crop = crop_size(gt_size, 1) if gt_size else None
     found: tuple[Counter[str], ...] = Counter(), Counter(), Counter()  # of GT, LQ, sharp LQ
     by_clip: dict[str, dict[str, list[str]]] = defaultdict(lambda: defaultdict(list))
     small = []
@@ -218,10 +221,11 @@ def _check_sizes(
                 by_clip[os.path.dirname(image.key)][_by(size)].append(os.path.basename(image.key))
         except ValueError as error:
             result.problem(error)
-        if crop and gt and min(gt) // image.reader.gt_downscale < crop:
+        downscale = image.reader.gt_downscale
+        if gt and not holds((gt[0] // downscale, gt[1] // downscale), crop):
             small.append(f"{image.reader.shown(image.pair.gt)} ({_by(gt)})")
     if small:
-        result.problem(f"{len(small)} images are smaller than gt_size {crop}: {some(small)}")
+        result.problem(f"{len(small)} images are smaller than gt_size {gt_size}: {some(small)}")
     result.gt, result.lq = map(_size_text, found[:2])
     if found[0] and not found[1] and (scale > 1 or section.degradations):
         result.lq = "made"

@@ -62,7 +62,9 @@ def contact_sheet(
     for label, degradations in lists.items():
         for draw in range(draws if degradations.stages else 1):
             sources = sources_of(degradations, pair, positions)
-            lq, _ = degradations.training(found.reader, sources, whole, np.random.default_rng((seed, draw)))
+            rng = np.random.default_rng((seed, draw))
+            degraded, _ = degradations.degrade_crop(found.reader.gt, sources, pair.size, whole, rng)
+            lq = [frame.lq for frame in degraded]
             lq = [np.rint(255 * f.clip(0, 1)).astype(np.uint8) if f.dtype.kind == "f" else f for f in lq]  # clip: false
             detail = detail or _liveliest(lq)
             strips.append(_row(label if draws == 1 or not degradations.stages else f"{label}, {draw + 1}", lq, detail))

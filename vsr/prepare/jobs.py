@@ -28,11 +28,11 @@ from vsr.data.files.folders import is_litter
 from vsr.data.files.roots import absolute, in_order
 from vsr.media.images import IMAGE_SUFFIXES
 from vsr.utils.archives import safe_unpack as safe_unpack
-from vsr.utils.files import way_to
+from vsr.utils.files import DISK_FULL, way_to
 from vsr.utils.files import write_once as write_once
 from vsr.utils.locks import LockedError, holding
 from vsr.utils.parallel_map import map_in
-from vsr.utils.progress import Progress
+from vsr.utils.progress import Progress, size_text
 from vsr.utils.provenance import FOLDER_RECORD, FolderRecord, changed_settings, content_mark
 from vsr.utils.signals import blocked
 from vsr.utils.text import amount, some
@@ -107,6 +107,10 @@ def target_folder(
         except ValueError:
             if begun != earlier:
                 earlier.write(path)
+            raise
+        except OSError as error:
+            if error.errno in DISK_FULL and error.strerror == os.strerror(error.errno):  # it names no folder yet
+                raise OSError(error.errno, _disk_full(path, error)) from error
             raise
         if not begun.complete:
             replace(begun, complete=True).write(path)
@@ -210,6 +214,13 @@ def images_in(folder: Path) -> tuple[str, ...]:
     """Return the names with the suffix of an image in a folder, in order, without hidden ones."""
     names = [name for name in os.listdir(folder) if not name.startswith(".")]
     return in_order([name for name in names if os.path.splitext(name)[1].lower() in IMAGE_SUFFIXES])
+
+
+def _disk_full(path: Path, error: OSError) -> str:
+    return (
+        f"{path}: no space left on the disk ({error.strerror}), {size_text(shutil.disk_usage(path).free)} are free. "
+        "Earlier files are complete. Free some space and start the same command again"
+    )
 
 
 def _cannot_write(path: Path, error: OSError) -> OSError:

@@ -148,14 +148,11 @@ def test_sizes_that_do_not_fit_stop_the_construction(gt: Path, write_clip: Any) 
         clip_set(gt, dataroot_lq=lq, clips=["b"])
 
 
-def test_clips_that_are_too_short_or_small_are_named(gt: Path) -> None:
+def test_clips_that_are_too_short_are_named(gt: Path) -> None:
     clips = clip_set(gt)
     clips.require(3, "x")
     with pytest.raises(ValueError, match="clip '2': expected 4 or more frames for num_frame 4, got 3"):
         clips.require(4, "num_frame 4")
-    clips.require_size(8, 32)
-    with pytest.raises(ValueError, match="gt_size: expected a crop within the GT frames of clip '2', 32x48, got 36"):
-        clips.require_size(9, 36)
 
 
 def test_a_video_is_a_clip_and_matches_frames_by_position(

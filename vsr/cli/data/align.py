@@ -4,8 +4,8 @@
     vsr data align photos/phone photos/camera datasets/phone --scale 2
 
 It finds the GT frame of each LQ frame, gives GT the geometry and colours of LQ, and rejects pairs that still differ.
-LQ is only cropped. It writes OUT/lq, OUT/gt, pairs.csv and report.html, and prints the lines for an option file.
-The same command continues an interrupted run. See docs/pairs.md.
+LQ is only cropped, also to avoid a logo. It writes OUT/lq, OUT/gt, pairs.csv and report.html, and prints the lines for
+an option file. The same command continues an interrupted run. See docs/pairs.md.
 """
 
 import argparse
@@ -21,7 +21,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add("lq", metavar="LQ", help="the worse edition: a video, a folder of frames or photos, or a folder of such clips")
     add("gt", metavar="GT", help="the better edition, in any of these forms")
     add("output", metavar="OUT", help="folder for the pairs")
-    add("--scale", type=int, help="GT size / LQ size of the pairs; default: the largest that GT has the pixels for")
+    add("--scale", type=int, help="GT size / LQ size of the pairs; default: the largest up to 4 that GT allows")
     add(
         "--tolerance", type=float, default=20, metavar="LEVELS", help="largest local difference of a pair (%(default)s)"
     )

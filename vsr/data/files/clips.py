@@ -8,17 +8,19 @@ from typing import Any, Literal
 
 import numpy as np
 
-from vsr.data.files.affixes import find_affixes
+from vsr.data.augment import holds
+from vsr.data.files.affixes import log_pairs
 from vsr.data.files.images import Clip, RootPair, Roots, existing, open_storage, pair_roots, stem
+from vsr.data.files.name_lists import read_first_frames
 from vsr.data.files.names import (
     check_template,
     first_duplicate,
     gaps,
     log_left_out,
+    paired_names,
     pick,
     read_clip_list,
     same_names,
-    template_hint,
 )
 from vsr.data.files.pairs import Bars, Pair, PairReader
 from vsr.data.files.pairs import ClipPair as ClipPair
@@ -79,19 +81,22 @@ class ClipSet:
         self.reader = PairReader(storage=self.storage, scale=scale, gt_downscale=gt_downscale, exact=exact, keep=keep)
         self._tmpl, self._single_gt, self._allow_gaps = check_template(filename_tmpl), single_gt, allow_gaps
         self._most, self._deinterlace = most, deinterlace
+        self._unlike: list[tuple[str, str]] = []  # paired clips and frames whose names differ, for the log
         gt: dict[str, Clip] = {}
         lq: dict[str, Clip] = {}
         self.roots = pair_roots(dataroot_gt, dataroot_lq)
         for roots in self.roots:
             one, other = self._found(roots, depth)
             gt |= one
-            lq |= keyed_as(other, one)
+            lq |= self._named_like(keyed_as(other, one), one)
         counts: dict[str, int | None] = {}
         shots: dict[str, list[Shot]] = {}
+        firsts: dict[str, int] = {}
         if meta_info_file is not None:
             folders, known = [roots.gt or roots.lq for roots in self.roots], self._known(gt or lq)
             shots = read_shots(meta_info_file, known, roots=folders)
             counts = dict.fromkeys(shots) or read_clip_list(meta_info_file, known, roots=folders)
+            firsts = keyed_as(self._with_labels(read_first_frames(meta_info_file, known), gt or lq), gt or lq)
         if partition is not None:
             log_left_out("val_partition", gt or lq, list(filter(partition, gt or lq)), "clips")
             gt, lq, counts = ({n: names[n] for n in names if partition(n)} for names in (gt, lq, counts))  # type: ignore[assignment]
@@ -117,11 +122,15 @@ class ClipSet:
         for name in names:
             part = bool(shots) or any(limit is not None for limit in (counts.get(name), frames, most))
             whole = self._paired(name, gt.get(name), lq.get(name), part=part)
+            if name in firsts:
+                whole = _from_frame(whole, firsts[name])
             if shots:
                 self.clips += self._shots(whole, shots[name], frames)
             else:
                 self.clips.append(self._clip(whole, used_range(name, len(whole), counts.get(name), frames), part=part))
         self._count()
+        if self._unlike:
+            log_pairs("dataroot_lq", self._unlike)
         if cut := [name for name in names if 0 < (counts.get(name) or 0) < len((lq.get(name) or gt[name]).files)]:
             log.info("meta_info_file %s: lists only the first frames of the clips %s", meta_info_file, and_more(cut))
 
@@ -156,6 +165,14 @@ class ClipSet:
             gt, lq = (dict(zip([roots.label], clips.values(), strict=False)) for clips in (gt, lq))
             return gt, lq
         return {roots.name(name): clip for name, clip in gt.items()}, {roots.name(n): clip for n, clip in lq.items()}
+
+    def _named_like(self, lq: dict[str, Clip], gt: Mapping[str, Clip]) -> dict[str, Clip]:
+        """Return the LQ clips by the names of their GT, if all names differ by affixes: a_sharp and a_blur."""
+        if not gt or not lq or not lq.keys().isdisjoint(gt):
+            return lq
+        gt_names = dict(zip(paired_names(list(gt), lq), gt, strict=True))
+        self._unlike += [(gt_names[name], name) for name in lq if name in gt_names]
+        return {gt_names.get(name, name): clip for name, clip in lq.items()}
 
     def _known(self, names: Collection[str]) -> set[str]:
         """Return the names that lists may use for the clips: those in the set, and those relative to their roots."""
@@ -211,23 +228,14 @@ class ClipSet:
         """Raise an error that names every clip with fewer than ``needed`` frames; see short_clips.py."""
         require_frames({clip.name: len(clip) for clip in self.clips}, needed, what)
 
-    def drop_shots(self, needed: int, crop: int = 1) -> None:
-        """Drop the shots with fewer than ``needed`` frames or ``crop`` LQ pixels a side, unless that leaves none."""
-        if fit := [clip for clip in self.clips if not clip.source or (len(clip) >= needed and min(clip.size) >= crop)]:
+    def drop_shots(self, needed: int, crop: int | tuple[int, int] | None = None) -> None:
+        """Drop the shots with fewer than ``needed`` frames or too small for an LQ crop, unless that leaves none."""
+        size = (crop, crop) if isinstance(crop, int) else crop
+        if fit := [clip for clip in self.clips if not clip.source or (len(clip) >= needed and holds(clip.size, size))]:
             found, used = ([clip.name for clip in clips] for clips in (self.clips, fit))
             log_left_out("num_frame, gt_size", found, used, "shots, which are too short or too small")
             self.clips = fit
             self._count()
-
-    def require_size(self, crop: int, gt_size: int) -> None:
-        """Raise ValueError if the LQ frames of a clip are smaller than a crop of ``crop`` pixels."""
-        for clip in self.clips:
-            if min(clip.size) < crop:
-                height, width = (self.reader.scale * side for side in clip.size)
-                raise ValueError(
-                    f"gt_size: expected a crop within the GT frames of clip '{clip.name}', {height}x{width}, "
-                    f"got {gt_size}. Lower it, or add the clip to exclude_clips."
-                )
 
     def shorten(self, count: int) -> None:
         """Restrict each clip to its first ``count`` frames."""
@@ -328,12 +336,18 @@ class ClipSet:
             return lq
         if gt.files == lq.files and self._tmpl == "{}":
             return replace(lq, files=gt.files)  # share one list of names to save memory
-        wanted = [self._tmpl.format(stem(file)) for file in gt.files]
-        by_stem = keyed_as({stem(file): file for file in lq.files}, wanted)
-        if self._tmpl == "{}":  # 0001_GT and 0001_noisy
-            wanted = spelled_as(map(find_affixes(wanted, by_stem).lq_name, wanted), by_stem)
-        same_names(wanted, by_stem, f"frames of clip '{name}'", template_hint(wanted, list(by_stem)))
-        return replace(lq, files=tuple(by_stem[want] for want in wanted))
+        gt_names = [stem(file) for file in gt.files]
+        by_stem = {stem(file): file for file in lq.files}
+        wanted = paired_names(gt_names, by_stem, self._tmpl)
+        by_stem = keyed_as(by_stem, wanted)
+        hint = ""
+        if by_stem.keys().isdisjoint(wanted):
+            hint = "Give the frames the same names." if self._tmpl == "{}" else "Correct filename_tmpl, or remove it."
+        same_names(wanted, by_stem, f"frames of clip '{name}'", hint)
+        files = tuple(by_stem[want] for want in wanted)
+        if self._tmpl == "{}" and wanted != gt_names:
+            self._unlike += [(f"{name}/{gt.files[i]}", files[i]) for i in (0, len(files) // 2, -1)]
+        return replace(lq, files=files)
 
 
 # --- arguments of all sets of clips and images ---------------------------------------------------
@@ -347,13 +361,6 @@ def check_roots(dataroot_gt: Roots | None, dataroot_lq: Roots | None, scale: int
         raise ValueError(
             "dataroot_lq: expected a folder at scale 1, got none. LQ is only made from GT if it is smaller."
         )
-
-
-def check_crop(gt_size: int, scale: int) -> int:
-    """Return the side of the LQ crop; raise ValueError if gt_size is invalid."""
-    if gt_size < scale or gt_size % scale:
-        raise ValueError(f"gt_size: expected a multiple of scale ({scale}), got {gt_size}.")
-    return gt_size // scale
 
 
 def check_seed(seed: int) -> int:
@@ -405,6 +412,17 @@ def used_range(name: str, total: int, count: int | None, frames: Sequence[int] |
             f"(0 to {total - 1}; -1 is the last), got {list(frames)}."
         )
     return slice(first, last + 1)
+
+
+def _from_frame(clip: ClipPair, first: int) -> ClipPair:
+    """Return a clip from the frame with this number on, as the lists of KAIR name it."""
+    for position in range(len(clip)):
+        if clip.frame(position).isdecimal() and int(clip.frame(position)) == first:
+            return clip.cut(slice(position, None))
+    raise ValueError(
+        f"meta_info_file: clip '{clip.name}': expected a frame with the number {first}, its first in the list, got "
+        f"frames from {clip.frame(0)} on. Correct the line, or write it as 'folder n (h,w,c)'."
+    )
 
 
 def _by_last_folders(found: Mapping[str, Clip], depth: int, argument: str) -> dict[str, Clip]:

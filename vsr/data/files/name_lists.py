@@ -22,6 +22,9 @@ Roots: TypeAlias = Iterable[str | None]
 CLIPS, IMAGES = "folder n (h,w,c)", "name (h,w,c)"  # line formats of the two kinds of lists
 SHOT = r"\s+frames (\d+)-(\d+)\s+rows (\d+)-(\d+)\s+columns (\d+)-(\d+)(?:\s+#.*)?$"  # see shots.py
 
+# KAIR's lists of clips end with the number of the first frame.
+_WITH_FIRST = re.compile(r"(?P<line>(?P<name>.+?)\s+\d+\s+\([\d,\s]+\))\s+(?P<first>\d+)")
+
 _LOOKED_AT = 100  # lines to check for a list of pairs
 _SHAPE = re.compile(r"\s*\d+\s*(?:,\s*\d+\s*){1,2}\)")  # the part after the opening bracket
 _COMMENT = re.compile(r"(?:^|\s+)#.*")
@@ -62,6 +65,13 @@ def read_clip_list(
         ValueError: It is not a text file, or a line is malformed, ambiguous or repeats a name.
     """
     return {reading.name: reading.frames for reading in _read(path, known, CLIPS, argument, roots=roots)}
+
+
+def read_first_frames(path: str, known: Collection[str]) -> dict[str, int]:
+    """Return the number of the first frame of each clip with a line ``folder n (h,w,c) first``, as in KAIR's lists."""
+    matches = [match for _, line in list_lines(path, "meta_info_file") if (match := _WITH_FIRST.fullmatch(line))]
+    names = match_names([match["name"] for match in matches], known)
+    return {name: int(match["first"]) for name, match in zip(names, matches, strict=True)}
 
 
 def read_image_list(
@@ -212,6 +222,8 @@ def _read(
     lines = list_lines(path, argument)
     if form == CLIPS and any(" frames " in line and re.search(SHOT, line) for _, line in lines):
         lines, once = [(number, re.sub(SHOT, "", line)) for number, line in lines], False  # the clips of shots
+    if form == CLIPS:
+        lines = [(number, kair["line"] if (kair := _WITH_FIRST.fullmatch(line)) else line) for number, line in lines]
     found: Sequence[_Reading | None] = [None] * len(lines)
     if known is not None:
         found = _matched(path, lines, known if isinstance(known, Mapping | AbstractSet) else set(known), form, roots)

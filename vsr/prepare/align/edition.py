@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import json
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
@@ -9,14 +10,25 @@ import numpy as np
 
 from vsr.data.augment import Region
 from vsr.data.files.roots import Clip, stem
+from vsr.data.fingerprint import spread
 from vsr.data.pairing.geometry import Size, grey, levels, resized, smooth
 from vsr.media.images import Array, Frame, read_image
 from vsr.media.source import VideoSource
 from vsr.utils.parallel_map import map_ahead
 from vsr.utils.progress import Progress
+from vsr.utils.provenance import content_mark, short_digest
 
 _SEEK = 16  # frames from which seeking is tried instead of reading on
 _BLACK = 32  # level of bars, at most
+
+
+def clips_digest(clips: Sequence[Clip]) -> str:
+    """Return a digest of the names of clips and frames, and of some of their content."""
+    facts = []
+    for clip in clips:
+        files = [clip.folder] if clip.is_video else [clip.folder / name for name in spread(clip.files, 16)]
+        facts.append((clip.name, clip.files, [content_mark(file) for file in files]))
+    return f"content {short_digest(json.dumps(facts).encode())[:12]}"
 
 
 class Edition:
@@ -38,7 +50,7 @@ class Edition:
             yield from map_ahead(lambda number: read_image(self.clip.path(number), most_bits=16), numbers)
             return
         for run in np.split(np.array(numbers, int), np.flatnonzero(np.diff(numbers) > _SEEK) + 1):
-            counts = np.bincount(run - run[0])
+            counts = np.bincount(run - run[0])  # how often each frame from the first on is wanted
             with contextlib.closing(self._video.read(int(run[0]), int(run[-1]) + 1)) as frames:
                 for frame, count in zip(frames, counts, strict=True):
                     yield from itertools.repeat(frame, count)
@@ -51,11 +63,14 @@ class Edition:
             return bytes(np.rint(resized(double, size)).astype(np.uint8).data)
 
         self.size, self._file = size, path
+        area = size[0] * size[1]
         with path.open("ab") as file:
-            done = file.tell() // (size[0] * size[1])
-            file.truncate(done * size[0] * size[1])
+            done = file.tell() // area
+            file.truncate(done * area)  # a killed run may have left a part of one
+            if done >= len(self):
+                return
             progress = Progress(f"reading {self.clip.folder}", len(self), unit="frames", done=done)
-            for data in map_ahead(thumbnail, self.frames(range(done, len(self))) if done < len(self) else ()):
+            for data in map_ahead(thumbnail, self.frames(range(done, len(self)))):
                 file.write(data)
                 progress.step()
 
@@ -76,8 +91,10 @@ def inside_bars(pictures: Sequence[Array] | Array, margin: int) -> Region:
 def _bar(lines: Array, margin: int) -> int:
     """Return the number of first lines that are a bar: they are black, and end at an edge, unlike a dark scene."""
     usual, bright = np.quantile(lines[: len(lines) // 3], (0.5, 0.9), axis=1)
-    bar = int(np.argmax(bright > min(bright[0] + 3 + bright[-1] / 8, _BLACK)))  # the picture rings into the bar
-    return bar + margin if bar and usual[bar:][:3].max() > usual[max(0, bar - 3)] + 4 else 0
+    black_level = min(bright[0] + 3 + bright[-1] / 8, _BLACK)  # the picture rings into the bar
+    bar = int(np.argmax(bright > black_level))
+    ends_at_an_edge = usual[bar : bar + 3].max() > usual[max(0, bar - 3)] + 4
+    return bar + margin if bar and ends_at_an_edge else 0
 
 
 def masked(pictures: Array, region: Region) -> Array:

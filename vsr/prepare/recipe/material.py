@@ -8,11 +8,11 @@ from pathlib import Path
 from typing import Any
 
 from vsr.data.augment import Region
-from vsr.data.files.affixes import find_affixes, several_lq
+from vsr.data.files.affixes import several_lq
 from vsr.data.files.folders import is_litter, kind_of
 from vsr.data.files.images import Clip, Storage, existing, open_storage
 from vsr.data.files.name_lists import check_list_names, list_lines
-from vsr.data.files.names import first_duplicate, gaps
+from vsr.data.files.names import first_duplicate, gaps, paired_names
 from vsr.data.files.roots import holds_lmdb, stem
 from vsr.data.files.shots import Shot, check_unchanged, read_shots
 from vsr.data.files.spelling import keyed_as, spelled_as
@@ -203,8 +203,7 @@ def _partners(gt: Sequence[str], lq: Sequence[str]) -> dict[str, list[str]]:
     lq_files = keyed_as({stem(name): name for name in lq}, gt_files)
     if len(lq) > len(gt) and (groups := several_lq(list(gt_files), list(lq_files))):
         return {gt_files[name]: [lq_files[partner] for partner in group] for name, group in groups.items()}
-    affixes = find_affixes(list(gt_files), lq_files)
-    wanted = spelled_as(map(affixes.lq_name, gt_files), lq_files)
+    wanted = spelled_as(paired_names(list(gt_files), lq_files), lq_files)
     return {name: [lq_files[one]] for name, one in zip(gt_files.values(), wanted, strict=True) if one in lq_files}
 
 
@@ -300,7 +299,11 @@ def _lq_clips(storage: Storage, lq: str, gt: str, gt_clips: Mapping[str, Clip]) 
     roots = [existing(gt, "--data"), existing(lq, "--lq")]
     if [clip.folder for clip in (*gt_clips.values(), *clips.values())] == roots:  # sharp.mp4 and blurred.mp4
         return dict(zip(gt_clips, clips.values(), strict=True))
-    return keyed_as(clips, gt_clips)
+    clips = keyed_as(clips, gt_clips)
+    if clips.keys().isdisjoint(gt_clips):  # a_sharp and a_blur
+        gt_names = dict(zip(paired_names(list(gt_clips), clips), gt_clips, strict=True))
+        return {gt_names.get(name, name): clip for name, clip in clips.items()}
+    return clips
 
 
 def _read_scan(root: str, clips: Mapping[str, Clip], left_out: LeftOut) -> _Scan | None:

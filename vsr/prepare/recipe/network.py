@@ -11,6 +11,7 @@ from vsr.config.schema import DatasetOptions
 from vsr.inference.complexity import allocated_by
 from vsr.inference.inputs import frames_first
 from vsr.interfaces import NetworkSpec, outputs_of, spec_of
+from vsr.ops import accelerated
 from vsr.utils.memory import free_memory
 from vsr.utils.parallel_map import processors
 from vsr.weights.find import find_weights
@@ -125,7 +126,7 @@ def _bytes_per_pixel(network: nn.Module, device: torch.device) -> float:
     frames = {"image": (), "window": (spec.num_frame or 1,), "clip": (TRIED_FRAMES,)}[spec.temporal]
     sample = torch.rand(1, *frames, spec.input_channels, side, side, device=device)
     network.to(device).train()
-    forward = frames_first(network)
+    forward = frames_first(accelerated(network))  # as training runs it
 
     def step() -> None:
         outputs_of(forward(sample))["restored"].mean().backward()
