@@ -39,7 +39,6 @@ from vsr.utils.text import amount, some
 
 log = logging.getLogger(__name__)
 
-LOCK = 1 << 14  # bytes that content_mark reads at each place
 LOCK = ".vsr.lock"  # locked by the process that writes into the folder
 
 _METHODS = multiprocessing.get_all_start_methods()

@@ -104,7 +104,8 @@ class Registration:
     def _avoid_logos(self, lq: Sequence[Array], warped_gt: Sequence[Array], tolerance: float) -> None:
         size = within(self._size, _COMPARE_SIDE)
         within_region = np.zeros(self._size, np.float32)
-        self.region.of(within_region[None])[...] = 1
+        top, left, height, width = self.region
+        within_region[top : top + height, left : left + width] = 1
         is_compared = (resized(within_region, size) > 0.999)[..., None]  # edges that are already dropped are no logo
         differences = []
         for one, other in zip(lq, warped_gt, strict=True):
