@@ -1,5 +1,6 @@
 """Check the data sets of an option file before a run, and report all problems instead of only the first."""
 
+import functools
 import hashlib
 import os
 from collections import Counter, defaultdict
@@ -13,9 +14,11 @@ import numpy as np
 from vsr.config.schema import Component, DatasetOptions, Options
 from vsr.data.augment import crop_size, holds
 from vsr.data.build import build_dataset
+from vsr.data.files.extras import Extra
 from vsr.data.files.folders import noted
 from vsr.data.files.images import holds_lmdb
 from vsr.data.fingerprint import Image, differs, fingerprint, images_of, spread
+from vsr.data.known_files import known_files, parts_of
 from vsr.data.pairing.report import compare_pairs, describe
 from vsr.data.sets.video import TestClips, TrainClips
 from vsr.interfaces import DataSet, with_defaults
@@ -76,12 +79,15 @@ def check_data(options: Options, *, full: bool = False) -> list[SetCheck]:
 
     ``full`` decodes all images instead of a sample.
     """
-    results, files, pixels = [], {}, {}
+    results = []
+    files: dict[str, set[str]] = {}  # the GT files of each set
+    pixels: dict[str, dict[bytes, str]] = {}  # the names of its decoded images, by a digest
     videos: dict[str, str] = {}  # by their folders in the cache
     for key, section in options.datasets.items():
         result, dataset, digests = _check_set(key, section, options, full=full)
         results.append(result)
-        files[key], pixels[key] = set(with_defaults(dataset, DataSet).gt_files), digests
+        files[key] = set(with_defaults(dataset, DataSet).gt_files)
+        pixels[key] = digests
         if isinstance(dataset, TrainClips | TestClips):
             videos |= {os.path.realpath(folder): str(video) for folder, video in dataset.clips.videos.items()}
     for result in results:
@@ -94,7 +100,8 @@ def check_data(options: Options, *, full: bool = False) -> list[SetCheck]:
                 "Separate the sets by clips, exclude_clips or frames."
             )
         elif same := [digest for digest in pixels[result.key] if digest in pixels["train"]]:
-            name, twin = pixels[result.key][same[0]], pixels["train"][same[0]]
+            name = pixels[result.key][same[0]]
+            twin = pixels["train"][same[0]]
             result.problem(
                 f"{len(same)} images have the same pixels as images in datasets.train: {name} is {twin} there."
             )
@@ -107,7 +114,8 @@ def _check_set(
     """Return the result, the data set (None if it cannot be built), and image names by a hash of their pixels."""
     arguments = section.dataset.args
     result = SetCheck(key, section.dataset.type, _storage(section))
-    expected, section = section.fingerprint, replace(section, fingerprint=None)
+    expected = section.fingerprint
+    section = replace(section, fingerprint=None)  # it is compared below, after the other checks
     if "cache_data" in arguments:  # decoding happens later, and may fail
         component = Component(type=section.dataset.type, args={**arguments, "cache_data": False})
         section = replace(section, dataset=component)
@@ -128,13 +136,36 @@ def _check_set(
         if text := differs(result.fingerprint, expected):
             result.problem(text)
     if dataset is not None and images:
+        _check_extras(dataset, result, full=full)
         _check_pairs(dataset, result, full=full)
     return result, dataset, digests
 
 
+def _check_extras(dataset: Any, result: SetCheck, *, full: bool) -> None:
+    """Read a sample of the files of the option ``extra``, or all."""
+    for part in parts_of(dataset).values():
+        for extra in known_files(part).extras or ():
+            places = [(item, position) for item, clip in enumerate(extra.files) for position in range(len(clip.files))]
+            chosen = places if full else list(spread(places, DECODED))
+            what = f"datasets.{result.key}: reading extra.{extra.name}"
+            for error in _in_threads(functools.partial(_read_extra, extra), chosen, what):
+                if error is not None:
+                    result.problem(error)
+            result.notes.append(f"extra.{extra.name}: read {len(chosen)} of {len(places)} files")
+
+
+def _read_extra(extra: Extra, place: tuple[int, int]) -> Exception | None:
+    try:
+        extra.read(*place)
+    except (ValueError, OSError) as error:
+        return error
+    return None
+
+
 def _check_pairs(dataset: Any, result: SetCheck, *, full: bool) -> None:
     """Compare LQ with GT in a sample of the pairs, or in all."""
-    progress, compared = Progress(f"datasets.{result.key}: comparing", None, unit="pairs"), []
+    progress = Progress(f"datasets.{result.key}: comparing", None, unit="pairs")
+    compared = []
     for pair in compare_pairs(dataset, None if full else DECODED // 2, reach=REACH):
         compared.append(pair)
         progress.step()
@@ -150,7 +181,9 @@ def _storage(section: DatasetOptions) -> str:
     sections = sections_of_parts(section).values() or [section]
     roots = [root for part in sections for roots in roots_of(part.dataset.args).values() for root in roots]
     kinds = {holds_lmdb(os.path.expanduser(root)) for root in roots}
-    return "both" if len(kinds) > 1 else "lmdb" if True in kinds else "disk"
+    if len(kinds) > 1:
+        return "both"
+    return "lmdb" if True in kinds else "disk"
 
 
 # --- the images of a set -------------------------------------------------------------------------
@@ -176,9 +209,11 @@ def _check_images(
         if look.faults:
             continue
         first = digests.setdefault(look.digest, image.key)
-        for names, found in ((twins, first != image.key), (grey, look.grey), (flat, look.flat), (unlike, look.unlike)):
-            if found:
-                names.append(f"{image.key} = {first}" if names is twins else image.key)
+        if first != image.key:
+            twins.append(f"{image.key} = {first}")
+        for names, applies in ((grey, look.grey), (flat, look.flat), (unlike, look.unlike)):
+            if applies:
+                names.append(image.key)
     for names, text in (
         (grey, "are grey; they are read as three equal channels"),
         (flat, "have a single colour"),
@@ -297,7 +332,7 @@ def _thumbnail(frame: Frame) -> Array:
     return (small - small.mean()) / max(float(small.std()), 1e-3)
 
 
-def _in_threads(function: Callable[[Image], Any], images: Sequence[Image], what: str) -> Iterable[Any]:
+def _in_threads(function: Callable[[Any], Any], images: Sequence[Any], what: str) -> Iterable[Any]:
     """Yield ``function`` of all images, in order, and log the progress."""
     progress = Progress(what, len(images))
     for answer in map_files(function, images):

@@ -9,10 +9,11 @@ from dataclasses import replace
 from typing import Any
 
 from vsr.config.schema import Component, DatasetOptions
+from vsr.data.files.affixes import several_lq
 from vsr.data.files.folders import kind_of, walk
 from vsr.data.files.images import RootStorage, existing, in_order, list_roots, open_storage, stem
 from vsr.data.files.name_lists import match_names, read_clip_list, read_image_list
-from vsr.data.files.names import gaps
+from vsr.data.files.names import gaps, paired_names
 from vsr.data.files.pairs import Pair, PairReader
 from vsr.data.files.roots import absolute
 from vsr.data.files.short_clips import require_frames, require_used
@@ -76,6 +77,8 @@ def search(section: DatasetOptions, scale: int, *, train: bool, tell: OnProblem)
             if not arguments.get("allow_gaps"):
                 _report_gaps(clips, tell)
     gt, lq = found.pop("dataroot_gt", []), found.pop("dataroot_lq", [])
+    if len(gt) == 1 < len(lq):  # one GT root may go with several of LQ
+        gt *= len(lq)
     template = str(arguments.get("filename_tmpl", "{}"))
     sharp: dict[str, str] = {}
     for one, other in zip(gt, found.pop("dataroot_lq_sharp", []), strict=False):
@@ -146,9 +149,12 @@ def _paired(
     gt: Mapping[str, str], lq: Mapping[str, str], template: str, report: OnProblem, *, kind: str = "an LQ"
 ) -> list[tuple[str, tuple[str | None, str | None]]]:
     """Return the files for each name; those of LQ without a partner come last."""
-    wanted = {
-        key: posixpath.join(folder, template.replace("{}", file)) for key in gt for folder, file in [os.path.split(key)]
-    }
+    names = paired_names(list(gt), lq)
+    if template != "{}":
+        names = [posixpath.join(folder, template.replace("{}", file)) for folder, file in map(os.path.split, gt)]
+    elif len(lq) > len(gt) and (groups := several_lq(list(gt), list(lq))):
+        return [(name, (gt[key], lq[name])) for key, group in groups.items() for name in group]
+    wanted = dict(zip(gt, names, strict=True))
     lq = keyed_as(lq, set(wanted.values()))
     pairs: list[tuple[str, tuple[str | None, str | None]]] = []
     for key, path in gt.items():

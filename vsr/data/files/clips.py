@@ -1,8 +1,8 @@
-"""Find the clips and frames selected by the options, and pair GT with LQ."""
+"""Open the clips that the options select, and pair the frames of GT with those of LQ."""
 
 import logging
 import os
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Literal
 
@@ -10,23 +10,21 @@ import numpy as np
 
 from vsr.data.augment import holds
 from vsr.data.files.affixes import log_pairs
-from vsr.data.files.images import Clip, RootPair, Roots, existing, open_storage, pair_roots, stem
-from vsr.data.files.name_lists import read_first_frames
+from vsr.data.files.clip_selection import FoundClips, SelectedClip
+from vsr.data.files.images import Clip, Roots, open_storage, pair_roots, stem
 from vsr.data.files.names import (
     check_template,
     first_duplicate,
     gaps,
     log_left_out,
     paired_names,
-    pick,
-    read_clip_list,
     same_names,
 )
 from vsr.data.files.pairs import Bars, Pair, PairReader
 from vsr.data.files.pairs import ClipPair as ClipPair
 from vsr.data.files.short_clips import require_frames, require_used
-from vsr.data.files.shots import Shot, check_unchanged, read_shots, selected_shots, shot_names
-from vsr.data.files.spelling import keyed_as, spelled_as
+from vsr.data.files.shots import Shot
+from vsr.data.files.spelling import keyed_as
 from vsr.data.files.video_cache import frames_of_video, list_frames, reserve_videos
 from vsr.utils.text import and_more
 
@@ -77,118 +75,45 @@ class ClipSet:
         deinterlace: Deinterlace | None = None,
     ) -> None:
         check_roots(dataroot_gt, dataroot_lq, scale)
-        self.storage, self.depth = open_storage(io_backend), depth
+        self.storage = open_storage(io_backend)
+        self.depth = depth
         self.reader = PairReader(storage=self.storage, scale=scale, gt_downscale=gt_downscale, exact=exact, keep=keep)
-        self._tmpl, self._single_gt, self._allow_gaps = check_template(filename_tmpl), single_gt, allow_gaps
-        self._most, self._deinterlace = most, deinterlace
-        self._unlike: list[tuple[str, str]] = []  # paired clips and frames whose names differ, for the log
-        gt: dict[str, Clip] = {}
-        lq: dict[str, Clip] = {}
-        self.roots = pair_roots(dataroot_gt, dataroot_lq)
-        for roots in self.roots:
-            one, other = self._found(roots, depth)
-            gt |= one
-            lq |= self._named_like(keyed_as(other, one), one)
-        counts: dict[str, int | None] = {}
-        shots: dict[str, list[Shot]] = {}
-        firsts: dict[str, int] = {}
-        if meta_info_file is not None:
-            folders, known = [roots.gt or roots.lq for roots in self.roots], self._known(gt or lq)
-            shots = read_shots(meta_info_file, known, roots=folders)
-            counts = dict.fromkeys(shots) or read_clip_list(meta_info_file, known, roots=folders)
-            firsts = keyed_as(self._with_labels(read_first_frames(meta_info_file, known), gt or lq), gt or lq)
-        if partition is not None:
-            log_left_out("val_partition", gt or lq, list(filter(partition, gt or lq)), "clips")
-            gt, lq, counts = ({n: names[n] for n in names if partition(n)} for names in (gt, lq, counts))  # type: ignore[assignment]
-            if not gt and not lq:
-                raise ValueError(
-                    "val_partition: expected clips of this partition, got none. Check their names, or test_mode."
-                )
-        counts, shots = (keyed_as(self._with_labels(names, gt or lq), gt or lq) for names in (counts, shots))
-        named = dict.fromkeys([*(gt or lq), *shot_names(shots)])
-        clips, exclude_clips = (self._with_labels(names, named) for names in (clips, exclude_clips))
-        if shots:
-            shots = selected_shots(shots, gt or lq, clips, exclude_clips)
-            clips, exclude_clips = [name for name in shots if name in (gt or lq)], None
-        names = _selected(list(gt or lq), counts, meta_info_file, clips, exclude_clips)
-        if gt and lq:
-            chosen = set(names) if counts or clips or exclude_clips else set(lq)  # only selected clips must match
-            same_names(names, chosen & set(lq), "clips")
-        if shots and meta_info_file is not None:
-            check_unchanged(meta_info_file, [side[name] for side in (gt, lq) for name in names if name in side])
         self.videos = self.reader.videos
-        self._look_ahead(names, gt, lq, counts, None if shots else frames)
-        self.clips: list[ClipPair] = []
-        for name in names:
-            part = bool(shots) or any(limit is not None for limit in (counts.get(name), frames, most))
-            whole = self._paired(name, gt.get(name), lq.get(name), part=part)
-            if name in firsts:
-                whole = _from_frame(whole, firsts[name])
-            if shots:
-                self.clips += self._shots(whole, shots[name], frames)
-            else:
-                self.clips.append(self._clip(whole, used_range(name, len(whole), counts.get(name), frames), part=part))
+        self._tmpl = check_template(filename_tmpl)
+        self._single_gt, self._allow_gaps, self._most, self._deinterlace = single_gt, allow_gaps, most, deinterlace
+        self.roots = pair_roots(dataroot_gt, dataroot_lq)
+        found = FoundClips(self.roots, self.storage, depth)
+        selected = found.select(meta_info_file, clips, exclude_clips, partition)
+        self._unlike = found.renamed  # paired clips and frames whose names differ, for the log
+        self._look_ahead(selected, frames, is_listed=meta_info_file is not None)
+        self.clips = [part for clip in selected for part in self._open(clip, frames)]
         self._count()
         if self._unlike:
             log_pairs("dataroot_lq", self._unlike)
-        if cut := [name for name in names if 0 < (counts.get(name) or 0) < len((lq.get(name) or gt[name]).files)]:
+        if cut := [clip.name for clip in selected if 0 < (clip.count or 0) < len(clip.versions[-1].files)]:
             log.info("meta_info_file %s: lists only the first frames of the clips %s", meta_info_file, and_more(cut))
 
-    def _look_ahead(
-        self,
-        names: Sequence[str],
-        gt: Mapping[str, Clip],
-        lq: Mapping[str, Clip],
-        counts: Mapping[str, int | None],
-        frames: Sequence[int] | None,
-    ) -> None:
+    def _look_ahead(self, selected: Sequence[SelectedClip], frames: Sequence[int] | None, *, is_listed: bool) -> None:
         """Check the lengths of all clips and reserve cache for all videos, before any of them is decoded."""
-        videos = [clips[name].folder for clips in (gt, lq) for name in names if name in clips and clips[name].is_video]
-        reserve_videos(
-            videos, whole=not counts and frames is None and self._most is None, deinterlace=self._deinterlace
-        )
-        counted = (lq, gt) if self._single_gt is not None else (gt, lq)  # GT may have one frame per clip
-        found = {name: next(clips[name] for clips in counted if name in clips) for name in names}
-        require_used({name: len(clip.files) for name, clip in found.items() if not clip.is_video}, counts, frames)
+        videos = [version.folder for clip in selected for version in clip.versions if version.is_video]
+        uses_all_frames = not is_listed and frames is None and self._most is None
+        reserve_videos(videos, whole=uses_all_frames, deinterlace=self._deinterlace)
+        lengths = {}
+        for clip in selected:
+            counted = clip.versions[0] if self._single_gt is None else clip.versions[-1]  # GT may have a single frame
+            if not counted.is_video and not clip.shots:
+                lengths[clip.name] = len(counted.files)
+        require_used(lengths, {clip.name: clip.count for clip in selected}, frames)
 
-    def _found(self, roots: RootPair, depth: int | None) -> tuple[dict[str, Clip], dict[str, Clip]]:
-        """Find the clips of a pair of roots, by their names in the set: those of GT and of LQ."""
-        found = []
-        for root, argument in ((roots.gt, "dataroot_gt"), (roots.lq, "dataroot_lq")):
-            argument = roots.argument(argument)
-            clips = self.storage.clips(root, argument) if root is not None else {}
-            found.append(clips if depth is None else _by_last_folders(clips, depth, argument))
-        gt, lq = found
-        if _is_clip(roots.gt, gt) and _is_clip(roots.lq, lq):  # sharp.mp4 and blurred.mp4 need no common name
-            lq = {name: next(iter(lq.values())) for name in gt}
-        if roots.label and _is_clip(roots.gt or roots.lq, gt or lq):  # the clip's name would only repeat the root's
-            gt, lq = (dict(zip([roots.label], clips.values(), strict=False)) for clips in (gt, lq))
-            return gt, lq
-        return {roots.name(name): clip for name, clip in gt.items()}, {roots.name(n): clip for n, clip in lq.items()}
-
-    def _named_like(self, lq: dict[str, Clip], gt: Mapping[str, Clip]) -> dict[str, Clip]:
-        """Return the LQ clips by the names of their GT, if all names differ by affixes: a_sharp and a_blur."""
-        if not gt or not lq or not lq.keys().isdisjoint(gt):
-            return lq
-        gt_names = dict(zip(paired_names(list(gt), lq), gt, strict=True))
-        self._unlike += [(gt_names[name], name) for name in lq if name in gt_names]
-        return {gt_names.get(name, name): clip for name, clip in lq.items()}
-
-    def _known(self, names: Collection[str]) -> set[str]:
-        """Return the names that lists may use for the clips: those in the set, and those relative to their roots."""
-        return {*names, *(roots.below(name) for roots in self.roots for name in names)}
-
-    def _with_labels(self, names: Any, known: Collection[str]) -> Any:
-        """Expand the relative name of a clip to the clips with this name in each of several roots."""
-        if names is None or len(self.roots) == 1:
-            return names
-        names = keyed_as(names, known) if isinstance(names, dict) else spelled_as(names, known)
-        full: dict[str, Any] = {}
-        for name in names:
-            below = [roots.name(name) for roots in self.roots if roots.name(name) in known]
-            given = names[name] if isinstance(names, dict) else None
-            full |= dict.fromkeys([name] if name in known or not below else below, given)
-        return full if isinstance(names, dict) else list(full)
+    def _open(self, clip: SelectedClip, frames: Sequence[int] | None) -> list[ClipPair]:
+        """Return the used frames of a clip, or its shots."""
+        is_part = bool(clip.shots) or any(limit is not None for limit in (clip.count, frames, self._most))
+        whole = self._paired(clip.name, clip.gt, clip.lq, part=is_part)
+        if clip.first_frame is not None:
+            whole = _from_frame(whole, clip.first_frame)
+        if clip.shots:
+            return self._shots(whole, clip.shots, frames)
+        return [self._clip(whole, used_range(clip.name, len(whole), clip.count, frames), part=is_part)]
 
     def __len__(self) -> int:
         """Return the total number of frames."""
@@ -231,9 +156,11 @@ class ClipSet:
     def drop_shots(self, needed: int, crop: int | tuple[int, int] | None = None) -> None:
         """Drop the shots with fewer than ``needed`` frames or too small for an LQ crop, unless that leaves none."""
         size = (crop, crop) if isinstance(crop, int) else crop
-        if fit := [clip for clip in self.clips if not clip.source or (len(clip) >= needed and holds(clip.size, size))]:
-            found, used = ([clip.name for clip in clips] for clips in (self.clips, fit))
-            log_left_out("num_frame, gt_size", found, used, "shots, which are too short or too small")
+        fit = [clip for clip in self.clips if not clip.source or (len(clip) >= needed and holds(clip.size, size))]
+        if fit:
+            names = [clip.name for clip in self.clips]
+            fit_names = [clip.name for clip in fit]
+            log_left_out("num_frame, gt_size", names, fit_names, "shots, which are too short or too small")
             self.clips = fit
             self._count()
 
@@ -266,26 +193,36 @@ class ClipSet:
         clip = self._cut(whole, used)
         if part:
             self._decode([clip])
-        return replace(clip, size=self.reader.pair(*clip.pair(0)[:2]).size)
+        return replace(clip, size=self._lq_size(clip))
 
     def _shots(self, whole: ClipPair, shots: Sequence[Shot], frames: Sequence[int] | None) -> list[ClipPair]:
         """Return the shots of a clip, without their bars; ``frames`` selects of each those that it has."""
         for shot in shots:
             shot.check_length(whole.name, len(whole))
-        used = [(shot, part) for shot in shots if (part := shot.used(frames))]
-        clips = [self._cut(whole, slice(part.start, part.stop)) for _, part in used]
-        self._decode(clips)
-        for number, ((shot, _), clip) in enumerate(zip(used, clips, strict=True)):
-            shot.check_size(whole.name, self.storage.size(clip.main.path(0)))
-            size = self.reader.pair(*clip.pair(0)[:2]).size
-            top, left, height, width = shot.region_in(size)
-            bars = Bars(size, top, left) if (height, width) != size else None
-            clips[number] = ClipPair(shot.name(whole.name), clip.gt, clip.lq, (height, width), bars, whole.name)
-        return clips
+        parts: dict[Shot, ClipPair] = {}
+        for shot in shots:
+            if used := shot.used(frames):
+                parts[shot] = self._cut(whole, slice(used.start, used.stop))
+        self._decode(list(parts.values()))
+        return [self._without_bars(shot, part) for shot, part in parts.items()]
+
+    def _without_bars(self, shot: Shot, clip: ClipPair) -> ClipPair:
+        shot.check_size(clip.name, self.storage.size(clip.main.path(0)))
+        frame_size = self._lq_size(clip)
+        region = shot.region_in(frame_size)
+        size = region.height, region.width
+        bars = None if size == frame_size else Bars(frame_size, region.top, region.left)
+        return ClipPair(shot.name(clip.name), clip.gt, clip.lq, size, bars, source=clip.name)
+
+    def _lq_size(self, clip: ClipPair) -> tuple[int, int]:
+        first = clip.pair(0)
+        return self.reader.pair(first.gt, first.lq).size
 
     def _cut(self, whole: ClipPair, used: slice) -> ClipPair:
         """Return some frames of a clip; raise ValueError for a gap in them."""
-        clip_pair = whole.cut(slice(used.start, used.stop if self._most is None else used.start + self._most))
+        if self._most is not None:
+            used = slice(used.start, used.start + self._most)
+        clip_pair = whole.cut(used)
         if not self._allow_gaps and (missing := gaps((clip_pair.lq or clip_pair.main).files)):
             before, after, lost = missing[0]
             more = f"; {len(missing)} gaps in total" if len(missing) > 1 else ""
@@ -369,30 +306,6 @@ def check_seed(seed: int) -> int:
     return seed
 
 
-def _selected(
-    known: Sequence[str],
-    listed: Collection[str],
-    meta_info_file: str | None,
-    clips: Sequence[str] | None,
-    exclude: Sequence[str] | None,
-) -> list[str]:
-    """Return the names selected by the meta file, ``clips`` and ``exclude_clips``, in the order of ``known``."""
-    chosen, names = set(known), dict.fromkeys(known)  # the dict keeps the order for messages
-    if listed:
-        chosen &= set(pick(list(listed), names, f"meta_info_file {meta_info_file}"))
-        log_left_out(f"meta_info_file {meta_info_file}", known, chosen, "clips")
-    if clips is not None:
-        asked = pick(clips, names, "clips")
-        if unlisted := [name for name in asked if name not in chosen]:
-            log.warning("clips: %s are left out, as they are not in %s", and_more(unlisted), meta_info_file)
-        chosen &= set(asked)
-    if exclude is not None:
-        chosen -= set(pick(exclude, names, "exclude_clips"))
-    if not chosen:
-        raise ValueError("clips: expected at least one clip, but meta_info_file, clips and exclude_clips leave none.")
-    return [name for name in known if name in chosen]
-
-
 def used_range(name: str, total: int, count: int | None, frames: Sequence[int] | None) -> slice:
     """Return the range of frames selected by the meta file's count and ``frames`` [first, last]."""
     if count is not None:
@@ -423,22 +336,3 @@ def _from_frame(clip: ClipPair, first: int) -> ClipPair:
         f"meta_info_file: clip '{clip.name}': expected a frame with the number {first}, its first in the list, got "
         f"frames from {clip.frame(0)} on. Correct the line, or write it as 'folder n (h,w,c)'."
     )
-
-
-def _by_last_folders(found: Mapping[str, Clip], depth: int, argument: str) -> dict[str, Clip]:
-    """Name clips by the last ``depth`` folders of their paths, independent of an archive's nesting."""
-    named: dict[str, Clip] = {}
-    for name, clip in found.items():
-        short = "/".join(name.split("/")[-depth:])
-        if short in named:
-            raise ValueError(
-                f"{argument}: expected one clip for each name, got {named[short].folder} and {clip.folder}. "
-                "Set the folder with clips of one kind."
-            )
-        named[short] = clip
-    return named
-
-
-def _is_clip(root: str | None, found: Mapping[str, Clip]) -> bool:
-    """Return whether a root is itself its only clip."""
-    return root is not None and [clip.folder for clip in found.values()] == [existing(root, "")]

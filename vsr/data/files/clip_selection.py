@@ -1,0 +1,227 @@
+"""Find the clips of a data set's roots, pair GT with LQ by name, and select them by lists and options."""
+
+import logging
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import TypeVar
+
+from vsr.data.files.images import Clip, RootPair, Storage, existing
+from vsr.data.files.name_lists import read_clip_list, read_first_frames
+from vsr.data.files.names import log_left_out, paired_names, pick, same_names
+from vsr.data.files.shots import Shot, check_unchanged, read_shots, selected_shots, shot_names
+from vsr.data.files.spelling import keyed_as, spelled_as
+from vsr.utils.text import and_more
+
+log = logging.getLogger(__name__)
+
+Value = TypeVar("Value")
+
+
+@dataclass(frozen=True)
+class SelectedClip:
+    """The versions of a clip, not opened yet, and what meta_info_file states about it.
+
+    Attributes:
+        count: The number of its first frames to use; None: all.
+        first_frame: The number in the name of the frame to begin with; None: its first.
+        shots: The parts to use; empty: the whole.
+    """
+
+    name: str
+    gt: Clip | None
+    lq: Clip | None
+    count: int | None
+    first_frame: int | None
+    shots: Sequence[Shot]
+
+    @property
+    def versions(self) -> list[Clip]:
+        return [clip for clip in (self.gt, self.lq) if clip is not None]
+
+
+@dataclass
+class _Listing:
+    """The content of meta_info_file, by the names of clips; ``counts`` has every clip that it names."""
+
+    counts: dict[str, int | None] = field(default_factory=dict)
+    first_frames: dict[str, int] = field(default_factory=dict)
+    shots: dict[str, list[Shot]] = field(default_factory=dict)
+
+
+class FoundClips:
+    """The clips of all roots, by their names in the data set.
+
+    Args:
+        depth: A clip is named after this many folders at the end of its path; None: after its path in the root.
+
+    Attributes:
+        renamed: The names (GT, LQ) of paired clips that differ.
+    """
+
+    def __init__(self, roots: Sequence[RootPair], storage: Storage, depth: int | None) -> None:
+        self._roots, self._storage, self._depth = roots, storage, depth
+        self.gt: dict[str, Clip] = {}
+        self.lq: dict[str, Clip] = {}
+        self.renamed: list[tuple[str, str]] = []
+        for pair in roots:
+            gt, lq = self._in_roots(pair)
+            self.gt |= gt
+            self.lq |= self._named_like(keyed_as(lq, gt), gt)
+
+    @property
+    def names(self) -> Mapping[str, Clip]:
+        """The version that names the clips: GT if there is one."""
+        return self.gt or self.lq
+
+    def select(
+        self,
+        meta_info_file: str | None,
+        clips: Sequence[str] | None,
+        exclude_clips: Sequence[str] | None,
+        partition: Callable[[str], bool] | None,
+    ) -> list[SelectedClip]:
+        """Return the clips that the options of a data set select, in natural order; see ``ClipSet``."""
+        listing = _Listing() if meta_info_file is None else self._read_list(meta_info_file)
+        if partition is not None:
+            self._keep_partition(partition)
+            listing.counts = {name: count for name, count in listing.counts.items() if partition(name)}
+        counts = self._by_full_names(listing.counts)
+        first_frames = self._by_full_names(listing.first_frames)
+        shots = self._by_full_names(listing.shots)
+        known = dict.fromkeys([*self.names, *shot_names(shots)])
+        clips = self._full_names(clips, known)
+        exclude_clips = self._full_names(exclude_clips, known)
+        if shots:  # the two options may name shots; from here on only clips count
+            shots = selected_shots(shots, self.names, clips, exclude_clips)
+            clips = [name for name in shots if name in self.names]
+            exclude_clips = None
+
+        names = _selected_names(list(self.names), counts, meta_info_file, clips, exclude_clips)
+        if self.gt and self.lq:
+            has_selection = bool(counts or clips or exclude_clips)  # then only the selected clips must match
+            lq_names = self.lq.keys() & names if has_selection else set(self.lq)
+            same_names(names, lq_names, "clips")
+        selected = [
+            SelectedClip(
+                name,
+                self.gt.get(name),
+                self.lq.get(name),
+                counts.get(name),
+                first_frames.get(name),
+                shots.get(name, ()),
+            )
+            for name in names
+        ]
+        if shots and meta_info_file is not None:
+            check_unchanged(meta_info_file, [version for clip in selected for version in clip.versions])
+        return selected
+
+    def _in_roots(self, roots: RootPair) -> tuple[dict[str, Clip], dict[str, Clip]]:
+        """Return the clips of GT and of LQ in a pair of roots."""
+        gt = self._in_root(roots.gt, roots.argument("dataroot_gt"))
+        lq = self._in_root(roots.lq, roots.argument("dataroot_lq"))
+        if _is_clip(roots.gt, gt) and _is_clip(roots.lq, lq):  # sharp.mp4 and blurred.mp4 need no common name
+            lq = dict(zip(gt, lq.values(), strict=True))
+        name_is_label = bool(roots.label) and _is_clip(roots.gt or roots.lq, gt or lq)  # it would repeat the root's
+
+        def labelled(clips: Mapping[str, Clip]) -> dict[str, Clip]:
+            if name_is_label:
+                return dict(zip([roots.label], clips.values(), strict=False))
+            return {roots.name(name): clip for name, clip in clips.items()}
+
+        return labelled(gt), labelled(lq)
+
+    def _in_root(self, root: str | None, argument: str) -> dict[str, Clip]:
+        if root is None:
+            return {}
+        clips = self._storage.clips(root, argument)
+        return clips if self._depth is None else _by_last_folders(clips, self._depth, argument)
+
+    def _named_like(self, lq: dict[str, Clip], gt: Mapping[str, Clip]) -> dict[str, Clip]:
+        """Return the LQ clips by the names of their GT, if all names differ by affixes: a_sharp and a_blur."""
+        if not gt or not lq or not lq.keys().isdisjoint(gt):
+            return lq
+        gt_names = dict(zip(paired_names(list(gt), lq), gt, strict=True))
+        self.renamed += [(gt_names[name], name) for name in lq if name in gt_names]
+        return {gt_names.get(name, name): clip for name, clip in lq.items()}
+
+    def _read_list(self, path: str) -> _Listing:
+        folders = [roots.gt or roots.lq for roots in self._roots]
+        # A list may name a clip as the data set does, or by its path in one of several roots.
+        known = {*self.names, *(roots.below(name) for roots in self._roots for name in self.names)}
+        if shots := read_shots(path, known, roots=folders):
+            return _Listing(counts=dict.fromkeys(shots), shots=shots)
+        return _Listing(read_clip_list(path, known, roots=folders), read_first_frames(path, known))
+
+    def _keep_partition(self, partition: Callable[[str], bool]) -> None:
+        log_left_out("val_partition", self.names, list(filter(partition, self.names)), "clips")
+        self.gt = {name: clip for name, clip in self.gt.items() if partition(name)}
+        self.lq = {name: clip for name, clip in self.lq.items() if partition(name)}
+        if not self.names:
+            raise ValueError(
+                "val_partition: expected clips of this partition, got none. Check their names, or set "
+                "val_partition: null."
+            )
+
+    def _in_each_root(self, name: str, known: Collection[str]) -> list[str]:
+        """Return the names in the data set for a name without a root's label; any other name is returned as it is."""
+        labelled = [roots.name(name) for roots in self._roots if roots.name(name) in known]
+        return labelled if labelled and name not in known else [name]
+
+    def _full_names(self, names: Iterable[str] | None, known: Collection[str]) -> list[str] | None:
+        if names is None:
+            return None
+        if len(self._roots) == 1:
+            return list(names)
+        return list(
+            dict.fromkeys(full for name in spelled_as(names, known) for full in self._in_each_root(name, known))
+        )
+
+    def _by_full_names(self, values: Mapping[str, Value]) -> dict[str, Value]:
+        spelled = keyed_as(values, self.names)
+        full = {full: value for name, value in spelled.items() for full in self._in_each_root(name, self.names)}
+        return keyed_as(full, self.names)
+
+
+def _selected_names(
+    known: Sequence[str],
+    listed: Collection[str],
+    meta_info_file: str | None,
+    clips: Sequence[str] | None,
+    exclude: Sequence[str] | None,
+) -> list[str]:
+    """Return the names selected by the meta file, ``clips`` and ``exclude_clips``, in the order of ``known``."""
+    chosen = set(known)
+    names = dict.fromkeys(known)  # keeps the order for messages
+    if listed:
+        chosen &= set(pick(list(listed), names, f"meta_info_file {meta_info_file}"))
+        log_left_out(f"meta_info_file {meta_info_file}", known, chosen, "clips")
+    if clips is not None:
+        asked = pick(clips, names, "clips")
+        if unlisted := [name for name in asked if name not in chosen]:
+            log.warning("clips: %s are left out, as they are not in %s", and_more(unlisted), meta_info_file)
+        chosen &= set(asked)
+    if exclude is not None:
+        chosen -= set(pick(exclude, names, "exclude_clips"))
+    if not chosen:
+        raise ValueError("clips: expected at least one clip, but meta_info_file, clips and exclude_clips leave none.")
+    return [name for name in known if name in chosen]
+
+
+def _by_last_folders(found: Mapping[str, Clip], depth: int, argument: str) -> dict[str, Clip]:
+    """Name clips by the last ``depth`` folders of their paths, independent of an archive's nesting."""
+    named: dict[str, Clip] = {}
+    for name, clip in found.items():
+        short = "/".join(name.split("/")[-depth:])
+        if short in named:
+            raise ValueError(
+                f"{argument}: expected one clip for each name, got {named[short].folder} and {clip.folder}. "
+                "Set the folder with clips of one kind."
+            )
+        named[short] = clip
+    return named
+
+
+def _is_clip(root: str | None, found: Mapping[str, Clip]) -> bool:
+    """Return whether a root is itself its only clip."""
+    return root is not None and [clip.folder for clip in found.values()] == [existing(root, "")]
