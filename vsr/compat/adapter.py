@@ -256,9 +256,12 @@ class PortedModel(RestorationModel):
         return math.prod(entry["lr_mul"] for entry in self.roll_backs)
 
     def _set_rates(self, step: int) -> None:
-        super()._set_rates(step)
-        if self._rates is not None:
-            self._rates.advance(step, self._slowdown())
+        if self._rates is None:
+            super()._set_rates(step)
+            return
+        self._rates.advance(step, self._slowdown())
+        if self.adversary:
+            self.adversary.set_rate(step, self._slowdown())
 
     def check_step(self, step: int, start: int) -> None:
         super().check_step(step, start)
@@ -465,6 +468,7 @@ class PortedModel(RestorationModel):
         for optimizer, saved in zip(self.own.optimizers, optimizers, strict=False):
             if optimizer is not self.default_optimizer:
                 optimizer.load_state_dict(dict(saved))
+        self._rates.describe_groups()
 
 
 def seed_globally(seed: int) -> None:

@@ -51,13 +51,13 @@ class Rates:
         self._rates = [group["lr"] for group in self._groups()]  # of ``_step``, without the factors of roll-backs
         for optimizer in optimizers:
             optimizer._opt_called = True  # type: ignore[attr-defined]  # or PyTorch warns of the calls for earlier steps
-        self._describe_groups()
+        self.describe_groups()
 
     def _groups(self) -> list[dict[str, Any]]:
         return [group for optimizer in self._optimizers for group in optimizer.param_groups]
 
-    def _describe_groups(self) -> None:
-        """Add what vsr's log reads. Loading a state may remove it again."""
+    def describe_groups(self) -> None:
+        """Add what vsr's log reads. Call it again after loading a state of BasicSR, which lacks it."""
         for optimizer in self._optimizers:
             base = optimizer.defaults.get("lr")
             for number, group in enumerate(optimizer.param_groups):
@@ -74,7 +74,6 @@ class Rates:
         """Set the rates of a step, multiplied by ``slowdown``."""
         for group, rate in zip(self._groups(), self._rates, strict=False):  # a scheduler may continue from these
             group["lr"] = rate
-        self._describe_groups()
         step = 1 + int((step - 1) / self._fraction + 1e-6)  # the division may fall just short of a whole step
         for missed in range(self._step + 1, step + 1):
             self._model.update_learning_rate(missed, warmup_iter=self._warmup_iter)
