@@ -90,12 +90,21 @@ def test_a_grey_network_shows_grey(tmp_path: Path) -> None:
     assert_shows(script, frames.expand(-1, 3, -1, -1), vsr.restore(network, frames, precision="float32"))
 
 
-def test_float16_plays_yuv_and_converts_its_colours_from_sd_to_hd(tmp_path: Path) -> None:
+def test_float16_plays_yuv_with_the_matrix_of_the_input_in_mpv_and_that_of_the_new_size_elsewhere(
+    tmp_path: Path,
+) -> None:
     script, network = exported(NANO, tmp_path, "--precision", "float16", "--center_frame", "--num_frame", "3")
     yuv = torch.tensor([110, 100, 170], dtype=torch.uint8).view(1, 3, 1, 1).expand(3, 3, 8, 320)
     y, u, v = (110 - 16) / 219, (100 - 128) / 224, (170 - 128) / 224
     rgb = torch.tensor([y + 1.402 * v, y - 0.344136 * u - 0.714136 * v, y + 1.772 * u])  # BT.601
     r, g, b = vsr.restore(network, rgb.view(1, 3, 1, 1).expand(3, 3, 8, 320), precision="float32")[1].clamp(0, 1)
-    luma = 0.2126 * r + 0.7152 * g + 0.0722 * b  # BT.709
-    expected = torch.stack((16 + 219 * luma, 128 + 224 * (b - luma) / 1.8556, 128 + 224 * (r - luma) / 1.5748))
-    assert (played(script, yuv)[1] - expected).abs().max() < 1
+
+    def in_yuv(of_red: float, of_blue: float) -> Tensor:
+        luma = of_red * r + (1 - of_red - of_blue) * g + of_blue * b
+        blue, red = (b - luma) / (2 - 2 * of_blue), (r - luma) / (2 - 2 * of_red)
+        return torch.stack((16 + 219 * luma, 128 + 224 * blue, 128 + 224 * red))
+
+    assert (played(script, yuv)[1] - in_yuv(0.299, 0.114)).abs().max() < 1  # BT.601
+    text = script.read_text(encoding="ascii").replace('IN_MPV = "video_in" in globals()', "IN_MPV = False")
+    script.write_text(text.replace("padded = open_video()", "padded = video_in"), encoding="ascii")
+    assert (played(script, yuv)[1] - in_yuv(0.2126, 0.0722)).abs().max() < 1  # BT.709

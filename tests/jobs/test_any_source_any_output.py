@@ -104,6 +104,14 @@ def test_a_still_scene_keeps_its_length_in_pipes(tmp_path, pipe):
     assert (b" F1:2 " in stdout.getvalue(), stdout.getvalue().count(b"FRAME")) == (True, 1)
 
 
+@pytest.mark.parametrize("name", ["in.avi", "in.ts", "in.mkv"])
+def test_no_frame_of_a_piped_video_with_a_constant_rate_is_repeated(tmp_path, pipe, name):
+    video = write_video(tmp_path / name, counting(12), rate=Fraction(30000, 1001), options={"bf": "2", "b-adapt": "0"})
+    stdout = pipe(video.read_bytes())
+    restore_files(Doubled(), ["-"], "-")
+    assert stdout.getvalue().count(b"FRAME\n") == 12
+
+
 @pytest.mark.parametrize(
     ("suffix", "options"),
     [

@@ -22,6 +22,7 @@ from vsr.media.encoding.writer import join, plan_output, write_segment
 from vsr.media.opening import fraction, is_recording, open_pipe, packets_of, reason
 from vsr.media.pictures import Picture, Pictures, deinterlacer
 from vsr.media.source import VideoSource, check_options
+from vsr.media.timeline import in_decoding_order
 from vsr.utils.files import temporary_beside
 
 log = logging.getLogger(__name__)
@@ -65,7 +66,9 @@ class PipeSource(VideoSource):
             container = open_pipe(cast(IO[bytes], self._stream))
             video = container.streams.video[0]
             self.rate = fraction(video.average_rate or video.guessed_rate, 25)
-            frames = self._at_constant_rate(self._decoded(container, video), self.rate, is_recording(container))
+            frames = self._decoded(container, video)
+            if not in_decoding_order(container, video):  # else the times are not those of display
+                frames = self._at_constant_rate(frames, self.rate, is_recording(container))
             first = next(frames)
         except (av.error.FFmpegError, LookupError, StopIteration) as error:
             self._stream.raise_error()
