@@ -82,7 +82,7 @@ def prepare_humaneva(
     if _made_by_another(folder / "image", clips):
         return _finish(folder / "image", clips, lists, shortest, dry_run=dry_run)
     recipe = {"made_by": "prepare_humaneva", "quality": quality}
-    with target_folder(folder / "image", recipe, dry_run=dry_run) as target:
+    with target_folder(folder / "image", recipe, sources=clips.values(), dry_run=dry_run) as target:
         jobs = [ClipJob(path, target / name, 6, quality) for name, path in clips.items()]
         return _make(jobs, target, lists, shortest, workers=workers, dry_run=dry_run)
 
@@ -101,14 +101,16 @@ def prepare_charades(
     The other arguments are as in ``prepare_humaneva``.
     """
     check_quality(quality)
-    path, folder = existing(source, "source"), absolute(root)
+    path = existing(source, "source")
+    folder = absolute(root)
     if path.suffix.lower() in (*VIDEO_SUFFIXES, *IMAGE_SUFFIXES):
         raise ValueError(f"source: expected a folder, or a zip or tar archive, got the file '{source}'.")
     packed = path.is_file()
     names = safe_unpack(path, folder, max_members=MAX_FILES, dry_run=True) if packed else _files(path)
     found, kind = _clips_among(names, source)
     recipe = {"made_by": "prepare_charades", "of": kind, "quality": quality if kind == "videos" else None}
-    with target_folder(folder / "Charades_v1_480_img", recipe, dry_run=dry_run) as target:
+    videos = [path / below for below in found.values()] if kind == "videos" and not packed else []
+    with target_folder(folder / "Charades_v1_480_img", recipe, sources=videos, dry_run=dry_run) as target:
         missing = {below for name, below in found.items() if not (target / name).exists()}
         if packed:
             if not dry_run and missing:
@@ -143,7 +145,8 @@ def _files(root: Path) -> list[str]:
 
 def _clips_among(names: Iterable[str], source: str) -> tuple[dict[str, str], str]:
     """Return the clips among files, by name, and whether they are 'videos' or 'frames' (folders of images)."""
-    videos, folders = [], {}
+    videos = []
+    folders = {}
     for name in names:
         path = PurePosixPath(name)
         if any(part.startswith(".") or part.lower() in SYSTEM_FOLDERS for part in path.parts):
@@ -208,13 +211,17 @@ def _make(
     """Create missing clips, then the lists."""
     missing = [job for job in jobs if not job.target.exists()]
     lines = [f"{target}: {len(jobs)} clips, {len(missing)} {'to create' if dry_run else 'created now'}"]
-    known = {job.target.name for job in jobs} | ({path.name for path in _folders(target)} if target.is_dir() else set())
-    settle_lists(
-        lists.root, known, lists.naming, lists.split, dry_run=True
-    )  # report errors in the lists before hours of work
+    known = {job.target.name for job in jobs}
+    if target.is_dir():
+        known |= {path.name for path in _folders(target)}
+    # Report errors in the lists before hours of work.
+    settle_lists(lists.root, known, lists.naming, lists.split, dry_run=True)
     if not dry_run:
         for leftover in target.glob(".part.*"):  # left by a killed run: a clip, or vsr.json
-            shutil.rmtree(leftover) if leftover.is_dir() else leftover.unlink()
+            if leftover.is_dir():
+                shutil.rmtree(leftover)
+            else:
+                leftover.unlink()
         run_jobs(ClipJob.run, missing, workers=workers, what=target.name, unit="clips")
         shutil.rmtree(target / UNPACKED, ignore_errors=True)
     return lines + _finish(target, known, lists, shortest, dry_run=dry_run)

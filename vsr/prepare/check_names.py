@@ -34,7 +34,8 @@ def search(section: DatasetOptions, scale: int, *, train: bool, tell: OnProblem)
 
     ``train`` requires that GT is exactly scale x LQ.
     """
-    arguments, entry = section.dataset.args, DATASETS.get(section.dataset.type)
+    arguments = section.dataset.args
+    entry = DATASETS.get(section.dataset.type)
     if parts := sections_of_parts(section):
         return [
             image._replace(key=f"{name}/{image.key}")
@@ -76,7 +77,8 @@ def search(section: DatasetOptions, scale: int, *, train: bool, tell: OnProblem)
                 tell(error)
             if not arguments.get("allow_gaps"):
                 _report_gaps(clips, tell)
-    gt, lq = found.pop("dataroot_gt", []), found.pop("dataroot_lq", [])
+    gt = found.pop("dataroot_gt", [])
+    lq = found.pop("dataroot_lq", [])
     if len(gt) == 1 < len(lq):  # one GT root may go with several of LQ
         gt *= len(lq)
     template = str(arguments.get("filename_tmpl", "{}"))
@@ -87,7 +89,8 @@ def search(section: DatasetOptions, scale: int, *, train: bool, tell: OnProblem)
         for one, other in zip(gt, lq, strict=False):
             pairs = _paired(one, other, template, tell)
             images += [Image(key, Pair(*files, (0, 0)), reader, in_clip) for key, files in pairs]
-        gt, lq = [], []
+        gt = []
+        lq = []
     for files in (*gt, *lq, *(files for roots in found.values() for files in roots)):
         images += [Image(key, Pair(path, None, (0, 0)), reader, in_clip) for key, path in files.items()]
     return [image._replace(sharp=sharp.get(image.pair.gt or "")) for image in images]

@@ -57,8 +57,10 @@ def contact_sheet(
             f"{clip}: expected {first + SHOWN} frames or more of 16 pixels or more in LQ, got {len(pair)} frames of "
             f"{pair.size[0]}x{pair.size[1]}. Choose another clip, --first or --scale."
         )
-    positions, whole = range(first, len(pair)), Region(0, 0, *pair.size)
-    strips, detail = [], None
+    positions = range(first, len(pair))
+    whole = Region(0, 0, *pair.size)
+    strips = []
+    detail = None
     for label, degradations in lists.items():
         for draw in range(draws if degradations.stages else 1):
             sources = sources_of(degradations, pair, positions)

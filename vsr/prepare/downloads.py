@@ -34,7 +34,8 @@ def fetch_archives(archives: Sequence[Archive], folder: Path, *, server: str, pa
     ``server`` is a key of their addresses. If some downloads fail, InterruptedTransferError lists them at the end, with
     ``page``, the official page.
     """
-    files, failures = [], []
+    files = []
+    failures = []
     for archive in archives:
         target = folder / archive.file
         files.append(target)
@@ -69,7 +70,8 @@ def _fetch(archive: Archive, target: Path, server: str) -> None:
         raise ValueError(
             f"{archive.file}: expected a server among {', '.join(archive.addresses)}, got '{server}'. Choose one."
         )
-    address, part = archive.addresses[server], target.with_name(f"{target.name}.part")
+    address = archive.addresses[server]
+    part = target.with_name(f"{target.name}.part")
     target.parent.mkdir(parents=True, exist_ok=True)
     come = part.stat().st_size if part.is_file() else 0
     free = shutil.disk_usage(target.parent).free
@@ -106,7 +108,8 @@ class _ProgressLog:
     """Logs the progress of a download every few seconds."""
 
     def __init__(self, name: str) -> None:
-        self._name, self._logged_at = name, time.monotonic()
+        self._name = name
+        self._logged_at = time.monotonic()
 
     def __call__(self, come: int, total: int) -> None:
         now = time.monotonic()

@@ -236,7 +236,8 @@ def _by_raft(
             with naming(f"{batch[0].key} to {batch[-1].key.rpartition('/')[2]}"):
                 names = {name for pair in pairs for name in pair[:2]}
                 frames = {name: _read(storage, name, batch[0].size) for name in sorted(names)}
-                centres, neighbours = [frames[pair[0]] for pair in pairs], [frames[pair[1]] for pair in pairs]
+                centres = [frames[pair[0]] for pair in pairs]
+                neighbours = [frames[pair[1]] for pair in pairs]
                 at_a_time = pairs_at_a_time(batch[0].size)
                 for i in range(0, len(pairs), at_a_time):
                     part = slice(i, i + at_a_time)

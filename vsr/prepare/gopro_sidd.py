@@ -60,7 +60,8 @@ def opened(sources: Sequence[str], root: Path, *, dry_run: bool = False) -> list
     for source in sources:
         path = existing(source, "source")
         if path.is_file():
-            archive, path = path, root / re.sub(r"(\.tar)?\.\w+$", "", path.name)
+            archive = path
+            path = root / re.sub(r"(\.tar)?\.\w+$", "", path.name)
             safe_unpack(archive, path, dry_run=dry_run)
         if path.is_dir():
             folders.append(path)
@@ -91,7 +92,8 @@ def _images(folder: Path) -> dict[str, Path]:
 
 def _partners(sharp: Path, blurred: Path) -> dict[str, ImagePair]:
     """Pair the images of two folders by name; raise ValueError if one has no partner."""
-    gt, lq = _images(sharp), _images(blurred)
+    gt = _images(sharp)
+    lq = _images(blurred)
     for here, there, folder, other in ((gt, lq, blurred, sharp), (lq, gt, sharp, blurred)):
         if missing := [name for name in here if name not in there]:
             raise ValueError(
@@ -136,14 +138,16 @@ def find_gopro(sources: Sequence[Path], *, gamma: bool = False) -> dict[str, GoP
             if not clip and not flat:
                 continue
             split, name = _split(folder, source)
-            roots = (folder / "sharp", folder / blur) if clip else (folder / "target", folder / "input")
-            if (roots[0] / FOLDER_RECORD).is_file():  # links made by an earlier run
+            gt_root = folder / ("sharp" if clip else "target")
+            lq_root = folder / (blur if clip else "input")
+            if (gt_root / FOLDER_RECORD).is_file():  # links made by an earlier run
                 continue
-            if gamma and not (clip and roots[1].is_dir()):
+            if gamma and not (clip and lq_root.is_dir()):
                 raise ValueError(f"gamma: expected a folder blur_gamma in {folder}, got none. Remove --gamma.")
-            if not roots[1].is_dir():
+            if not lq_root.is_dir():
                 raise ValueError(f"{folder}: expected a folder blur beside sharp, got none. Or set --gamma.")
-            pairs = {f"{name}-{key}" if name else key: pair for key, pair in _partners(*roots).items()}
+            prefix = f"{name}-" if name else ""
+            pairs = {prefix + key: pair for key, pair in _partners(gt_root, lq_root).items()}
             there = found.setdefault(split, GoPro({}, set()))
             if twice := next((key for key in pairs if key in there.pairs), None):
                 raise ValueError(
@@ -229,10 +233,12 @@ def _whole_images(
     if {path.parent for path in files.values()} == {target}:
         return f"{target}: {len(files)} images, as downloaded"
     with target_folder(target, {"links_to": way_to(source, target), **(made_with or {})}, dry_run=dry_run) as folder:
-        for name, path in () if dry_run else files.items():
+        if dry_run:
+            return f"{target}: {len(files)} links (planned)"
+        for name, path in files.items():
             place = way_to(path, folder)
             write_once(folder / f"{name}{path.suffix}", functools.partial(_link, place=place))
-    return f"{target}: {len(files)} links{' (planned)' if dry_run else ''}"
+    return f"{target}: {len(files)} links"
 
 
 def _link(link: Path, place: str) -> None:
@@ -325,7 +331,8 @@ def prepare_sidd(
     folders = opened(sources, root, dry_run=dry_run)
     if dry_run and not folders:
         return ["the archives are complete; their content is only listed after unpacking"]
-    pairs, blocks = find_sidd(folders), find_blocks(folders)
+    pairs = find_sidd(folders)
+    blocks = find_blocks(folders)
     lines = []
     if len(pairs) != SIDD_PAIRS:
         lines.append(f"note: train has {len(pairs)} pairs; SIDD Medium has {SIDD_PAIRS}")

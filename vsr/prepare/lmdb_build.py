@@ -8,7 +8,7 @@ import shutil
 from collections.abc import Container
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import NamedTuple
 
 import lmdb
 
@@ -21,13 +21,23 @@ FIRST_MAP = 64 << 20  # initial size limit of the LMDB; doubled when it is reach
 MAP_STEP = 1 << 30  # on Windows the file is as large as the map while it is open
 
 
+class JournalLine(NamedTuple):
+    """An image in the journal, with the size and date of the file from which it was made."""
+
+    key: str
+    file_bytes: int
+    modified_ns: int
+    height: int
+    width: int
+
+
 @dataclass(frozen=True)
 class Made:
     """An encoded image, with its line for the journal."""
 
     key: str
     value: bytes
-    line: list[Any]  # key, size and date of the file, height, width
+    line: JournalLine
 
 
 class GrowingDatabase:
@@ -88,7 +98,8 @@ class GrowingDatabase:
                 f"{size_text(shutil.disk_usage(self._folder).free)} are free. The data are kept: free some space and "
                 "run the same command with --resume",
             ) from error
-        self._batch, self._waiting = [], 0
+        self._batch = []
+        self._waiting = 0
 
     def _write(self, items: list[tuple[bytes, bytes | None]]) -> None:
         """Write, or for None delete, in one transaction; if the map is full, retry with a larger one."""
@@ -106,9 +117,9 @@ class GrowingDatabase:
                 self._environment.set_mapsize(self._size)
 
 
-def read_journal(file: Path) -> dict[str, list[Any]]:
+def read_journal(file: Path) -> dict[str, JournalLine]:
     """Return the last line of each key. The last line of the file may be truncated."""
-    lines: dict[str, list[Any]] = {}
+    lines: dict[str, JournalLine] = {}
     if not file.is_file():
         return lines
     text = file.read_bytes()
@@ -118,8 +129,9 @@ def read_journal(file: Path) -> dict[str, list[Any]]:
     for line in whole.splitlines():
         with contextlib.suppress(ValueError):  # damaged by a power failure
             entry = json.loads(line)
-            if isinstance(entry, list) and len(entry) == 5:
-                lines[entry[0]] = entry
+            if isinstance(entry, list) and len(entry) == len(JournalLine._fields):
+                stored = JournalLine(*entry)
+                lines[stored.key] = stored
     return lines
 
 

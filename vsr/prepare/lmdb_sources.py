@@ -91,7 +91,8 @@ class Shared:
     """An image that is read or computed once, by the first thread that needs it, while others wait."""
 
     def __init__(self, make: Callable[[], Frame]) -> None:
-        self._make, self._lock = make, threading.Lock()
+        self._make = make
+        self._lock = threading.Lock()
         self._image: Frame | None = None
 
     def image(self) -> Frame:
@@ -145,7 +146,9 @@ def find_sources(root: str, *, only: str | None = None) -> Sources:
         return Sources(path, (), (path.name,))
     if holds_lmdb(path):
         raise ValueError(f"root: expected a folder of images or videos, got the LMDB '{root}'.")
-    images, videos, skipped = [], [], Skipped(path)
+    images = []
+    videos = []
+    skipped = Skipped(path)
     for folder, image_names, video_names in walk(path, skipped=skipped):
         images += [(folder / name).relative_to(path).as_posix() for name in image_names]
         videos += [(folder / name).relative_to(path).as_posix() for name in video_names]
@@ -162,7 +165,8 @@ def read_sources(sources: Sources) -> Iterator[ImageToStore]:
     """Yield all images in order: image files without reading them, videos decoded frame by frame."""
     yield from sources.stills()
     for name in sources.videos:
-        path, count = sources.video(name), 0
+        path = sources.video(name)
+        count = 0
         with open_video(path, deep=True) as (frames, expected):
             for count, frame in enumerate(frames, start=1):
                 yield ImageToStore(f"{stem(name)}/{count - 1:08d}", path, frame)
@@ -228,7 +232,9 @@ def _chosen(found: Sources, only: str) -> Sources:
             clips.setdefault(parent.as_posix(), []).append(image)
     videos = {stem(video): video for video in found.videos}
     known = dict.fromkeys([*clips, *videos, *keys, *found.images, *found.videos])
-    images, chosen_videos, video_files = [], [], set(found.videos)
+    images = []
+    chosen_videos = []
+    video_files = set(found.videos)
     for name in pick(read_any_list(only, known, argument="only"), known, f"only {only}"):
         if name in clips:
             images += clips[name]

@@ -28,7 +28,7 @@ from vsr.data.files.lmdb_encodings import ENCODINGS, TILE, encode
 from vsr.data.files.lmdb_reader import LmdbStorage
 from vsr.data.files.roots import absolute
 from vsr.data.files.spelling import check_listable
-from vsr.prepare.lmdb_build import GrowingDatabase, Made, read_journal
+from vsr.prepare.lmdb_build import GrowingDatabase, JournalLine, Made, read_journal
 from vsr.prepare.lmdb_sources import ImageToStore, Sources, estimated_bytes, find_sources, read_sources, sample_of
 from vsr.utils.files import atomic_write, take_place, way_to
 from vsr.utils.locks import LockedError, holding
@@ -236,7 +236,8 @@ def _check_current(recipe: Recipe, sources: Sources | None) -> None:
     except (FileNotFoundError, ValueError):  # the root is gone or empty
         return
     if mark != _mark_of(sources):
-        count, held = sources.count(), (recipe.folder / "meta_info.txt").read_bytes().count(b"\n")
+        count = sources.count()
+        held = (recipe.folder / "meta_info.txt").read_bytes().count(b"\n")
         raise ValueError(
             f"{recipe.folder}: expected the {count} images that are now in {recipe.root}, got "
             f"{held if held != count else 'others'}. It is outdated: remove it and run the same command again."
@@ -264,7 +265,7 @@ def _build(folder: Path, recipe: Recipe, plan: Plan, workers: int) -> None:
         if done:
             log.info("%s: %d images already exist", folder, len(done))
         progress = Progress(recipe.folder.name, plan.images, done=len(done))
-        written: list[tuple[str, int, int]] = []
+        written: list[JournalLine] = []
 
         def encoded(source: ImageToStore) -> Made:
             return Made(source.key, b"", done[source.key]) if source.key in done else _encoded(source, recipe)
@@ -275,7 +276,7 @@ def _build(folder: Path, recipe: Recipe, plan: Plan, workers: int) -> None:
                 if made.key not in done:
                     database.put(made)
                     progress.step(more=f", {size_text(database.bytes)}")
-                written.append((made.key, made.line[3], made.line[4]))
+                written.append(made.line)
         except (ValueError, OSError, KeyboardInterrupt):
             with contextlib.suppress(OSError):  # report the first error
                 database.commit()  # keep the images encoded so far
@@ -286,23 +287,24 @@ def _build(folder: Path, recipe: Recipe, plan: Plan, workers: int) -> None:
         progress.end(f", {size_text(database.bytes)},")
     level = 1 if recipe.level is None else recipe.level
     with atomic_write(folder / "meta_info.txt", "w") as file:
-        file.writelines(f"{key}.png ({height},{width},3) {level}\n" for key, height, width in written)
+        file.writelines(f"{line.key}.png ({line.height},{line.width},3) {level}\n" for line in written)
 
 
 def _encoded(source: ImageToStore, recipe: Recipe) -> Made:
     state = source.path.stat()
     image = source.read()
     value = encode(image, recipe.encoding, tile=recipe.tile, level=recipe.level)
-    return Made(source.key, value, [source.key, state.st_size, state.st_mtime_ns, *image.shape[:2]])
+    height, width = image.shape[:2]
+    return Made(source.key, value, JournalLine(source.key, state.st_size, state.st_mtime_ns, height, width))
 
 
-def _unchanged(files: dict[str, Path], line: list[Any]) -> bool:
+def _unchanged(files: dict[str, Path], line: JournalLine) -> bool:
     """Return whether the image or video of a journal line is unchanged."""
-    path = files.get(line[0]) or files.get(line[0].rpartition("/")[0])
+    path = files.get(line.key) or files.get(line.key.rpartition("/")[0])
     if path is None:
         return False
     state = path.stat()
-    return [state.st_size, state.st_mtime_ns] == line[1:3]
+    return (state.st_size, state.st_mtime_ns) == (line.file_bytes, line.modified_ns)
 
 
 # --- verification --------------------------------------------------------------------------------
@@ -322,9 +324,9 @@ def _verify(folder: Path, sources: Sources, mode: str) -> None:
                 f"{folder}: expected the pixels of {source.path}, got others. Has the file changed? "
                 "Run the same command with --resume, or start over with --fresh."
             )
-    if mode != "none":
-        frames = [name for name in names if sources.videos][:: 1 if mode == "all" else max(1, len(names) // COMPARED)]
-        for name in frames:  # videos are not decoded again: only check that their frames can be read
+    if mode != "none" and sources.videos:
+        step = 1 if mode == "all" else max(1, len(names) // COMPARED)
+        for name in names[::step]:  # videos are not decoded again: only check that their frames can be read
             storage.read(str(folder / name))
     storage.close()
     log.info("%s: checked %d images, the pixels of %d", folder.name, len(names), min(count, sources.still_count()))

@@ -37,7 +37,8 @@ def meta_info(root: str, *, kind: str = "auto", first: int = 0, every: int = 1) 
         raise ValueError(f"kind: expected {', '.join(KINDS)}, got '{kind}'.")
     if first < 0 or every < 1:
         raise ValueError(f"every: expected first 0 or more and every 1 or more, got {first} and {every}.")
-    path, storage = existing(root, "root"), open_storage(None)
+    path = existing(root, "root")
+    storage = open_storage(None)
     if kind == "auto":
         kind = _kind(storage, root, path)
     if kind == "clips":

@@ -27,13 +27,15 @@ def prepare_motorcycle(output: str | Path) -> list[str]:
     Return lines that describe the result. Existing files are kept; one with other content raises FileExistsError.
     """
     left, right, disparity = _picture()
-    folder, lines = Path(output).expanduser(), []
+    folder = Path(output).expanduser()
+    lines = []
     for part, bands in (("train", TRAIN), ("val", VAL)):
         for name, (first, last) in bands.items():
             pair = folder / part / name
             pair.mkdir(parents=True, exist_ok=True)
             for number, view in enumerate((left, right)):
-                file, image = pair / f"hr{number}.png", np.ascontiguousarray(view[first:last, :WIDTH])
+                file = pair / f"hr{number}.png"
+                image = np.ascontiguousarray(view[first:last, :WIDTH])
                 if not write_image_once(file, image):
                     _require_same(file, read_image(file), image)
             lines.append(f"{pair}: rows {first} to {last - 1} of 500, {last - first}x{WIDTH}")

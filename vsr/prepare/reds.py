@@ -148,7 +148,8 @@ def _sets(root: Path, options: RedsOptions, asked: Sequence[str], *, dry_run: bo
 
 def _gather(root: Path, folder: Path, asked: Sequence[str], *, dry_run: bool) -> Clips:
     """Find the clips in the root; unpack the archives of incomplete subsets."""
-    clips, archives = clips_below(root, skip=folder), archives_below(root)
+    clips = clips_below(root, skip=folder)
+    archives = archives_below(root)
     unpacked = folder / "unpacked"
     clips = unpack_missing(
         clips, archives, unpacked, wanted=lambda subset: not asked or subset in asked, dry_run=dry_run

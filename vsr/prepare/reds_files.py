@@ -128,10 +128,13 @@ def _named(parts: Sequence[str]) -> tuple[str, str] | None:
 
 def _best(found: Iterable[tuple[str, str, Found]]) -> Clips:
     """If there are several folders for a clip, choose a complete one, and the nearest to the root."""
+
+    def rank(entry: tuple[str, str, Found]) -> tuple[bool, int, Path]:
+        *_, clip = entry
+        return not clip.complete, len(clip.folder.parts), clip.folder
+
     clips: Clips = {}
-    for subset, name, clip in sorted(
-        found, key=lambda item: (not item[2].complete, len(item[2].folder.parts), item[2].folder)
-    ):
+    for subset, name, clip in sorted(found, key=rank):
         first = clips.setdefault(subset, {}).setdefault(name, clip)
         if first is not clip:
             log.debug("%s/%s: using %s, not %s", subset, name, first.folder, clip.folder)
@@ -179,7 +182,8 @@ def faults(clips: Clips, subsets: Iterable[str]) -> list[str]:
     """Describe what is missing in the subsets: clips or frames, with the name of the archive that has them."""
     wrong = []
     for subset in subsets:
-        have, count = clips.get(subset, {}), COUNTS[subset.partition("_")[0]]
+        have = clips.get(subset, {})
+        count = COUNTS[subset.partition("_")[0]]
         missing = [name for i in range(count) if (name := f"{i:03d}") not in have]
         if missing:
             what = f"{len(missing)} of {count} clips are missing ({some(missing, 5)})" if have else "is missing"

@@ -83,7 +83,8 @@ class _Patches(NamedTuple):
 
 def plan_patches(sets: Sequence[PairSet], scale: int) -> list[_Patches]:
     """Number the patches of all pairs consecutively from 1; raise ValueError if there are none."""
-    plan, first = [], 1
+    plan = []
+    first = 1
     for pairs in sets:
         for files in pairs.pairs:
             height, width = ((side + pairs.halved) // (1 + pairs.halved) // scale for side in files.size)
@@ -124,7 +125,8 @@ def make_patches(
             is damaged.
         OSError: The disk is full.
     """
-    plan, target = plan_patches(sets, scale), Path(target)
+    plan = plan_patches(sets, scale)
+    target = Path(target)
     count = sum(len(patches.windows) for patches in plan)
     recipe = _recipe(sets, target) | {"scale": scale, "patches": count}
     if lmdb is not None:
@@ -199,7 +201,8 @@ def make_test_set(pairs: PairSet, target: str | Path, *, lmdb: str | None, worke
         if min(files.size) < MULTIPLE:
             size = "x".join(map(str, files.size))
             raise ValueError(f"{files.left}: expected {MULTIPLE} pixels a side or more, got {size}. Move it away.")
-    recipe, known = _recipe([pairs], target), [files for files in pairs.pairs if files.disparity]
+    recipe = _recipe([pairs], target)
+    known = [files for files in pairs.pairs if files.disparity]
     for files in known:  # before locking the folder, because corrected data may have other file names
         _disparity(files)
     with target_folder(
@@ -222,17 +225,18 @@ def make_test_set(pairs: PairSet, target: str | Path, *, lmdb: str | None, worke
 
 def write_pair(job: tuple[StereoFiles, Path]) -> int:
     """Write the missing files of a pair into the folder of a test set; return their number."""
-    (files, folder), written = job, 0
+    files, folder = job
+    written = 0
     for view, path in enumerate((files.left, files.right)):
         targets = {
-            scale: folder / name / files.name / f"{'lr' if scale > 1 else 'hr'}{view}.png"
-            for name, scale in _SUBSETS.items()
+            scale: folder / name / files.name / f"{_view_name(scale, view)}.png" for name, scale in _SUBSETS.items()
         }
         missing = {scale: target for scale, target in targets.items() if not target.exists()}
-        high = high_image(path, multiple=MULTIPLE) if missing else None
+        if not missing:
+            continue
+        high = high_image(path, multiple=MULTIPLE)
         for scale, target in missing.items():
-            assert high is not None
-            write_image_once(target, imresize(high, 1 / scale) if scale > 1 else high)
+            write_image_once(target, _reduced(high, scale))
         written += len(missing)
     return written
 
@@ -256,12 +260,19 @@ def _whole_images(files: StereoFiles, scale: int) -> Iterator[ImageToStore]:
     part = Region(0, 0, *(side // MULTIPLE * MULTIPLE // scale for side in files.size))
     for view, path in enumerate((files.left, files.right)):
         made = Shared(functools.partial(_test_image, path, scale))
-        yield ImageToStore(f"{files.name}/{'lr' if scale > 1 else 'hr'}{view}", path, cut=(made, part))
+        yield ImageToStore(f"{files.name}/{_view_name(scale, view)}", path, cut=(made, part))
 
 
 def _test_image(path: Path, scale: int) -> Frame:
-    high = high_image(path, multiple=MULTIPLE)
+    return _reduced(high_image(path, multiple=MULTIPLE), scale)
+
+
+def _reduced(high: Frame, scale: int) -> Frame:
     return high if scale == 1 else imresize(high, 1 / scale)
+
+
+def _view_name(scale: int, view: int) -> str:
+    return f"hr{view}" if scale == 1 else f"lr{view}"
 
 
 # --- writing -------------------------------------------------------------------------------------

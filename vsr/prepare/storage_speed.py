@@ -112,7 +112,8 @@ def compare(options: Options, folder: Path, *, images: int = 60, seconds: float 
 def advice(found: Comparison, *, free_memory: int, cores: int) -> list[str]:
     """Return recommendations from a result of ``compare``, as sentences; ``free_memory`` is in bytes."""
     by_name = {speed.storage: speed for speed in found.speeds}
-    disk, raw = by_name["disk"], by_name["lmdb raw"]
+    disk = by_name["disk"]
+    raw = by_name["lmdb raw"]
     fitting = {name: speed for name, speed in by_name.items() if speed.set_bytes < MOST_MEMORY * free_memory}
     usable = fitting or {name: speed for name, speed in by_name.items() if name != "lmdb raw"}
     best = min(usable.values(), key=lambda speed: speed.seconds)
@@ -204,7 +205,8 @@ def _timed(sets: Mapping[str, Any], seconds: float) -> dict[str, float]:
         fastest = dict.fromkeys(sets, float("inf"))
         for turn in range(ROUNDS + 1):  # the first round fills the page cache
             for name, dataset in sets.items():
-                began, count = time.perf_counter(), 0
+                began = time.perf_counter()
+                count = 0
                 least = min(length, 50) if turn == 0 else 1
                 while count < least or time.perf_counter() - began < seconds / ROUNDS:
                     dataset[count % length if turn == 0 else int(rng.integers(length)), count]
@@ -227,7 +229,8 @@ def _gb(speed: Speed) -> str:
 
 def _command(section: DatasetOptions, gt: str, lq: str) -> str:
     """Return the command that builds LMDBs from the roots of a set, in these encodings."""
-    arguments, encodings = section.dataset.args, dict[str, str]()
+    arguments = section.dataset.args
+    encodings = dict[str, str]()
     for name, encoding in (("dataroot_gt", gt), ("dataroot_lq", lq)):
         for root in list_roots(arguments[name]) if arguments.get(name) else ():
             encodings.setdefault(root, encoding)  # stereo patches have the same root for both

@@ -113,7 +113,8 @@ def plan_cuts(images: Mapping[str, Sequence[Path]], grid: Grid) -> list[list[Cut
     for name, files in images.items():
         found = [_scale(files[0], sizes[files[0]], file, sizes[file]) for file in files]
         if not scales:
-            scales, plan = found, [[] for _ in files]
+            scales = found
+            plan = [[] for _ in files]
             _check_scales(grid, scales)
         for file, scale, wanted in zip(files, found, scales, strict=True):
             if scale != wanted:
@@ -233,7 +234,8 @@ def extract_subimages(
             images[name].append(others[file])
     if len(set(folders)) < len(folders):
         raise ValueError(f"root: expected different folders, got {', '.join(map(str, folders))}.")
-    plan, made_with = plan_cuts(images, grid), {"multiscale": True} if multiscale else None
+    plan = plan_cuts(images, grid)
+    made_with = {"multiscale": True} if multiscale else None
     if multiscale:
         plan[0] += [cut for name, (path,) in images.items() for cut in reduced_cuts(name, path, grid)]
     outputs = [Output(*output) for output in zip(plan, places, folders, strict=True)]
@@ -278,7 +280,8 @@ class Output(NamedTuple):
 
     def line(self, suffix: str = "", *, dry_run: bool = False) -> str:
         """Describe the result or the plan."""
-        count, images = sum(len(cut.parts) for cut in self.cuts), len({cut.path for cut in self.cuts})
+        count = sum(len(cut.parts) for cut in self.cuts)
+        images = len({cut.path for cut in self.cuts})
         return f"{self.target}{suffix}: {count} parts of {images} images{' (planned)' if dry_run else ''}"
 
 
@@ -330,9 +333,11 @@ def write_cuts(
 
 
 def _write_lmdb(output: Output, settings: Mapping[str, Any], encoding: str, *, workers: int, dry_run: bool) -> None:
-    source, target = Path(os.path.realpath(output.source)), output.target.with_name(f"{output.target.name}.lmdb")
+    source = Path(os.path.realpath(output.source))
+    target = output.target.with_name(f"{output.target.name}.lmdb")
     recipe = Recipe(str(source), str(target), encoding, cut=settings)
-    images, parts = tuple(str(cut.path) for cut in output.cuts), tuple(cut.parts for cut in output.cuts)
+    images = tuple(str(cut.path) for cut in output.cuts)
+    parts = tuple(cut.parts for cut in output.cuts)
     if dry_run and not target.exists():
         return
     target.parent.mkdir(parents=True, exist_ok=True)

@@ -183,7 +183,8 @@ def _lists(sequences: Path, root: Path) -> dict[str, list[str]]:
     """Read the existing lists, with lines such as 00001/0001."""
     lists = {}
     for name, files in LISTS.items():
-        file = next((f for folder in (sequences.parent, root) for n in files if (f := folder / n).is_file()), None)
+        places = (folder / file_name for folder in (sequences.parent, root) for file_name in files)
+        file = next(filter(Path.is_file, places), None)
         if file is None:
             continue
         lines = [line.strip() for line in read_text(file).split("\n")]
@@ -225,7 +226,8 @@ def _verified(
 def _look(job: tuple[Path, list[str]]) -> tuple[dict[str, tuple[int, int]], list[str]]:
     """Return the sizes of valid septuplets, and the errors of others."""
     sequences, names = job
-    sizes, faults = {}, []
+    sizes = {}
+    faults = []
     for name in names:
         missing = [file for file in _FILES if not _has_content(sequences / name / file)]
         if missing:
@@ -256,7 +258,8 @@ def _lmdbs(made: Vimeo, options: VimeoOptions, workers: int) -> dict[str, Path]:
     if options.lmdb is None or "train" not in made.lists:
         return {}
     septuplets = made.lists["train"]
-    every, fourth = made.folder / "meta_info_Vimeo90K_train_GT.txt", made.folder / "only4th.txt"
+    every = made.folder / "meta_info_Vimeo90K_train_GT.txt"
+    fourth = made.folder / "only4th.txt"
     write_lines(fourth, [f"{septuplet}/im4" for septuplet in septuplets])
     alone = options.lmdb_gt == "im4"
     of_gt = made.folder / f"vimeo90k_train_GT_{'only4th' if alone else 'all'}.lmdb"

@@ -41,7 +41,8 @@ def run(given: argparse.Namespace) -> int:
     scale = given.scale or 1
     if given.opt:
         options = load_options(given.opt, given.overrides)
-        train, scale = options.datasets.get("train"), given.scale or options.scale
+        train = options.datasets.get("train")
+        scale = given.scale or options.scale
         if train is None or not train.degradations:
             raise ValueError(f"{given.opt}: expected datasets.train.degradations, got none. Use --stages.")
         rows[Path(given.opt).stem] = [stage.as_option() for stage in train.degradations]

@@ -93,7 +93,8 @@ def read_pair_list(
 
     The result is empty for another kind of list.
     """
-    lines, there = list_lines(path, argument), (set(gt), set(lq))
+    lines = list_lines(path, argument)
+    there = (set(gt), set(lq))
     if not _pairs(lines[:_LOOKED_AT], *there, roots):
         return []
     pairs = _pairs(lines, *there, roots)
@@ -132,8 +133,8 @@ def read_any_list(path: str, known: Collection[str], *, argument: str) -> list[s
 
 def clips_in_lines(path: str, lines: Sequence[tuple[int, str]], known: Collection[str]) -> list[str | None]:
     """Return the clip in each numbered line, as found by ``read_clip_list``, or None."""
-    there = known if isinstance(known, Mapping | AbstractSet) else set(known)
-    return [reading.name if reading is not None else None for reading in _matched(path, lines, there, CLIPS)]
+    readings = _matched(path, lines, _searchable(known), CLIPS)
+    return [reading.name if reading is not None else None for reading in readings]
 
 
 def list_lines(path: str, argument: str) -> list[tuple[int, str]]:
@@ -151,28 +152,28 @@ def match_names(names: Iterable[str], known: Collection[str], *, roots: Roots = 
     Ignored differences: Unicode form, '.\\a\\b' for 'a/b/', the suffix of an image or video, spaces at the ends, and
     folders up to one with the name of a root.
     """
-    there = known if isinstance(known, Mapping | AbstractSet) else set(known)
+    there = _searchable(known)
     given = list(names)
     if not all(isinstance(name, str) for name in given):  # numbers from an option file
         return given
     given = spelled_as(given, there)
     if all(name in there for name in given):
         return given
-    stems: dict[str, str] = {}  # the known names by the shorter forms that lists may have
+    short_forms: dict[str, str] = {}  # the known names by the shorter forms that lists may have
     for name in there:
         if _has_suffix(name):
-            stems.setdefault(stem(name), name)
+            short_forms.setdefault(stem(name), name)
         if name != name.strip():
-            stems.setdefault(name.strip(), name)
+            short_forms.setdefault(name.strip(), name)
     plain = [_plain(name) for name in given]
-    whole = spelled_as(plain, there)
-    whole = [name if name in there else stems.get(name, name) for name in whole]
     bare = [stem(name) if _has_suffix(name) else name for name in plain]
-    short, of_stem = spelled_as(bare, there), spelled_as(bare, stems)
-    matched = [
-        next((found for found in (name, one, two, stems.get(three, "")) if found in there), name)
-        for name, one, two, three in zip(given, whole, short, of_stem, strict=True)
-    ]
+    attempts = (  # for each name, from the most literal reading to the freest
+        given,
+        [name if name in there else short_forms.get(name, name) for name in spelled_as(plain, there)],
+        spelled_as(bare, there),
+        [short_forms.get(name, "") for name in spelled_as(bare, short_forms)],
+    )
+    matched = [next((name for name in tried if name in there), tried[0]) for tried in zip(*attempts, strict=True)]
     folders = {os.path.basename(os.path.abspath(root)) for root in roots if root is not None}
     if not folders or all(name in there for name in matched):
         return matched
@@ -220,13 +221,13 @@ def _read(
     path: str, known: Collection[str] | None, form: str, argument: str, *, once: bool = True, roots: Roots = ()
 ) -> list[_Reading]:
     lines = list_lines(path, argument)
-    if form == CLIPS and any(" frames " in line and re.search(SHOT, line) for _, line in lines):
-        lines, once = [(number, re.sub(SHOT, "", line)) for number, line in lines], False  # the clips of shots
     if form == CLIPS:
-        lines = [(number, kair["line"] if (kair := _WITH_FIRST.fullmatch(line)) else line) for number, line in lines]
+        if any(" frames " in line and re.search(SHOT, line) for _, line in lines):
+            once = False  # the clips of a list of shots are wanted, and each may have several
+        lines = [(number, _clip_part(line)) for number, line in lines]
     found: Sequence[_Reading | None] = [None] * len(lines)
     if known is not None:
-        found = _matched(path, lines, known if isinstance(known, Mapping | AbstractSet) else set(known), form, roots)
+        found = _matched(path, lines, _searchable(known), form, roots)
     result: dict[str, _Reading] = {}
     for (number, line), match in zip(lines, found, strict=True):
         if match is None and not (line := _COMMENT.sub("", line)):
@@ -238,6 +239,18 @@ def _read(
     if not result:
         raise ValueError(f"{path}: expected lines '{form}', got an empty file.")
     return list(result.values())
+
+
+def _clip_part(line: str) -> str:
+    """Return a line without the ranges of a shot, or without KAIR's first frame."""
+    if " frames " in line:
+        line = re.sub(SHOT, "", line)
+    kair = _WITH_FIRST.fullmatch(line)
+    return kair["line"] if kair else line
+
+
+def _searchable(names: Collection[str]) -> Known:
+    return names if isinstance(names, Mapping | AbstractSet) else set(names)
 
 
 def _read_alone(path: str, number: int, line: str, form: str, *, strict: bool) -> _Reading:
@@ -292,12 +305,15 @@ def _readings(line: str, form: str) -> list[_Reading]:
     """Return the possible interpretations of a line, most likely first."""
     if not line:
         return []
-    readings, head, shaped = [_Reading("name", line)], line, False
+    readings = [_Reading("name", line)]
+    head = line
+    shaped = False
     if line.endswith(")"):
         head, _, shape = line.rpartition("(")
         if not head[-1:].isspace() or not _SHAPE.fullmatch(shape):
             return readings
-        head, shaped = head.rstrip(), True
+        head = head.rstrip()
+        shaped = True
     if form == CLIPS:
         name, *count = head.rsplit(None, 1)
         if count and count[0].isdecimal():

@@ -47,11 +47,16 @@ class Shot(NamedTuple):
     frames: range
     region: Region
 
+    @property
+    def has_bars(self) -> bool:
+        return (self.region.height, self.region.width) != self.size
+
     def name(self, clip: str) -> str:
         return f"{clip}@{self.frames.start}"
 
     def line(self, clip: str) -> str:
-        (top, left, height, width), frames = self.region, self.frames
+        (top, left, height, width) = self.region
+        frames = self.frames
         return (
             f"{clip} {self.total} ({self.size[0]},{self.size[1]},3) frames {frames[0]}-{frames[-1]} "
             f"rows {top}-{top + height - 1} columns {left}-{left + width - 1}"

@@ -40,7 +40,8 @@ def fit_colours(samples: Array) -> Array:
 
 def recoloured(picture: Array, coefficients: Array) -> Array:
     """Return GT in the colours of LQ, not clipped."""
-    pixels, factors = picture.reshape(-1, 3), coefficients.astype(np.float32)
+    pixels = picture.reshape(-1, 3)
+    factors = coefficients.astype(np.float32)
     strips = np.array_split(pixels, 1 + len(pixels) // _STRIP)
     return np.concatenate([strip + _terms(strip).T @ factors for strip in strips]).reshape(picture.shape)
 
@@ -53,7 +54,8 @@ def _terms(colours: Array) -> Array:
 
 def _robust(terms: Array, target: Array, prior: Array, expected: Array) -> Array:
     """Solve ``terms @ x = target`` in spite of outliers, and ``prior @ x = expected`` where that leaves x open."""
-    weights, weak = np.ones((len(terms), 1)), 1e-4 * len(terms) / len(prior) * prior
+    weights = np.ones((len(terms), 1))
+    weak = 1e-4 * len(terms) / len(prior) * prior
     for _ in range(4):
         weighted = (terms * weights).T
         solution = np.linalg.solve(weighted @ terms + weak.T @ prior, weighted @ target + weak.T @ expected)

@@ -54,7 +54,8 @@ def find_faults(lq_at: Frames, gt_at: Frames, other_view: Frame | None = None, *
         reach: Neighbours to try on each side. The search continues while the frames get closer to GT.
     """
     lq_at = functools.cache(lq_at)
-    lq, gt = lq_at(0), gt_at(0)
+    lq = lq_at(0)
+    gt = gt_at(0)
     assert lq is not None
     assert gt is not None
     size = within(lq.shape, SIDE)
@@ -62,8 +63,10 @@ def find_faults(lq_at: Frames, gt_at: Frames, other_view: Frame | None = None, *
     def small(frame: Frame | None) -> Array:
         return np.full(size, np.nan, np.float32) if frame is None else grey(levels(frame, size))
 
-    target, small_at = small(gt), functools.cache(lambda offset: small(lq_at(offset)))
-    if min(size) < SMALLEST or (contrast := resized(target, _COARSE).std()) < FLAT:
+    target = small(gt)
+    small_at = functools.cache(lambda offset: small(lq_at(offset)))
+    contrast = resized(target, _COARSE).std()
+    if min(size) < SMALLEST or contrast < FLAT:
         return None
     if other_view is not None:
         if mismatch(small(other_view), target, _SAME) < REMOVES * mismatch(small_at(0), target, _SAME):
@@ -71,7 +74,8 @@ def find_faults(lq_at: Frames, gt_at: Frames, other_view: Frame | None = None, *
         if _crossed(levels(lq, size), levels(other_view, size)):
             return [Fault("crossed")]
     offset, geometry, error = _best_frame(small_at, target, reach)
-    own, frame = small_at(offset), lq_at(offset)
+    own = small_at(offset)
+    frame = lq_at(offset)
     assert frame is not None
     if error > UNRELATED:
         coarse = min(mismatch(resized(own, _COARSE), resized(target, _COARSE), each) for each in (geometry, _SAME))
@@ -85,28 +89,43 @@ def find_faults(lq_at: Frames, gt_at: Frames, other_view: Frame | None = None, *
         moved = _displacement(geometry, lq.shape[:2], gt.shape[0] / lq.shape[0], blur)
     faults = [Fault("time", (offset,))] if offset else []
     faults += moved
-    faults += _colour(levels(frame, size), warp(levels(gt, size), geometry if moved else _SAME, size), lq.shape[0])
-    return faults + (_exchanged(frame, gt) if not moved and lq.shape == gt.shape else [])
+    gt_in_place = warp(levels(gt, size), geometry if moved else _SAME, size)
+    faults += _colour(levels(frame, size), gt_in_place, lq.shape[0])
+    if not moved and lq.shape == gt.shape:
+        faults += _exchanged(frame, gt)
+    return faults
 
 
-def _best_frame(lq_at: Callable[[int], Array], gt: Array, reach: int) -> tuple[int, Array, float]:
-    """Return the offset of the LQ frame that shows GT, with its geometry and mismatch; missing frames are NaN."""
+class _Fit(NamedTuple):
+    """An LQ frame, by its offset, with the geometry that fits it to GT and their mismatch."""
+
+    offset: int
+    geometry: Array
+    error: float
+
+
+def _best_frame(lq_at: Callable[[int], Array], gt: Array, reach: int) -> _Fit:
+    """Return the LQ frame that shows GT; missing frames are NaN."""
     errors: dict[int, float] = {}  # without any change of geometry
     wanted = set(range(-reach, reach + 1))
     while wanted:
         errors |= {at: mismatch(lq_at(at), gt, _SAME) for at in wanted}
         nearest = min(errors, key=lambda at: errors[at] * (1 if at else 0.9))
-        wanted = {*range(nearest - 2, nearest + 3)} - errors.keys() if 0 < abs(nearest) < 16 * reach else set()
+        if not 0 < abs(nearest) < 16 * reach:
+            break
+        wanted = {*range(nearest - 2, nearest + 3)} - errors.keys()
     geometry, error = find_geometry(lq_at(0), gt, _SAME)
     removes = REMOVES / (1 + 4 * _blur(lq_at(0), gt))  # the mean of an even number of frames lies between two of GT
     if errors[nearest] < min(1.1 * error, removes * errors[0] - 1e-4):  # in a pan, a shift would do as well
-        return nearest, _SAME, errors[nearest]
-    best = 0, geometry, error
+        return _Fit(nearest, _SAME, errors[nearest])
+    best = _Fit(0, geometry, error)
     if min(error, errors[nearest]) < REMOVES * errors[0]:  # there may be both an offset and a shift
+        start = geometry if error < UNRELATED else _SAME
         for at in {nearest, *range(-reach - 1, reach + 2)} - {0}:
-            other = refine([(lq_at(at), gt)], geometry if error < UNRELATED else _SAME, coarsest=max(gt.shape) // 2)
-            if (left := mismatch(lq_at(at), gt, other)) < min(best[2], removes * error - 1e-4):
-                best = at, other, left
+            fitted = refine([(lq_at(at), gt)], start, coarsest=max(gt.shape) // 2)
+            remaining = mismatch(lq_at(at), gt, fitted)
+            if remaining < min(best.error, removes * error - 1e-4):
+                best = _Fit(at, fitted, remaining)
     return best
 
 
@@ -121,8 +140,10 @@ def _blur(lq: Array, gt: Array) -> float:
 
 def _displacement(geometry: Array, size: tuple[int, ...], scale: float, blur: float) -> list[Fault]:
     """Return the shift, scale and rotation of LQ's content against GT's, beyond what motion blur may cause."""
-    half, inverse = np.array(size[::-1]) / 2, np.linalg.inv(geometry)
-    shift, zoom = inverse[:2, 2] * half, inverse.diagonal()[:2]
+    half = np.array(size[::-1]) / 2
+    inverse = np.linalg.inv(geometry)
+    shift = inverse[:2, 2] * half
+    zoom = inverse.diagonal()[:2]
     turn = np.arctan2(inverse[1, 0] * half[1] / half[0] - inverse[0, 1] * half[0] / half[1], zoom.sum())
     first_pixel = (scale - 1) / (2 * scale)  # DUF's BD samples the first pixel of each block, not its centre
     faults = []
@@ -175,17 +196,22 @@ def _exchanged(lq_frame: Frame, gt_frame: Frame) -> list[Fault]:
     """Return a fault if, of two frames of one size, GT is the one that is blurred, noisy or in blocks."""
     lq, gt = (levels(_centre(frame)) for frame in (lq_frame, gt_frame))
     noisier = _noise(gt, 0.1) > 2 + 3 * _noise(lq, 0.1)
-    lq, gt = grey(lq), grey(gt)
+    lq = grey(lq)
+    gt = grey(gt)
     lq *= (smooth(gt, 4).std() + 1) / (smooth(lq, 4).std() + 1)
     slopes = np.array([np.gradient(smooth(picture, 0.7)) for picture in (lq, gt)]).reshape(2, 2, -1)
     order = np.argsort(np.square(slopes.sum(0)).sum(0))
     power = np.square(slopes).sum(1)
-    edges, flat = power[:, order[-len(order) // 20 :]].mean(1), power[:, order[: len(order) // 2]].mean(1)
-    edges -= 16 * (flat - flat.min())  # what noise may add to its strongest slopes
-    if edges[0] > 1.25 * edges[1]:
+    edges = power[:, order[-len(order) // 20 :]].mean(1)
+    flat = power[:, order[: len(order) // 2]].mean(1)
+    lq_edges, gt_edges = edges - 16 * (flat - flat.min())  # less what noise may add to the strongest slopes
+    if lq_edges > 1.25 * gt_edges:
         return [Fault("sharper")]
-    blurred = edges[0] < 0.8 * edges[1]
-    return [Fault("cleaner")] if (noisier and not blurred) or _blocks(gt) > 1.3 * max(1, _blocks(lq)) else []
+    lq_is_blurred = lq_edges < 0.8 * gt_edges
+    gt_has_blocks = _blocks(gt) > 1.3 * max(1, _blocks(lq))
+    if gt_has_blocks or (noisier and not lq_is_blurred):
+        return [Fault("cleaner")]
+    return []
 
 
 def _centre(frame: Frame) -> Frame:

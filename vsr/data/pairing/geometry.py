@@ -61,13 +61,15 @@ def warp(gt: Array, geometry: Array, size: Sequence[int]) -> Array:
     """Return the levels of GT at the pixels of an LQ picture of ``size``; NaN where GT does not reach."""
     zoom = np.hypot(*geometry[:2, :2]).clip(0.25, 4)
     gt = resized(gt, (max(1, round(size[0] / zoom[1])), max(1, round(size[1] / zoom[0]))))
-    matrix, flags = in_pixels(geometry, size, gt.shape), cv2.INTER_LINEAR | cv2.WARP_INVERSE_MAP
+    matrix = in_pixels(geometry, size, gt.shape)
+    flags = cv2.INTER_LINEAR | cv2.WARP_INVERSE_MAP
     return cv2.warpPerspective(gt, matrix, (size[1], size[0]), flags=flags, borderValue=(np.nan,) * 3)
 
 
 def mismatch(lq: Array, gt: Array, geometry: Array) -> float:
     """Return the share of LQ's variance that GT does not explain, at any tone curve: 0 to 1."""
-    one, other = smooth(lq), smooth(warp(gt, geometry, lq.shape))
+    one = smooth(lq)
+    other = smooth(warp(gt, geometry, lq.shape))
     known = np.isfinite(one + other)
     if known.sum() < max(64, known.size / 10):
         return 1
@@ -80,11 +82,14 @@ def mismatch(lq: Array, gt: Array, geometry: Array) -> float:
 def find_geometry(lq: Array, gt: Array, start: Array, *, perspective: bool = False) -> tuple[Array, float]:
     """Return the geometry of two grey pictures and their mismatch, from a rough guess or else from their features."""
     geometry = refine([(lq, gt)], start, coarsest=COARSEST, perspective=perspective)
-    found = [(geometry, mismatch(lq, gt, geometry))]
-    if found[0][1] > UNRELATED / 3 and (guess := _by_features(lq, gt)) is not None:
-        geometry = refine([(lq, gt)], guess, coarsest=2 * COARSEST, perspective=perspective)
-        found.append((geometry, mismatch(lq, gt, geometry)))
-    return min(found, key=lambda each: each[1])
+    error = mismatch(lq, gt, geometry)
+    guess = _by_features(lq, gt) if error > UNRELATED / 3 else None
+    if guess is not None:
+        other = refine([(lq, gt)], guess, coarsest=2 * COARSEST, perspective=perspective)
+        other_error = mismatch(lq, gt, other)
+        if other_error < error:
+            return other, other_error
+    return geometry, error
 
 
 def refine(
@@ -99,7 +104,8 @@ def refine(
         coarsest: Begin at about this long side, and double it up to LQ's size; None: at LQ's size only.
         perspective: Fit a homography, not an affine map.
     """
-    geometry, side = start, max(pairs[0][0].shape)
+    geometry = start
+    side = max(pairs[0][0].shape)
     for halvings in range(max(0, int(np.log2(side / (coarsest or side)))), -1, -1):
         size = within(pairs[0][0].shape, side >> halvings)
         rough = within(pairs[0][1].shape, 4 * side >> halvings)
@@ -126,10 +132,12 @@ def _step(pairs: Sequence[tuple[Array, Array]], perspective: bool) -> Array:
     if len(gt) < 64 or gt.std() < 0.1:
         return np.zeros((3, 3))
     moves = [dx * x, dx * y, dx, dy * x, dy * y, dy]
-    moves += [-(dx * x + dy * y) * x, -(dx * x + dy * y) * y] if perspective else []
+    if perspective:
+        moves += [-(dx * x + dy * y) * x, -(dx * x + dy * y) * y]
     tone = _standard(gt)
     terms = np.stack([*moves, np.ones_like(gt), tone, tone * tone, curvature])  # the last four absorb tone and blur
-    target, weights = (_standard(lq) - tone) * gt.std(), np.ones_like(gt)
+    target = (_standard(lq) - tone) * gt.std()
+    weights = np.ones_like(gt)
     for _ in range(2):
         normal = (terms * weights) @ terms.T
         damping = np.where(np.arange(len(terms)) < len(moves), 1e-4 * (normal[2, 2] + normal[5, 5]), 0) + 1e-6

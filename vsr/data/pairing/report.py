@@ -73,10 +73,12 @@ def compare_pairs(dataset: Any, count: int | None, *, reach: int = 1, pixels: fl
                     clip, at = files.clips.locate(index)
                     at = len(clip) // 2 if clip.main.files[0] == clip.main.files[-1] else at  # GT of the centre only
                     faults = _faults(files.clips.reader, lambda i: [clip.pair(i)], at, len(clip), reach, pixels)  # noqa: B023
-                    group, key = name + clip.name, clip.key(at)
+                    group = name + clip.name
+                    key = clip.key(at)
                 elif files.views and files.reader:
                     faults = _faults(files.reader, files.views, index, len(part), reach, pixels)
-                    group, key = name, str(files.views(index)[0].lq)
+                    group = name
+                    key = str(files.views(index)[0].lq)
                 else:
                     break
                 if faults is not None:

@@ -78,7 +78,10 @@ class ClipAligner:
 
     def __init__(self, lq: Clip, gt: Clip, root: Path, work: Path, settings: Settings) -> None:
         work.mkdir(parents=True, exist_ok=True)
-        self.name, self.root, self.work, self.settings = lq.name, root, work, settings
+        self.name = lq.name
+        self.root = root
+        self.work = work
+        self.settings = settings
         self.lq = Edition(lq, settings.deinterlace)
         self.gt = Edition(gt, "auto")
         height, width = next(self.lq.frames([0])).shape[:2]

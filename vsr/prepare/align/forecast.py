@@ -20,6 +20,7 @@ log = logging.getLogger(__name__)
 
 USUAL_SHOT = 100  # frames; the cuts are not known yet
 SECONDS_A_PAIR, SECONDS_A_MEGAPIXEL = 0.05, 0.2  # of processor time on one core: for each pair, and for its GT
+MOST_ENLARGED = 8  # times by which --scale may enlarge GT
 HOPELESS = 3  # times the free space from which a job is refused; cartoons take a third of the estimate
 _ADVICE = "--most 30 writes only the first 30 frames of each shot"
 
@@ -59,7 +60,13 @@ def forecast(clips: Iterable[tuple[Clip, Clip]], settings: Settings) -> Forecast
         if min(height, width) < SMALLEST:
             raise ValueError(f"{lq.folder}: expected {SMALLEST} pixels a side or more, got {height}x{width}.")
         gt_pixels = math.prod(_frames_and_size(gt)[1])
-        scale = settings.scale or default_scale(math.sqrt(gt_pixels / (height * width)))
+        zoom = math.sqrt(gt_pixels / (height * width))
+        scale = settings.scale or default_scale(zoom)
+        if scale > MOST_ENLARGED * max(1, zoom):
+            raise ValueError(
+                f"--scale: expected a factor near {zoom:.1f}, the size of GT over that of LQ, got {scale}. It is no "
+                "height: lower it, or leave it out."
+            )
         written = float(frames)
         if settings.most and not settings.photos:
             written = min(frames, settings.most * math.ceil(frames / USUAL_SHOT))

@@ -24,7 +24,8 @@ def without_logos(region: Region, size: tuple[int, int], differences: Array, tol
     reduced = Region(*(round(value / reduction) for value in region))
     lasting = reduced.of(np.quantile(differences, 0.3, axis=0)[None])[0]
     height, width = lasting.shape
-    top, left = int(BORDER * height), int(BORDER * width)
+    top = int(BORDER * height)
+    left = int(BORDER * width)
     centre = lasting[top : height - top, left : width - left]
     threshold = min(tolerance, max(FAINTEST, 2 * float(centre.max())))
     if centre.max() > threshold:
@@ -47,7 +48,8 @@ def _enlarged(start: int, length: int, factor: float, offset: int) -> range:
 
 def _beside(region: Region, rows: range, columns: range) -> Region:
     """Return the largest part of a region that lies above, below, left or right of a box."""
-    bottom, right = region.top + region.height, region.left + region.width
+    bottom = region.top + region.height
+    right = region.left + region.width
     if rows.stop <= region.top or rows.start >= bottom or columns.stop <= region.left or columns.start >= right:
         return region
     above = region._replace(height=rows.start - region.top)

@@ -169,7 +169,8 @@ def _write_all(texts: Mapping[Path, Sequence[str]], *, force: bool) -> None:
 
 def _check_pairs(found: Sequence[Material], task: str) -> None:
     """Raise ValueError unless all pairs have the scale of the task, and validation can get its LQ."""
-    train, val = found[0], found[-1]
+    train = found[0]
+    val = found[-1]
     if train.scale is not None and val.scale is None:
         raise ValueError(
             f"--data: expected pairs for validation as for training, got only {val.arguments['dataroot_gt']}. Give it "

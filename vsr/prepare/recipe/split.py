@@ -77,7 +77,9 @@ def divided(whole: Material, given_val: Material | None, side: int, num_frame: i
         if long and 3 * _frames(val) > _frames(train):  # whole clips would cost too much
             short = [item.name for item in train if item.frames < count + GAP + num_frame]
             left_out.add(whole.noun, f"too short to keep {count} frames aside for validation", short)
-            train, val, last_frames = long, _spread(long, VAL_CLIPS), count
+            train = long
+            val = _spread(long, VAL_CLIPS)
+            last_frames = count
         else:
             train = [item for item in train if item not in val]
     if not train or not val:
@@ -139,7 +141,8 @@ def _is_whole_scene(material: Material, item: Item) -> bool:
     A jump, a few dropped frames or a false cut leave pieces of one scene. Validating on one of them would measure what
     the network was trained on.
     """
-    clip, shot = item.clip, item.shot
+    clip = item.clip
+    shot = item.shot
     assert clip is not None
     assert shot is not None
     boundaries = []

@@ -90,10 +90,12 @@ def find_dissolves(thumbnails: Sequence[Thumbnail]) -> NDArray[np.bool_]:
 def difference(one: Thumbnail, other: Thumbnail) -> float:
     """Return what motion does not explain between two thumbnails: below 0.1 in most shots, 0.5 between shots."""
     lit = np.maximum(one, other) > BLACK
-    rows, columns = np.flatnonzero(lit.any(1)), np.flatnonzero(lit.any(0))
+    rows = np.flatnonzero(lit.any(1))
+    columns = np.flatnonzero(lit.any(0))
     if min(len(rows), len(columns)) > 18:  # without bars, which all shots share; DIS needs 16 pixels
         one, other = (image[rows[1] : rows[-1], columns[1] : columns[-1]] for image in (one, other))
-    first, second = _normalised(one), _normalised(other)
+    first = _normalised(one)
+    second = _normalised(other)
     search = cv2.DISOpticalFlow.create(cv2.DISOPTICAL_FLOW_PRESET_ULTRAFAST)
     search.setFinestScale(0)
     places = search.calc(first, second, None) + np.dstack(np.indices(first.shape, np.float32)[::-1])  # type: ignore[call-overload]

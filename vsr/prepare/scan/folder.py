@@ -73,16 +73,7 @@ def scan(
         if dry_run:
             return [f"would scan {len(found)} clips into {folder}"]
         jobs = [Measured.below(target / ".measured", clip, deinterlace) for clip in found.values()]
-        # Long clips are read here: workers log no progress, and Ctrl-C waits until they have finished their clips.
-        short = [job for job in jobs if len(job.clip.files) < PART and job.clip.folder.stat().st_size < LONG]
-        early = run_jobs(Measured.measure, short, workers=workers, what="scanned", unit="clips") if short else []
-        done = dict(zip(short, early, strict=True))
-        errors = [done[job] if job in done else job.measure() for job in jobs]
-        if all(errors):
-            raise ValueError(errors[0])
-        for error in filter(None, errors):
-            log.warning("%s It is left out of the list", error)
-        jobs = [job for job, error in zip(jobs, errors, strict=True) if not error]
+        jobs = _measure(jobs, workers)
         clips = list(zip(jobs, find_stretches(list(map(_frames, jobs)), keep=keep), strict=True))
         write_lines(target / LIST, _lines(clips, target, deinterlace))
         with atomic_write(target / SHEET, "w") as file:
@@ -95,9 +86,30 @@ def scan(
     ]
 
 
+def _measure(jobs: Sequence[Measured], workers: int) -> list[Measured]:
+    """Measure clips; return those that could be read, or raise ValueError if none could."""
+    # Long clips are read in this process: workers log no progress, and Ctrl-C waits until they have finished.
+    short = [job for job in jobs if len(job.clip.files) < PART and job.clip.folder.stat().st_size < LONG]
+    errors: dict[Measured, str] = {}
+    if short:
+        results = run_jobs(Measured.measure, short, workers=workers, what="scanned", unit="clips")
+        errors.update(zip(short, results, strict=True))
+    for job in jobs:
+        if job not in errors:
+            errors[job] = job.measure()
+    readable = [job for job in jobs if not errors[job]]
+    if not readable:
+        raise ValueError(errors[jobs[0]])
+    for job in jobs:
+        if errors[job]:
+            log.warning("%s It is left out of the list", errors[job])
+    return readable
+
+
 def _frames(job: Measured) -> Frames:
     """Return the measures of a clip, with cuts also where frames are missing or change their size."""
-    frames, resumed = job.frames(), {after for _, after, _ in gaps(job.clip.files)}
+    frames = job.frames()
+    resumed = {after for _, after, _ in gaps(job.clip.files)}
     frames["cut"][[at for at, file in enumerate(job.clip.files) if file in resumed]] = True
     frames["cut"][1:] |= (frames["size"][1:] != frames["size"][:-1]).any(1)
     return frames
@@ -119,7 +131,7 @@ def _summary(stretches: Sequence[Stretch]) -> str:
     for kind, shot in stretches:
         frames[kind] += len(shot.frames)
     shots = [shot for kind, shot in stretches if kind == "shot"]
-    barred = sum(shot.region[2:] != shot.size for shot in shots)
+    barred = sum(shot.has_bars for shot in shots)
     dropped = ", ".join(f"{frames[kind]} {kind}" for kind in KINDS[1:] if frames[kind]) or "none"
     return f"{len(shots)} shots, {barred} with bars: {frames['shot']} of {frames.total()} frames; dropped: {dropped}"
 
@@ -128,16 +140,20 @@ def _figures(job: Measured, stretches: Sequence[Stretch]) -> Iterator[str]:
     """Yield the HTML of a clip: for each stretch a picture of its start, its middle and its end."""
     yield f"<h2>{html.escape(job.clip.name)}</h2><p>{_summary(stretches)}</p>\n"
     previews = job.previews()
-    ahead = next(previews, None)
+    upcoming = next(previews, None)
     for kind, shot in stretches:
         files: dict[int, bytes] = {}  # by the third of the stretch
-        while ahead and ahead[0] in shot.frames:
-            third = 3 * shot.frames.index(ahead[0]) // len(shot.frames)
-            files[third] = ahead[1] if third == 2 else files.get(third, ahead[1])
-            ahead = next(previews, None)
+        while upcoming is not None:
+            position, jpeg = upcoming
+            if position not in shot.frames:
+                break
+            third = 3 * shot.frames.index(position) // len(shot.frames)
+            if third not in files or third == 2:  # of the last third the last picture, else the first
+                files[third] = jpeg
+            upcoming = next(previews, None)
         shares = zip(("top", "left", "height", "width"), shot.region, 2 * shot.size, strict=True)
         box = ";".join(f"{name}:{pixels / side:.1%}" for name, pixels, side in shares)
-        mark = f'<i style="{box}"></i>' if shot.region[2:] != shot.size else ""
+        mark = f'<i style="{box}"></i>' if shot.has_bars else ""
         sources = (f"data:image/jpeg;base64,{base64.b64encode(file).decode()}" for file in files.values())
         pictures = "".join(f'<span><img src="{source}" alt="">{mark}</span>' for source in sources)
         label = html.escape(shot.name(job.clip.name)) if kind == "shot" else kind
