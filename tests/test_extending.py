@@ -10,13 +10,14 @@ from pathlib import Path
 import numpy as np
 import pytest
 import torch
-from kit import write_frames
+from kit import history, write_frames
 
 import vsr.registry
 from vsr.config import OptionError, load_options
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.inference import restore_part
+from vsr.media.images import read_image, write_image
 
 PAGE = (Path(__file__).parents[1] / "docs" / "extending.md").read_text(encoding="utf-8")
 
@@ -57,6 +58,35 @@ def test_the_examples_of_the_manual_train_and_test_together(my_lab: Path) -> Non
     results = run_test(options)
     assert [record.key for record in results["val_2"]] == ["a", "b"]
     assert all(0 < record.metrics["rmse"] < 255 for records in results.values() for record in records)
+
+
+@pytest.mark.parametrize(("name", "term"), [("masked", "pixel"), ("deep", "coarse")])
+def test_the_examples_of_a_mask_and_of_deep_supervision_train_and_test(my_lab: Path, name: str, term: str) -> None:
+    options_text = re.search(rf"```yaml\n(# {name}.yml\n.*?)```", PAGE, re.DOTALL)[1]
+    assert len((options_text + (my_lab / "my_lab" / f"{name}.py").read_text(encoding="utf-8")).splitlines()) <= 30
+    (my_lab / f"{name}.yml").write_text(options_text, encoding="utf-8")
+    holes = np.zeros((32, 48, 1), np.uint8)
+    holes[10:14] = 1
+    for seed, part in enumerate(("train", "val")):
+        write_frames(my_lab / part / "gt", 1, (32, 48), seed=seed)
+        for folder, image in (
+            ("lq", read_image(my_lab / part / "gt" / "0000.png") * (1 - holes)),
+            ("masks", 255 * holes),
+        ):
+            (my_lab / part / folder).mkdir()
+            write_image(my_lab / part / folder / "0000.png", image)
+    fast = ["train.total_iter=2", "logger.print_freq=1", "logger.use_tb_logger=false"]
+    workers = [f"datasets.{part}.num_worker_per_gpu=0" for part in ("train", "val")]
+    options = load_options(my_lab / f"{name}.yml", [*fast, *workers])
+    train(options)
+    assert history(my_lab / "experiments" / name)[2][term] > 0
+    run_test(options)
+    pictures = my_lab / "results" / name / "visualization"
+    if name == "deep":
+        assert read_image(pictures / "val_small" / "0000.png").shape == (16, 24, 3)
+    else:
+        changed = read_image(pictures / "val" / "0000.png") != read_image(my_lab / "val" / "gt" / "0000.png")
+        np.testing.assert_array_equal(changed.any(2), holes[..., 0] > 0)
 
 
 def test_the_recurrent_example_streams_an_endless_video_with_flat_memory(my_lab: Path) -> None:

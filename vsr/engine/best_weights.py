@@ -170,7 +170,7 @@ class BestWeights:
         self._file_checked = True
         if state.best is None:
             return self.file.exists()
-        if (state.best.set, state.best.metric) != self.selection:
+        if state.best.set != self.selection.set or state.best.metric != self.selection.metric:
             return True
         if state.best.metric not in state.bests.get(self.selection.set, {}):  # dropped for its definition
             return True

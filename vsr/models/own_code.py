@@ -6,6 +6,8 @@ from collections.abc import Iterator
 
 from torch import nn
 
+from vsr.config import TrainOptions
+
 log = logging.getLogger(__name__)
 
 
@@ -22,6 +24,18 @@ def warn_of_unused_forward(model: object) -> None:
             "%s replaces forward and not restore: validation and tests do not use forward, and call the network with "
             "LQ and its extra_inputs only. If it needs more, name these entries in extra_inputs of the network, or "
             "replace restore too",
+            type(model).__name__,
+        )
+
+
+def warn_of_own_step(model: object, options: TrainOptions) -> None:
+    """After a step that has bypassed vsr's way from the loader to the network: warn of the options on that way."""
+    keys = [f"train.{key}" for key in ("batch_augment", "teacher") if getattr(options, key)]
+    if keys and replaces(model, "train_step", "accumulate"):
+        log.warning(
+            "%s: not applied by vsr, because %s replaces the training step. Replace forward or losses instead, or "
+            "remove the option",
+            ", ".join(keys),
             type(model).__name__,
         )
 

@@ -16,7 +16,7 @@ from vsr.models import criteria
 from vsr.models.algorithms import Benchmark, compiled, own_gradients, warn_of_atomics
 from vsr.models.average import take_average, update_ema
 from vsr.models.gradients import check_gradients, check_learns
-from vsr.models.own_code import replaces
+from vsr.models.own_code import replaces, warn_of_own_step
 from vsr.models.parallel import averaging, averaging_afterwards, check_equal_weights, parallel
 from vsr.models.restorer import Batch as Batch
 from vsr.models.restorer import OnFrame as OnFrame
@@ -64,6 +64,7 @@ class RestorationModel(TrainingParts):
             name = self.options.network_g.type
             raise ValueError(f"train.checkpoint_activations: expected false, since {name} does not support it.")
         self._twin: nn.Module | None = None  # network_g with the fast paths; see ``_on_twin``
+        self._has_augmented = False
         self.benchmark = Benchmark(options)
         if options.deterministic:
             warn_of_atomics(self.network_g, self.device)
@@ -92,7 +93,9 @@ class RestorationModel(TrainingParts):
 
         So the network itself keeps PyTorch's own layers, for the user's code that counts or changes them.
         """
-        network, twin, wrapper = self.network_g, self._twin, self.parallel
+        network = self.network_g
+        wrapper = self.parallel
+        twin = self._twin
         assert twin is not None, "_start_phase makes it"
         network.train()
         with synchronized(twin, network):
@@ -224,6 +227,7 @@ class RestorationModel(TrainingParts):
 
     def _augmented_batch(self, batch: Batch, step: int, index: int) -> dict[str, Any]:
         """Prepare and augment micro-batch ``index`` of a step."""
+        self._has_augmented = True
         prepared = self.prepare(batch)
         if self.frozen_teacher:
             prepared = self.frozen_teacher.with_gt(prepared)
@@ -269,11 +273,11 @@ class RestorationModel(TrainingParts):
 
     def _check_pass(self, result: Pass, step: int) -> None:
         """Report losses that cannot train the network, and outputs that no loss reads."""
-        compares_by_routes = type(self).losses is RestorationModel.losses
-        if compares_by_routes and not self._term_gradients.checked:
-            criteria.log_unused_outputs(result.output_names, self.criteria, self.loss_routes)
-        if not self._term_gradients.checked and replaces(self, "losses"):
+        is_first_pass = not self._term_gradients.checked
+        if is_first_pass and replaces(self, "losses"):
             criteria.warn_of_unused_losses(self.criteria, result.terms, type(self).__name__)
+        elif is_first_pass and type(self).losses is RestorationModel.losses:  # others read outputs without routes
+            criteria.log_unused_outputs(result.output_names, self.criteria, self.loss_routes)
         self._term_gradients.check(result.terms, result.restored, self.network_g, step)
         check_learns(result.terms["total"])
 
@@ -302,11 +306,15 @@ class RestorationModel(TrainingParts):
         if step == start + 1:
             criteria.warn_of_parameters(self.criteria)
             warn_of_unknown_augments(self.batch_augments, self.network_spec.extra_inputs)
+            if not self._has_augmented:
+                warn_of_own_step(self, self._train_options)
         if step - start in COMPARED_STEPS:
             for option, network in self.trained_networks().items():
                 check_equal_weights(network, option, step)
 
 
 def _in_float32(output: Any) -> Any:
-    """Convert an output from the precision of autocast; outputs that are no tensors stay as they are."""
-    return output.float() if isinstance(output, Tensor) else output
+    """Convert an output from the precision of autocast; spectra, and outputs that are no tensors, stay as they are."""
+    if isinstance(output, Tensor) and not output.is_complex():
+        return output.float()
+    return output

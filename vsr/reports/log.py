@@ -45,12 +45,14 @@ class TrainLog:
     def __init__(
         self, options: LoggerOptions, folder: Path, start: int, total: int, terms: Mapping[str, Term] | None = None
     ) -> None:
-        self.options, self.folder, self.start, self.total = options, folder, start, total
+        self.options = options
+        self.folder = folder
+        self.start = start
+        self.total = total
         self.begin_stage(total, 0, terms or {})
-        self._sums: dict[str, Tensor] = {}
-        self._counts: dict[str, int] = {}
-        self._count, self._data_time, self._warned_of_data = 0, 0.0, False
-        self._since = self._step_end = time.perf_counter()
+        self._begin_interval()
+        self._step_end = self._since
+        self._warned_of_data = False
         self._writer: Any = None
         self._failed: set[str] = set()
         self._trackers: list[Tracker] = []
@@ -69,6 +71,14 @@ class TrainLog:
         self._later = later
         self._terms = terms
         self._samples = samples
+
+    def _begin_interval(self) -> None:
+        """Begin the steps whose means make the next log line."""
+        self._sums: dict[str, Tensor] = {}
+        self._counts: dict[str, int] = {}
+        self._count = 0
+        self._data_time = 0.0
+        self._since = time.perf_counter()
 
     def data_ready(self) -> None:
         """Call when a batch has arrived: the time since the last step counts as waiting for data."""
@@ -110,44 +120,54 @@ class TrainLog:
         sums = torch.stack(list(self._sums.values()))
         values = dist.mean(sums / sums.new_tensor(list(self._counts.values())))
         numbers = dict(zip(self._sums, values.tolist(), strict=True))  # the host waits for the device here
-        elapsed = time.perf_counter() - self._since
-        seconds, data = elapsed / self._count, self._data_time / self._count
-        read = readings(numbers, self._terms)
-        numbers |= {f"{kind}/{name}": value for name, kinds in read.items() for kind, value in kinds.items()}
-        rates = {f"lr/{group['name']}": float(group["lr"]) for group in groups} if len(groups) > 1 else {}
-        entry: dict[str, Any] = {"step": step, "lr": rate, **rates, **numbers}
-        samples = self._samples or len(keys) * dist.world_size()
-        entry |= {"time": seconds, "data_time": data, "memory": memory(), "samples": samples}
-        if self.options.log_keys:
-            entry["keys"] = keys
-        self._sums, self._counts, self._count, self._data_time, self._since = {}, {}, 0, 0.0, time.perf_counter()
+        seconds = (time.perf_counter() - self._since) / self._count
+        data_seconds = self._data_time / self._count
+        self._begin_interval()
         if not dist.is_main():
             return
-        days, rest = divmod(round((self._last - step + self._later) * seconds), 86400)
-        eta = time.strftime("%H:%M:%S", time.gmtime(rest))
-        offsets = {name: value for name, value in numbers.items() if name.startswith(OFFSET)}
-        shown = "  ".join(
-            f"{name} {value:.4g}{self._in_brackets(name, read)}" for name, value in numbers.items() if "/" not in name
-        )
-        if offsets:  # the line shows only the largest
-            name = max(offsets, key=lambda name: math.inf if math.isnan(offsets[name]) else offsets[name])
-            shown += f"  offset {offsets[name]:.4g} ({name.removeprefix(OFFSET)})"
-        each = ", ".join(f"{name.removeprefix('lr/')} {value:.3g}" for name, value in rates.items())
-        log.info(
-            "step %d/%d  lr %.3g%s  %s  %.3f s/step (data %.3f)%s  left %s%s",
-            step, self.total, rate, f" ({each})" if each else "", shown, seconds, data,
-            "" if entry["memory"] is None else f"  {entry['memory']:.0f} MB", f"{days} d " if days else "", eta,
-        )  # fmt: skip
-        if data > 0.1 * seconds and not self._warned_of_data:
+
+        read = readings(numbers, self._terms)
+        numbers |= {f"{kind}/{name}": value for name, kinds in read.items() for kind, value in kinds.items()}
+        rates = {"lr": rate}
+        if len(groups) > 1:
+            rates |= {f"lr/{group['name']}": float(group["lr"]) for group in groups}
+        times = {"time": seconds, "data_time": data_seconds}
+        megabytes = memory()
+        samples = self._samples or len(keys) * dist.world_size()
+        entry: dict[str, Any] = {"step": step, **rates, **numbers, **times, "memory": megabytes, "samples": samples}
+        if self.options.log_keys:
+            entry["keys"] = keys
+
+        parts = [f"step {step}/{self.total}", _format_rates(rates), self._format_numbers(numbers, read)]
+        parts.append(f"{seconds:.3f} s/step (data {data_seconds:.3f})")
+        if megabytes is not None:
+            parts.append(f"{megabytes:.0f} MB")
+        parts.append(f"left {_format_duration((self._last - step + self._later) * seconds)}")
+        log.info("%s", "  ".join(parts))
+        self._warn_of_waiting(data_seconds, seconds)
+
+        self.write(entry)
+        curves = {**numbers, **rates, **times}
+        self.scalars({_curve_tag(name): value for name, value in curves.items()}, step)
+
+    def _warn_of_waiting(self, data_seconds: float, seconds: float) -> None:
+        if data_seconds > 0.1 * seconds and not self._warned_of_data:
             self._warned_of_data = True
             log.warning(
                 "the loop waits for data %.0f%% of the time: raise datasets.train.num_worker_per_gpu, or set "
                 "cache_data: true if its type has that option",
-                100 * data / seconds,
+                100 * data_seconds / seconds,
             )
-        self.write(entry)
-        curves = {**numbers, "lr": rate, **rates, "time": seconds, "data_time": data}
-        self.scalars({k if k.startswith(OFFSET) else f"train/{k}": value for k, value in curves.items()}, step)
+
+    def _format_numbers(self, numbers: Mapping[str, float], read: Mapping[str, Mapping[str, float]]) -> str:
+        """Return the losses with their readings, and the largest offset, for the log line."""
+        plain = {name: value for name, value in numbers.items() if "/" not in name}
+        parts = [f"{name} {value:.4g}{self._in_brackets(name, read)}" for name, value in plain.items()]
+        offsets = {name: value for name, value in numbers.items() if name.startswith(OFFSET)}
+        if offsets:
+            largest = max(offsets, key=lambda name: (math.isnan(offsets[name]), offsets[name]))  # NaN first
+            parts.append(f"offset {offsets[largest]:.4g} ({largest.removeprefix(OFFSET)})")
+        return "  ".join(parts)
 
     def _in_brackets(self, name: str, read: Mapping[str, Mapping[str, float]]) -> str:
         """Return the readings of a loss for the log line: only those that add something to its value."""
@@ -231,6 +251,23 @@ class TrainLog:
             self.guarded("TensorBoard", self._writer.close)
         for tracker in self._trackers:
             tracker.close()
+
+
+def _format_rates(rates: Mapping[str, float]) -> str:
+    """Return the learning rate, followed by those of the optimiser's groups if there are several."""
+    of_groups = [f"{name.removeprefix('lr/')} {value:.3g}" for name, value in rates.items() if name != "lr"]
+    text = f"lr {rates['lr']:.3g}"
+    return f"{text} ({', '.join(of_groups)})" if of_groups else text
+
+
+def _format_duration(seconds: float) -> str:
+    days, rest = divmod(round(seconds), 86400)
+    clock = time.strftime("%H:%M:%S", time.gmtime(rest))
+    return f"{days} d {clock}" if days else clock
+
+
+def _curve_tag(name: str) -> str:
+    return name if name.startswith(OFFSET) else f"train/{name}"
 
 
 def read_log(path: Path) -> Iterator[dict[str, Any]]:
