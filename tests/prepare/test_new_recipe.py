@@ -21,6 +21,7 @@ from vsr.data.build import build_dataset
 from vsr.data.files import video_cache
 from vsr.data.overlap import shared_frames
 from vsr.media.reader import read_pictures
+from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.prepare.recipe import network as choosing
 from vsr.prepare.recipe import split
 from vsr.prepare.recipe.option_file import SCALES, write_recipe
@@ -142,13 +143,14 @@ def test_a_library_is_taken_for_what_it_mostly_is_unless_the_user_says_otherwise
     images("library/2020", photos(6))
     write_video(Path("library/2020/clip.mp4"), pan(9, 30))
     assert new("library")[0].model_type == "ImageModel"
-    assert "left out 1 video (clip.mp4): --kind clips" in capsys.readouterr().out
+    assert "left out 1 video (clip.mp4): --kind videos" in capsys.readouterr().out
+    assert new("library", kind="videos")[1].clip_names == ["2020/clip"]
     images("library/frames", pan(8, 130))
     assert new("library")[1].clip_names == ["frames"]
     assert "left out 1 folder (2020): the images are unrelated photos" in capsys.readouterr().out
     assert len(new("library", kind="photos")[1]) == 126
     images("fast", photos(12))
-    assert new("fast", kind="clips")[1].clip_names == ["fast"]
+    assert new("fast", kind="frames")[1].clip_names == ["fast"]
 
 
 def test_clips_that_a_data_set_would_refuse_are_left_out_and_named(capsys: pytest.CaptureFixture[str]) -> None:
@@ -289,3 +291,12 @@ def test_four_commands_lead_from_a_film_with_cuts_and_bars_to_a_restored_video()
     assert 0 < max(float((after[name] - before[name]).abs().max()) for name in before) < 0.01
     assert len(validations(Path("experiments/mine"))) == 3
     assert [frame.shape for frame in read_pictures(Path("new.mp4"))] == [(HEIGHT + 2 * BAR, WIDTH, 3)] * 4
+
+
+def test_an_lmdb_of_clips_uses_the_scan_of_its_source() -> None:
+    for seed in range(3):
+        images(f"data/{seed}", pan(seed, 6))
+    scan("data", scan_folder("data"))
+    make_lmdb(Recipe("data", "data.lmdb"))
+    _, train, val = new("data.lmdb", WINDOW)
+    assert sorted(train.clip_names + val.clip_names) == ["0@0", "1@0", "2@0"]

@@ -29,7 +29,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("--lq", metavar="FOLDER", help="the same material in low quality; default: made from --data")
     parser.add_argument(
-        "--kind", choices=("clips", "photos"), help="what to train on; default: what the data mostly are"
+        "--kind", choices=("videos", "frames", "photos"), help="what to train on; default: what the data mostly are"
     )
     parser.add_argument("--steps", type=int, help="default: 100000, with --from 10000; on a CPU a tenth")
     parser.add_argument("--force", action="store_true", help="overwrite an existing file")

@@ -36,22 +36,27 @@ class Guess:
 
 
 def guess_kind(root: str, storage: Storage, kind: str | None = None) -> Guess:
-    """Decide between clips and photos by how much there is of each, unless ``kind`` is given."""
+    """Decide between clips and photos by how much there is of each.
+
+    Args:
+        kind: The user's choice: 'photos'; 'videos', with the folders that look like frames; or 'frames', with all.
+    """
     path = absolute(root)
-    if path.is_file():
-        return Guess(kind or "clips", frozenset(), [path])
-    folders, videos = _content(path, storage)
-    if kind is not None:
-        return Guess(kind, frozenset(), videos)
+    folders, videos = ({}, [path]) if path.is_file() else _content(path, storage)
+    if kind == "photos":
+        return Guess("photos", frozenset(), videos)
+    if kind == "frames":
+        return Guess("clips", frozenset(), videos)
     sample = list(spread(list(folders), SAMPLED_FOLDERS))
     photo_folders = _photo_folders(storage, folders, sample)
-    photos = sum(len(folders[folder]) for folder in photo_folders)
-    frames = sum(len(folders[folder]) for folder in sample) - photos
-    sampled_share = len(sample) / max(1, len(folders))
-    frames += round(sampled_share * sum(map(_video_frames, videos)))
-    are_covers = photos <= sampled_share * len(videos)
-    if photos * FRAMES_PER_PHOTO > frames and not are_covers:
-        return Guess("photos", frozenset(), videos)
+    if kind is None and photo_folders:
+        sampled_share = len(sample) / len(folders)
+        photos = sum(len(folders[folder]) for folder in photo_folders)
+        frames = sum(len(folders[folder]) for folder in sample) - photos
+        frames += round(sampled_share * sum(map(_video_frames, videos)))
+        are_covers = photos <= sampled_share * len(videos)
+        if photos * FRAMES_PER_PHOTO > frames and not are_covers:
+            return Guess("photos", frozenset(), videos)
     if photo_folders or len(folders) <= JUDGED_FOLDERS:
         photo_folders |= _photo_folders(storage, folders, list(folders.keys() - set(sample)))
     return Guess("clips", photo_folders, videos)

@@ -108,7 +108,7 @@ def find_material(data: str, lq: str | None, left_out: LeftOut, *, kind: str | N
 
     Args:
         left_out: Collects what cannot be used.
-        kind: 'clips' or 'photos'; None: guess.
+        kind: See ``guess_kind``; None: guess.
 
     Raises:
         FileNotFoundError: It does not exist.
@@ -122,7 +122,7 @@ def find_material(data: str, lq: str | None, left_out: LeftOut, *, kind: str | N
     for part in _named(data, TRAIN_WORDS, VAL_WORDS, left_out) or [data]:
         gt_root, lq_root = _named(part, GT_WORDS, LQ_WORDS, left_out) or (part, None)
         found.append(_material(gt_root, lq_root, kind, left_out))
-        kind = "photos" if found[0].kind == "photos" else "clips"  # validation is of the kind of training
+        kind = found[0].kind  # validation is of the kind of training
     return found
 
 
@@ -149,7 +149,9 @@ def _material(gt: str, lq: str | None, kind: str | None, left_out: LeftOut) -> M
     storage = open_storage(None)
     guess = guess_kind(gt, storage, kind)
     if guess.kind == "photos":
-        left_out.add("video", "--kind clips trains on clips instead of photos", (video.name for video in guess.videos))
+        left_out.add(
+            "video", "--kind videos trains on them instead of the photos", (video.name for video in guess.videos)
+        )
         material = _photos(storage, gt, lq, left_out)
     else:
         material = _clips(storage, gt, lq, guess, left_out)
@@ -253,6 +255,11 @@ class _Version:
 
 
 def _clips(storage: Storage, gt: str, lq: str | None, guess: Guess, left_out: LeftOut) -> Material:
+    if existing(gt, "--data") in guess.photo_folders and guess.videos:
+        raise ValueError(
+            f"--data: expected videos or photos in {gt}, got both. Add --kind photos; or move the photos into a folder "
+            "of their own, to train on the videos."
+        )
     clips = storage.clips(gt, "--data")
     lq_clips = _lq_clips(storage, lq, gt, clips) if lq else {}
     arguments: dict[str, Any] = {"dataroot_gt": gt, "dataroot_lq": lq}
@@ -265,7 +272,7 @@ def _clips(storage: Storage, gt: str, lq: str | None, guess: Guess, left_out: Le
     for name, clip in clips.items():
         if clip.folder in guess.photo_folders:
             reason = (
-                "the images are unrelated photos. --kind photos trains on photos, --kind clips takes them as frames"
+                "the images are unrelated photos. --kind photos trains on photos, --kind frames takes them as frames"
             )
             left_out.add("folder", reason, [name])
         elif scan is not None and name not in scan.shots:

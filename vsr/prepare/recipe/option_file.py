@@ -117,7 +117,7 @@ def write_recipe(
         whole = replace(whole.using(parts, meta_info_file=listing.as_posix()), unusable=())
         notes.append(
             f"all frames would take about {size_text(int(needed))}, so {listing} names {amount(len(parts), 'excerpt')} "
-            "from all over the videos. They may take half of $VSR_CACHE_GB"
+            "from all over the videos. For more, set $VSR_CACHE_GB to twice their size"
         )
     split = divided(whole, given_val, side, sizes.frames, left_out)
     if whole.kind == "photos":
@@ -248,7 +248,7 @@ def _found_line(split: Split, *, guessed: bool) -> str:
     if guessed and train.kind == "frames":
         found += " (if they are photos, add --kind photos)"
     if guessed and train.kind == "photos":
-        found += " (if they are frames, add --kind clips)"
+        found += " (if they are frames, add --kind frames)"
     val = f"the ends of {len(split.val.items)}" if split.shares_clips else len(split.val.items)
     return f"found {found}; {train.noun}s for training: {len(train.items)}, for validation: {val}"
 
@@ -272,7 +272,7 @@ def _types(chosen: Chosen, material: Material) -> _Types:
         if spec.model_type or material.scale is not None:
             raise ValueError(
                 f"--data: expected videos or frames for {chosen.option['type']}, got these photos. Choose weights for "
-                "photos; if the images are frames, add --kind clips."
+                "photos; if the images are frames, add --kind frames."
             )
         train = "PhotoClipRecurrentDataset" if spec.temporal == "clip" else "PhotoClipDataset"
         return _Types(train, "PhotoClipTestDataset", "VideoModel")
