@@ -18,6 +18,7 @@ from pathlib import Path
 from types import CodeType, ModuleType
 from typing import Any
 
+import numpy as np
 import torch
 from torch.utils import checkpoint
 
@@ -42,7 +43,7 @@ class ForkFinder(MetaPathFinder):
     def __init__(self, folder: Path, packages: Collection[str]) -> None:
         self.folder, self.packages = folder, {"basicsr", *packages}
         self.failures: dict[str, BaseException] = {}  # by the file that could not be imported
-        self.unpatched: dict[tuple[Any, str], Any] = {}  # PyTorch's own functions, by their owner and name
+        self.unpatched: dict[tuple[Any, str], Any] = {}  # what ``install`` has replaced, by its owner and name
 
     def __reduce__(self) -> tuple[Any, ...]:  # a spawned worker needs the finder before it unpickles a data set
         return install, (self.folder, self.packages)
@@ -78,14 +79,16 @@ def install(folder: Path, packages: Collection[str]) -> ForkFinder:
     sys.meta_path.insert(0, finder)
     sys.path.append(str(folder))
     for (owner, name), function in _replacements().items():
-        finder.unpatched[owner, name] = getattr(owner, name)
+        finder.unpatched[owner, name] = vars(owner).get(name)
         setattr(owner, name, function)
     return finder
 
 
 def _replacements() -> dict[tuple[Any, str], Any]:
-    """Return the functions of PyTorch that have to differ for a fork to run here, by their owner and name."""
-    found = {} if torch.cuda.is_available() else without_gpu.replacements()
+    """Return what has to differ in PyTorch and NumPy for a fork to run here, by its owner and name."""
+    found: dict[tuple[Any, str], Any] = {(np, "int"): int, (np, "float"): float}  # NumPy 1.24 has removed them
+    if not torch.cuda.is_available():
+        found |= without_gpu.replacements()
     if int(os.environ.get("WORLD_SIZE", "1")) > 1:
         found[checkpoint, "checkpoint"] = functools.partial(_checkpoint_in_ddp, checkpoint.checkpoint)
     return found
@@ -102,7 +105,10 @@ def uninstall(finder: ForkFinder) -> None:
     sys.meta_path.remove(finder)
     sys.path[:] = [place for place in sys.path if place != str(finder.folder)]
     for (owner, name), function in finder.unpatched.items():
-        setattr(owner, name, function)
+        if function is None:
+            delattr(owner, name)
+        else:
+            setattr(owner, name, function)
     _forget(finder)
 
 

@@ -7,6 +7,7 @@ from dataclasses import astuple
 from typing import Any
 
 import torch
+from torch import Tensor
 from torch.nn.parallel import DistributedDataParallel
 
 from vsr.compat.datasets import BasicsrView
@@ -147,6 +148,7 @@ class OwnValidation:
             contextlib.closing(loader),
             seeded(self._opt.options.manual_seed),
             _exchanging_nothing_else(self._model),
+            _feeding_copies(self._model),
             Listener(self._metrics, on_value).listening(kind.__module__ for kind in self._code.classes),
             contextlib.suppress(_Interrupted),
         ):
@@ -157,6 +159,8 @@ class OwnValidation:
         measured = {metric for record in records for metric in record.metrics}
         if missing := [metric for metric in self._metrics if metric not in measured]:
             self._warn_once(f"the validation of {name} has reported no value of {', '.join(missing)}")
+        if not self._metrics and self._opt.train:
+            self._warn_once(f"val.metrics: is empty, so no best weights are chosen; {name} may log figures of its own")
         if [record.key for record in records] == [WHOLE_SET]:
             self._warn_once(f"the totals of {name} are no means of its metrics' values: frames are not listed")
 
@@ -227,6 +231,27 @@ def keeping_modes(model: Any) -> Iterator[None]:
     finally:
         for layer, training in modes.items():
             layer.training = training
+
+
+@contextlib.contextmanager
+def _feeding_copies(model: Any) -> Iterator[None]:
+    """Give ``feed_data`` tensors of its own on a CPU, as its move to a GPU does.
+
+    BasicSR's video models change the shapes of a sample in place after they have fed it.
+    """
+    feed_data = model.feed_data
+
+    def feed(data: Any, *args: Any, **kwargs: Any) -> Any:
+        if isinstance(data, dict):
+            data = {name: value.detach() if isinstance(value, Tensor) else value for name, value in data.items()}
+        return feed_data(data, *args, **kwargs)
+
+    if model.device.type == "cpu":
+        model.feed_data = feed
+    try:
+        yield
+    finally:
+        vars(model).pop("feed_data", None)
 
 
 @contextlib.contextmanager
