@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -28,6 +29,7 @@ def folder(clips: Path, tmp_path: Path) -> Path:
     file = tmp_path / DEMO
     file.parent.mkdir(parents=True)
     file.write_text(SMALL.format(root=ROOT, demo=DEMO, clips=clips), encoding="utf-8")
+    shutil.copytree(clips / "train", tmp_path / "datasets/my/gt")
     return tmp_path
 
 
