@@ -57,7 +57,9 @@ class Row:
 
 def write_files(folder: Path) -> None:
     with av.open(str(VIDEO)) as video:
-        frames = [frame.to_ndarray(format="bgr24") for frame in itertools.islice(video.decode(video=0), DISTINCT)]
+        decoded = itertools.islice(video.decode(video=0), DISTINCT)
+        # One thread: a forked process would wait for the converter's other threads forever.
+        frames = [frame.reformat(format="bgr24", threads=1).to_ndarray() for frame in decoded]
 
     def write(path: Path, image: Any, options: list[int]) -> None:
         path.parent.mkdir(parents=True, exist_ok=True)

@@ -203,6 +203,13 @@ def test_a_missing_or_unfit_file_is_named(root, tmp_path, file, content, message
         list(every_sample(build(root, "VideoRecurrentTestDataset", key="val", extra={name: str(tmp_path / name)})))
 
 
+def test_arrays_beside_pictures_of_the_same_names_are_refused(root, tmp_path):
+    for name in ("gt", "events"):
+        shutil.copytree(root / name, tmp_path, dirs_exist_ok=True)
+    with pytest.raises(ValueError, match=r"got pictures and arrays \(.npy\) of the same names"):
+        build(root, "PairedImageDataset", gt_size=8, extra={"events": str(tmp_path)})
+
+
 def test_names_of_vsr_and_names_with_two_sources_are_refused(root):
     with pytest.raises(ValueError, match=r"extra: expected the name of an argument of the network.*got 'lq'"):
         build(root, "PairedImageDataset", "lq", gt_size=8)

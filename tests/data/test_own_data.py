@@ -106,6 +106,16 @@ def test_one_root_of_gt_goes_with_several_of_lq(kind, keys):
     assert dataset.keys == [f"{root}/{key}" for root in ("fog", "rain") for key in keys.split()]
 
 
+def test_clips_and_their_frames_are_paired_by_affixes_and_a_list_of_kair_names_the_first_frame():
+    for clip in ("beach", "street"):
+        write(f"gt/{clip}_sharp/{{}}", ["047", "048", "049"])
+        write(f"lq/{clip}_blur/{{}}_lq", ["047", "048", "049"])
+    Path("clips.txt").write_text("street_sharp 2 (16,16,3) 048\n")
+    [sample] = build("VideoRecurrentTestDataset", meta_info_file="clips.txt")
+    assert sample["frames"] == ["048", "049"]
+    assert torch.equal(sample["lq"], sample["gt"])
+
+
 # --- sizes and colours ----------------------------------------------------------------------------
 
 

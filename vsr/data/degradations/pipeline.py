@@ -21,7 +21,6 @@ from vsr.data.degradations.base import Image, Rng, Size, Stage
 from vsr.data.degradations.blur import USM, FrameAverage
 from vsr.data.degradations.filters import resized
 from vsr.data.degradations.stages import SEED_IN_TRAINING, Shuffle, extra_names
-from vsr.data.files.pairs import Pair, PairReader
 from vsr.registry import DEGRADATIONS
 
 Root = TypeVar("Root", str | None, str | list[str] | None)
@@ -126,13 +125,6 @@ class Degradations:
             ends.append((start, min(side, end)))
         (top, bottom), (left, right) = ends
         return Region(top, left, bottom - top, right - left)
-
-    def training(
-        self, reader: PairReader, frames: Sequence[Sequence[Pair]], region: Region, rng: Rng
-    ) -> tuple[list[Planes], list[Planes]]:
-        """Return the LQ and GT crops of ``degrade_crop`` for frames in files."""
-        degraded, gt = self.degrade_crop(reader.gt, frames, frames[0][0].size, region, rng)
-        return [frame.lq for frame in degraded], gt
 
     def degrade_crop(
         self,

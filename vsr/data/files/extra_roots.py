@@ -138,6 +138,11 @@ class ExtraRoot:
             below = Path(os.path.relpath(folder, self.path))
             files += [(below / name).as_posix() for name in names]
             skipped.videos += [(below / name).as_posix() for name in videos]
+        if skipped.kinds[ARRAY_SUFFIX]:  # the search prefers the pictures, which may be GT itself
+            raise ValueError(
+                f"{self._argument}: expected one file for each name in '{self._root}', got pictures and arrays "
+                f"({ARRAY_SUFFIX}) of the same names. Move one kind to another folder."
+            )
         if not files:
             raise ValueError(
                 f"{self._argument}: expected images or arrays ({ARRAY_SUFFIX}) in '{self._root}', got none."

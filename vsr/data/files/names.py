@@ -2,7 +2,6 @@
 
 import difflib
 import logging
-import os
 import re
 from collections.abc import Collection, Sequence
 
@@ -60,16 +59,6 @@ def same_names(wanted: Sequence[str], found: Collection[str], what: str, hint: s
         f"dataroot_lq: expected the same {what} as in dataroot_gt ({len(asked)}), got {len(known)}: "
         f"{'; '.join(parts)}. {hint or 'Complete the folders, or use clips or meta_info_file to select.'}"
     )
-
-
-def template_hint(wanted: Sequence[str], found: Sequence[str]) -> str:
-    """Return which filename_tmpl would match if the LQ names are the GT names with a suffix."""
-    if not wanted:
-        return ""
-    first, other = os.path.basename(wanted[0]), os.path.basename(found[0])
-    if other.startswith(first) and not other[len(first) : len(first) + 1].isdigit() and other != first:
-        return f"If '{other}' belongs to '{first}', set filename_tmpl: '{{}}{other[len(first) :]}'."
-    return ""
 
 
 def paired_names(gt: Sequence[str], lq: Collection[str], filename_tmpl: str = "{}") -> list[str]:

@@ -121,7 +121,7 @@ class TrainClips(Dataset[Sample]):
             frames=frames, io_backend=io_backend, exact=True, allow_gaps=allow_gaps, deinterlace=deinterlace,
         )  # fmt: skip
         needed = self.frames_needed({"num_frame": num_frame, "interval_list": interval_list})
-        self.clips.drop_shots(needed[0], min(self.crop or (1, 1)))
+        self.clips.drop_shots(needed[0], self.crop)
         self.clips.require(*needed)
         self._check_sizes(gt_size)
         self.sample_sizes = {self.crop or clip.size: clip.name for clip in self.clips.clips}
