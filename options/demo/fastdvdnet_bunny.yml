@@ -38,19 +38,20 @@ network_g:
   type: FastDVDnet
   num_feat: 12
   num_frame_feat: 8
+  init_scale: 0.01
 
 train:
-  total_iter: 1200
+  total_iter: 900
   losses:
-    pixel: {type: CharbonnierLoss, loss_weight: 1.0, reduction: mean}
-  optim_g: {type: Adam, lr: 1e-2, betas: [0.9, 0.99]}
-  scheduler: {type: CosineAnnealingRestartLR, periods: [1200], restart_weights: [1], eta_min: 1e-5}
+    pixel: {type: MSELoss, loss_weight: 1.0, reduction: mean}
+  optim_g: {type: Adam, lr: 3e-3, betas: [0.9, 0.99]}
+  scheduler: {type: CosineAnnealingRestartLR, periods: [900], restart_weights: [1], eta_min: 1e-5}
 
 val:
-  val_freq: 600
+  val_freq: 900
   metrics:
     psnr: {type: calculate_psnr, crop_border: 0, test_y_channel: false}
 
 logger:
   print_freq: 100
-  save_checkpoint_freq: 600
+  save_checkpoint_freq: 300

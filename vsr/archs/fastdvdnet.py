@@ -50,7 +50,7 @@ def up(channels: int) -> nn.Sequential:
 class DenoisingBlock(nn.Module):
     """A U-Net that estimates the noise in the middle one of three frames, and subtracts it."""
 
-    def __init__(self, channels: int, num_feat: int, num_frame_feat: int) -> None:
+    def __init__(self, channels: int, num_feat: int, num_frame_feat: int, init_scale: float) -> None:
         super().__init__()
         each_frame = conv_norm_relu(3 * (channels + 1), 3 * num_frame_feat, groups=3)
         self.inc = block(*each_frame, *conv_norm_relu(3 * num_frame_feat, num_feat))
@@ -58,7 +58,9 @@ class DenoisingBlock(nn.Module):
         self.downc1 = down(2 * num_feat)
         self.upc2 = up(4 * num_feat)
         self.upc1 = up(2 * num_feat)
-        self.outc = block(*conv_norm_relu(num_feat, num_feat), conv(num_feat, channels))
+        last = conv(num_feat, channels)
+        last.weight.data *= init_scale
+        self.outc = block(*conv_norm_relu(num_feat, num_feat), last)
 
     def forward(self, before: Tensor, frame: Tensor, after: Tensor, noise_map: Tensor) -> Tensor:
         """Map three frames (b, c, h, w) and a noise map (b, 1, h, w) to the denoised middle frame."""
@@ -80,6 +82,8 @@ class FastDVDnet(Network):
         num_feat: Feature channels at the full size; they double at each of the two smaller ones.
         num_frame_feat: Feature channels of each frame, before the frames are merged.
         default_noise: Standard deviation of the noise, of 255, for calls without ``noise_map``, as in `vsr restore`.
+        init_scale: Factor of the initial weights of the layers that return the noise. The authors' is 1; with a small
+            one, training starts at the noisy frame, which suits short runs.
     """
 
     temporal = "window"
@@ -92,7 +96,13 @@ class FastDVDnet(Network):
     checkpointed = (DenoisingBlock,)
 
     def __init__(
-        self, *, num_in_ch: int = 3, num_feat: int = 32, num_frame_feat: int = 30, default_noise: float = 25.0
+        self,
+        *,
+        num_in_ch: int = 3,
+        num_feat: int = 32,
+        num_frame_feat: int = 30,
+        default_noise: float = 25.0,
+        init_scale: float = 1.0,
     ) -> None:
         super().__init__()
         check_positive(num_in_ch=num_in_ch, num_feat=num_feat, num_frame_feat=num_frame_feat)
@@ -100,8 +110,8 @@ class FastDVDnet(Network):
             raise ValueError(f"default_noise: expected a standard deviation from 0 to 255, got {default_noise}.")
         self.num_in_ch = num_in_ch
         self.default_noise = default_noise
-        self.temp1 = DenoisingBlock(num_in_ch, num_feat, num_frame_feat)
-        self.temp2 = DenoisingBlock(num_in_ch, num_feat, num_frame_feat)
+        self.temp1 = DenoisingBlock(num_in_ch, num_feat, num_frame_feat, init_scale)
+        self.temp2 = DenoisingBlock(num_in_ch, num_feat, num_frame_feat, init_scale)
 
     def forward(self, x: Tensor, noise_map: Tensor | float | None = None) -> Tensor:
         """Map windows (b, 5, c, h, w) in [0, 1] to their denoised centre frames (b, c, h, w).

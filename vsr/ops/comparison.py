@@ -315,7 +315,8 @@ def settings_of(layer: nn.Module) -> Hashable:
     for name, value in vars(layer).items():
         if name[0] == "_" or name == "training":
             continue
-        if isinstance(value, _PLAIN_VALUES):
+        is_size = type(value) is tuple and {*map(type, value)} <= {int}  # most settings are; no need to unpack them
+        if is_size or isinstance(value, _PLAIN_VALUES):
             settings.append((name, value))
         elif isinstance(value, list | tuple | dict):
             settings.append((name, *(leaf for leaf in _leaves(value) if isinstance(leaf, _PLAIN_VALUES))))
