@@ -17,6 +17,7 @@ from torch import Tensor, nn
 from torch.nn.utils.parametrize import is_parametrized
 
 from vsr.archs import nafnet, swinir
+from vsr.archs.blocks import ResidualBlockNoBN
 from vsr.ops import Conv2d, accelerate, accelerated, comparison, fast_paths, naf_block
 from vsr.ops.folding import Reparameterized, folded
 from vsr.registry import NETWORKS
@@ -197,6 +198,15 @@ def test_an_edit_that_a_setting_switches_on_later_runs(monkeypatch: pytest.Monke
     assert is_fused(block, x, monkeypatch)
     block.gain = 2
     torch.testing.assert_close(block(x), 2 * x)
+
+
+def test_a_block_whose_layers_and_arguments_an_edit_has_renamed_runs(monkeypatch: pytest.MonkeyPatch) -> None:
+    block, x = accelerate(ResidualBlockNoBN(4)), torch.rand(1, 4, 6, 6)
+    block.only = block.conv1
+    del block.conv1, block.conv2
+    monkeypatch.setattr(ResidualBlockNoBN, "forward", lambda self, given: self.only(given[0]))
+    for given in ([x], x[None]):
+        torch.testing.assert_close(block(given), block.only(x))
 
 
 def test_a_subclass_reaches_the_fast_path_through_super(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -64,6 +64,13 @@ def test_code_that_keeps_its_features_differs_and_the_module_stays(keep):
     assert not block.gain.any()
 
 
+def test_no_hook_sees_the_examples():
+    block, calls = Block(), []
+    block.conv.register_forward_hook(lambda *_: calls.append(1))
+    assert verdict(Block.forward, block)
+    assert not calls
+
+
 def test_the_modes_and_the_device_of_the_caller_have_no_effect():
     with torch.inference_mode(), torch.autocast("cpu"), torch.device("meta"):
         assert verdict(lambda block, x: block.conv(x) * block.gain + x, Block().half(), gradients=True)

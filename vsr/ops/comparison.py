@@ -10,6 +10,7 @@ import logging
 import math
 import random
 import threading
+from collections import OrderedDict
 from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
@@ -26,6 +27,7 @@ log = logging.getLogger(__name__)
 
 TOLERANCES = {torch.float32: 1e-4, torch.float64: 1e-9}  # of the difference, as a share of the result
 _PLAIN_VALUES = (bool, int, float, str, type(None))
+_HOOKS = ("_forward_hooks", "_forward_pre_hooks", "_backward_hooks", "_backward_pre_hooks")
 _this_thread = threading.local()
 
 
@@ -58,7 +60,8 @@ def agree(
     """Return whether ``shortcut(module, *example)`` does what ``written(module, *example)`` does, for each example.
 
     Both must return the same tensors up to rounding, set the same attributes and draw the same random numbers. The
-    module and the random number generators stay as they are. Autocast, inference mode and the like have no effect.
+    module and the random number generators stay as they are, and no hook fires. Autocast, inference mode and the like
+    have no effect.
 
     Args:
         module: On any device.
@@ -78,11 +81,15 @@ def agree(
         log.debug("%s cannot be copied: %s", type(module).__name__, error)
         return None
 
+    ranges = [_Range()]
+    if extremes:
+        ranges += _EXTREMES
+
     def compare() -> bool | None:
         _this_thread.compares = True
         for layer in trial.modules():
             layer.training = training  # an own ``train`` may need layers that ``reduced`` has removed
-        for factors in (_Range(), *(_EXTREMES if extremes else ())):
+        for factors in ranges:
             with torch.no_grad():
                 for weight in trial.parameters():
                     weight.mul_(factors.weights)
@@ -115,6 +122,7 @@ def reduced(module: nn.Module, parts: Collection[str] | None) -> nn.Module:
     if parts is None:
         return module
     smaller = copy.copy(module)
+    vars(smaller).pop("forward", None)  # it is bound to the whole module
     vars(smaller)["_modules"] = {name: layer for name, layer in module._modules.items() if name in parts}
     return smaller
 
@@ -149,6 +157,9 @@ def _copy_to_cpu(
         for value in (leaf for layer in layers for leaf in _leaves(vars(layer))):
             if isinstance(value, Tensor):
                 replaced[id(value)] = _like(value, dtype, seed=len(replaced))
+        for layer in layers:  # a hook must not see the examples
+            for name in _HOOKS:
+                replaced[id(vars(layer)[name])] = OrderedDict()
         for weight in kept:
             replaced[id(weight)] = nn.Parameter(moved(weight), requires_grad=False)
         return copy.deepcopy((module, examples), replaced)

@@ -144,10 +144,17 @@ class FastPath:
 
     def applies(self, written: Method, module: nn.Module, args: tuple[Any, ...]) -> bool:
         """Return whether this call may take the fast path."""
-        if len(args) != self.argument_count or not self.when(module, *args):
+        if len(args) != self.argument_count:
             return False
-        if self.example is None:
-            return True
+        try:
+            if not self.when(module, *args):
+                return False
+            return self.example is None or self._agrees(self.example, written, module, args)
+        except (AttributeError, IndexError, TypeError, ValueError) as error:  # an edit has changed layers or arguments
+            log.debug("%s runs as written: %r", self.title, error)
+            return False
+
+    def _agrees(self, example: Example, written: Method, module: nn.Module, args: tuple[Any, ...]) -> bool:
         if comparison.is_running():  # of an outer module: its layers get their own comparison
             return False
         given_layers = tuple(arg for arg in args if isinstance(arg, nn.Module))
@@ -155,7 +162,7 @@ class FastPath:
         verdicts = self._by_module.setdefault(module, {})
         code = comparison.code_of(written, written_class(module))
         if situation not in verdicts or not verdicts[situation].holds_for(module, code):
-            verdicts[situation] = self._judge(self.example, written, module, args)
+            verdicts[situation] = self._judge(example, written, module, args)
         return verdicts[situation].agrees
 
     def _judge(self, example: Example, written: Method, module: nn.Module, args: tuple[Any, ...]) -> _Verdict:
@@ -239,7 +246,7 @@ def _choosing_method(kind: type, name: str, paths: list[FastPath]) -> Method:
 
 def _reduce(module: nn.Module, _: int) -> tuple[Any, ...]:
     """Let ``copy`` and ``torch.save`` handle a module whose class no file contains."""
-    return _new_module, (written_class(module),), module.__getstate__()  # type: ignore[no-untyped-call]
+    return _new_module, (written_class(module),), module.__getstate__()
 
 
 def _new_module(kind: type) -> object:

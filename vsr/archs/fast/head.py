@@ -37,10 +37,7 @@ def _steps(network: Any) -> list[_Step]:
 
 
 def _has_plain_layers(network: Any, _: Tensor) -> bool:
-    try:
-        return all(is_conv(step.conv, 3) for step in _steps(network))
-    except AttributeError:  # an edit has replaced them
-        return False
+    return all(is_conv(step.conv, 3) for step in _steps(network))
 
 
 def _small_features(_: Any, x: Tensor) -> tuple[Tensor]:

@@ -17,10 +17,7 @@ from vsr.ops.winograd import in_layout_of
 
 
 def _has_kernels(block: nafnet.NAFBlock, x: Tensor) -> bool:
-    try:
-        return naf_block.usable(x) and _has_its_layers(block, x.shape[1])
-    except AttributeError:  # an edit has removed a layer
-        return False
+    return naf_block.usable(x) and _has_its_layers(block, x.shape[1])
 
 
 @replaces(nafnet.NAFBlock, "forward", when=_has_kernels, example=Example(small_images, torch.float32))
