@@ -154,4 +154,5 @@ def test_measuring_400_frames_takes_as_much_memory_as_40(tiny: Path, tmp_path: P
         part, model = build(tiny, tmp_path / f"{frames}", network, *options)
         return allocated_by(lambda: part.measure(model), torch.device("cpu"))
 
+    peak(21)  # the first use of a fast path compares it with the written code, which takes memory once
     assert peak(400) <= 1.05 * peak(40)
