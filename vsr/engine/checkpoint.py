@@ -12,6 +12,7 @@ from typing import Any
 import torch
 
 from vsr.config import Options, dump_options, hash_options
+from vsr.engine.basicsr_runs import last_step_of_basicsr
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.scaling import samples_a_step
 from vsr.engine.states import by_step, has_description
@@ -47,6 +48,8 @@ def save(folder: RunFolder, model: RestorationModel, options: Options, *, step: 
     Raises:
         OSError: The disk is full or failed. Earlier files are untouched, and nothing of this step is left.
     """
+    if step <= last_step_of_basicsr(folder):  # the files of this step are there, and are not vsr's to replace
+        return
     content = {"step": step, "draw": draw, "options": dump_options(options), "model": model.state_dict()}
     content |= {"course": course(model.options), "data": folder.data, "resumed_from": folder.resumed_from}
     content |= {"teacher": teacher_digest(model), "fit_batch": folder.fitted}
@@ -183,6 +186,8 @@ def save_weights(folder: RunFolder, model: RestorationModel, name: str) -> None:
 
 def name_latest(folder: RunFolder, step: int) -> None:
     """Copy the weights of a finished run to net_g_latest.pth and net_d_latest.pth, as BasicSR names them."""
+    if step <= last_step_of_basicsr(folder):
+        return
     for network in ("net_g", "net_d"):
         last, latest = folder.models / f"{network}_{step}.pth", folder.models / f"{network}_latest.pth"
         try:
@@ -224,7 +229,8 @@ def _prune(folder: RunFolder, keep: int) -> None:
         log.warning("%s: could not remove older states: %s", folder.states, error)
         return
     for step in old:
-        _remove(folder, step)
+        if step > last_step_of_basicsr(folder):
+            _remove(folder, step)
 
 
 def _remove(folder: RunFolder, step: int) -> None:

@@ -11,8 +11,9 @@ from vsr.config import Options
 from vsr.config.dump import to_data
 from vsr.data.degradations.blur import note_on_earlier_bd
 from vsr.data.inventory import compare_inventories
-from vsr.engine import checkpoint
+from vsr.engine import basicsr_runs, checkpoint
 from vsr.engine.run_folder import RunFolder
+from vsr.engine.scaling import samples_a_step
 from vsr.engine.stages import starting_weights
 from vsr.engine.states import choose_state
 from vsr.models.restoration import RestorationModel
@@ -39,10 +40,15 @@ def find_state(options: Options, folder: RunFolder) -> tuple[str, dict[str, Any]
     """
     path = None
     if dist.is_main():  # rank 0 chooses: on a shared disk the others might see different files
-        found = choose_state(folder, options.path.resume_state, checkpoint.finish_save)
+        named = options.path.resume_state
+        found = basicsr_runs.choose_state(folder, named) or choose_state(folder, named, checkpoint.finish_save)
         path = str(found) if found else None
     path, folder.resumed_from = dist.broadcast_json((path, folder.resumed_from))  # any process may have to save
-    return None if path is None else (path, checkpoint.load(Path(path)))
+    if path is None:
+        return None
+    if basicsr_runs.continues_basicsr(folder, path):
+        return path, basicsr_runs.read_state(Path(path), samples_a_step(options))
+    return path, checkpoint.load(Path(path))
 
 
 def start_from(
@@ -74,6 +80,12 @@ def start_from(
         return
     path, state = found
     step = int(state["step"])
+    if "basicsr" in state:
+        basicsr_runs.load_state(model, state["basicsr"], Path(path))
+        if dist.is_main():
+            basicsr_runs.set_aside_later_weights(folder, step)
+        log.info("continuing BasicSR's run after step %d, with vsr's order of samples: %s", step, path)
+        return
     if "course" in state:  # missing in states of earlier versions
         _compare(state["course"], checkpoint.course(model.options), step, model.options, path, force=force)
     _load(model, state["model"], path, folder.models / f"net_g_{step}.pth")
