@@ -11,10 +11,9 @@ import copy
 import inspect
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Protocol, Self, TypeGuard, TypeVar, cast
+from typing import Any, Protocol, Self, TypeVar, cast
 
 import numpy.typing as npt
-import torch
 from torch import Tensor, nn
 from torch.nn.modules.module import _global_forward_hooks, _global_forward_pre_hooks
 from torch.utils.data import Dataset
@@ -359,28 +358,6 @@ def with_defaults(thing: object, interface: type[T], **defaults: Any) -> T:
 def temporal_of(network: object) -> Temporal:
     """Return ``temporal`` of a video network; without this attribute 'window' if it has a ``num_frame``."""
     return spec_of(network).temporal
-
-
-def streams(network: object) -> TypeGuard[RecurrentNetwork]:
-    """Return whether calling ``network`` only stacks the frames of ``propagate``, so that this may run in its place.
-
-    It does not if ``forward`` is overridden, replaced, edited or wrapped, or if the network has hooks.
-    """
-    if not isinstance(network, RecurrentNetwork):
-        return False
-    for part in network.modules():
-        if isinstance(part, RecurrentNetwork):
-            nearest = next(kind for kind in type(part).__mro__ if "forward" in vars(kind))
-            if "propagate" not in vars(nearest) or not is_called_plainly(part):
-                return False
-    # An edit of the source shows when ``forward`` gets a loop that only hands its frames back.
-    x, probe = torch.linspace(-300, 300, 96, device="cpu").view(1, 2, 3, 4, 4), copy.copy(network)
-    vars(probe).update(propagate=lambda clip, chunk=None: iter((clip * clip.flip(1)[:, :1] + 1).unbind(1)))
-    try:
-        with torch.no_grad():
-            return torch.equal(probe.forward(x), x * x[:, 1:] + 1)
-    except (RuntimeError, TypeError, ValueError):  # it does more, with layers that cannot take these frames
-        return False
 
 
 def is_called_plainly(module: nn.Module) -> bool:

@@ -1,6 +1,5 @@
 """Run window networks frame by frame, computing the features of each frame once instead of once per window."""
 
-import importlib
 from collections.abc import Hashable, Sequence
 from typing import Any
 
@@ -60,8 +59,3 @@ class FeatureCache:
         keys = [known[row.index(True)][0] if True in row else object() for row in equal]  # NaN equals nothing
         self._frames = list(zip(keys, window.clone(), strict=True))
         return keys
-
-
-def extracts_once(network: object) -> Any:
-    """Moved to ``vsr.inference.shortcuts``."""
-    return importlib.import_module("vsr.inference.shortcuts").extracts_once(network)

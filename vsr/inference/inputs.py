@@ -12,7 +12,6 @@ from torch import Tensor, nn
 
 from vsr.inference.settings import AnyNetwork
 from vsr.interfaces import spec_of
-from vsr.utils.precision import tf32
 
 N = TypeVar("N", bound=AnyNetwork)
 
@@ -98,24 +97,6 @@ def trial_frames(shape: tuple[int, ...], like: Tensor) -> Tensor:
     """Return frames that differ from each other, also in brightness, without drawing random numbers."""
     ramp = torch.linspace(0, 1, math.prod(shape), device=like.device)
     return (ramp * ramp.mul(1000 * math.e).sin() + 0.5).view(shape).to(like.dtype)
-
-
-def agrees_with_forward(network: nn.Module, shortcut: AnyNetwork, frames: int) -> bool:
-    """Return whether a function gives the network's result for a few small frames; True if it refuses those."""
-    like, side = next(network.parameters(), torch.empty(0)), valid_side(network, 16)
-    x = trial_frames((1, frames, stated_channels(network)[1] or 3, side, side), like)
-    with torch.no_grad(), evaluating(network), tf32(False), torch.autocast(x.device.type, enabled=False):
-        try:
-            wanted = network(x.clone())
-        except (RuntimeError, ValueError):
-            return True
-        try:
-            got = shortcut(x)
-        except (RuntimeError, ValueError, TypeError):
-            return False
-    if not isinstance(wanted, Tensor) or got.shape != wanted.shape:
-        return False
-    return not (got - wanted).abs().max() > max(1e-4, 8 * torch.finfo(x.dtype).eps) * wanted.abs().max()
 
 
 def device_of(network: AnyNetwork, device: torch.device | str | None) -> torch.device | str | None:

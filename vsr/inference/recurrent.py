@@ -1,7 +1,6 @@
 """Run recurrent networks chunk by chunk and part by part: their states between chunks, and the progress within one."""
 
 import dataclasses
-import importlib
 import itertools
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
@@ -185,8 +184,3 @@ class ChunkProgress:
         if self._report and to > self._reported:
             self._report(to - self._reported)
             self._reported = to
-
-
-def loop_of(network: AnyNetwork) -> Loop | None:
-    """Moved to ``vsr.inference.shortcuts``."""
-    return loop_for(network) if importlib.import_module("vsr.inference.shortcuts").has_loop(network) else None

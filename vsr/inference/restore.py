@@ -16,7 +16,7 @@ from vsr.inference.settings import AHEAD, BEHIND, AnyNetwork, Precision, Setting
 from vsr.inference.tiles import run_tiles
 from vsr.interfaces import Array, spec_of
 from vsr.network_io import Extras
-from vsr.utils.levels import to_levels
+from vsr.utils.levels import check_finite, to_levels
 
 LEVELS = {"uint8": 255, "uint16": 65535}  # value of white
 
@@ -261,6 +261,7 @@ def _to_array(result: Tensor, like: Array | None) -> Tensor | Array:
     if like is None:
         return result
     if like.dtype.name in LEVELS:
+        check_finite(result)  # an integer has no NaN: the frame would be black
         array = to_levels(result, 8 * like.dtype.itemsize)
     else:
         array = result.float().permute(1, 2, 0).contiguous().cpu().numpy().astype(like.dtype)

@@ -22,7 +22,7 @@ from vsr.inference.prepared import PreparedNetwork, on_device
 from vsr.inference.recurrent import ChunkProgress, LoopRunner, OnFrames, States, bytes_of, forward_states, stabilized
 from vsr.inference.settings import AnyNetwork, Settings
 from vsr.inference.tiles import select_output
-from vsr.interfaces import Chunk, WindowNetwork
+from vsr.interfaces import Chunk, NetworkSpec, WindowNetwork
 from vsr.network_io import Extras
 from vsr.utils.frame_indices import shortest_clip
 from vsr.utils.memory import empty_cache
@@ -77,7 +77,7 @@ class Runner:
         return self._prepared.twin
 
     @property
-    def stated(self) -> Any:
+    def stated(self) -> NetworkSpec:
         """The earlier name of ``spec``."""
         return self.spec
 

@@ -192,39 +192,54 @@ class Restorer(Model):
             processes.
         """
         self.inference_network.eval()
-        records, clips = [], ClipValues(self.metrics)
-        before: tuple[str, Pictures] | None = None  # clip of the previous frame, and its restored and true pictures
-        found = self.restored(loader) if restore is None else ((b, restore(self._on_demand(b))) for b in loader)
+        records: list[Record] = []
+        clips = ClipValues(self.metrics)
+        previous_clip = ""
+        previous: Pictures | None = None  # of the last frame, unless that was not finite
+        if restore is None:
+            results = self.restored(loader)
+        else:
+            results = ((batch, restore(self._on_demand(batch))) for batch in loader)
         with self._validating():
-            for number, (batch, frames) in enumerate(found):
-                image = batch["lq"].dim() == 4
+            for number, (batch, frames) in enumerate(results):
+                is_image = batch["lq"].dim() == 4
+                is_predicted = "interval" in batch  # such frames are not consecutive
                 named = named_frames(self.arranged(batch))
                 for (key, target), frame in zip(named, frames.reshape(-1, *frames.shape[-3:]), strict=True):
                     picture, truth = as_measured(frame, target)
-                    clip, finite = key.rpartition("/")[0], bool(torch.isfinite(frame).all())
-                    follows = before is not None and before[0] == clip and not image and key not in after_gaps
-                    known = before[1] if before is not None and follows else None
-                    before = (clip, (picture, truth)) if finite else None
-                    predicted = "interval" in batch  # such frames are not consecutive
-                    clips.add(key, picture, truth, first=image or predicted or key in after_gaps)
+                    is_finite = bool(torch.isfinite(frame).all())
+                    clip = key.rpartition("/")[0]
+                    starts_anew = is_image or key in after_gaps
+                    before = None if starts_anew or clip != previous_clip else previous
+                    previous_clip = clip
+                    previous = (picture, truth) if is_finite else None
+                    clips.add(key, picture, truth, first=starts_anew or is_predicted)
                     if number < lead:
                         continue
-                    if finite:
-                        values = self._measure(picture, truth, known, {**batch, "key": [key]})
+
+                    if is_finite:
+                        values = self._measure(picture, truth, before, {**batch, "key": [key]})
                     else:  # uint8 has no NaN: the frame would be measured as black
-                        values = dict.fromkeys(self._measurable(truth, known), math.nan)
-                    if on_frame:
-                        deep = batch["lq"].dtype == torch.uint16 if target is None else target.dtype == np.uint16
-                        on_frame(key, to_levels(frame, 16) if deep else picture)
-                    if not finite:
                         log.warning("%s: the restored frame has non-finite values; its metrics are NaN", key)
-                    records.append((key, values, image, self.options.val.totals == "frames"))
+                        values = dict.fromkeys(self._measurable(truth, before), math.nan)
+                    if on_frame:
+                        has_16_bits = batch["lq"].dtype == torch.uint16 if target is None else target.dtype == np.uint16
+                        on_frame(key, to_levels(frame, 16) if has_16_bits else picture)
+                    records.append(Record(key, values, is_image, self.options.val.totals == "frames"))
+        return self._gather(records, clips, lead)
+
+    def _gather(self, records: list[Record], clips: ClipValues, lead: int) -> list[Record]:
+        """Return the records of all processes, with the values of metrics that measure clips or the whole set."""
         dist.wait_for_all()  # shares have the same size, but not the same duration
-        gathered = [record for part in dist.gather_json(records) for record in part]
-        of_set = {name: metric.total() for name, metric in self.metrics.items() if metric.total is not None}
-        shared = {name: value for name, value in of_set.items() if value is not None}
-        late = clips.gathered(lead)
-        return [Record(key, {**shared, **late.get(key, {}), **values}, *rest) for key, values, *rest in gathered]
+        shares = dist.gather_json([dataclasses.astuple(record) for record in records])
+        totals = {name: metric.total() for name, metric in self.metrics.items() if metric.total is not None}
+        of_set = {name: value for name, value in totals.items() if value is not None}
+        of_clips = clips.gathered(lead)
+        return [
+            Record(key, {**of_set, **of_clips.get(key, {}), **values}, *rest)
+            for share in shares
+            for key, values, *rest in share
+        ]
 
     @contextlib.contextmanager
     def _validating(self) -> Iterator[None]:
