@@ -104,7 +104,7 @@ def test_color_and_the_channels_of_the_network_are_compared_before_the_run(tmp_p
         load_options(path, ["network_g.img_channel=1"])
     with pytest.raises(OptionError, match=r"img_channel: expected 1 channel for color: gray, got 3 by default"):
         load_options(path, ["color=gray"])
-    with pytest.raises(OptionError, match=r"for color: gray, got BasicVSR"):
+    with pytest.raises(OptionError, match=r"num_in_ch: expected 1 channel for color: gray, got 3 by default"):
         load_options(path, ["color=gray", "scale=4", "model_type=VideoModel", "network_g={type: BasicVSR}"])
 
 

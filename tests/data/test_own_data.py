@@ -1,5 +1,6 @@
 """The data that people bring: names with affixes, several LQ, strips, luma; and advice that can be followed."""
 
+import json
 import logging
 import re
 from pathlib import Path
@@ -9,10 +10,12 @@ import numpy as np
 import pytest
 import torch
 
+from vsr import load_options
 from vsr.data import build_dataset
 from vsr.data.files.affixes import find_affixes, several_lq
 from vsr.data.inventory import compare_inventories, inventory
 from vsr.data.loading.verify import every_sample
+from vsr.engine.schedule import stages_of
 from vsr.registry import DATASETS, parameters_of
 
 
@@ -126,6 +129,22 @@ def test_strips_are_flipped_but_never_transposed(gt_size):
     whole = build("PairedImageDataset", "val", 2, dataroot_lq=None)[0]["gt"]
     flipped = {whole.flip(axes).numpy().tobytes() for axes in ((), (1,), (2,), (1, 2))}
     assert {dataset[0, draw]["gt"].numpy().tobytes() for draw in range(30)} == flipped
+
+
+def test_a_schedule_crops_strips_to_its_own_oblong_sizes():
+    write("gt/{}", "a", (8, 32))
+    options = {
+        "name": "strips",
+        "model_type": "ImageModel",
+        "scale": 2,
+        "datasets": {"train": {"type": "PairedImageDataset", "dataroot_gt": "gt", "gt_size": [4, 8]}},
+        "network_g": {"type": "MSRResNet", "upscale": 2},
+        "train": {"total_iter": 2, "optim_g": {"type": "Adam", "lr": 0.1}, "pixel_opt": {"type": "L1Loss"}},
+    }
+    options["datasets"]["train"]["schedule"] = {"wide": {"from_step": 2, "gt_size": [8, 24]}}
+    Path("strips.yml").write_text(json.dumps(options))
+    loaded = load_options("strips.yml")
+    assert [stage.dataset(loaded)[0, 0]["gt"].shape[1:] for stage in stages_of(loaded)] == [(4, 8), (8, 24)]
 
 
 def test_color_y_is_matlabs_luma_and_grey_pairs_have_a_channel_for_each_view():

@@ -48,6 +48,13 @@ def test_a_video_is_opened_once_for_its_header_and_once_for_its_frames(video: Pa
     assert opened.call_count == 2
 
 
+def test_videos_whose_frames_cannot_fit_on_the_disk_are_refused_before_decoding(video: Path) -> None:
+    with mock.patch.object(video_cache.shutil, "disk_usage", return_value=mock.Mock(total=10**9, free=100)):
+        with pytest.raises(ValueError, match=r"expected room for the frames of these videos.*VSR_CACHE"):
+            video_cache.reserve_videos([video])
+        video_cache.reserve_videos([video], whole=False)
+
+
 def test_a_video_is_decoded_once_whatever_its_path_and_time(video: Path, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.INFO)
     first, _ = frames_of_video(video)
