@@ -25,7 +25,7 @@ class Plan:
 
 @dataclass(frozen=True)
 class Workload:
-    """What is to be restored.
+    """The frames to restore, and the way in which the network runs.
 
     Attributes:
         inputs: (b, c, h, w) or (b, t, c, h, w), on the network's device.
@@ -164,7 +164,7 @@ class MemoryEstimate:
         return min(peak * max(1, pixels / math.prod(measured)) for measured, peak in self._peaks.items())
 
     def _working_likely(self, size: tuple[int, int]) -> float:
-        """Extend the line through the two largest trials, which tells fixed memory from memory per pixel."""
+        """Extend the line through the two largest trials, which separates fixed memory from memory per pixel."""
         smaller, larger = sorted(self._peaks, key=math.prod)[-2:]
         if math.isinf(self._peaks[larger]):
             return math.inf

@@ -42,7 +42,7 @@ _ADVICE = {
 
 @dataclasses.dataclass(frozen=True)
 class _Decision:
-    """What was planned for frames of one shape."""
+    """The length of chunks for frames of one shape, and the estimate that led to it."""
 
     asked: int  # frames of a chunk
     granted: int
