@@ -50,9 +50,14 @@ class FrameIndex:
     """
 
     def __init__(self, path: Path) -> None:
-        self.path, self.damaged, self.length = path, False, 0
-        self.packets, self.times, self.heard = list[int](), list[int | None](), list[tuple[float, float]]()
-        self._places, self._keys = list[_Place](), [0]
+        self.path = path
+        self.damaged = False
+        self.length = 0
+        self.packets: list[int] = []
+        self.times: list[int | None] = []
+        self.heard: list[tuple[float, float]] = []
+        self._places: list[_Place] = []
+        self._keys = [0]
         with open_stream(path) as (container, stream):
             recording = is_recording(container)
             palette = stream.codec_context.format is not None and stream.codec_context.format.has_palette
@@ -73,15 +78,20 @@ class FrameIndex:
         self._ways = ("time", "byte", "") if by_time else ("byte", "")  # of seeking; the last reads from the start
 
     def _noted(self, container: InputContainer, stream: VideoStream) -> Iterator["Packet[VideoStream]"]:
-        length, end = 0.0, -math.inf
+        length = 0.0
+        end = -math.inf
         for packet in packets_of(container, [stream, *container.streams.audio[:1]]):
             if packet.stream.index != stream.index:
-                unit, ticks = float(fraction(packet.time_base)), packet.duration or 0
-                length, end = length + ticks * unit, max(end, ((packet.pts or 0) + ticks) * unit)
+                unit = float(fraction(packet.time_base))
+                ticks = packet.duration or 0
+                length += ticks * unit
+                end = max(end, ((packet.pts or 0) + ticks) * unit)
                 continue
             self._places.append(_Place(packet.pos, packet.size, packet.dts if packet.pts is None else packet.pts))
             self.heard.append((length, end))
-            self.length, length, end = packet.duration or 0, 0.0, -math.inf
+            self.length = packet.duration or 0
+            length = 0.0
+            end = -math.inf
             yield packet
 
     def key_before(self, number: int) -> int:
@@ -115,7 +125,8 @@ class FrameIndex:
                 if missing and latest is None and number:  # this key frame needs earlier ones after all
                     return
                 yield from [latest or frame] * missing
-                latest, number = frame, number + missing + 1
+                latest = frame
+                number += missing + 1
                 yield frame
 
     def _from(
@@ -129,7 +140,8 @@ class FrameIndex:
         located = list(itertools.islice((n for n in range(first, -1, -1) if self._places[n].byte is not None), 4))
         if not located:
             return
-        wanted, earlier = self._places[located[0]], self._places[located[-1]]
+        wanted = self._places[located[0]]
+        earlier = self._places[located[-1]]
         try:
             if seek == "time":
                 container.seek(earlier.time or 0, stream=stream)
@@ -199,7 +211,8 @@ class Bookmark:
         with contextlib.suppress(GeneratorExit):  # a reader that stops early leaves the decoder usable
             for number in range(start, stop):
                 while decoder.number <= number:
-                    if (frame := next(decoder.frames, None)) is None:
+                    frame = next(decoder.frames, None)
+                    if frame is None:
                         return
                     decoder.recent.append(frame)
                     decoder.number += 1

@@ -50,8 +50,10 @@ class Format(NamedTuple):
     metadata: bool = True
 
 
-_JPEG, _TIFF = Format("JPEG", longest=65500), Format("TIFF", bits=16, alpha=True)
-_BMP, _PPM = Format("BMP", metadata=False), Format("PPM", bits=16, metadata=False)
+_JPEG = Format("JPEG", longest=65500)
+_TIFF = Format("TIFF", bits=16, alpha=True)
+_BMP = Format("BMP", metadata=False)
+_PPM = Format("PPM", bits=16, metadata=False)
 FORMATS = {  # for writing photos, by suffix
     ".png": Format("PNG", bits=16, alpha=True),
     ".jpg": _JPEG, ".jpeg": _JPEG, ".jpe": _JPEG, ".jfif": _JPEG,
@@ -213,13 +215,15 @@ def _header(data: bytes, path: str | Path, limit: bool) -> Header:
 def _metadata(data: bytes, path: str | Path) -> tuple[bytes | None, bytes, tuple[float, float]]:
     """Return the colour profile, the EXIF block and the resolution (0: unknown), without decoding the pixels."""
     if data.startswith((b"II", b"MM")):  # TIFF
-        found, tag = _tags(data), ExifTags.Base
+        found = _tags(data)
+        tag = ExifTags.Base
         per_inch = {2: 1, 3: 2.54}.get(found.get(tag.ResolutionUnit, 2), 0)
         profile = found.get(tag.InterColorProfile)
         dpi = [per_inch * found.get(side, 0) for side in (tag.XResolution, tag.YResolution)]
     else:
         image = opened(data)
-        profile, dpi = image.info.get("icc_profile"), image.info.get("dpi", (0, 0))
+        profile = image.info.get("icc_profile")
+        dpi = image.info.get("dpi", (0, 0))
     if profile and profile[16:20] == b"CMYK":  # the pixels have been converted
         profile = None
     return profile, _exif(data, path), (float(dpi[0]), float(dpi[1]))
@@ -239,12 +243,15 @@ def _tags(data: bytes) -> Image.Exif:
 def _exif(data: bytes, path: str | Path) -> bytes:
     """Return the EXIF data about the photo, without those about the file: orientation, sizes, thumbnail."""
     try:
-        found, kept = _tags(data), Image.Exif()
+        found = _tags(data)
+        kept = Image.Exif()
         for tag in _TEXT_TAGS:
-            if (number := ExifTags.Base[tag].value) in found:
+            number = ExifTags.Base[tag].value
+            if number in found:
                 kept[number] = found[number]
         for directory in (ExifTags.IFD.Exif, ExifTags.IFD.GPSInfo):
-            if tags := dict(found.get_ifd(directory)):
+            tags = dict(found.get_ifd(directory))
+            if tags:
                 tags.pop(ExifTags.IFD.Interop, None)  # an offset in the source file
                 kept[directory] = tags
         return kept.tobytes() if len(kept) else b""

@@ -114,9 +114,13 @@ class Pictures:
         match: str | None = None,
         shape: Shape | None = None,
     ) -> None:
-        self._name, self._deinterlace = name, deinterlace
-        self._pixels, self._keep_hdr, self._quiet = pixels, keep_hdr, quiet
-        self._match, self._shape = match, shape
+        self._name = name
+        self._deinterlace = deinterlace
+        self._pixels = pixels
+        self._keep_hdr = keep_hdr
+        self._quiet = quiet
+        self._match = match
+        self._shape = shape
 
     def convert(self, frames: Iterable[VideoFrame]) -> Iterator[Picture]:
         """Yield the pictures of frames.
@@ -124,7 +128,9 @@ class Pictures:
         Raises:
             ValueError: The frames cannot be deinterlaced or converted; the message names the video and the reason.
         """
-        graph, key, facts = None, "", None
+        graph = None
+        key = ""
+        facts = None
         try:
             for frame in frames:
                 if facts is None:
@@ -138,7 +144,8 @@ class Pictures:
                 if new != facts:
                     if graph is not None:
                         yield from self._finished(graph, key)
-                    (graph, key), facts = self._graph(frame), new
+                    graph, key = self._graph(frame)
+                    facts = new
                 assert graph is not None
                 graph.push(frame)
                 yield from _pulled(graph, self._pixels)
@@ -166,7 +173,8 @@ class Pictures:
         """Return a graph that converts frames like this one, and its key."""
         assert self._shape is not None
         (width, height), turn = self._shape
-        colour, pixels = Colour.of(frame), frame.format
+        colour = Colour.of(frame)
+        pixels = frame.format
         is_rgb = pixels.is_rgb or pixels.has_palette or colour.matrix == RGB
         if (frame.width, frame.height) != (width, height):
             _warn_of_size(self._name, frame.width, frame.height, width, height)
@@ -186,11 +194,13 @@ class Pictures:
             if turn or planes != "gbrp":  # else OpenCV packs the planes, which is faster
                 steps += [("scale", ""), ("format", f"pix_fmts={self._pixels}"), *turn]
             key = f"{source} {steps}"
-            if idle := _idle.pop(key, None):
+            idle = _idle.pop(key, None)
+            if idle:
                 return idle, key
             if _made > _MOST_GARBAGE:
                 _free_graphs()
-            graph, _made = Graph(), _made + _BYTES_A_PIXEL * width * height
+            graph = Graph()
+            _made += _BYTES_A_PIXEL * width * height
             graph.link_nodes(
                 graph.add("buffer", source), *(graph.add(*step) for step in steps), graph.add("buffersink")
             )

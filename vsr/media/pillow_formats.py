@@ -15,7 +15,8 @@ from PIL import ExifTags, Image, ImageCms, UnidentifiedImageError, features
 
 from vsr.media.image_headers import CMYK, Header, read_header
 
-_AVIF, _HEIC = rb"....ftypavi[fs]", rb"....ftyp(hei|hev|mif1|msf1)"
+_AVIF = rb"....ftypavi[fs]"
+_HEIC = rb"....ftyp(hei|hev|mif1|msf1)"
 _opening = threading.RLock()
 
 
@@ -66,7 +67,9 @@ def pillow_pixels(data: bytes) -> npt.NDArray[Any]:
         image.load()
     if image.mode == "CMYK":
         image = in_srgb(image)
-    mode = ("L" if image.mode in ("1", "L", "LA") else "RGB") + ("A" if image.has_transparency_data else "")
+    mode = "L" if image.mode in ("1", "L", "LA") else "RGB"
+    if image.has_transparency_data:
+        mode += "A"
     return np.array(image if image.mode == mode else image.convert(mode))
 
 
@@ -74,7 +77,8 @@ def pillow_pixels(data: bytes) -> npt.NDArray[Any]:
 def _without_limit() -> Iterator[None]:
     """Lift Pillow's limit for the number of pixels, which is too low for current phones; vsr has its own."""
     with _opening:
-        limit, Image.MAX_IMAGE_PIXELS = Image.MAX_IMAGE_PIXELS, None
+        limit = Image.MAX_IMAGE_PIXELS
+        Image.MAX_IMAGE_PIXELS = None
         try:
             yield
         finally:
@@ -83,9 +87,11 @@ def _without_limit() -> Iterator[None]:
 
 def in_srgb(image: Image.Image) -> Image.Image:
     """Convert a picture from CMYK to sRGB, by its colour profile if it has one."""
-    if not (profile := image.info.get("icc_profile")):
+    profile = image.info.get("icc_profile")
+    if not profile:
         return image.convert("RGB")
-    source, target = ImageCms.ImageCmsProfile(io.BytesIO(profile)), ImageCms.createProfile("sRGB")
+    source = ImageCms.ImageCmsProfile(io.BytesIO(profile))
+    target = ImageCms.createProfile("sRGB")
     converted = ImageCms.profileToProfile(image, source, target, outputMode="RGB")
     assert converted is not None, "it is only None for conversions in place"
     return converted

@@ -126,10 +126,12 @@ def read_header(path: Path) -> Header:
 @functools.lru_cache(_MOST_HEADERS)
 def _header(path: Path, version: tuple[int, ...]) -> Header:
     with open_stream(path) as (container, stream):
-        context, promised = stream.codec_context, None
+        context = stream.codec_context
+        promised = None
         if stream.frames and one_to_one(stream) and container.format.name in ("avi", _MP4):
             promised = sum(1 for entry in stream.index_entries if entry.size and not entry.is_discard)
-        ticks, base = stream.duration, fraction(stream.time_base)
+        ticks = stream.duration
+        base = fraction(stream.time_base)
         seconds = ticks * base if ticks and base else (container.duration or 0) / av.time_base
         return Header(
             codec=context.codec.canonical_name,
@@ -144,7 +146,8 @@ def _header(path: Path, version: tuple[int, ...]) -> Header:
 
 def check_whole(path: Path) -> None:
     """Raise ValueError if a file is shorter than its header says."""
-    if missing := read_again(lambda: missing_bytes(path), path):
+    missing = read_again(lambda: missing_bytes(path), path)
+    if missing:
         raise ValueError(
             f"{path}: expected a complete video, but at least {missing} bytes are missing at its end. "
             "The file is truncated; copy it again."
@@ -158,7 +161,8 @@ def open_stream(path: Path, hardware: HWAccel | None = None) -> Iterator[tuple[I
     Raises:
         ValueError: The file cannot be opened, or contains no video.
     """
-    if kind := read_again(lambda: other_kind(path), path):
+    kind = read_again(lambda: other_kind(path), path)
+    if kind:
         raise ValueError(f"{path}: expected a video, but it is {kind}.")
     try:
         container = read_again(lambda: open_media(path, hardware), path)
@@ -211,7 +215,8 @@ def with_hardware(
     path: Path, start: int, take: Callable[[int, HWAccel | None], Iterator[VideoFrame]]
 ) -> Generator[VideoFrame]:
     """Yield the frames that ``take`` returns from a number on: from the hardware decoder, if any, until it fails."""
-    if hardware := _hardware_for(path):
+    hardware = _hardware_for(path)
+    if hardware:
         try:
             for frame in take(start, hardware):
                 yield frame
@@ -272,7 +277,8 @@ def first_frame(path: Path) -> VideoFrame:
         ValueError: The file is not a video, or has no such frame.
     """
     with open_stream(path) as (container, stream):
-        stream.codec_context.options, stream.codec_context.thread_type = {}, "NONE"
+        stream.codec_context.options = {}
+        stream.codec_context.thread_type = "NONE"
         for packet in itertools.chain(packets_of(container, [stream]), [None]):
             with contextlib.suppress(av.error.FFmpegError, MemoryError):
                 for frame in stream.decode(packet):
@@ -292,8 +298,11 @@ def _decoded(path: Path, container: InputContainer, stream: VideoStream) -> Iter
     Raises:
         ValueError: Packets are missing or cannot be decoded, except at the cut ends of a recording.
     """
-    number, begun, times = 0, False, list[int | None]()
-    packets, first = _until_flushed(container, stream), None
+    number = 0
+    begun = False
+    times: list[int | None] = []
+    packets = _until_flushed(container, stream)
+    first = None
     recording = is_recording(container)
     try:
         for packet in packets:

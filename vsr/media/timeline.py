@@ -62,8 +62,11 @@ def read_timeline(container: InputContainer, stream: VideoStream) -> Timeline | 
     """Read all packets of a stream without decoding; return None if they do not identify the frames."""
     if not one_to_one(stream):
         return None
-    times, keys = [], []
-    recording, latest, decoded = is_recording(container), -math.inf, -math.inf
+    times = []
+    keys = []
+    recording = is_recording(container)
+    latest = -math.inf
+    decoded = -math.inf
     for packet in packets_of(container, [stream]):
         if packet.is_discard:  # removed by an edit list
             continue
@@ -119,7 +122,8 @@ def regular_times(times: Sequence[int], unit: Fraction, rate: Fraction) -> tuple
         times: Rounded to whole units, such as the milliseconds of Matroska.
         unit: In seconds.
     """
-    tick, frame = unit.numerator * rate.numerator, unit.denominator * rate.denominator
+    tick = unit.numerator * rate.numerator
+    frame = unit.denominator * rate.denominator
     if any(abs((time - times[0]) * tick - number * frame) > tick for number, time in enumerate(times)):
         return None
     finer = -(-_FINE // rate.numerator)  # the first frame may start at a fraction of a frame
