@@ -67,6 +67,7 @@ def restore_source(job: RestoreJob, source: Path, target: Path, results: ResultF
         if not is_complete:
             chain = chain_for(job, source)
             size = result_size(clip, chain, options, step=1 if to_pictures else 2)
+            _check_memory(clip, options.size, *size)
             sink: Sink
             if to_pictures:
                 sink = _picture_sink(options, clip, target, _picture_hash(job, whole), size, wait)
@@ -140,18 +141,13 @@ def _quicker_weights(job: RestoreJob, source: Path) -> str:
 
 
 def result_size(clip: Clip, chain: Chain, options: FileOptions, *, step: int) -> tuple[int, int]:
-    """Return the height and width of the restored frames; see ``Size.of_result``.
-
-    Raises:
-        ValueError: Frames of this size do not fit into the memory.
-    """
+    """Return the height and width of the restored frames; see ``Size.of_result``."""
     size = options.size
     aspect = Fraction(1) if isinstance(clip, FrameFolder) else clip.pixel_aspect
     scale = chain.scale if size == Size() else 1  # finding the scale may take a test run
     height, width = size.of_result(clip.height, clip.width, scale, pixel_aspect=aspect, step=step)
     if size.height and size.width and (height, width) != (size.height, size.width):
         log.info("the picture keeps its shape: %dx%d fits into %dx%d", width, height, size.width, size.height)
-    _check_memory(clip, size, height, width)
     return height, width
 
 

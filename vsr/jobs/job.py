@@ -33,7 +33,7 @@ class RestoreJob:
     Args:
         networks: Each restores the result of the one before.
         named: The options that the caller has named, also at their default: earlier hashes depend on that.
-        choice: How the weights were chosen, if they are default ones or stand in for them.
+        choice: How the weights were chosen, if they are default ones or their fall-back.
 
     Raises:
         ValueError: A network needs an extra input, which files do not have.

@@ -38,7 +38,7 @@ class JobHash:
     Args:
         value: What is recorded with new results.
         earlier: The values under which earlier versions of vsr may have recorded the same job.
-        is_fallback: The user has not chosen the weights: they stand in for default ones that could not be fetched.
+        is_fallback: The user has not chosen the weights: they are used because the default ones could not be fetched.
     """
 
     value: str
