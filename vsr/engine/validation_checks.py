@@ -38,8 +38,9 @@ def check_validation(
     """
     if is_finished:
         # Only a trial shows which methods a user's ``restore`` applies, and so whether the stored results still hold.
-        for part in sets if restores_itself(model) else ():
-            try_first_samples(part, model)
+        if restores_itself(model):
+            for part in sets:
+                try_first_samples(part, model)
         return
     try:
         state = read_state(folder.root)

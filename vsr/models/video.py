@@ -121,8 +121,9 @@ class VideoModel(RestorationModel):
         for clip_name, group in itertools.groupby(batches, _clip_of_one_frame):
             if clip_name is not None and self.streams:
                 yield from self._stream(group)
-            else:
-                yield from super().restored(group)
+                continue
+            for batch in group:
+                yield batch, self.restore_at_precision(self._on_demand(batch))
 
     def _stream(self, batches: Iterator[Batch]) -> Iterator[tuple[Batch, Tensor]]:
         """Restore a clip from batches of one frame each, and keep only those that the runner still needs."""
@@ -147,7 +148,7 @@ class VideoModel(RestorationModel):
     def restore(self, batch: Batch) -> Tensor:
         is_window = "frames" not in batch
         if is_window and spec_of(self.network_g).temporal != "clip":
-            return super().restore(batch)
+            return self.runner.run(batch["lq"], extras=self.extra_inputs_of(batch))
 
         self.applied_methods |= {"chunk", "flip_seq"}
         # Clips stay on the host, like the result: only the current frames must fit on the device.
