@@ -1,6 +1,6 @@
-"""The example from docs/coming-from-basicsr.md, run unchanged, and other custom BasicSR code."""
+"""The example in examples/from_basicsr, run unchanged."""
 
-import re
+import shutil
 from pathlib import Path
 
 import cv2
@@ -11,7 +11,6 @@ from vsr.config import load_options
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 
-PAGE = (ROOT / "docs" / "coming-from-basicsr.md").read_text(encoding="utf-8")
 SMALL = [
     *(f"datasets.train.{option}" for option in ("gt_size=16", "batch_size_per_gpu=2", "num_worker_per_gpu=0")),
     *("datasets.val.num_worker_per_gpu=0", "network_g.num_feat=8", "network_g.num_block=1", "val.val_freq=2"),
@@ -22,11 +21,8 @@ SMALL = [
 
 @pytest.fixture
 def my_lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """The folder that holds the page's example, edge.yml and a few pairs of images."""
-    for name, code in re.findall(r"```python\n# (\S+)\n(.*?)```", PAGE, re.DOTALL):
-        (tmp_path / name).parent.mkdir(exist_ok=True)
-        (tmp_path / name).write_text(code, encoding="utf-8")
-    (tmp_path / "edge.yml").write_text(re.search(r"```yaml\n(.*?)```", PAGE, re.DOTALL)[1], encoding="utf-8")
+    """The folder that holds the example and a few pairs of images."""
+    shutil.copytree(ROOT / "examples" / "from_basicsr", tmp_path, dirs_exist_ok=True)
     for part, count in (("", 5), ("val_", 2)):
         gt, lq = tmp_path / "datasets" / f"{part}gt", tmp_path / "datasets" / f"{part}lq"
         write_frames(gt, count, (30, 44), seed=count)

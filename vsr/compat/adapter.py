@@ -22,7 +22,7 @@ from torch.optim import Optimizer
 from vsr.compat.datasets import as_basicsr_batch, is_ported
 from vsr.compat.losses import InTwo
 from vsr.compat.metrics import reported_metrics
-from vsr.compat.models import SRModel, VideoBaseModel, VideoRecurrentModel
+from vsr.compat.models import SRModel, VideoRecurrentModel
 from vsr.compat.optimizers import Rates, optimizers_of, parameters_in
 from vsr.compat.options import Opt
 from vsr.compat.own_code import OwnCode, call
@@ -73,6 +73,7 @@ class PortedModel(RestorationModel):
         self._step = 0
         self._feeds = False  # whether ``prepare`` gets a training batch
         self._tested: Batch | None = None  # the batch that vsr's validation is restoring
+        self.fed: Any = {}  # the last batch that ``own`` has got
         self._used_tiles = False
         self._reported = False
         super().__init__(options=options, device=device, train=train)
@@ -106,6 +107,8 @@ class PortedModel(RestorationModel):
         self.averages_itself = self.code.independent or self.code.defines("model_ema")
         self.optimizers = optimizers_of(self.own)
         networks = networks_of(self.own)
+        for name in networks.keys() & {"net_g", "net_g_ema"}:
+            self._state_temporal(bare(networks[name]))
         if "net_g" in networks:
             return self.own.get_bare_model(networks["net_g"])  # type: ignore[no-any-return]
         candidates = [*self._trained().values(), *(net for net in networks.values() if list(net.parameters()))]
@@ -114,6 +117,11 @@ class PortedModel(RestorationModel):
                 f"{type(self).__name__}: expected a network as self.net_g after its constructor, got none."
             )
         return bare(candidates[0])  # type: ignore[no-any-return]
+
+    def _state_temporal(self, network: nn.Module) -> None:
+        """Let the model class decide what a network takes that has failed vsr's trial: it may need a GPU for that."""
+        if isinstance(self.own, VideoRecurrentModel) and not hasattr(network, "temporal"):
+            vars(network).update(temporal="clip")
 
     @property
     def _fraction(self) -> float:
@@ -282,6 +290,7 @@ class PortedModel(RestorationModel):
 
     def _feed(self, data: Any) -> None:
         """Give ``own`` a training batch; Restormer and its forks have a method of their own for these."""
+        self.fed = data
         feed = getattr(self.own, "feed_train_data", self.own.feed_data)
         call(feed, data, step=self._step, known={"is_val": False})
 
@@ -289,7 +298,7 @@ class PortedModel(RestorationModel):
         """Move a batch of ``datasets.<key>`` to the device. Only vsr's data sets have integers for images."""
         if not is_ported(self.options.datasets.get(key)):
             return super().prepare(batch)
-        return {name: value.to(self.device) if isinstance(value, Tensor) else value for name, value in batch.items()}
+        return _moved(batch, self.device)
 
     def prepare(self, batch: Batch) -> dict[str, Any]:
         if not self._feeds:
@@ -383,23 +392,18 @@ class PortedModel(RestorationModel):
             self.inference_network.eval()
             if self_ensemble:
                 return self._restored(lq, self_ensemble=True)
-            if lq.dim() == 5:
-                self._state_temporal(lq.shape[1])
-            batch = {**(self._tested or {}), "lq": lq}
+            if lq.dim() == 5 and self._tested is None and spec_of(self.inference_network).temporal == "image":
+                vars(self.inference_network).update(temporal="window", num_frame=lq.shape[1])  # see ``_state_temporal``
+            batch = {**(self._tested or self.fed_extra_inputs()), "lq": lq}
             takes_clips = spec_of(self.inference_network).temporal == "clip" and not self.options.val.center_frame_only
             if self._tested is None and lq.dim() == 5 and takes_clips:
                 batch["frames"] = range(lq.shape[1])
             return super().restore(batch).to(self.device)
 
-    def _state_temporal(self, frames: int) -> None:
-        """Let the model class decide what a network takes that has failed vsr's trial: it may need a GPU for that."""
-        network = self.inference_network
-        if hasattr(network, "temporal") or not isinstance(self.own, VideoBaseModel):
-            return
-        if isinstance(self.own, VideoRecurrentModel):
-            vars(network).update(temporal="clip")
-        elif "frames" not in (self._tested or {}):
-            vars(network).update(temporal="window", num_frame=frames)
+    def fed_extra_inputs(self) -> dict[str, Any]:
+        """Return the entries of the last batch that the network names in ``extra_inputs``, on the device."""
+        inputs = self.extra_inputs_of(self.fed if isinstance(self.fed, Mapping) else {})
+        return _moved(inputs, self.device)
 
     @contextlib.contextmanager
     def _testing(self) -> Iterator[None]:
@@ -469,6 +473,10 @@ class PortedModel(RestorationModel):
             if optimizer is not self.default_optimizer:
                 optimizer.load_state_dict(dict(saved))
         self._rates.describe_groups()
+
+
+def _moved(batch: Batch, device: torch.device) -> dict[str, Any]:
+    return {name: value.to(device) if isinstance(value, Tensor) else value for name, value in batch.items()}
 
 
 def seed_globally(seed: int) -> None:

@@ -11,7 +11,7 @@ from torch import Tensor
 
 from vsr.compat.images import tensor2img
 from vsr.config import Options
-from vsr.interfaces import Array, Metric, as_metric
+from vsr.interfaces import Array, Metric, as_metric, with_defaults
 from vsr.registry import METRICS
 
 
@@ -87,5 +87,5 @@ def reported_metrics(options: Options, model_name: str) -> dict[str, Metric]:
         kind = entry.metric.type
         metrics[name] = _Reported(f"{kind} in the validation of {model_name}")
         if kind in METRICS.names():
-            metrics[name].higher_is_better = getattr(METRICS.get(kind), "higher_is_better", True)
+            metrics[name].higher_is_better = with_defaults(METRICS.get(kind), Metric).higher_is_better
     return metrics

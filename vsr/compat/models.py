@@ -24,6 +24,7 @@ from vsr.compat.optimizers import scheduler
 from vsr.compat.options import Opt
 from vsr.compat.saved_attributes import bare
 from vsr.data.sample import to_float
+from vsr.interfaces import outputs_of
 from vsr.models.average import update_ema
 from vsr.models.parallel import parallel
 from vsr.optim import build_optimizer
@@ -151,8 +152,10 @@ class Methods:
             raise ValueError("network_d: expected none, as BaseModel.optimize_parameters does not use it, got one.")
         host = self.opt.host
         self.optimizer_g.zero_grad()
-        self.output: Tensor = self.net_g(self.lq)
-        terms = host.losses({"restored": self.output}, {"lq": self.lq, "gt": self.gt}, current_iter)
+        outputs = outputs_of(self.net_g(self.lq, **host.fed_extra_inputs()))
+        self.output: Tensor = outputs["restored"]
+        entries = host.fed if isinstance(host.fed, Mapping) else {}
+        terms = host.losses(outputs, {**entries, "lq": self.lq, "gt": self.gt}, current_iter)
         torch.stack(tuple(terms.values())).sum().backward()
         self.optimizer_g.step()
         self.log_dict: Mapping[str, Any] = self.reduce_loss_dict(terms)

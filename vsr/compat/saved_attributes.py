@@ -16,6 +16,7 @@ log = logging.getLogger(__name__)
 _NOT_SAVED = (
     *("opt", "is_train", "device"),  # the constructor sets them
     *("lq", "gt", "output", "log_dict", "metric_results", "collected_metrics"),  # each step or validation sets them
+    "best_metric_results",  # it would lack the metrics that the options of a resumed run add
     "schedulers",  # they run again from the first step
 )
 _SCALARS = (bool, int, float, str)
@@ -62,15 +63,15 @@ class SavedAttributes:
 
     def load_state_dict(self, state: Mapping[str, Any], device: torch.device) -> None:
         for name, content in state.items():
+            if name in _NOT_SAVED:  # earlier versions saved some of them
+                continue
             value = getattr(self._model, name, None)
             if _has_state(value):
                 _load(value, content)
             elif isinstance(value, nn.Parameter):  # an optimiser holds this object
                 value.data.copy_(content)
-            elif isinstance(content, Tensor) and not isinstance(value, Tensor):
-                setattr(self._model, name, content.to(device))
             elif isinstance(content, Tensor):
-                setattr(self._model, name, content.to(value.device))
+                setattr(self._model, name, content.to(value.device if isinstance(value, Tensor) else device))
             else:
                 setattr(self._model, name, content)
 

@@ -148,7 +148,7 @@ class OwnValidation:
             contextlib.closing(loader),
             seeded(self._opt.options.manual_seed),
             _exchanging_nothing_else(self._model),
-            _feeding_copies(self._model),
+            _feeding(self._model, self._opt.host),
             Listener(self._metrics, on_value).listening(kind.__module__ for kind in self._code.classes),
             contextlib.suppress(_Interrupted),
         ):
@@ -234,24 +234,25 @@ def keeping_modes(model: Any) -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def _feeding_copies(model: Any) -> Iterator[None]:
-    """Give ``feed_data`` tensors of its own on a CPU, as its move to a GPU does.
+def _feeding(model: Any, host: Any) -> Iterator[None]:
+    """Show the adapter what ``feed_data`` gets, and give that tensors of its own, as their move to a GPU does.
 
-    BasicSR's video models change the shapes of a sample in place after they have fed it.
+    BasicSR's video models change the shapes of a sample in place after they have fed it, which fails on a CPU.
     """
     feed_data = model.feed_data
 
     def feed(data: Any, *args: Any, **kwargs: Any) -> Any:
         if isinstance(data, dict):
             data = {name: value.detach() if isinstance(value, Tensor) else value for name, value in data.items()}
+        host.fed = data
         return feed_data(data, *args, **kwargs)
 
-    if model.device.type == "cpu":
-        model.feed_data = feed
+    model.feed_data = feed
     try:
         yield
     finally:
-        vars(model).pop("feed_data", None)
+        del model.feed_data
+        host.fed = {}
 
 
 @contextlib.contextmanager

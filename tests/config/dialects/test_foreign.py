@@ -83,7 +83,7 @@ def only_problem(path: Path) -> str:
         (
             "a.json",
             KAIR,
-            ["KAIR", "docs/dialects.md", "H_size: 96 is gt_size: 96", "dataloader_batch_size: 32 is batch"],
+            ["KAIR", "coming-from-basicsr", "H_size: 96 is gt_size: 96", "dataloader_batch_size: 32 is batch"],
         ),
         ("a.json", json.dumps({"task": "x", "scale": 4, "netG": {}}), ["KAIR"]),
         ("a.toml", NEOSR, ["neosr", "patch_size: 48 is gt_size: 192", "accumulate: 2 is train.accumulate: 2"]),

@@ -22,7 +22,7 @@ _BEGINNINGS = (  # (first bytes of a file, what it is)
 _COMMENT = re.compile(r'("(?:[^"\\\n]|\\.)*")|//[^\n]*')
 _PYTHON = re.compile(r"^(?:\w+ ?= ?dict\(|_base_ ?=|(?:from [\w.]+ )?import \w+|def \w+\()", re.MULTILINE)
 _TABLE = re.compile(r"^\[[\w.]+\]\s*(?:#.*)?$", re.MULTILINE)
-_WAY_OUT = "Start from a file in options/train; docs/dialects.md translates the keys of other programs"
+_WAY_OUT = "Start from a file in options/train; docs/coming-from-basicsr.md translates the keys of other programs"
 _SHOWN = 8  # number of translated keys in the message
 
 
