@@ -134,5 +134,5 @@ def test_flows_keep_their_fractions_at_half_precision(network: SpyNet) -> None:
     ("ref", "supp"), [((1, 3, 8, 8), (1, 3, 8, 9)), ((1, 1, 8, 8), (1, 3, 8, 8)), ((3, 8, 8), (3, 8, 8))]
 )
 def test_images_that_make_no_pair_are_refused(network: SpyNet, ref: tuple[int, ...], supp: tuple[int, ...]) -> None:
-    with pytest.raises(ValueError, match=r"ref, supp: expected two tensors \(b, c, h, w\) of one shape, got"):
+    with pytest.raises(ValueError, match=r"ref, supp: expected two tensors \(b, 3 or 1, h, w\) of one shape, got"):
         network(torch.rand(ref), torch.rand(supp))

@@ -17,7 +17,7 @@ from vsr.archs.blocks import check_counts, check_positive, output_channels
 from vsr.archs.edvr import chosen_scale, conv
 from vsr.archs.head import last_step
 from vsr.archs.recurrent import FlowGuidedNetwork
-from vsr.archs.spynet import LEVELS, SpyNet
+from vsr.archs.spynet import LEVELS, SpyNet, picture_of
 from vsr.interfaces import Features
 from vsr.ops.warp import flows_between
 from vsr.registry import NETWORKS
@@ -293,7 +293,8 @@ class RealViformer(FlowGuidedNetwork):
             self.upconv2 = conv(2 * num_feat, 64 * last_step(scale) ** 2)
 
     def flows(self, x: Tensor) -> tuple[Tensor, None]:
-        return flows_between(self.spynet, x[:, 1:], x[:, :-1]), None
+        clip = picture_of(x)
+        return flows_between(self.spynet, clip[:, 1:], clip[:, :-1]), None
 
     def update(
         self, branch: str, features: Features, state: Tensor | None, flow: Tensor | None
