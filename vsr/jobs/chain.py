@@ -23,7 +23,7 @@ from vsr.media.colour import is_grey
 from vsr.media.pictures import Picture
 from vsr.reports.comparison import Frames
 from vsr.utils.background import working_ahead
-from vsr.utils.levels import check_finite, to_levels
+from vsr.utils.levels import check_finite, extremes_sum, to_levels
 
 AHEAD = 8  # maximum number of frames queued for restoring or writing
 LUMA = (0.299, 0.587, 0.114)  # of red, green and blue
@@ -102,8 +102,9 @@ class Chain:
         tensors = _Tensors(source, self.runners[0].device)
         clip: FrameSource = tensors
         stages = []
+        extremes: list[Tensor] = []  # of each result of any network, until they are checked
         for number, (runner, meter) in enumerate(zip(self.runners, self._meters, strict=True), 1):
-            clip = _Restored(runner, clip, meter, features and features / f"network{number}")
+            clip = _Restored(runner, clip, meter, extremes, features and features / f"network{number}")
             stages.append(clip)
         stages[0].bicubic_share = self._bicubic_share
         last = stages[-1]
@@ -115,7 +116,11 @@ class Chain:
                 frame = resize(frame[None], *size)[0]
                 if number in tensors.grey:
                     frame = _luma(frame)
-                yield to_levels(frame, bits)
+                picture = to_levels(frame, bits)
+                # Only now: a GPU has had to finish the picture, so the check does not make it wait.
+                check_finite(torch.stack(extremes), f"frame {number + 1} of the result")
+                extremes.clear()
+                yield picture
 
         return last.meter.timed(rounded())
 
@@ -169,6 +174,7 @@ class _Restored:
     runner: Runner
     clip: FrameSource
     meter: _Meter
+    extremes: list[Tensor]  # gets the ``extremes_sum`` of each frame
     features: Path | None
     bicubic_share: float = 0
     report: OnFrames | None = None
@@ -184,9 +190,9 @@ class _Restored:
         """Yield frames in float32, not clamped."""
         clip = _Keeping(self.clip, segment if self.bicubic_share else range(0))
         frames = self.runner.segment(clip, segment.start, segment.stop, states=self.features, report=self._count)
-        for number, frame in enumerate(frames, segment.start):
+        for frame in frames:
             frame = frame.float()
-            check_finite(frame, f"frame {number + 1} of the network's result")
+            self.extremes.append(extremes_sum(frame))
             if self.bicubic_share:
                 frame = mix_with_bicubic(frame, clip.kept.popleft(), self.bicubic_share)
             yield frame

@@ -14,11 +14,16 @@ def to_levels(image: Tensor, bits: int) -> npt.NDArray[Any]:
     return levels.permute(1, 2, 0).contiguous().cpu().numpy().astype(f"uint{bits}", copy=False)
 
 
+def extremes_sum(image: Tensor) -> Tensor:
+    """Return a number that is finite if all of an image is: unlike ``isfinite``, this needs no second picture."""
+    return image.amin() + image.amax()
+
+
 def check_finite(image: Tensor, name: str = "network") -> None:
     """Raise ValueError if a network's result has NaN or infinite values, which ``to_levels`` would hide."""
     if image.is_meta or not image.numel():
         return
-    if not (image.amin() + image.amax()).isfinite():  # unlike image.isfinite(), this needs no second picture
+    if not extremes_sum(image).cpu().isfinite():
         raise ValueError(
             f"{name}: expected finite values, got NaN or infinite ones. In precision float16 large values overflow: "
             "use bfloat16 or float32. Otherwise the weights are damaged"
