@@ -97,6 +97,7 @@ class LabGANModel(SRGANModel):
             self.lq[0] = self.pool[np.random.randint(min(self.count, 4))]  # noqa: NPY002
 
     def optimize_parameters(self, current_iter):
+        assert self.net_g.training
         for p in self.net_d.parameters():
             p.requires_grad = False
         self.optimizer_g.zero_grad()

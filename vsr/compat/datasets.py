@@ -5,6 +5,7 @@ import dataclasses
 import inspect
 import os
 import sys
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
@@ -103,8 +104,8 @@ class PortedDataset(Dataset[dict[str, Any]]):
             sample.setdefault("key", stem(os.path.basename(path)) if isinstance(path, str) else str(index))
             return sample
         frames = sample.get("gt", sample.get("lq"))
-        has_frames = isinstance(frames, Tensor) and frames.dim() == 4
-        if has_frames and ("gt" in sample or "idx" not in sample):  # a whole clip, not a window
+        is_window = "gt" not in sample and "idx" in sample
+        if isinstance(frames, Tensor) and frames.dim() == 4 and not is_window:  # a whole clip
             sample.setdefault("frames", [f"{number:08d}" for number in range(len(frames))])
         sample["key"] = self.keys[index]
         return sample
@@ -164,7 +165,10 @@ class BasicsrView(Dataset[Any]):
         self._original = dataset.dataset if isinstance(dataset, PortedDataset) else None
         self.opt = getattr(self._original, "opt", section)
         if self._original is None:
-            self.data_info = {"folder": self._clip_of_each_frame()}
+            clips = self._clip_of_each_frame()
+            self.data_info = {"folder": clips}
+            self._lengths = Counter(clips)
+            self._first_index = {clip: index for index, clip in reversed(list(enumerate(clips)))}
 
     def __getattr__(self, name: str) -> Any:
         return getattr(vars(self).get("_original"), name)
@@ -200,9 +204,8 @@ class BasicsrView(Dataset[Any]):
         if self._has_whole_clips:
             sample["folder"] = key
         elif self.has_clips:
-            folders = self.data_info["folder"]
-            sample["folder"] = folders[index]
-            sample["idx"] = f"{index - folders.index(folders[index])}/{folders.count(folders[index])}"
+            clip = sample["folder"] = self.data_info["folder"][index]
+            sample["idx"] = f"{index - self._first_index[clip]}/{self._lengths[clip]}"
         return sample
 
 

@@ -79,6 +79,15 @@ class Methods:
         with atomic_write(Path(self.opt["path"]["models"], f"{net_label}_{step}.pth")) as file:
             torch.save(content, file)
 
+    def save(self, epoch: int, current_iter: int | str) -> None:
+        """Write net_g, for a validation that keeps its best weights. vsr does not call this."""
+        networks = {"params": self.net_g, "params_ema": getattr(self, "net_g_ema", None)}
+        keys = [key for key, network in networks.items() if network is not None]
+        self.save_network([networks[key] for key in keys], "net_g", current_iter, keys)
+
+    def save_training_state(self, epoch: int, current_iter: int | str) -> None:
+        """Do nothing: the file would replace vsr's state of this step."""
+
     def model_ema(self, decay: float = 0.999) -> None:
         """Update net_g_ema from net_g, unless the step was skipped."""
         host = self.opt.host

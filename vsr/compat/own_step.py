@@ -18,6 +18,7 @@ from vsr.compat.models import as_scalar
 from vsr.compat.optimizers import parameters_in, skip_step
 from vsr.compat.own_code import call
 from vsr.compat.saved_attributes import networks_of
+from vsr.compat.validation import modes_of, set_modes
 from vsr.data.batch_augment import augment_batch
 from vsr.models.algorithms import compile_arguments
 from vsr.models.gradients import check_gradients
@@ -36,7 +37,8 @@ class SteppingModel(PortedModel):
     takes_teacher = False
 
     def _prepare_training(self) -> None:
-        options, train = self.options, self._train_options
+        options = self.options
+        train = self._train_options
         self._refuse("accumulate", train.accumulate, 1, "It uses one batch per step")
         self._refuse("precision", train.precision, "float32", "Use torch.autocast in it")
         if not self.optimizers:  # a class that leaves them to its base, but does not call that
@@ -55,6 +57,7 @@ class SteppingModel(PortedModel):
         self._known: dict[str, Any] = {"tb_logger": Board() if options.logger.use_tb_logger else None}
         if "scaler" in inspect.signature(self.own.optimize_parameters).parameters:  # the fork's train.py makes it
             self.own.grad_scaler = self._known["scaler"] = torch.amp.GradScaler(enabled=self.device.type == "cuda")
+        self._modes = modes_of(self.own)  # as the last step has left them
         self._updates = False  # False: ``accumulate`` repeats a step only to examine it
         self._norm = torch.zeros((), device=self.device)
         self._offsets: dict[str, Tensor] = {}
@@ -89,11 +92,14 @@ class SteppingModel(PortedModel):
     def accumulate(self, batches: list[Batch], step: int) -> dict[str, Tensor]:
         """Run the step of ``own``, and return its log; weights change only if ``train_step`` calls this."""
         self._begin(step)
+        if not self.validates_itself:  # vsr's validation leaves the network in eval mode
+            set_modes(self._modes)
         seeds = (self.options.manual_seed, step, dist.rank(), 0)
         batch = augment_batch(self.batch_augments, self._on_device(batches[0], "train"), seeds)
         self._feed(as_basicsr_batch(batch))
         with self.benchmark.of(batch):
             call(self.own.optimize_parameters, step=step, known=self._known)
+        self._modes = modes_of(self.own)
         terms = {}
         for name, value in self.own.get_current_log().items():
             if name.startswith("m_") and name[2:] in self.metrics:  # NAFNet's validation leaves its totals there

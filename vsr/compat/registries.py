@@ -44,7 +44,7 @@ class BasicsrRegistry:
     def get(self, name: str) -> Callable[..., Any]:
         """Return the object registered as ``name``, including vsr's own classes."""
         entry = self.table.get(name)
-        return getattr(entry, "original", None) or getattr(entry, "function", entry)
+        return getattr(entry, "original", getattr(entry, "function", entry))
 
     def keys(self) -> Iterable[str]:
         return self.table.names()
@@ -58,6 +58,7 @@ _IMPOSED = {
     "device": property(lambda self: self.opt.device, lambda *_: None),  # a copy knows only 'cuda' and 'cpu'
     "reduce_loss_dict": Methods.reduce_loss_dict,  # vsr's log averages over the processes, and waits for no GPU
     "print_network": Methods.print_network,
+    "save_training_state": Methods.save_training_state,
 }
 
 

@@ -83,7 +83,7 @@ def bare(value: Any) -> Any:
 
 def networks_of(model: Any) -> dict[str, nn.Module]:
     """Return the networks of a model by attribute; those in a list or dict as 'attribute.key'."""
-    found = {}
+    found: dict[str, nn.Module] = {}
     for name, value in vars(model).items():
         if isinstance(value, list | tuple):
             value = dict(enumerate(value))

@@ -2,12 +2,12 @@
 
 import contextlib
 import logging
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import astuple
 from typing import Any
 
 import torch
-from torch import Tensor
+from torch import Tensor, nn
 from torch.nn.parallel import DistributedDataParallel
 
 from vsr.compat.datasets import BasicsrView
@@ -222,15 +222,24 @@ def _gathered(values: list[Value]) -> list[Value]:
     return sorted(gathered, key=lambda value: value.sample) if dist.world_size() > 1 else gathered
 
 
+def modes_of(model: Any) -> dict[nn.Module, bool]:
+    """Return whether each layer of a model's networks is in training mode: some stay in eval mode on purpose."""
+    return {layer: layer.training for network in networks_of(model).values() for layer in network.modules()}
+
+
+def set_modes(modes: Mapping[nn.Module, bool]) -> None:
+    for layer, training in modes.items():
+        if layer.training != training:
+            layer.training = training
+
+
 @contextlib.contextmanager
 def keeping_modes(model: Any) -> Iterator[None]:
-    """Restore which layers of a model's networks are in training mode: some stay in eval mode on purpose."""
-    modes = {layer: layer.training for network in networks_of(model).values() for layer in network.modules()}
+    modes = modes_of(model)
     try:
         yield
     finally:
-        for layer, training in modes.items():
-            layer.training = training
+        set_modes(modes)
 
 
 @contextlib.contextmanager

@@ -105,6 +105,7 @@ def keep_as_written(layer: Node, code: OwnCode, problems: list[str]) -> None:
     is_saved = "imports" in layer and "dist" in layer  # the options.yml of a run has all keys, in vsr's meaning
     if not is_saved:
         _leave_namesakes(layer, code, problems)
+        _keep_empty_param_keys(layer, problems)
     for section, node, key in list(_other_keys(layer, ["scheduler"] if code.claims("scheduler") else [])):
         path = f"{section}.{key}".lstrip(".")
         is_renamed = path in MOVES and not (path == "model" and code_of(layer.get("model")) is None)
@@ -121,15 +122,20 @@ def _leave_namesakes(layer: Node, code: OwnCode, problems: list[str]) -> None:
     """Leave to the class the keys that it reads, and that only happen to be options of vsr, such as val.tile."""
     for section in _SHARED:
         node = layer.get(section) if section else layer
-        namesakes = [key for key in defaults_of_vsr(section) if key != "dist" and code.mentions(key)]
-        for key in [key for key in namesakes if isinstance(node, Node) and key in node]:
-            log.info("%s: is left to the model class, which reads it", node.where(key))
-            _copy_to_extra(layer, section, node, key, problems)
-            node.take(key)
-    paths = layer.get("path")
-    for key in [key for key in paths if key.startswith("param_key")] if isinstance(paths, Node) else ():
-        if paths[key] is None and not layer.on_path and key in ("param_key_g", "param_key_d"):  # the whole file
-            _copy_to_extra(layer, "path", paths, key, problems)
+        if not isinstance(node, Node):
+            continue
+        for key in defaults_of_vsr(section):
+            if key in node and key != "dist" and code.mentions(key):
+                log.info("%s: is left to the model class, which reads it", node.where(key))
+                _copy_to_extra(layer, section, node, key, problems)
+                node.take(key)
+
+
+def _keep_empty_param_keys(layer: Node, problems: list[str]) -> None:
+    """Keep ``param_key_g: ~``: BasicSR then loads the whole file, but ``params`` if the key is absent."""
+    for key in ("param_key_g", "param_key_d"):
+        if find_paths(layer, ["path", key]) and layer["path"][key] is None and not layer.on_path:
+            _copy_to_extra(layer, "path", layer["path"], key, problems)
 
 
 def _copy_to_extra(layer: Node, section: str, node: Node, key: str, problems: list[str]) -> None:
