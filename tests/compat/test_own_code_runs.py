@@ -13,6 +13,7 @@ from vsr.compat.forks import unload_fork
 from vsr.config import Options, load_options
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
+from vsr.reports.results import totals
 
 # A copy of BasicSR with tuples as samples, two networks that no option names, and a total that is no mean.
 PAIR = {
@@ -227,15 +228,14 @@ def test_only_the_frames_that_a_validation_measures_count(caplog: pytest.LogCapt
 def test_two_processes_train_alike_and_validate_as_one(fork: str) -> None:
     here = Path.cwd()
     changes = [f"basicsr={here / fork}", f"path.experiments_root={here / 'experiments'}"]
+    changes.append("val.val_freq=null")
     if fork == "clips":
         changes += [
             f"datasets.{part}.dataroot_{kind}={here / part}" for part in ("train", "val") for kind in ("gt", "lq")
         ]
     status, output = run("train.py", "-opt", str(here / f"{fork}.yml"), "--set", *changes, world=2)
     assert status == 0, output  # the run compares the weights of its processes
-    (validated,) = validations(RUN).values()
     options = load_options(f"{fork}.yml", changes)
-    (name,) = options.val.metrics
-    values = [record.metrics[name] for record in run_test(options)["val"]]
-    assert min(values) <= validated[name] <= max(values)
-    assert len((RUN / "validation" / "val.csv").read_text(encoding="utf-8").splitlines()) > len(values)
+    alone = totals(run_test(options)["val"], options.val.metrics)
+    (name,) = alone
+    assert validations(RUN)[options.train.total_iter, "val"][name] == pytest.approx(alone[name])
