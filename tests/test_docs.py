@@ -1,6 +1,6 @@
 """Commands, option files, Python code and messages in the pages, as the programs themselves read them; nothing trains.
 
-README.md, docs/python.md, docs/extending.md and docs/coming-from-basicsr.md have tests that run them as a whole.
+README.md, docs/python.md and docs/extending.md have tests that run them as a whole.
 """
 
 import argparse
@@ -132,7 +132,7 @@ def test_the_programs_accept_every_command(monkeypatch: pytest.MonkeyPatch) -> N
         words = shlex.split(line.partition(" > ")[0], comments=True)
         try:
             given = read(words) if words and "--help" not in words else None
-            foreign = place.startswith("dialects.md") or "--basicsr" in words  # other projects' files
+            foreign = place.startswith("coming-from-basicsr.md") or "--basicsr" in words  # other projects' files
             if given is not None and getattr(given, "opt", None) and not foreign:
                 load(given.opt, *given.overrides)
         except (ValueError, AssertionError, OSError) as error:

@@ -160,7 +160,8 @@ def _named(folder: Path, name: str) -> Path | None:
         return None
     videos = [file for file in sorted(path.parent.iterdir()) if file.stem == path.name and kind_of(file) == "video"]
     if len(videos) > 1:
-        raise ValueError(f"{path.parent}: expected one video for {name}, got {and_more(file.name for file in videos)}.")
+        found = and_more([file.name for file in videos])
+        raise ValueError(f"{path.parent}: expected one video for {name}, got {found}. Move the others away.")
     return videos[0] if videos else None
 
 
@@ -194,7 +195,7 @@ def _matching_files(folder: Path, names: Sequence[str], *, in_order: bool) -> li
 
     affixes = [("", "")] if all(name in files for name in names) else _common_affixes(names, files)
     if len(affixes) > 1:
-        examples = and_more(prefix + names[0] + suffix for prefix, suffix in affixes)
+        examples = and_more([prefix + names[0] + suffix for prefix, suffix in affixes])
         raise ValueError(f"{folder}: expected the pictures of one method, got {examples}. Move the others away.")
     if affixes:
         prefix, suffix = affixes[0]

@@ -138,8 +138,8 @@ def _names(base: str, variants: Sequence[Overrides]) -> list[str]:
     keys = dict.fromkeys(key for overrides in texts for key in overrides)
     differing = [key for key in keys if len({overrides.get(key) for overrides in texts}) > 1] or list(keys)
     derived = []
-    for overrides in texts:
-        parts = [f"{key.rpartition('.')[2]}={overrides[key]}" for key in differing if key in overrides]
+    for text in texts:
+        parts = [f"{key.rpartition('.')[2]}={text[key]}" for key in differing if key in text]
         derived.append(_folder_name([base, *parts]))
 
     names = []
