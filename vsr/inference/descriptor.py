@@ -81,9 +81,11 @@ def describe_network(network: AnyNetwork | NetworkDescriptor) -> NetworkDescript
 
 def _has_default(network: AnyNetwork, name: str) -> bool:
     """Return whether an extra input has a default: in ``forward``, or else in all the steps that take it."""
-    of_forward = arguments_of(network)
-    if name in of_forward:
-        return of_forward[name]
+    inherited = (vars(kind)["forward"] for kind in type(network).__mro__ if "forward" in vars(kind))
+    for forward in (network, *inherited):  # a subclass may leave the argument to the forward that it calls
+        arguments = arguments_of(forward)
+        if name in arguments:
+            return arguments[name]
     steps = {}
     if isinstance(network, WindowNetwork):
         steps = WINDOW_STEPS
