@@ -102,5 +102,5 @@ def test_vsr_restore_computes_a_video_on_the_gpu_and_waits_only_for_results(gpu,
         assert main(["restore", "in.mp4", "out.mp4", "--weights", "weights.pth"]) == 0
     assert counts.launches["convolution"]
     repeated = [line for line, n in counts.waits.items() if n >= 6 and not line.endswith("download")]
-    assert all("weights/" in line for line in repeated)
+    assert [line for line in repeated if "weights/" not in line] == []
     assert (tmp_path / "out.mp4").is_file()
