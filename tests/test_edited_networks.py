@@ -15,7 +15,7 @@ import vsr
 from vsr.archs.spynet import SpyNet
 from vsr.cli.main import main
 from vsr.inference import frames_first
-from vsr.interfaces import RecurrentNetwork, WindowNetwork
+from vsr.interfaces import RecurrentNetwork, WindowNetwork, example_extras
 from vsr.media.images import write_image
 from vsr.media.photo_files import read_photo
 from vsr.registry import MODELS, NETWORKS
@@ -48,8 +48,8 @@ def build(name: str) -> Any:
 
 def subclassed(network: Any, change: Callable[[Tensor], Tensor]) -> Any:
     class Mine(type(network)):
-        def forward(self, x: Tensor) -> Any:
-            out = super().forward(x)
+        def forward(self, x: Tensor, **extras: Any) -> Any:
+            out = super().forward(x, **extras)
             return {**out, "output": change(out["output"])} if isinstance(out, dict) else change(out)
 
     mine = copy.deepcopy(network)
@@ -69,6 +69,7 @@ def validated(network: Any, frames: Tensor, tiny: Path) -> Tensor:
         batches = [{"lq": frame[None, None], "key": ["a"], "frames": [[str(i)]]} for i, frame in enumerate(frames)]
     else:
         batches = [{"lq": frames[:1], "key": ["a"]}]
+    batches = [{**batch, **example_extras(network, batch["lq"])} for batch in batches]
     return torch.cat([restored for _, restored in model.restored(batches)])
 
 

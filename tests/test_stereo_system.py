@@ -218,5 +218,5 @@ def test_the_same_command_resumes_after_a_sigterm_with_twice_the_steps_for_half_
     whole = [*arguments[3:], "train.total_iter=12", "train.scheduler.T_max=12", "name=whole"]
     with caplog.at_level(logging.WARNING, logger="vsr"):
         train(load_options(arguments[1], whole))
-    assert "multiply them by 2 (total_iter: 24)" in caplog.text  # and it is not done
+    assert "takes more steps (total_iter: 24)" in caplog.text  # and it is not done
     assert_same_run(tmp_path / "whole", tmp_path / "parts", 12)

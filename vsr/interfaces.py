@@ -9,6 +9,7 @@ Attributes without a default are required unless their comment says otherwise.
 
 import copy
 import inspect
+import pkgutil
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Protocol, Self, TypeVar, cast
@@ -358,6 +359,12 @@ def with_defaults(thing: object, interface: type[T], **defaults: Any) -> T:
 def temporal_of(network: object) -> Temporal:
     """Return ``temporal`` of a video network; without this attribute 'window' if it has a ``num_frame``."""
     return spec_of(network).temporal
+
+
+def streams(network: object) -> bool:
+    """Return whether calling ``network`` only stacks the frames of ``propagate``, so that this may run in its place."""
+    # By name, because the comparison with ``forward`` lies in a higher layer.
+    return bool(pkgutil.resolve_name("vsr.inference.shortcuts:streams")(network))
 
 
 def is_called_plainly(module: nn.Module) -> bool:
