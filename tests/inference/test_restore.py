@@ -318,4 +318,4 @@ def test_frames_of_the_host_go_to_the_network_and_come_back() -> None:
     result = restore(network, clip, device="cuda")
     assert result.device == clip.device
     torch.testing.assert_close(result, 2 * clip)
-    assert network.factor.is_cuda
+    assert network.factor.is_cpu  # a copy ran
