@@ -65,9 +65,8 @@ def test_restoring_waits_only_to_download_frames(name, gpu):
     with gpu.counting() as counts:
         restored = vsr.restore(network, clip, device="cuda", precision="float32")
     torch.testing.assert_close(restored, expected, rtol=1e-3, atol=1e-4)
-    once = int(name == "EDVR")  # before the first frame, the cache of features is compared with forward
-    assert sum(n for place, n in counts.waits.items() if not place.endswith(("download", "synchronize"))) == once
-    assert counts.waits.total() <= len(clip) + 2 * once  # that comparison downloads, and reads its result
+    assert sum(n for place, n in counts.waits.items() if not place.endswith(("download", "synchronize"))) == 0
+    assert counts.waits.total() <= len(clip)
 
 
 @pytest.mark.parametrize("name", OF_IMAGES + ADVERSARIAL)
