@@ -52,7 +52,7 @@ LAYERS = {
     "jobs": 9,
     "doctor": 10,
     "info": 10,
-    "recipes": 10,
+    "recipes": 9,
     "cli": 11,
     "__main__": 12,
 }
