@@ -223,6 +223,14 @@ def test_only_the_frames_that_a_validation_measures_count(caplog: pytest.LogCapt
     assert validations(RUN)[1, "val"]["psnr"] == pytest.approx((sum(every[1:3]) / 2 + sum(every[5:9]) / 4) / 2)
 
 
+@pytest.mark.parametrize("check", ["", "assert w < 64; "], ids=["frames in pairs", "only the sizes of the data"])
+def test_a_network_that_fails_the_first_trials_trains_with_vsrs_model(check: str) -> None:
+    source = Path("clips/lab/archs/clip_arch.py")
+    source.write_text(source.read_text(encoding="utf-8").replace("return x +", f"{check}return x +"), encoding="utf-8")
+    train(load_options("clips.yml", ["model_type=VideoRecurrentModel", "train.ema_decay=0.5"]))
+    assert validations(RUN)[1, "val"]["psnr"] > 30
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("fork", ["pair", "clips"])
 def test_two_processes_train_alike_and_validate_as_one(fork: str) -> None:

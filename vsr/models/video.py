@@ -17,6 +17,7 @@ from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.restorer import OnDemand
 from vsr.registry import MODELS
 from vsr.utils.frame_indices import generate_frame_indices
+from vsr.weights.input_kind import state_temporal_by_sample
 
 PADDING = "reflection_circle"  # as in the windows of test sets
 
@@ -36,6 +37,8 @@ class VideoModel(RestorationModel):
                 f"{where}.type: expected a data set of windows or clips (t, 3, h, w) for model_type VideoModel, "
                 f"got samples of {shape}. Use one of the Video... data sets, or model_type: ImageModel."
             )
+        if train:
+            self._state_temporal_by(sample)
         temporal = spec_of(self.network_g).temporal
         if temporal == "window":
             self._check_window(sample, where, train=train)
@@ -47,6 +50,13 @@ class VideoModel(RestorationModel):
                 name = self.options.network_g.type
                 raise ValueError(f"val.{key}: expected false for {name}, which is not a clip network, got true.")
         super().check_sample(sample, where, train=train)
+
+    def _state_temporal_by(self, sample: Batch) -> None:
+        """Find out what a user's network takes if the trial on the CPU could not: it may need a GPU, or other sizes."""
+        for network in (self.network_g, self.network_ema):
+            if network is not None:
+                state_temporal_by_sample(network, to_float(sample["lq"]))
+        self.network_spec = spec_of(self.network_g)
 
     def _check_window(self, sample: Batch, where: str, *, train: bool) -> None:
         """Check a sample for a window network: a window, a clip to train on, or a whole clip to restore."""

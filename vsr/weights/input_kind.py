@@ -13,7 +13,8 @@ from vsr.registry import NETWORKS, parameters_of
 log = logging.getLogger(__name__)
 
 _SIDE = 64  # of the frames to try, pixels; BasicVSR and others need as many
-_LENGTHS = (5, 7, 3)  # of the windows to try
+_LENGTHS = (5, 7, 3, 4)  # of the windows to try; some networks of clips take frames in pairs
+_UNDECIDED = "_failed_trials"  # marks a network that took neither images nor clips on the CPU
 
 
 def state_temporal(network: nn.Module, option: Mapping[str, Any]) -> None:
@@ -32,15 +33,30 @@ def state_temporal(network: nn.Module, option: Mapping[str, Any]) -> None:
     argument = parameters_of(NETWORKS.get(option["type"])).get("num_frame")
     length = option.get("num_frame", argument.default if argument is not None else None)
     for count in (length,) if isinstance(length, int) and length > 0 else _LENGTHS:
-        output = _output(network, first.new_zeros(1, count, *shape))
-        if output is None or output.dim() not in (4, 5):
-            continue
-        network.temporal = "clip" if output.dim() == 5 else "window"  # type: ignore[assignment]
-        if output.dim() == 4:
-            network.num_frame = count  # type: ignore[assignment]
-        kind = "clips" if output.dim() == 5 else f"windows of {count} frames"
-        log.info("network_g: %s does not state temporal; it takes %s", option["type"], kind)
-        return
+        if _takes(network, first.new_zeros(1, count, *shape)):
+            return
+    vars(network)[_UNDECIDED] = True
+
+
+def state_temporal_by_sample(network: nn.Module, frames: Tensor) -> None:
+    """Try a network that has failed all trials of ``state_temporal`` with real frames (t, c, h, w), on its device."""
+    if vars(network).pop(_UNDECIDED, False):
+        _takes(network, frames[None].to(next(network.parameters())))
+
+
+def _takes(network: nn.Module, frames: Tensor) -> bool:
+    """Return whether a network takes these frames (1, t, c, h, w); if so, set what it makes of them."""
+    output = _output(network, frames)
+    if output is None or output.dim() not in (4, 5):
+        return False
+    if output.dim() == 5:
+        vars(network).update(temporal="clip")
+        kind = "clips"
+    else:
+        vars(network).update(temporal="window", num_frame=frames.shape[1])
+        kind = f"windows of {frames.shape[1]} frames"
+    log.info("network_g: %s does not state temporal; it takes %s", type(network).__name__, kind)
+    return True
 
 
 def state_size_multiple(network: nn.Module, option: Mapping[str, Any]) -> None:
