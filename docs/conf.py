@@ -29,7 +29,7 @@ vsr.losses.__all__ = ["build", *sorted(LOSSES.table)]
 def add_contents(app: Any, page: str, source: list[str]) -> None:
     """Fill the side bar with what the start page lists: its headings, and the pages below each."""
     if page == "index":
-        for part in re.split(r"^## ", source[0], flags=re.MULTILINE)[1:]:
+        for part in re.split(r"^###? ", source[0], flags=re.MULTILINE)[1:]:
             links = re.findall(r"^- \[(.*?)\]\((\S+)\.md\)", part, re.MULTILINE)
             head = ["", "```{toctree}", ":hidden:", f":caption: {part.splitlines()[0]}", ""]
             source[0] += "\n".join([*head, *(f"{title} <{name}>" for title, name in links), "```", ""])

@@ -1,6 +1,6 @@
 """Commands, option files, Python code and messages in the pages, as the programs themselves read them; nothing trains.
 
-README.md, docs/python.md and docs/extending.md have tests that run them as a whole.
+README.md, docs/python.md, docs/extending.md and docs/change-a-network.md have tests that run them as a whole.
 """
 
 import argparse
@@ -31,6 +31,7 @@ SYSTEM = [
     "apptainer",
     "cd",
     "docker",
+    "export",
     "ffmpeg",
     "mlflow",
     "mpv",
@@ -154,6 +155,10 @@ def test_every_yaml_snippet_is_a_part_of_an_option_file(tmp_path: Path) -> None:
         if text.startswith("# papers.yml"):
             file.write_text(text, encoding="utf-8")
             assert read_quoted(file, [("REDS4", "psnr"), ("REDS4", "ssim")])
+            continue
+        if re.search(r"^base:", text, re.MULTILINE):
+            file.write_text(text, encoding="utf-8")
+            load_options(file)
             continue
         errors = []
         for base in list(bases):
