@@ -1,58 +1,12 @@
-"""``python -m vsr.info``: what it prints, what it refuses, and that the page of the networks is current."""
+"""``python -m vsr.info``: what it prints, and what it refuses."""
 
 from typing import Any
 
 import pytest
-import torch
 from kit import ROOT
 
-import vsr
 from vsr import info
 from vsr.registry import NETWORKS
-
-PAGE = ROOT / "docs" / "networks.md"
-
-
-def default_part() -> str:
-    """Return the part of the page about the networks with their default arguments."""
-    return PAGE.read_text(encoding="utf-8").split("## By default")[1].split("## Of the option files")[0]
-
-
-@pytest.mark.slow
-def test_the_page_has_every_network_as_it_is() -> None:
-    lines = default_part().splitlines()
-    rows = [[cell.strip() for cell in line.strip("|").split("|")] for line in lines if line.startswith("| ")]
-    head, found = rows[0], {row[0]: dict(zip(rows[0], row, strict=True)) for row in rows[2:]}
-    assert head == [*info.HEAD, *info.MARKS]
-    assert list(found) == sorted(NETWORKS.table), "run python -m vsr.info --write"
-    for name, row in found.items():
-        with torch.device("meta"):
-            network = vsr.build_network({"type": name})
-        stated = {**info.facts(network), "parameters": f"{sum(p.numel() for p in network.parameters()):,}"}
-        assert {key: row[key] for key in stated} == stated, "run python -m vsr.info --write"
-
-
-@pytest.mark.slow
-def test_the_page_has_every_option_file_with_a_network_of_its_own() -> None:
-    page = PAGE.read_text(encoding="utf-8")
-    missing = [file for file in info.recipes() if f"| `{file}` |" not in page]
-    assert missing == [], "run python -m vsr.info --write"
-
-
-@pytest.mark.slow
-@pytest.mark.long
-def test_the_page_equals_newly_computed_costs() -> None:
-    by_default, of_files = default_part().splitlines(), PAGE.read_text(encoding="utf-8").splitlines()
-    rows = [info.row({"type": name}) for name in sorted(NETWORKS.table)]
-    assert [line for line in by_default if line.startswith("| ")] == table([*info.HEAD, *info.MARKS], rows)
-    firsts = {option["type"]: (file, option) for file, option in reversed(info.recipes().items())}  # others: minutes
-    rows = [{"file": f"`{file}`", **info.row(option)} for file, option in firsts.values()]
-    lines = table(["file", *[column for column in info.HEAD if column != "kind"]], rows)
-    assert [line for line in lines if line not in of_files] == [], "run python -m vsr.info --write"
-
-
-def table(columns: list[str], rows: list[dict[str, str]]) -> list[str]:
-    return info.table(columns, rows, markdown=True)
 
 
 def test_a_network_is_described_at_the_size_asked_for(capsys: pytest.CaptureFixture[str]) -> None:

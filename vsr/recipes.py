@@ -23,7 +23,8 @@ LABELS = {
 INTRODUCTION = """\
 # Recipes
 
-vsr comes with option files that train and test published networks with their published settings:
+[Networks and weights](networks.md) helps you to choose a network. This page lists every option file that trains or
+tests one with its published settings:
 
 ```sh
 vsr train -opt train/EDVR/edvr_m_x4_reds                 # the path without options/ and .yml
@@ -35,7 +36,7 @@ what differs from that file in the same folder.
 
 | column | meaning |
 |---|---|
-| batch | samples per step of all GPUs; [fewer need more steps](training.md#batch-size-and-number-of-steps) |
+| batch | samples per step of all GPUs; [`--fit-batch`](training.md#batch-size-and-number-of-steps) keeps it on yours |
 | before | recipe of the previous stage, which must be trained first |
 | expected | published results for these settings, with metric and source. They are not results of vsr |
 

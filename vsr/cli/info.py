@@ -17,7 +17,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--size", nargs=2, type=int, metavar=("HEIGHT", "WIDTH"), help="size of the input in pixels")
     parser.add_argument("--frames", type=int, default=5, metavar="N", help="frames per clip (default: %(default)s)")
     parser.add_argument("--memory", action="store_true", help="also measure the peak memory, on the CPU")
-    parser.add_argument("--write", action="store_true", help="write docs/networks.md in a source checkout")
+    parser.add_argument("--write", action="store_true", help="renew the table in docs/networks.md of a checkout")
 
 
 def run(given: argparse.Namespace) -> int:
