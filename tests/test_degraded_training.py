@@ -137,7 +137,7 @@ def test_lists_can_be_given_on_the_command_line(tmp_path: Path) -> None:
     options = load_options(path, ["datasets.train.degradations=[{type: JPEG, jpeg_range: [40, 50]}, {type: BlurDown}]"])
     stages = options.datasets["train"].degradations
     assert [stage.type for stage in stages] == ["JPEG", "BlurDown"]
-    assert stages[0].args == {"jpeg_range": [40.0, 50.0], "prob": 1.0, "vary": False, "drift": 0.0}
+    assert stages[0].args == {"jpeg_range": [40.0, 50.0], "prob": 1.0, "vary": False, "drift": 0.0, "extra": None}
 
 
 @pytest.mark.parametrize(

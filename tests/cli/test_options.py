@@ -29,7 +29,7 @@ def test_a_section_comes_with_its_keys_and_a_component_with_its_arguments(capsys
 
 def test_an_argument_is_explained_for_each_component_that_has_it(capsys: pytest.CaptureFixture[str]) -> None:
     text = printed(capsys, "datasets.train.gt_size")
-    assert text.startswith("gt_size: int, required\n")
+    assert text.startswith("gt_size: int or a list of int or 'whole', required\n")
     assert "(PairedImageDataset)" in text
 
 

@@ -193,9 +193,11 @@ def test_other_files_than_states_are_named_with_the_option_that_takes_them(
     weights, state = root / "models" / "net_g_8.pth", tmp_path / "6.state"
     torch.save({"epoch": 0, "iter": 6, "optimizers": [], "schedulers": []}, state)  # as BasicSR writes it
     for name in ("tiny", "other"):  # with and without states of the run
-        for file, text in ((weights, "weights of .* for path.pretrain_network_g"), (state, r"BasicSR.*net_g_6\.pth")):
-            with pytest.raises(ValueError, match=f"path.resume_state: expected a training state.*{text}"):
-                train(load_options(tiny, [*PLAIN, f"name={name}", f"path.resume_state={file}"]))
+        text = "path.resume_state: expected a training state.*weights of .* for path.pretrain_network_g"
+        with pytest.raises(ValueError, match=text):
+            train(load_options(tiny, [*PLAIN, f"name={name}", f"path.resume_state={weights}"]))
+    with pytest.raises(FileNotFoundError, match=r"net_g_6\.pth: expected the weights that belong to BasicSR's state"):
+        train(load_options(tiny, [*PLAIN, "name=other", f"path.resume_state={state}"]))
 
 
 @pytest.mark.parametrize("name", ["", "training_states", "training_states/6.state"])

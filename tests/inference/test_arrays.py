@@ -85,5 +85,5 @@ def test_other_arrays_are_refused_with_the_way_out(frames: np.ndarray, message: 
 def test_type_checkers_know_every_argument() -> None:
     known = inspect.signature(vsr.restore).parameters
     assert list(Keywords.__annotations__) == [
-        name for name in known if name not in ("network", "frames", "output", "extras")
+        name for name in known if name not in ("network", "frames", "output", "more")
     ]

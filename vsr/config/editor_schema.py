@@ -94,7 +94,7 @@ class _Writer:
                 value = self.value(hints[field.name], field.metadata.get("registry"))
                 if table := field.metadata.get("names"):
                     optional = [None] if field.default is None else []
-                    value = {"enum": [*table_named(table).names(), *optional]}
+                    value = {"enum": [*sorted(table_named(table).table), *optional]}
                 found[schema.key_of(field)] = _explained(value, field.default, meanings.get(field.name, ""))
         return found
 

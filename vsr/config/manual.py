@@ -73,7 +73,7 @@ def section_rows(cls: Any) -> list[list[str]]:
         text = one(kind) if kind else _in_words(hints[field.name])
         text = f"a mapping of names to {text}" if kind and named else text
         if table := field.metadata.get("names"):
-            text = f"one of {', '.join(table_named(table).names())}{' or null' if default is None else ''}"
+            text = f"one of {', '.join(sorted(table_named(table).table))}{' or null' if default is None else ''}"
         text = f"a list of {kind}s" if kind and typing.get_origin(hints[field.name]) is list else text
         rows.append([f"`{schema.key_of(field)}`", text, _default(default), meanings.get(field.name, "")])
     return rows

@@ -22,6 +22,7 @@ from vsr.engine.resume import changed_options
 from vsr.engine.run_folder import RunFolder, run_root
 from vsr.engine.sweep_file import plan_runs
 from vsr.engine.validation import should_validate
+from vsr.processes import logs
 from vsr.reports.best import read_memory, stopped_early
 from vsr.reports.variants import Membership, write_membership
 from vsr.utils.text import and_more
@@ -98,9 +99,12 @@ def read_sweep(path: Path) -> list[SweepRun]:
         OptionError: The file or an option of a run is invalid.
         FileNotFoundError: The file does not exist.
     """
-    runs = []
+    runs: list[SweepRun] = []
     for planned in plan_runs(path):
-        options = load_options(planned.option_file, planned.overrides)
+        # What reading the options logs is the same for each seed.
+        is_further_seed = planned.membership is not None and any(planned.membership == run.membership for run in runs)
+        with logs.muted(logging.WARNING if is_further_seed else logging.NOTSET):
+            options = load_options(planned.option_file, planned.overrides)
         runs.append(SweepRun(options, ["-opt", planned.option_file, "--set", *planned.overrides], planned.membership))
     if len({run.root for run in runs}) < len(runs):
         raise OptionError([f"{path}: expected distinct names of runs, got one twice. Remove one, or add name."])

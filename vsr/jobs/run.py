@@ -76,7 +76,7 @@ def restore(
         tile_overlap: Overlap of neighbouring tiles in input pixels.
         self_ensemble: Average over the 8 flips and rotations, at 8 times the cost.
         tiling: Instead of tile and tile_overlap: tiles that shrink if memory is insufficient.
-        device: Device to compute on; a module is moved there. None: that of the network's parameters.
+        device: Device to compute on; a copy of a module runs there. None: that of the network's parameters.
         precision: 'float32', 'tf32' (GPUs only), 'bfloat16', 'float16', or 'auto': the fastest with a loss below
             0.01 dB.
         more: For frames in memory, the network's ``extra_inputs``, such as ``mask=...``. For files, the options of

@@ -35,8 +35,8 @@ class Score:
         mean = self.difference.mean
         margin = self.difference.margin
         if margin is None:
-            return f"{mean:+.{places}f} (one seed)"
-        return f"{mean:+.{places}f} ({mean - margin:+.{places}f} to {mean + margin:+.{places}f})"
+            return f"{mean:+z.{places}f} (one seed)"
+        return f"{mean:+z.{places}f} ({mean - margin:+.{places}f} to {mean + margin:+.{places}f})"
 
 
 @dataclass(frozen=True, kw_only=True)

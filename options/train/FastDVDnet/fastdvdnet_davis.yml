@@ -1,7 +1,7 @@
 # FastDVDnet, denoising, DAVIS with Gaussian noise of sigma 5 to 55; the network is told sigma.
 # Batch: 64, 1 process x 64
 # Before: none
-# Expected: no table in the authors' repository; their paper is arXiv:1907.01361
+# Expected: no results in the authors' repository; their paper is arXiv:1907.01361
 # Loss: MSE, mean over all values
 # GPU-hours: not published
 # Data: the 90 clips of DAVIS 2017 (trainval, 480p), and Set8: docs/published-datasets.md
