@@ -74,6 +74,11 @@ def packed(folder: Path, archive: Path) -> Path:
     return archive
 
 
+def without_record(files: dict[str, str]) -> dict[str, str]:
+    """Keep only the name of vsr.json: it lists the sources, which lie elsewhere for each folder."""
+    return {name: "" if name.endswith("vsr.json") else digest for name, digest in files.items()}
+
+
 # --- HumanEva ------------------------------------------------------------------------------------
 
 
@@ -87,7 +92,7 @@ def test_humaneva_killed_at_any_moment_and_repeated_gives_the_same_files(humanev
     assert lines[-1].startswith("1 of 5 clips have fewer than 7 frames (the longest has 12)")
     kill_and_repeat(script("humaneva", "--root", str(humaneva), "--workers", "0", *SHORT), humaneva / "image", after=12)
     made = tree(humaneva / "image")
-    assert made == tree(whole / "image")
+    assert without_record(made) == without_record(tree(whole / "image"))
     clips = {name.partition("/")[0] for name in made if name.endswith(".jpg")}
     assert clips == {"S1_Box_1_(C1)", "S1_Box_1_(C2)", "S1_Jog 1_(C1)", "S2_Jog_1_(BW1)", "S2_Jög_1_(BW2)"}
     assert sum(name.endswith(".jpg") for name in made) == 4 * 12 + 5
@@ -237,7 +242,7 @@ def test_charades_zip_killed_at_any_moment_and_repeated_gives_the_same_files(vid
     assert "12 clips, 0 created now" in again[0]
     assert tree(parts) == tree(whole)
     prepare_charades(str(videos), str(tmp_path / "third"), quality=80, workers=0)  # a folder of the same videos
-    assert tree(tmp_path / "third") == tree(whole)
+    assert without_record(tree(tmp_path / "third")) == without_record(tree(whole))
     assert CharadesDataset(dataroot=str(parts), partition="train", **SMALL).clip_names == split_by_hash(names)["train"]
 
 

@@ -25,6 +25,8 @@ COUNTS = {  # images that each set of this tree is measured on, by the names tha
     "REDS-test": 2,
     "Set5": 2,
     "Set14": 2,
+    "BSD100": 2,
+    "Urban100": 2,
     "Set12": 2,
     "BSD68": 2,
     "OST300": 2,
@@ -131,7 +133,7 @@ def _super_resolution(root: Path) -> None:
         lq = name.replace("_HR_sub", "_LR_bicubic")
         for scale in (2, 3, 4):
             _reduce(root / name, root / lq / f"X{scale}_sub", scale)
-    for seed, name in enumerate(("T91", "Set5/original")):
+    for seed, name in enumerate(("T91", "Set5/original", "Set14/original", "BSD100/original", "Urban100/original")):
         write_frames(root / name, 2, (SIDE, SIDE), seed=200 + seed)
     for seed, name in enumerate(("Set5", "Set14")):
         write_frames(root / name / "GTmod12", 2, (SIDE, SIDE), seed=80 + seed)

@@ -139,7 +139,8 @@ def _weights_file(models: Path, letter: str, step: int) -> Path:
     if not path.is_file():
         raise FileNotFoundError(
             f"{path}: expected the weights that belong to BasicSR's state of step {step}, found no such file. Restore "
-            "it, or move that state elsewhere to continue from an earlier one."
+            "it, or move that state elsewhere to continue from an earlier one. To start a new run from weights that "
+            "are elsewhere, name them in path.pretrain_network_g instead of the state."
         )
     return path
 
