@@ -146,8 +146,10 @@ CATALOG["clean photos, x4"] = [
     Entry("ECBSR", network={"type": "ECBSR"}),
 ]
 CATALOG["clean grey photos, x3"] = [
-    Entry("FSRCNN: trains on a CPU", "train/FSRCNN/fsrcnn_x3_t91"),
-    Entry("ESPCN: trains on a CPU", "train/ESPCN/espcn_x3_t91"),
+    Entry("FSRCNN: trains on a CPU", "train/FSRCNN/fsrcnn_x3_t91",
+        checked="this recipe reaches 33.00 dB, 0.06 below the paper"),
+    Entry("ESPCN: trains on a CPU", "train/ESPCN/espcn_x3_t91",
+        checked="this recipe reaches 32.41 dB, 0.14 below the paper"),
 ]
 CATALOG["noisy photos"] = [
     Entry("NAFNet, width 64", "train/NAFNet/nafnet_w64_sidd", "test/NAFNet/nafnet_w64_sidd", "nafnet_sidd_width64"),
