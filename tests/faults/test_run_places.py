@@ -1,6 +1,7 @@
 """Places that a run cannot use, names that are hard to use, and data that go away: told before the first step."""
 
 import fcntl
+import multiprocessing
 import os
 import threading
 from collections.abc import Callable
@@ -8,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from faultkit import fill_up, in_child, make_read_only, tmpfs
+from faultkit import fill_up, make_read_only, tmpfs
 from killing import tree
 from kit import history
 
@@ -179,7 +180,8 @@ def test_of_several_runs_started_at_once_in_one_folder_one_trains(tiny: Path, tm
             threading.Event().wait(0.01)
         folder.close()
 
-    children = [threading.Thread(target=in_child, args=(lambda n=n: take(n),)) for n in range(4)]
+    # Forked by this thread alone: a fork beside other threads may inherit a lock that nobody releases.
+    children = [multiprocessing.get_context("fork").Process(target=take, args=(number,)) for number in range(4)]
     for child in children:
         child.start()
     try:
@@ -189,6 +191,7 @@ def test_of_several_runs_started_at_once_in_one_folder_one_trains(tiny: Path, tm
         release.touch()
         for child in children:
             child.join()
+    assert [child.exitcode for child in children] == [0] * 4
     assert len(list(output.glob("took*"))) == 1
     refusals = [path.read_text() for path in output.glob("refused*")]
     assert len(refusals) == 3
