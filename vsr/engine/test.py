@@ -88,8 +88,9 @@ def test(options: Options, *, named: bool | None = None) -> dict[str, list[Recor
         test_sets = [EvaluationSet(key, options) for key in keys]
         for test_set in test_sets:
             model.check_sample(test_set.first_sample(model), f"datasets.{test_set.key}", train=False)
-        records = _test(model, test_sets, _of_weights(model, Path(weights)), folder)
-        _warn_of_lag(options, Path(weights))
+        subject = _of_weights(model, Path(weights))
+        records = _test(model, test_sets, subject, folder)
+        _warn_of_lag(options, Path(weights), subject.step)
         return records
 
 
@@ -152,8 +153,7 @@ def _of_weights(model: RestorationModel, weights: Path) -> Subject:
     )
 
 
-def _warn_of_lag(options: Options, weights: Path) -> None:
-    step = step_of(weights)
+def _warn_of_lag(options: Options, weights: Path, step: int | None) -> None:
     if step is not None and options.val.weights == "ema" and options.path.param_key_g != "params":
         root = weights.absolute().parent.parent
         decay = decay_of_run(root, float(run_options(root).get("train.ema_decay", 0)))
