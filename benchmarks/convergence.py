@@ -3,13 +3,15 @@
 python benchmarks/convergence.py -o convergence               works for up to 50 minutes; repeat it until it is complete
 python benchmarks/convergence.py -o check --seconds 1 --rates 1 --seeds 1 --networks NAFNet          a quick check
 
-All of it takes about six hours of one core. Each result is stored at once in results.json, and the same command
-continues. Each call ends by writing table.md and convergence.png from the results so far.
+All of it takes about five hours of one core. Each result is stored at once in NETWORK.json, and the same command
+continues. Calls with different --networks can run side by side. Each call ends by writing table.md and convergence.png
+from all results so far.
 
 Every run is an ordinary run of vsr from random weights, with 5% of warm-up and a linear decay to its own end. A method
 gets as many steps as fit the processor time of a budget, so a slower step costs it steps. The time includes reading
-the samples, but not starting and validating. For each network and budget, every method has the same number of tries to
-find its learning rate, on material and with a seed that the final runs do not use. Those are measured on a third set.
+the samples, but not starting and validating. For each network and budget, every method searches its learning rate until
+half and twice the best rate are both worse, on material and with a seed that the final runs do not use. The final runs
+are measured on a third set.
 
 EDVR and BasicVSR enlarge twice; NAFNet removes noise. BasicVSR's flow network is the published one, frozen. A photo
 becomes a clip by a pan. The default material is small: the demo clip and eight photos of scikit-image. --train, --tune
@@ -52,10 +54,10 @@ PHOTOS = {
     "test": ("coffee", "stereo_motorcycle"),
 }
 FRAMES = 7  # of a clip
-MEASURED_SIDE = 160  # of the middle of a photo, for tuning and testing
+MEASURED_SIDE = 128  # of the middle of a photo, for tuning and testing
 
 RECIPE_STEPS = 1000  # train.fraction scales them, and with them the warm-up, the decay and the growth
-CALIBRATION_STEPS = 40
+CALIBRATION_STEPS = 150
 BUDGETS = (1, 4)  # multiples of --seconds
 TUNING_SEED = 100
 BASELINE = "Adam"
@@ -126,7 +128,7 @@ class Method:
 ADAM = {"type": "Adam", "betas": [0.9, 0.99]}
 METHODS = {
     BASELINE: Method(ADAM, 4e-3),
-    "Muon": Method({"type": "Muon"}, 4e-3),
+    "Muon": Method({"type": "Muon"}, 8e-3),
     "SOAP": Method({"type": "SOAP"}, 4e-3),
     "Adam, growing": Method(ADAM, 4e-3, grows=True),
 }
@@ -283,14 +285,15 @@ class OutOfTimeError(Exception):
 
 
 class Study:
-    """Carries out the runs that results.json lacks. Which run comes next follows from the earlier results alone."""
+    """Carries out the runs that one network's file lacks. Which run comes next follows from the earlier results."""
 
-    def __init__(self, given: argparse.Namespace, material: Path) -> None:
+    def __init__(self, network: str, given: argparse.Namespace, material: Path, deadline: float) -> None:
+        self.network = network
         self.given = given
         self.material = material
-        self.deadline = time.monotonic() + 60 * given.minutes
-        self.file = given.output / "results.json"
-        self.warm: set[tuple[str, str]] = set()
+        self.deadline = deadline
+        self.file = given.output / f"{network}.json"
+        self.warm: set[str] = set()
         names = ("seconds", "train", "tune", "test", "flow_weights")
         settings = {name: str(vars(given)[name]) for name in names}
         self.stored: dict[str, Any] = {"settings": settings, "runs": {}, "final": {}}
@@ -305,8 +308,8 @@ class Study:
         if run.key not in self.stored["runs"]:
             if self.warm and time.monotonic() + expected_seconds > self.deadline:  # each call makes some progress
                 raise OutOfTimeError
-            if (run.network, run.method) not in self.warm:  # imports and kernels cost the first steps of a process
-                self.warm.add((run.network, run.method))
+            if run.method not in self.warm:  # imports and kernels cost the first steps of a process
+                self.warm.add(run.method)
                 carry_out(Run(run.network, run.method, 3, 0.0, 0, None), self.material, self.given.flow_weights)
             self.stored["runs"][run.key] = carry_out(run, self.material, self.given.flow_weights)
             print(run.key, self.stored["runs"][run.key], flush=True)
@@ -317,39 +320,47 @@ class Study:
         with atomic_write(self.file, "w") as file:
             json.dump(self.stored, file, indent=1)
 
-    def steps_in(self, network: str, method: str, seconds: float) -> int:
-        count = min(CALIBRATION_STEPS, max(6, round(10 * self.given.seconds)))
-        timed = self.result(Run(network, method, count, METHODS[method].first_rate / 4, TUNING_SEED, None), 10)
-        return max(3, round(seconds * count / timed["seconds"]))
-
-    def best_rate(self, network: str, method: str, steps: int, seconds: float) -> tuple[float, bool]:
+    def best_rate(self, method: str, steps: int, seconds: float, first: float) -> tuple[float, bool]:
         """Search rates a factor of two apart; return the best, and whether a worse one was seen on either side."""
-        first = METHODS[method].first_rate
         scores: dict[int, float] = {}  # by the exponent of two
         for _ in range(self.given.rates):
             exponent = next_exponent(scores)
-            run = Run(network, method, steps, first * 2.0**exponent, TUNING_SEED, "tune")
+            run = Run(self.network, method, steps, first * 2.0**exponent, TUNING_SEED, "tune")
             scores[exponent] = self.result(run, seconds)["psnr"] or -math.inf
-        best = max(scores, key=lambda exponent: (scores[exponent], -exponent))
-        return first * 2.0**best, min(scores) < best < max(scores)
+            if min(scores) < best_exponent(scores) < max(scores):
+                return first * 2.0 ** best_exponent(scores), True
+        return first * 2.0 ** best_exponent(scores), False
 
-    def measure(self, network: str, method: str, multiple: int) -> None:
+    def measure(self, method: str, multiple: int) -> None:
+        """Tune and run a method at one budget. The budget before it gives the first rate and the time of a step."""
+        rows = self.stored["final"].setdefault(method, {})
+        if multiple == BUDGETS[0]:
+            rate = METHODS[method].first_rate
+            count = min(CALIBRATION_STEPS, max(6, round(10 * self.given.seconds)))
+            timed = self.result(Run(self.network, method, count, rate / 4, TUNING_SEED, None), 10)
+            step_seconds = timed["seconds"] / count
+        else:
+            shorter = rows[str(BUDGETS[0])]
+            rate = shorter["rate"]
+            step_seconds = statistics.mean(run["seconds"] for run in shorter["runs"]) / shorter["steps"]
         seconds = multiple * self.given.seconds
-        steps = self.steps_in(network, method, seconds)
-        rate, enclosed = self.best_rate(network, method, steps, seconds)
-        runs = [
-            self.result(Run(network, method, steps, rate, seed, "test"), seconds) for seed in range(self.given.seeds)
-        ]
-        row = {"steps": steps, "rate": rate, "enclosed": enclosed, "runs": runs}
-        self.stored["final"].setdefault(network, {}).setdefault(method, {})[str(multiple)] = row
+        steps = max(3, round(seconds / step_seconds))
+        rate, enclosed = self.best_rate(method, steps, seconds, rate)
+        seeds = range(self.given.seeds)
+        runs = [self.result(Run(self.network, method, steps, rate, seed, "test"), seconds) for seed in seeds]
+        rows[str(multiple)] = {"steps": steps, "rate": rate, "enclosed": enclosed, "runs": runs}
         self.save()
+
+
+def best_exponent(scores: dict[int, float]) -> int:
+    return max(scores, key=lambda exponent: (scores[exponent], -exponent))  # if all have diverged, the lowest
 
 
 def next_exponent(scores: dict[int, float]) -> int:
     """Return the next rate to try: beside those so far, on the side that is nearer to the best one."""
     if not scores:
         return 0
-    best = max(scores, key=lambda exponent: (scores[exponent], -exponent))  # if all have diverged, go lower
+    best = best_exponent(scores)
     if max(scores) - best < best - min(scores):
         return max(scores) + 1
     return min(scores) - 1
@@ -399,6 +410,17 @@ def time_to_baseline(points: list[Point], baseline: list[Point]) -> str:
     return f"{short.seconds * (long.seconds / short.seconds) ** position / goal.seconds:.2f}"
 
 
+def finished_rows(folder: Path) -> dict[str, Any]:
+    """Return the rows of all networks that have some, by network, method and budget."""
+    final = {}
+    for network in TASKS:
+        file = folder / f"{network}.json"
+        methods = json.loads(file.read_text(encoding="utf-8"))["final"] if file.exists() else {}
+        if any(methods.values()):
+            final[network] = {method: rows for method, rows in methods.items() if rows}
+    return final
+
+
 def table(final: dict[str, Any]) -> str:
     lines = [
         "| network | method | processor seconds | steps | rate | PSNR | lowest to highest seed | time to Adam's PSNR |",
@@ -444,7 +466,7 @@ def main() -> None:
     parser.add_argument("-o", "--output", type=Path, required=True, help="folder for results, table and plot")
     parser.add_argument("--minutes", type=float, default=50, help="start no run that would end later")
     parser.add_argument("--seconds", type=float, default=40, help="the shorter budget; the longer is four times it")
-    parser.add_argument("--rates", type=int, default=5, help="learning rates that each method may try")
+    parser.add_argument("--rates", type=int, default=7, help="most learning rates that a method may try")
     parser.add_argument("--seeds", type=int, default=3)
     parser.add_argument("--networks", nargs="+", choices=TASKS, default=list(TASKS))
     parser.add_argument("--methods", nargs="+", choices=METHODS, default=list(METHODS))
@@ -460,20 +482,21 @@ def main() -> None:
     logging.getLogger("vsr").setLevel(logging.ERROR)
     given.output.mkdir(parents=True, exist_ok=True)
 
+    deadline = time.monotonic() + 60 * given.minutes
     with tempfile.TemporaryDirectory() as folder:
-        study = Study(given, Path(folder))
+        studies = [Study(network, given, Path(folder), deadline) for network in given.networks]
         write_material(Path(folder), given)
         status = "complete"
         try:
-            for network, multiple, method in itertools.product(given.networks, BUDGETS, given.methods):
-                study.measure(network, method, multiple)
+            for study, multiple, method in itertools.product(studies, BUDGETS, given.methods):
+                study.measure(method, multiple)
         except OutOfTimeError:
             status = "not complete: the same command continues"
-    if final := study.stored["final"]:
+    if final := finished_rows(given.output):
         (given.output / "table.md").write_text(table(final), encoding="utf-8")
         plot(final, given.output / "convergence.png")
         print(table(final))
-    print(f"{len(study.stored['runs'])} runs; {status}")
+    print(f"{sum(len(study.stored['runs']) for study in studies)} runs; {status}")
 
 
 if __name__ == "__main__":
