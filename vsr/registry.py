@@ -20,6 +20,8 @@ _YIELDING = (
     "Muon",
     "WarmupStableDecayLR",
     "calculate_vmaf",
+    "none",
+    "pixpatch",
 )
 
 
@@ -235,7 +237,14 @@ BLOCKS = Registry("block", {"NAFBlock": "vsr.archs.nafnet"})  # map features to 
 # exchange features between two views
 FUSIONS = Registry("fusion", {"BiPAM": "vsr.archs.stereo_fusion", "SCAM": "vsr.archs.nafssr"})
 MEMORIES = Registry(  # attention over the features of a window
-    "memory", dict.fromkeys(("pixsim", "pixwise", "pixsentence"), "vsr.archs.memory_fusion")
+    "memory",
+    {
+        "none": "vsr.archs.memory_fusion",
+        "pixpatch": "vsr.archs.memory_patches",
+        "pixsentence": "vsr.archs.memory_fusion",
+        "pixsim": "vsr.archs.memory_fusion",
+        "pixwise": "vsr.archs.memory_fusion",
+    },
 )
 DATASETS = Registry(
     "dataset",

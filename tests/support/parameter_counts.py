@@ -217,6 +217,8 @@ def memory_edvr(a: Arguments) -> int:
     c, memory = a["num_feat"], a["memory"]
     d = memory["mem_dim"] or c
     alone = edvr(a) if a["with_pcd"] else edvr(a) - alignment(c, a["deformable_groups"]) - 4 * conv(c, c)
+    if memory["type"] == "pixpatch":  # no biases
+        return alone + c * d + (a["num_frame"] - 1) * c * c + 1
     joined = d if memory["fusion"] == "add" else c + d
     slots = a["num_frame"] - memory["exclude_center"]
     encoding = 2 * slots * d if memory["temporal_encoding"] else 0

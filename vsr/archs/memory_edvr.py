@@ -9,11 +9,12 @@ aligned by PCD if it is used, and the result is fused with the features before t
 from collections.abc import Mapping, Sequence
 from typing import Annotated, Any, ClassVar
 
-from torch import Tensor
+from torch import Tensor, nn
 
 from vsr.archs.blocks import ResidualBlockNoBN
 from vsr.archs.edvr import EDVR, PCDAlignment
 from vsr.archs.memory_fusion import Memory
+from vsr.archs.memory_patches import pixpatch
 from vsr.registry import MEMORIES, NETWORKS
 
 
@@ -30,7 +31,7 @@ class MemoryEDVR(EDVR):
             memory follows motion, and no compiled code is needed. None: true, or the value of the named variant.
     """
 
-    checkpointed = (ResidualBlockNoBN, PCDAlignment, Memory)
+    checkpointed: tuple[type[nn.Module], ...] = (ResidualBlockNoBN, PCDAlignment, Memory)
     variant: ClassVar[dict[str, Any]] = {"num_feat": 64, "with_pcd": True, "memory": {"type": "pixwise", "crop": 3}}
 
     def __init__(
@@ -74,6 +75,8 @@ class MemoryEDVR(EDVR):
         kind = self.variant["memory"] if memory is None else memory
         option = {"type": kind} if isinstance(kind, str) else kind
         self.memory = MEMORIES.build(option, channels=num_feat, slots=num_frame, center=self.center_frame_idx)
+        if isinstance(self.memory, pixpatch):
+            self.checkpointed = (*self.checkpointed, pixpatch)
 
     def _pyramid(self, first: Tensor) -> list[Tensor]:
         return super()._pyramid(first) if self.with_pcd else [self.feature_extraction(first)]

@@ -210,3 +210,16 @@ class pixsentence(Memory):  # noqa: N801
             channels=channels, slots=slots, center=center, read=read, mem_dim=mem_dim, norm=norm, fusion=fusion,
             hops=hops, exclude_center=exclude_center, temporal_encoding=temporal_encoding,
         )  # fmt: skip
+
+
+@MEMORIES.register
+class none(nn.Module):  # noqa: N801
+    """No memory: the baseline of a comparison. With ``with_pcd: false`` it gives an EDVR that does not align."""
+
+    def __init__(self, *, channels: int, slots: int, center: int) -> None:
+        super().__init__()
+        del channels, slots, center
+
+    def forward(self, features: Tensor, query: Tensor, slots: Tensor) -> Tensor:
+        del query, slots
+        return features

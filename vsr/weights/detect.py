@@ -292,7 +292,7 @@ _FAMILIES: tuple[tuple[tuple[str, ...], Callable[[Shapes, Assumed], dict[str, An
     ((r"edvr\.pcd_align\.", r"backward_trunk\."), _iconvsr),
     ((r"deform_align\.", r"backbone\."), _basicvsrpp),
     ((r"backward_trunk\.", r"fusion\.weight"), _basicvsr),
-    ((r"conv_hr\.", r"memory\.embed_q\."), _memory_edvr),
+    ((r"conv_hr\.", r"memory\.embed(_q)?\."), _memory_edvr),
     ((r"pcd_align\.",), _edvr),
     ((r"degradation_learning_network\.feature_extractor\.",), _fmanet),
     ((r"dense_block2\.temporal_reduce1\.", r"conv3d_f2\."), duf),
