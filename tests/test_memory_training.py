@@ -1,6 +1,7 @@
 """Trainings of MemoryEDVR: what its two modes leave alone, and what it learns where frames move."""
 
 import json
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -13,7 +14,10 @@ from torch import Tensor, nn
 from vsr.archs.edvr import EDVR
 from vsr.archs.memory_edvr import MemoryEDVR
 from vsr.config import Options, load_options
+from vsr.engine.test import test as run_test
 from vsr.engine.train import train
+from vsr.media.images import read_image
+from vsr.models.weight_pictures import WORDS_HEIGHT
 from vsr.weights.load import read_weights
 
 EDVR_OPTIONS = {
@@ -145,6 +149,43 @@ def test_parameters_missing_in_the_checkpoint_are_listed_for_scratch(
     assert "missing: memory.embed_q.weight" in output
     assert "unexpected: " in output
     assert "conv_l2_1.weight" in output
+
+
+def drawing(root: Path, memory: str, kind: str = "VideoTestDataset, num_frame: 3") -> Options:
+    write_frames(root / "val" / "001", 4, (32, 48), seed=1)
+    val = f"datasets.val={{type: {kind}, dataroot_gt: {root}/val, num_worker_per_gpu: 0}}"
+    changes = [f"network_g.memory={memory}", "train.mode=scratch", f"path.results_root={root}/results"]
+    return options(root, val, *changes, "val.metrics.psnr={type: calculate_psnr}", "val.draw_memory=2")
+
+
+@pytest.mark.parametrize(
+    ("memory", "rows", "columns"),
+    [("{type: pixpatch}", 1, 2), ("{type: pixwise, crop: 3}", 2, 3), ("{type: pixsim, exclude_center: true}", 1, 2)],
+)
+def test_validation_and_tests_draw_the_weights_of_each_frame(root: Path, memory: str, rows: int, columns: int) -> None:
+    given = drawing(root, memory)
+    train(given)
+    run_test(given)
+    for folder in ("experiments/memory/visualization/val_memory/3", "results/memory/visualization/val_memory"):
+        pictures = [read_image(file) for file in sorted((root / folder).rglob("*.png"))]
+        assert [picture.shape for picture in pictures] == [(rows * (256 + WORDS_HEIGHT), columns * 384, 3)] * 2
+
+
+def test_a_run_that_draws_the_memory_of_clips_resumes_exactly(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    given = drawing(root, "{type: pixpatch}", "VideoRecurrentTestDataset")
+    given = replace(given, val=replace(given.val, val_freq=1))
+    train(replace(given, name="plain", val=replace(given.val, draw_memory=0)))
+    interrupted(monkeypatch, given, before=2)
+    train(given)
+    assert (root / "experiments/memory/visualization/val_memory/3/001.png").exists()
+    plain = read_weights(root / "experiments/plain/models/net_g_3.pth")
+    torch.testing.assert_close(left(root)[0], plain, rtol=0, atol=0)
+
+
+def test_drawing_without_a_memory_is_refused_before_the_first_step(root: Path) -> None:
+    with pytest.raises(ValueError, match=r"val\.draw_memory: expected a MemoryEDVR with a memory"):
+        train(drawing(root, "{type: none}"))
+    assert not history(root / "experiments" / "memory")
 
 
 def moving(generator: torch.Generator, count: int, *, side: int = 12, noise: float = 0.15) -> tuple[Tensor, Tensor]:

@@ -53,6 +53,7 @@ _BOUNDS: dict[str, tuple[float | None, float | None]] = {
     "val.chunk_overlap": (0, None),
     "val.tile": (0, None),
     "val.tile_overlap": (0, None),
+    "val.draw_memory": (0, None),
     "logger.print_freq": (1, None),
     "logger.save_checkpoint_freq": (1, None),
     "logger.keep_last": (2, None),

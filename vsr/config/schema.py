@@ -275,6 +275,7 @@ class ValOptions:
     save_img: bool | None = None  # Save all restored frames; null: in tests only, not during training.
     # Further outputs of the network to save as pictures, such as a mask: [mask].
     save_outputs: list[str] = field(default_factory=list)
+    draw_memory: int = 0  # MemoryEDVR: draw the weights of the memory for this many samples of each set.
     suffix: str | None = None  # Suffix of the names of saved images.
     metrics: Mapping[str, MetricOptions] = field(default_factory=dict)  # Metrics by name: {psnr: {type: ...}}.
     # Metrics and totals of a publication. Those of this file are added, and take precedence.

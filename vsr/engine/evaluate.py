@@ -26,6 +26,7 @@ from vsr.engine.guards.hangs import HangWatch
 from vsr.engine.guards.stopping import StopRequest
 from vsr.engine.loaded_set import ClipFrames as ClipFrames
 from vsr.engine.loaded_set import LoadedSet
+from vsr.engine.memory_pictures import memory_pictures
 from vsr.engine.validation_checks import try_first_samples
 from vsr.models.restoration import Batch, OnFrame, RestorationModel
 from vsr.models.restorer import Restore
@@ -103,7 +104,7 @@ class EvaluationSet(LoadedSet):
     def save_outputs(
         self, model: RestorationModel, writer_of: Callable[[str], OnFrame], *, stop: StopRequest | None = None
     ) -> None:
-        """Save the outputs in val.save_outputs for every frame of the set; every process calls it.
+        """Save the pictures of val.save_outputs and val.draw_memory; every process calls it.
 
         Each output takes another pass over the set, with the tiles, chunks and self-ensemble of the restored frames.
 
@@ -119,6 +120,10 @@ class EvaluationSet(LoadedSet):
                 for key, picture in output_pictures(model, batches, name):
                     write(key, picture)
             dist.wait_for_all()
+        if model.options.val.draw_memory and dist.is_main():
+            write = writer_of(f"{self.name}_memory")
+            for key, picture in memory_pictures(self, model):
+                write(key, picture)
 
     def bicubic(self, batch: Batch, scale: int | None = None, *, of_pairs: bool | None = None) -> Tensor:
         """Upsample a prepared batch of one by antialiased bicubic: (1, 3, H, W), (1, 6, H, W) or (1, t, 3, H, W)."""

@@ -13,6 +13,7 @@ from vsr.data.sample import prefixed
 from vsr.engine.definitions import restores_itself, warn_of_unapplied_methods
 from vsr.engine.frame_pictures import output_pictures
 from vsr.engine.loaded_set import LoadedSet
+from vsr.engine.memory_pictures import memory_pictures
 from vsr.engine.run_folder import RunFolder
 from vsr.interfaces import spec_of
 from vsr.models import restorer
@@ -71,6 +72,8 @@ def check_every_sample(part: LoadedSet, model: RestorationModel) -> None:
 def try_first_samples(part: LoadedSet, model: RestorationModel) -> None:
     """Restore and measure as few samples as run the network, every metric and every option of val."""
     model.set_key = part.key
+    if model.options.val.draw_memory:
+        next(memory_pictures(part, model))
     if model.validates_itself:
         model.validate_set(part.dataset, part.key, stop=lambda: False, trial=True)
         return

@@ -10,6 +10,7 @@ _USELESS: dict[tuple[str, ...], Any] = {  # keys without effect, each with its n
     ("val", "tile"): 0,
     ("val", "self_ensemble"): False,
     ("val", "save_outputs"): [],
+    ("val", "draw_memory"): 0,
     ("network_d",): None,
     ("train", "batch_augment"): [],
 }

@@ -27,6 +27,9 @@ from vsr.config import Component, Options, PredictionOptions
 from vsr.interfaces import outputs_of
 from vsr.media.images import Frame, to_uint8, write_image
 from vsr.models.restorer import Totals
+from vsr.models.weight_pictures import WORDS_HEIGHT as WORDS_HEIGHT
+from vsr.models.weight_pictures import WORDS_WIDTH as WORDS_WIDTH
+from vsr.models.weight_pictures import slot_pictures
 from vsr.optim import state_by_name
 from vsr.utils.files import atomic_write
 
@@ -34,7 +37,6 @@ log = logging.getLogger(__name__)
 
 LOSS = "loss"  # the metric of every prediction model
 DATASETS = {"HumanEvaDataset": "Humaneva", "CharadesDataset": "Charades_v1_480"}
-WORDS_HEIGHT, WORDS_WIDTH = 16, 168  # size in pixels of the text below a picture of weights
 Pictures = dict[str, Frame]
 
 
@@ -219,49 +221,15 @@ def flow_picture(flow: np.ndarray, longest: float) -> Frame:
 
 
 def weight_pictures(weights: Mapping[str, list[Tensor]], size: tuple[int, int]) -> Pictures:
-    """Visualise the weights of one sample: a picture for each level, hop and slot, with a text about its scale.
-
-    A single weight per slot is drawn as a bar from 0 to 1, with a line at the value for equal weights of all filled
-    slots. Weights per pixel are drawn as a map from dark (0) to bright (the maximum of all slots in that hop). Frames
-    are enlarged by an integer factor until the text fits.
+    """Visualise the weights of one sample: a picture for each level, hop and slot; see ``slot_pictures``.
 
     Args:
         weights: By level, for each hop (1, m) or (1, m, h, w).
         size: Height and width of a frame.
     """
-    factor = -(-WORDS_WIDTH // size[1])
-    size = size[0] * factor, size[1] * factor
     shown: Pictures = {}
     for level, hops in weights.items():
         for hop, found in enumerate(hops, start=1):
-            slots = found[0].float().nan_to_num(0).cpu().numpy()  # NaN if the network has diverged
-            top, line = max(slots.max(), 1e-12), 1 / max((slots.reshape(len(slots), -1).max(1) > 0).sum(), 1)
-            for number, values in enumerate(slots):
-                if values.ndim:
-                    picture, words = _map(values / top, size), f"0 to {top:.3f}, mean {values.mean():.3f}"
-                else:
-                    picture, words = _bar(float(values), line, size), f"{values:.3f}, line {line:.3f}, 0 to 1"
-                shown[f"{level}_hop{hop}_slot{number:02d}"] = np.concatenate((picture, _words(words, size[1])))
+            for number, picture in enumerate(slot_pictures(found[0], size)):
+                shown[f"{level}_hop{hop}_slot{number:02d}"] = picture
     return shown
-
-
-def _bar(value: float, line: float, size: tuple[int, int]) -> Frame:
-    height, width = size
-    picture = np.full((height, width, 3), 32, np.uint8)
-    picture[height - round(height * min(value, 1)) :, width // 4 : width - width // 4] = (240, 200, 60)
-    picture[min(height - round(height * line), height - 1)] = 255
-    return picture
-
-
-def _map(values: np.ndarray, size: tuple[int, int]) -> Frame:
-    """Draw values in [0, 1] (h, w), each as a block."""
-    colours = cv2.applyColorMap((255 * np.clip(values, 0, 1)).astype(np.uint8), cv2.COLORMAP_VIRIDIS)
-    blocks = cv2.resize(colours, size[::-1], interpolation=cv2.INTER_NEAREST)
-    picture: Frame = cv2.cvtColor(blocks, cv2.COLOR_BGR2RGB)
-    return picture
-
-
-def _words(text: str, width: int) -> Frame:
-    picture = np.zeros((WORDS_HEIGHT, width, 3), np.uint8)
-    cv2.putText(picture, text, (3, 11), cv2.FONT_HERSHEY_SIMPLEX, 0.36, (255, 255, 255), 1, cv2.LINE_AA)
-    return picture
