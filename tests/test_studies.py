@@ -1,0 +1,74 @@
+"""The studies in examples/studies: each variant trains for two steps, on a small copy of the material."""
+
+import importlib
+import re
+import shutil
+from pathlib import Path
+
+import pytest
+from kit import ROOT, history, validations
+
+from vsr.cli.main import run_command
+from vsr.config import load_options
+from vsr.engine.sweep import read_sweep
+from vsr.engine.train import train
+from vsr.media.images import read_image
+
+FOLDER = ROOT / "examples" / "studies"
+STUDIES = sorted(file.parent.name for file in FOLDER.glob("*/sweep.yml"))
+TWO_STEPS = "train: {total_iter: 2, warmup_iter: -1}\nlogger: {print_freq: 1, use_tb_logger: false}\n"
+
+
+@pytest.fixture(scope="module")
+def clone(tmp_path_factory):
+    """A folder with the studies, shortened to two steps and one seed, and with their material."""
+    root = tmp_path_factory.mktemp("clone")
+    studies = shutil.copytree(FOLDER, root / "examples" / "studies")
+    for file in [*studies.glob("*/options.yml"), *studies.glob("*/stage1.yml")]:
+        whole = file.rename(file.with_stem(f"whole_{file.stem}"))
+        file.write_text(f"base: {whole.name}\n{TWO_STEPS}", encoding="utf-8")
+    for file in studies.glob("*/sweep.yml"):
+        file.write_text(file.read_text(encoding="utf-8").replace("[0, 1, 2]", "[0]"), encoding="utf-8")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.syspath_prepend(FOLDER)
+        patch.chdir(root)
+        importlib.import_module("material").write_material(counts={"train": 8, "tune": 1, "test": 1})
+        yield root
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", STUDIES)
+def test_every_variant_trains_and_enters_the_table_and_the_picture(clone, name, monkeypatch, capsys) -> None:
+    monkeypatch.chdir(clone)
+    sweep = Path("examples/studies") / name / "sweep.yml"
+    if (first_stage := sweep.with_name("stage1.yml")).exists():
+        train(load_options(first_stage))
+    runs = read_sweep(sweep)
+    for run in runs:
+        run.store_membership()
+        train(run.options)
+        assert sorted(history(run.root)) == [1, 2]
+        assert validations(run.root)[2, "test"]["psnr"] > 10
+
+    capsys.readouterr()
+    assert run_command("table", [str(sweep), "--format", "csv"]) == 0
+    table = capsys.readouterr().out
+    assert [run.membership.variant for run in runs if run.membership.variant not in table] == []
+    importlib.import_module("run").draw_curves(sweep, Path("curves.png"))
+    assert read_image(Path("curves.png")).std() > 0
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", STUDIES)
+def test_the_sweep_at_full_size_has_the_same_number_of_variants(name, monkeypatch) -> None:
+    monkeypatch.chdir(ROOT)
+    assert len(read_sweep(FOLDER / name / "full.yml")) == len(read_sweep(FOLDER / name / "sweep.yml"))
+
+
+@pytest.mark.parametrize("name", STUDIES)
+def test_a_page_is_short_and_names_files_that_exist(name) -> None:
+    page = (FOLDER / name / "README.md").read_text(encoding="utf-8")
+    assert len(page.splitlines()) <= 30
+    assert f"python examples/studies/run.py {name}\n" in page
+    assert f"vsr sweep examples/studies/{name}/full.yml" in page
+    assert [link for link in re.findall(r"\]\(([^)#]+)", page) if not (FOLDER / name / link).exists()] == []
