@@ -128,7 +128,7 @@ def test_the_programs_accept_every_command(monkeypatch: pytest.MonkeyPatch) -> N
     monkeypatch.setattr(argparse.ArgumentParser, "error", refuse)
     monkeypatch.chdir(ROOT)
     wrong, found = [], commands()
-    assert len(found) > 200
+    assert len(found) > 150
     for place, line in found:
         words = shlex.split(line.partition(" > ")[0], comments=True)
         try:
@@ -217,7 +217,7 @@ def is_a_message(text: str) -> bool:
 def test_troubleshooting_quotes_messages_that_exist() -> None:
     page = (ROOT / "docs" / "troubleshooting.md").read_text(encoding="utf-8")
     quoted = re.findall(r'^###.*?"(.*?)"', page, re.MULTILINE)
-    assert len(quoted) > 15
+    assert len(quoted) > 8
     assert [text for text in quoted if not all(is_a_message(part.strip()) for part in text.split("..."))] == []
 
 

@@ -3,6 +3,7 @@
 import importlib
 import itertools
 import re
+import shutil
 import sys
 import weakref
 from pathlib import Path
@@ -10,7 +11,7 @@ from pathlib import Path
 import numpy as np
 import pytest
 import torch
-from kit import history, write_frames
+from kit import ROOT, history, write_frames
 
 import vsr.registry
 from vsr.config import OptionError, load_options
@@ -19,12 +20,13 @@ from vsr.engine.train import train
 from vsr.inference import restore_part
 from vsr.media.images import read_image, write_image
 
-PAGE = (Path(__file__).parents[1] / "docs" / "extending.md").read_text(encoding="utf-8")
+PAGE = (ROOT / "docs" / "extending.md").read_text(encoding="utf-8")
 
 
 @pytest.fixture
 def my_lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """The folder that holds the page's examples, each in the file that its first line names, and lab.yml."""
+    """A copy of examples/extending, with lab.yml and the page's examples under the names in their first lines."""
+    shutil.copytree(ROOT / "examples" / "extending", tmp_path, dirs_exist_ok=True)
     for name, code in re.findall(r"```python\n# (\S+)\n(.*?)```", PAGE, re.DOTALL):
         (tmp_path / name).parent.mkdir(exist_ok=True)
         (tmp_path / name).write_text(code, encoding="utf-8")

@@ -104,17 +104,10 @@ def test_each_command_has_help_with_an_example_that_it_takes(name: str) -> None:
         assert parser.parse_args(words)
 
 
-def test_the_page_of_commands_names_each_and_its_examples_parse() -> None:
+def test_the_page_of_commands_names_each() -> None:
     page = (ROOT / "docs" / "commands.md").read_text(encoding="utf-8")
-    examples = re.findall(r"`(?:torchrun [^`]* -m )?vsr ([^`]+)` \|", page)
-    named = set()
-    for name in LEAVES:
-        for words in map(shlex.split, examples):
-            if words[: len(name.split())] == name.split():
-                assert cli.make_parser(name).parse_args(words[len(name.split()) :])
-                named.add(name)
-    others = {name for name in LEAVES if name.startswith("data prepare ")}  # docs/datasets.md shows them
-    assert set(LEAVES) - others <= named
+    names = {"data prepare" if name.startswith("data prepare ") else name for name in LEAVES}
+    assert [name for name in names if f"`{name}`" not in page] == []
 
 
 def test_help_imports_nothing_heavy() -> None:

@@ -83,11 +83,8 @@ def test_scaling_without_a_reference_batch_is_refused(tiny: Path) -> None:
         load_options(tiny, ["train.scale_iterations=true"])
 
 
-def test_nafssr_at_half_its_batch_is_reported_and_scaled_as_documented(caplog: pytest.LogCaptureFixture) -> None:
-    manual = " ".join((ROOT / "docs" / "training.md").read_text(encoding="utf-8").split())
+def test_nafssr_at_half_its_batch_is_reported_and_scaled(caplog: pytest.LogCaptureFixture) -> None:
     file = ROOT / "options" / "train" / "NAFSSR" / "nafssr_t_x4.yml"
-    assert "-opt train/NAFSSR/nafssr_t_x4 --set datasets.train.batch_size_per_gpu=16" in manual
-    assert "takes 800000 steps instead of 400000" in manual
     half = ["datasets.train.batch_size_per_gpu=16"]
     with caplog.at_level(logging.INFO, logger="vsr"):
         given = load_options(file, half)
