@@ -102,7 +102,7 @@ class _Writer:
         """Return a reference to 'a component of this table', whose allowed keys depend on its type."""
         kind, section_keys = _name(table), _section_keys(table)
         if kind not in self.entries:
-            names = list(table_named(table).table)
+            names = sorted(table_named(table).table)
             known = dict.fromkeys(["type", *section_keys])  # the base of the file may have the type
             entry = self.entries[kind] = {"type": ["object", "null"]}  # null removes a component; see complete
             alike: dict[str, list[str]] = {}
@@ -223,7 +223,7 @@ class _Writer:
         if entry not in self.entries:
             self.entries[entry] = {"required": ["type"]}
             alike: dict[str, list[str]] = {}
-            for name in table_named(table).table:
+            for name in sorted(table_named(table).table):
                 if needs := self._needs(table, name):
                     alike.setdefault(json.dumps(needs), []).append(name)
             cases = [{"if": _typed(group), "then": json.loads(text)} for text, group in alike.items()]

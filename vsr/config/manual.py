@@ -52,7 +52,7 @@ def options_page() -> str:
         if common := COMMON_KEYS.get(table):
             keys = ", ".join(f"`{key}` ({_in_words(hint)})" for key, hint in common.items())
             lines += ["", f"Each one also takes these keys: {keys}."]
-        for name in registry.table:
+        for name in sorted(registry.table):
             lines += ["", f"### {name}", "", first_paragraph(registry.get(name))]
             if table != "MODELS" and (rows := component_rows(table, name)):
                 lines += ["", *_table(["argument", *_COLUMNS], rows)]
