@@ -33,7 +33,8 @@ def memory_pictures(part: LoadedSet, model: RestorationModel) -> Iterator[tuple[
         with torch.inference_mode(), model.uncompiled():
             window = _middle(_window(part, model, index), model)
             weights = _weights(model.inference_network, memory, window)
-        center = to_levels(window[0, model.network_g.center_frame_idx], 8)
+        center_index = spec_of(model.network_g).center_frame_idx
+        center = to_levels(window[0, window.shape[1] // 2 if center_index is None else center_index], 8)
         yield part.dataset.keys[index], _picture(weights[0], side_by_side(center), memory.slots)
 
 
