@@ -3,7 +3,7 @@
 python benchmarks/convergence.py -o convergence               works for up to 50 minutes; repeat it until it is complete
 python benchmarks/convergence.py -o check --seconds 1 --rates 1 --seeds 1 --networks NAFNet          a quick check
 
-All of it takes about five hours of one core. Each result is stored at once in NETWORK.json, and the same command
+All of it takes four to five hours of one core. Each result is stored at once in NETWORK.json, and the same command
 continues. Calls with different --networks can run side by side. Each call ends by writing table.md and convergence.png
 from all results so far.
 
@@ -39,6 +39,7 @@ import skimage.data
 import torch
 import yaml
 from matplotlib.figure import Figure
+from matplotlib.ticker import LogLocator
 
 import vsr
 from vsr.engine.train import train
@@ -454,6 +455,7 @@ def plot(final: dict[str, Any], path: Path) -> None:
             color = f"C{list(METHODS).index(method)}"
             axes.errorbar(seconds, [each.psnr for each in points], spread, fmt="o-", color=color, label=method)
         axes.set(title=network, xscale="log", xlabel="processor seconds", ylabel="PSNR (dB)")
+        axes.xaxis.set_minor_locator(LogLocator(subs=(2, 3, 5)))
         axes.xaxis.set_major_formatter("{x:g}")
         axes.xaxis.set_minor_formatter("{x:g}")
         axes.tick_params(axis="x", which="both", labelsize=7)

@@ -24,7 +24,7 @@ INTRODUCTION = """\
 # Recipes
 
 [Networks and weights](networks.md) helps you to choose a network. This page lists every option file that trains or
-tests one with its published settings:
+tests one, with its published settings unless its row says otherwise:
 
 ```sh
 vsr train -opt train/EDVR/edvr_m_x4_reds                 # the path without options/ and .yml

@@ -73,6 +73,13 @@ def test_the_command_offers_every_task() -> None:
     assert tuple(SCALES) == TASKS
 
 
+@pytest.mark.parametrize(("start", "optimiser"), [(None, "Muon"), (IMAGE, "Adam")], ids=["scratch", "fine-tuning"])
+def test_only_a_training_from_scratch_takes_muon(start: dict[str, Any] | None, optimiser: str) -> None:
+    images("photos", photos(4))
+    options, _, _ = new("photos", start, steps=200)
+    assert (options.train.optim_g.type, options.train.warmup_iter) == (optimiser, 10)
+
+
 def test_a_single_video_is_divided_in_time() -> None:
     write_video(Path("my: film #1.mp4").absolute(), pan(0, 30))
     options, train, val = new("my: film #1.mp4", WINDOW)

@@ -350,20 +350,29 @@ def _stages(task: str, *, video: bool) -> list[str]:
     return [blur, "{type: Resize}", _GRAIN, f"{{type: {codec}}}"]
 
 
+def _optimisation(steps: int, *, fine_tuning: bool) -> Iterator[str]:
+    """Yield optimiser and schedule. Muon won benchmarks/convergence.py, which only starts from random weights."""
+    warmup = steps // 20
+    if fine_tuning:
+        yield "  optim_g: {type: Adam, lr: 5e-5, betas: [0.9, 0.99]}"
+        yield "  scheduler: {type: CosineAnnealingRestartLR, periods: [*steps], eta_min: 1e-7}"
+        yield f"  warmup_iter: {min(500, warmup) or -1} # large first steps would damage the weights"
+    else:
+        yield "  optim_g: {type: Muon, lr: 1e-3, weight_decay: 0.01} # if it diverges: {type: Adam, lr: 2e-4}"
+        yield "  scheduler: {type: LinearLR, total_iter: *steps}"
+        yield f"  warmup_iter: {warmup or -1}"
+
+
 def _training(chosen: Chosen, steps: int) -> Iterator[str]:
     every = max(1, min(steps, 5), min(5000, steps // 10))
     losses = _FMANET_LOSSES if chosen.option["type"] == "FMANet" else {"pixel": {"type": "CharbonnierLoss"}}
-    rate = "5e-5" if chosen.weights else "2e-4"
     ema_decay = min(0.999, max(0.0, round(1 - 4 / every, 3)))  # the average forgets its start between two validations
     yield f"""
 train:
   total_iter: &steps {steps}
   losses: {_flow(losses)} # results are faithful and smooth; GAN losses add texture
-  optim_g: {{type: Adam, lr: {rate}, betas: [0.9, 0.99]}}
-  scheduler: {{type: CosineAnnealingRestartLR, periods: [*steps], eta_min: 1e-7}}
   ema_decay: {ema_decay} # of the moving average of the weights, which is used"""
-    if chosen.weights:
-        yield f"  warmup_iter: {min(500, steps // 20) or -1} # large first steps would damage the weights"
+    yield from _optimisation(steps, fine_tuning=bool(chosen.weights))
     if any("spynet" in name for name, _ in chosen.network.named_parameters()):
         yield "  lr_mul: {spynet: 0.25} # the optical flow needs little change"
     yield f"\nval:\n  val_freq: {every}"
