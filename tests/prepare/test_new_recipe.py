@@ -73,10 +73,14 @@ def test_the_command_offers_every_task() -> None:
     assert tuple(SCALES) == TASKS
 
 
-@pytest.mark.parametrize(("start", "optimiser"), [(None, "Muon"), (IMAGE, "Adam")], ids=["scratch", "fine-tuning"])
-def test_only_a_training_from_scratch_takes_muon(start: dict[str, Any] | None, optimiser: str) -> None:
+@pytest.mark.parametrize(
+    ("start", "task", "optimiser"),
+    [(None, "x2", "Muon"), (IMAGE, "x2", "Adam"), pytest.param(None, "denoise", "Adam", marks=pytest.mark.slow)],
+    ids=["scratch", "fine-tuning", "large network on a CPU"],
+)
+def test_only_a_training_from_scratch_takes_muon(start: dict[str, Any] | None, task: str, optimiser: str) -> None:
     images("photos", photos(4))
-    options, _, _ = new("photos", start, steps=200)
+    options, _, _ = new("photos", start, task, steps=200)
     assert (options.train.optim_g.type, options.train.warmup_iter) == (optimiser, 10)
 
 

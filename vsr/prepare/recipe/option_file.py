@@ -43,6 +43,7 @@ from vsr.utils.text import amount
 
 SCALES = {"x2": 2, "x3": 3, "x4": 4, "denoise": 1, "deblur": 1, "decompress": 1}  # by task
 LARGE = 800  # side in pixels from which GT is halved, if LQ is made from it
+MUON_ON_CPU = 10_000_000  # most parameters: for NAFNet's 29 million, its update takes seconds in each step
 _GRAIN = "{type: Noise, prob: 0.5, noise_range: [1, 5], poisson_scale_range: [0.05, 0.5]}"
 _FMANET_WEIGHTS = {"output": 1.0, "lr_warp": 0.1, "R_TA": 0.1, "recon": 0.1, "hr_warp": 0.01, "D_TA": 0.01}
 _FMANET_LOSSES = {name: {"type": "L1Loss", "loss_weight": weight} for name, weight in _FMANET_WEIGHTS.items()}
@@ -137,7 +138,7 @@ def write_recipe(
         f"# Written by vsr recipes new: {task}, sized for {device_name(device)}. `vsr options KEY` explains each key.",
         *_top(_run_name(file), chosen, types, scale),
         *_datasets(split, types, sizes, task, device),
-        *_training(chosen, steps),
+        *_training(chosen, steps, device),
     ]
     _write_all(texts, force=force)
     return [
@@ -350,20 +351,24 @@ def _stages(task: str, *, video: bool) -> list[str]:
     return [blur, "{type: Resize}", _GRAIN, f"{{type: {codec}}}"]
 
 
-def _optimisation(steps: int, *, fine_tuning: bool) -> Iterator[str]:
+def _optimisation(chosen: Chosen, steps: int, device: torch.device) -> Iterator[str]:
     """Yield optimiser and schedule. Muon won benchmarks/convergence.py, which only starts from random weights."""
     warmup = steps // 20
-    if fine_tuning:
+    if chosen.weights:
         yield "  optim_g: {type: Adam, lr: 5e-5, betas: [0.9, 0.99]}"
         yield "  scheduler: {type: CosineAnnealingRestartLR, periods: [*steps], eta_min: 1e-7}"
         yield f"  warmup_iter: {min(500, warmup) or -1} # large first steps would damage the weights"
+        return
+    parameters = sum(parameter.numel() for parameter in chosen.network.parameters())
+    if device.type == "cpu" and parameters > MUON_ON_CPU:
+        yield "  optim_g: {type: Adam, lr: 2e-4, betas: [0.9, 0.99]}"
     else:
         yield "  optim_g: {type: Muon, lr: 1e-3, weight_decay: 0.01} # if it diverges: {type: Adam, lr: 2e-4}"
-        yield "  scheduler: {type: LinearLR, total_iter: *steps}"
-        yield f"  warmup_iter: {warmup or -1}"
+    yield "  scheduler: {type: LinearLR, total_iter: *steps}"
+    yield f"  warmup_iter: {warmup or -1}"
 
 
-def _training(chosen: Chosen, steps: int) -> Iterator[str]:
+def _training(chosen: Chosen, steps: int, device: torch.device) -> Iterator[str]:
     every = max(1, min(steps, 5), min(5000, steps // 10))
     losses = _FMANET_LOSSES if chosen.option["type"] == "FMANet" else {"pixel": {"type": "CharbonnierLoss"}}
     ema_decay = min(0.999, max(0.0, round(1 - 4 / every, 3)))  # the average forgets its start between two validations
@@ -372,7 +377,7 @@ train:
   total_iter: &steps {steps}
   losses: {_flow(losses)} # results are faithful and smooth; GAN losses add texture
   ema_decay: {ema_decay} # of the moving average of the weights, which is used"""
-    yield from _optimisation(steps, fine_tuning=bool(chosen.weights))
+    yield from _optimisation(chosen, steps, device)
     if any("spynet" in name for name, _ in chosen.network.named_parameters()):
         yield "  lr_mul: {spynet: 0.25} # the optical flow needs little change"
     yield f"\nval:\n  val_freq: {every}"
