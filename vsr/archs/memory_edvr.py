@@ -75,6 +75,7 @@ class MemoryEDVR(EDVR):
         kind = self.variant["memory"] if memory is None else memory
         option = {"type": kind} if isinstance(kind, str) else kind
         self.memory = MEMORIES.build(option, channels=num_feat, slots=num_frame, center=self.center_frame_idx)
+        # Not in the class's tuple: that is part of the hash by which restore jobs with other memories continue.
         if isinstance(self.memory, pixpatch):
             self.checkpointed = (*self.checkpointed, pixpatch)
 

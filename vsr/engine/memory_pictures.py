@@ -12,7 +12,7 @@ from torch.utils.data import default_collate
 from vsr.engine.frame_pictures import side_by_side
 from vsr.engine.loaded_set import LoadedSet
 from vsr.models.restoration import RestorationModel
-from vsr.models.weight_pictures import arrow_picture, slot_pictures
+from vsr.models.weight_pictures import arrow_picture, drawn_indices, slot_pictures
 from vsr.network_spec import spec_of
 from vsr.utils.levels import to_levels
 
@@ -27,13 +27,11 @@ def memory_pictures(part: LoadedSet, model: RestorationModel) -> Iterator[tuple[
         ValueError: The network has no memory that can be drawn.
     """
     memory = _memory_of(model)
-    count = min(model.options.val.draw_memory, len(part.dataset))
-    for number in range(count):
-        index = (2 * number + 1) * len(part.dataset) // (2 * count)
+    center_index = spec_of(model.network_g).center_frame_idx
+    for index in drawn_indices(len(part.dataset), model.options.val.draw_memory):
         with torch.inference_mode(), model.uncompiled():
             window = _middle(_window(part, model, index), model)
             weights = _weights(model.inference_network, memory, window)
-        center_index = spec_of(model.network_g).center_frame_idx
         center = to_levels(window[0, window.shape[1] // 2 if center_index is None else center_index], 8)
         yield part.dataset.keys[index], _picture(weights[0], side_by_side(center), memory.slots)
 

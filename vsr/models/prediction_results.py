@@ -29,7 +29,7 @@ from vsr.media.images import Frame, to_uint8, write_image
 from vsr.models.restorer import Totals
 from vsr.models.weight_pictures import WORDS_HEIGHT as WORDS_HEIGHT
 from vsr.models.weight_pictures import WORDS_WIDTH as WORDS_WIDTH
-from vsr.models.weight_pictures import slot_pictures
+from vsr.models.weight_pictures import drawn_indices, slot_pictures
 from vsr.optim import state_by_name
 from vsr.utils.files import atomic_write
 
@@ -185,10 +185,9 @@ def write_pictures(model: Predictor, dataset: Any, folder: Path) -> Pictures:
 
 def _samples(model: Predictor, dataset: Any) -> Iterator[tuple[Pictures, Pictures]]:
     """Yield the pictures of each selected sample, and those of its weights."""
-    count = min(model.prediction.pictures, len(dataset))
     model.inference_network.eval()
-    for number in range(count):
-        sample = dataset[(2 * number + 1) * len(dataset) // (2 * count)]
+    for index in drawn_indices(len(dataset), model.prediction.pictures):
+        sample = dataset[index]
         with torch.inference_mode(), model.uncompiled():
             batch = model.prepare(torch.utils.data.default_collate([sample]))
             out, weights = model.inference_network(batch["lq"], with_weights=True, **model.extra_inputs_of(batch))

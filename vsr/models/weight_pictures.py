@@ -13,6 +13,12 @@ YELLOW = (240, 200, 60)
 ARROW_SPACING = 6  # pixels of the weights
 
 
+def drawn_indices(length: int, most: int) -> list[int]:
+    """Return the indices of up to ``most`` samples that are spread evenly over a set of this length."""
+    count = min(most, length)
+    return [(2 * number + 1) * length // (2 * count) for number in range(count)]
+
+
 def slot_pictures(weights: Tensor, size: tuple[int, int]) -> list[Frame]:
     """Draw the weights (m,) or (m, h, w) of one sample: a picture for each slot, with a text about its scale.
 
