@@ -115,3 +115,12 @@ dist.shutdown()
 """
     run_in_processes(code, 2, tmp_path)
     assert_same_run(tmp_path / "experiments/whole", tmp_path / "experiments/parts", 8)
+
+
+def test_muon_parts_take_the_first_convolution_of_a_grey_network():
+    net = nn.Sequential(nn.Conv2d(1, 4, 3), nn.PReLU(4), nn.Conv2d(4, 4, 3))
+    assert muon(net).matrices == {net[2].weight}
+    assert muon(net, muon_parts="0.").matrices == {net[0].weight, net[2].weight}
+    assert muon(net, muon_parts="0.", adamw_parts="0.").matrices == {net[2].weight}
+    with pytest.raises(ValueError, match="muon_parts: expected a part"):
+        muon(net, muon_parts="1.")

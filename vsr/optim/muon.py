@@ -40,31 +40,44 @@ def orthogonalise(matrices: Tensor) -> Tensor:
     return x.mT if is_tall else x
 
 
+def is_weight(name: str, parameter: Tensor) -> bool:
+    """Return whether a parameter is the weight of a convolution or linear layer."""
+    return name.rpartition(".")[2] in WEIGHT_NAMES and parameter.dim() >= 2
+
+
 def mixes_channels(name: str, parameter: Tensor) -> bool:
     """Return whether a parameter is the weight of a convolution or linear layer with several inputs and outputs.
 
     That excludes biases, norms, learned scales, tables of positions, and depthwise convolutions.
     """
-    is_weight = name.rpartition(".")[2] in WEIGHT_NAMES
-    return is_weight and parameter.dim() >= 2 and min(parameter.shape[:2]) > 1
+    return is_weight(name, parameter) and min(parameter.shape[:2]) > 1
 
 
 class _Muon(Skipping):
     """Every change of a weight or a moment is a fused kernel of PyTorch, which reads ``found_inf`` on the device."""
 
-    def __init__(self, groups: Groups, defaults: dict[str, Any], adamw_parts: Sequence[str] | str) -> None:
+    def __init__(
+        self,
+        groups: Groups,
+        defaults: dict[str, Any],
+        adamw_parts: Sequence[str] | str,
+        muon_parts: Sequence[str] | str,
+    ) -> None:
         # With 'fused', load_state_dict keeps AdamW's counters of steps on the device.
         super().__init__([dict(group) for group in groups], {**defaults, "fused": True})
         names: dict[Tensor, str] = {}
         for group in self.param_groups:
             unnamed = ["weight"] * len(group["params"])  # a class written for BasicSR passes no names
             names.update(zip(group["params"], group.get("param_names", unnamed), strict=True))
-        parts = check_parts(adamw_parts, names.values(), "adamw_parts")
-        self.matrices = {
-            parameter
-            for parameter, name in names.items()
-            if mixes_channels(name, parameter) and not any(part in name for part in parts)
-        }
+        weight_names = [name for parameter, name in names.items() if is_weight(name, parameter)]
+        added = check_parts(muon_parts, weight_names, "muon_parts")
+        excluded = check_parts(adamw_parts, names.values(), "adamw_parts")
+        self.matrices = set()
+        for parameter, name in names.items():
+            is_added = is_weight(name, parameter) and any(part in name for part in added)
+            is_excluded = any(part in name for part in excluded)
+            if (mixes_channels(name, parameter) or is_added) and not is_excluded:
+                self.matrices.add(parameter)
 
     def moments_of(self, parameter: Tensor) -> tuple[str, ...]:
         if parameter in self.matrices:
@@ -153,6 +166,7 @@ def Muon(  # noqa: N802
     betas: tuple[float, float] = (0.9, 0.99),
     eps: float = 1e-8,
     adamw_parts: Sequence[str] | str = (),
+    muon_parts: Sequence[str] | str = (),
 ) -> torch.optim.Optimizer:
     """Muon (Jordan et al., 2024) for the weights of convolutions and linear layers, AdamW for all other parameters.
 
@@ -163,6 +177,8 @@ def Muon(  # noqa: N802
         betas: Of AdamW.
         eps: Of AdamW.
         adamw_parts: Substrings of the names of further parameters for AdamW, such as embeddings or conv_last.
+        muon_parts: Substrings of the names of further weights for Muon, such as the first convolution of a network for
+            grey images: by its shape it looks like a depthwise one.
     """
     if not 0 <= momentum < 1:
         raise ValueError(f"momentum: expected a number from 0 to below 1, got {momentum}")
@@ -173,4 +189,4 @@ def Muon(  # noqa: N802
     if not eps > 0:
         raise ValueError(f"eps: expected a number > 0, got {eps}")
     defaults = {"lr": lr, "momentum": momentum, "weight_decay": weight_decay, "betas": tuple(betas), "eps": eps}
-    return _Muon(params, defaults, adamw_parts)
+    return _Muon(params, defaults, adamw_parts, muon_parts)
