@@ -3,6 +3,7 @@
 Each kind has three parts, made of different pictures: train; tune, to choose settings; and test, for the tables.
 """
 
+import itertools
 import shutil
 import zlib
 from pathlib import Path
@@ -29,6 +30,20 @@ STEREO_LQ = [
 ]
 
 
+def recoloured(names: tuple[str, ...]) -> dict[str, np.ndarray]:
+    """Return photos of scikit-image in each order of their channels.
+
+    On a few photos as they are, a network learns their colours, and loses up to 1 dB on a picture with others.
+    """
+    photos = {}
+    for name in names:
+        photo = getattr(skimage.data, name)()
+        for order in itertools.permutations(range(3)):
+            letters = "".join("rgb"[channel] for channel in order)
+            photos[f"{name}_{letters}"] = photo[..., order]
+    return photos
+
+
 def photos_by_part() -> dict[str, dict[str, np.ndarray]]:
     """Return RGB photos of scikit-image by name, and for tuning two frames of the demo clip."""
     with av.open(DEMO_CLIP) as file:
@@ -36,7 +51,7 @@ def photos_by_part() -> dict[str, dict[str, np.ndarray]]:
     halved = [cv2.resize(frame, (640, 360), interpolation=cv2.INTER_AREA) for frame in frames]  # hides the compression
     names = ("astronaut", "coffee", "hubble_deep_field", "immunohistochemistry", "rocket")
     return {
-        "train": {name: getattr(skimage.data, name)() for name in names},
+        "train": recoloured(names),
         "tune": {f"bunny_{number}": frame for number, frame in enumerate(halved)},
         "test": {"chelsea": skimage.data.chelsea(), "motorcycle": skimage.data.stereo_motorcycle()[0]},
     }

@@ -1,7 +1,8 @@
-# A small EDVR enlarges noisy frames four times. MemoryEDVR without a memory is an EDVR whose PCD can be switched off.
+# A small EDVR enlarges noisy grey frames four times. MemoryEDVR without a memory is an EDVR whose PCD can be off.
 name: study_edvr
 model_type: VideoModel
 scale: 4
+color: gray # in colour PCD is still 1.4 dB behind after 1,000 steps: its deeper path is slow to start
 
 datasets:
   train:
@@ -26,6 +27,8 @@ datasets:
 
 network_g:
   type: MemoryEDVR
+  num_in_ch: 1
+  num_out_ch: 1
   num_feat: 16
   num_frame: 3
   deformable_groups: 2
@@ -36,18 +39,18 @@ network_g:
   memory: {type: none}
 
 train:
-  total_iter: 1500
-  warmup_iter: 75
+  total_iter: 2000
+  warmup_iter: 100
   losses:
     pixel: {type: MSELoss}
-  optim_g: {type: Muon, lr: 4e-3}
-  scheduler: {type: LinearLR, total_iter: 1500}
+  optim_g: {type: Muon, lr: 4e-3, muon_parts: conv_first}
+  scheduler: {type: LinearLR, total_iter: 2000}
 
 val:
-  val_freq: 375
+  val_freq: 500
   metrics:
     psnr: {type: calculate_psnr}
 
 logger:
   print_freq: 100
-  save_checkpoint_freq: 750
+  save_checkpoint_freq: 1000

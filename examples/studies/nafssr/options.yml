@@ -35,18 +35,18 @@ network_g:
   train_size: [1, 6, 16, 64]
 
 train:
-  total_iter: 2000
-  warmup_iter: 100
+  total_iter: 1500
+  warmup_iter: 75
   losses:
     pixel: {type: MSELoss}
-  optim_g: {type: Muon, lr: 8e-3}
-  scheduler: {type: LinearLR, total_iter: 2000}
+  optim_g: {type: Muon, lr: 1.6e-2}
+  scheduler: {type: LinearLR, total_iter: 1500}
 
 val:
-  val_freq: 500
+  val_freq: 375
   metrics:
     psnr: {type: calculate_psnr}
 
 logger:
   print_freq: 100
-  save_checkpoint_freq: 1000
+  save_checkpoint_freq: 750
