@@ -10,6 +10,8 @@ from vsr.interfaces import Network
 from vsr.registry import NETWORKS
 
 ACTIVATIONS = {"tanh": nn.Tanh, "relu": nn.ReLU}
+FIRST_STD = 0.6  # of the first filters: with small ones tanh is linear, and so is the whole network
+MID_GREY = 0.45
 
 
 @NETWORKS.register
@@ -42,12 +44,22 @@ class ESPCN(Network):
             raise ValueError(f"act_type: expected 'tanh' or 'relu', got {act_type!r}.")
         self.num_in_ch = num_in_ch
         self.scale = upscale
-        self.extract = nn.Sequential(nn.Conv2d(num_in_ch, num_feat, 5, padding=2), ACTIVATIONS[act_type]())
+        self.extract = nn.Sequential(_first_conv(num_in_ch, num_feat), ACTIVATIONS[act_type]())
         self.mapping = nn.Sequential(nn.Conv2d(num_feat, num_mapped, 3, padding=1), ACTIVATIONS[act_type]())
         self.subpixels = nn.Conv2d(num_mapped, num_in_ch * upscale**2, 3, padding=1)
+        nn.init.normal_(self.subpixels.weight, std=0.001)
+        nn.init.zeros_(self.subpixels.bias)  # type: ignore[arg-type]
 
     def forward(self, x: Tensor) -> Tensor:
         """Map images (b, num_in_ch, h, w) in [0, 1] to (b, num_in_ch, s*h, s*w)."""
         check_images(x, self.num_in_ch)
         features = self.mapping(self.extract(x))
         return F.pixel_shuffle(self.subpixels(features), self.scale)
+
+
+def _first_conv(inputs: int, outputs: int) -> nn.Conv2d:
+    """Return a 5x5 convolution with large weights that answers mid grey with 0, where tanh is steep."""
+    conv = nn.Conv2d(inputs, outputs, 5, padding=2)
+    nn.init.normal_(conv.weight, std=FIRST_STD)
+    conv.bias = nn.Parameter(-MID_GREY * conv.weight.detach().sum((1, 2, 3)))
+    return conv

@@ -1,5 +1,5 @@
 # FSRCNN (56, 12, 4), x3, on the luma of the 91 images; small enough for a CPU.
-# Batch: 8, 1 process x 8
+# Batch: 4, 1 process x 4
 # Before: none
 # Expected: Set5 33.06 dB, Set14 29.37 dB (Y, border 3; the paper's, for these images)
 # Loss: logarithm of the MSE of each patch
@@ -18,11 +18,12 @@ datasets:
     type: PairedImageDataset
     dataroot_gt: datasets/T91
     color: y # MATLAB's luma
-    gt_size: 72 # the smallest image has 78x78 pixels
+    gt_size: 120 # in small patches most pixels see the padding
+    enlarge_small: true # five of the images
     use_hflip: true
     use_rot: true
     cache_data: true
-    batch_size_per_gpu: 8
+    batch_size_per_gpu: 4
     num_worker_per_gpu: 0
   val:
     name: Set5
@@ -39,13 +40,13 @@ network_g:
   upscale: 3
 
 train:
-  total_iter: 60000
+  total_iter: 120000
   warmup_iter: 50
-  reference_batch: 8
+  reference_batch: 4
   losses:
     pixel: {type: PSNRLoss}
-  optim_g: {type: Muon, lr: 5e-3, weight_decay: 0.03}
-  scheduler: {type: LinearLR, total_iter: 60000}
+  optim_g: {type: Muon, lr: 4e-3, weight_decay: 0.01, muon_parts: extract}
+  scheduler: {type: LinearLR, total_iter: 120000}
 
 val: # only after the last step: Set5 must not choose the weights
   metrics:
