@@ -90,7 +90,7 @@ CATALOG["clean video, x4"] = [
     Entry("NanoVSR: small", "train/NanoVSR/nanovsr_reds", "test/NanoVSR/nanovsr_reds4", "nanovsr_644k"),
     Entry("TSPANv2", "train/TSPANv2/tspanv2_x4_reds"),
     Entry("EDVR-M [with a memory](memory-edvr.md)", "train/MemoryEDVR/recommended",
-        checked="the memory gains 0.48 dB in a small network without PCD, on noisy frames"),
+        checked="the memory gains 0.51 dB in a small network without PCD, on noisy frames"),
     Entry("DUF, 52 layers: for blurred and subsampled frames", weights="duf_x4_52l", network={"type": "DUF"}),
     Entry("TOFlow: takes frames that are enlarged already", weights="toflow_x4", network={"type": "TOFlow"}),
 ]
@@ -147,9 +147,9 @@ CATALOG["clean photos, x4"] = [
 ]
 CATALOG["clean grey photos, x3"] = [
     Entry("FSRCNN: trains on a CPU", "train/FSRCNN/fsrcnn_x3_t91",
-        checked="this recipe reaches 33.00 dB, 0.06 below the paper"),
+        checked="this recipe reaches 33.17 dB, with one seed"),
     Entry("ESPCN: trains on a CPU", "train/ESPCN/espcn_x3_t91",
-        checked="this recipe reaches 32.41 dB, 0.14 below the paper"),
+        checked="this recipe reaches 32.89 dB, with one seed"),
 ]
 CATALOG["noisy photos"] = [
     Entry("NAFNet, width 64", "train/NAFNet/nafnet_w64_sidd", "test/NAFNet/nafnet_w64_sidd", "nafnet_sidd_width64"),

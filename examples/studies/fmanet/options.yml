@@ -46,8 +46,8 @@ path:
   strict_load_g: false # stage 1 has only Net^D
 
 train:
-  total_iter: 800
-  warmup_iter: 40
+  total_iter: 500
+  warmup_iter: 25
   losses:
     output: {type: L1Loss}
     lr_warp: {type: L1Loss, loss_weight: 0.1}
@@ -56,14 +56,14 @@ train:
     hr_warp: {type: L1Loss, loss_weight: 0.01}
     flow: {type: L1Loss, loss_weight: 1e-5}
     D_TA: {type: L1Loss, loss_weight: 0.01}
-  optim_g: {type: Muon, lr: 4e-3}
-  scheduler: {type: LinearLR, total_iter: 800}
+  optim_g: {type: Muon, lr: 8e-3}
+  scheduler: {type: LinearLR, total_iter: 500}
 
 val:
-  val_freq: 200
+  val_freq: 125
   metrics:
     psnr: {type: calculate_psnr}
 
 logger:
   print_freq: 100
-  save_checkpoint_freq: 400
+  save_checkpoint_freq: 250

@@ -43,21 +43,21 @@ network_g:
   stage: 1
 
 train:
-  total_iter: 1200
-  warmup_iter: 60
+  total_iter: 1000
+  warmup_iter: 50
   losses:
     recon: {type: L1Loss}
     hr_warp: {type: L1Loss, loss_weight: 0.1}
     flow: {type: L1Loss, loss_weight: 1e-4}
     D_TA: {type: L1Loss, loss_weight: 0.1}
   optim_g: {type: Muon, lr: 4e-3}
-  scheduler: {type: LinearLR, total_iter: 1200}
+  scheduler: {type: LinearLR, total_iter: 1000}
 
 val:
-  val_freq: 300
+  val_freq: 250
   metrics:
     psnr: {type: calculate_psnr}
 
 logger:
   print_freq: 100
-  save_checkpoint_freq: 600
+  save_checkpoint_freq: 500

@@ -40,7 +40,7 @@ train:
   warmup_iter: 50
   losses:
     pixel: {type: MSELoss}
-  optim_g: {type: Muon, lr: 4e-3}
+  optim_g: {type: Muon, lr: 8e-3}
   scheduler: {type: LinearLR, total_iter: 1000}
 
 val:

@@ -11,7 +11,7 @@ datasets:
       - {type: RandomBlur, blur_kernel_size: 11, blur_sigma: [1, 2], sinc_prob: 0}
       - {type: Noise, noise_range: [5, 5], gaussian_noise_prob: 1, gray_noise_prob: 0}
     gt_size: 48
-    dataset_enlarge_ratio: 100
+    dataset_enlarge_ratio: 20
     cache_data: true
     batch_size_per_gpu: 4
     num_worker_per_gpu: 0
@@ -30,18 +30,18 @@ network_g:
   local: {train_size: [48, 48]}
 
 train:
-  total_iter: 4000
-  warmup_iter: 200
+  total_iter: 2000
+  warmup_iter: 100
   losses:
     pixel: {type: PSNRLoss}
-  optim_g: {type: Muon, lr: 8e-3}
-  scheduler: {type: LinearLR, total_iter: 4000}
+  optim_g: {type: Muon, lr: 6e-3}
+  scheduler: {type: LinearLR, total_iter: 2000}
 
 val:
-  val_freq: 1000
+  val_freq: 500
   metrics:
     psnr: {type: calculate_psnr}
 
 logger:
   print_freq: 100
-  save_checkpoint_freq: 2000
+  save_checkpoint_freq: 1000

@@ -1,7 +1,7 @@
 # EDVR-M with the memory that follows motion (pixpatch), x4, REDS.
 # Batch: 4, 1 process x 4: python train.py -opt THIS
 # Before: none
-# Expected: no published results. The memory gained 0.48 dB in a small EDVR without PCD: examples/studies/memory
+# Expected: no published results. The memory gained 0.51 dB in a small EDVR without PCD: examples/studies/memory
 # Loss: Charbonnier, mean over all values
 # GPU-hours: not published
 # Data: vsr data prepare reds --root datasets/REDS
