@@ -33,7 +33,7 @@ STEREO_LQ = [
 def recoloured(names: tuple[str, ...]) -> dict[str, np.ndarray]:
     """Return photos of scikit-image in each order of their channels.
 
-    On a few photos as they are, a network learns their colours, and loses up to 1 dB on a picture with others.
+    On a few photos as they are, a small EDVR learns their colours, and loses 0.6 to 1.4 dB on the tuning clips.
     """
     photos = {}
     for name in names:
