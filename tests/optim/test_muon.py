@@ -73,6 +73,21 @@ def test_skipped_steps_and_a_resume_change_nothing():
     assert equal(net, plain)
 
 
+def test_a_layer_that_stops_getting_a_gradient_comes_to_rest():
+    """Behind a dead ReLU the momentum decays through every magnitude, also those whose squares float32 cannot hold."""
+    net = network()
+    optimizer = muon(net, momentum=0.5)
+    step(net, optimizer, 0)
+    optimizer.zero_grad(set_to_none=False)
+    for _ in range(70):
+        optimizer.step()
+    rested = copy.deepcopy(net[0])
+    for _ in range(100):
+        optimizer.step()
+    assert all(parameter.isfinite().all() for parameter in net.parameters())
+    torch.testing.assert_close(net[0].weight, rested.weight)
+
+
 def test_lr_mul_freezing_and_adamw_parts_apply():
     plain, net, start = network(), network(), network()
     net[1].requires_grad_(False)

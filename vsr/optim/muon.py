@@ -23,6 +23,9 @@ from vsr.registry import OPTIMIZERS
 
 NEWTON_SCHULZ = (3.4445, -4.7750, 2.0315)  # coefficients of the polynomial that pushes singular values towards 1
 NEWTON_SCHULZ_STEPS = 5
+# The momentum of a layer without a gradient decays. Below 1e-19 its squares underflow, so its norm comes out too small
+# and the iteration overflows. With this floor the update fades before that.
+SMALLEST_NORM = 1e-12
 ADAMW_RMS = 0.2  # typical size of AdamW's update; Muon's is scaled to it, so that both take the same rate
 WEIGHT_NAMES = ("weight", "weight_orig")  # the second one under spectral normalisation
 
@@ -31,7 +34,7 @@ def orthogonalise(matrices: Tensor) -> Tensor:
     """Return matrices (b, rows, columns) with the same singular vectors, and singular values near 1."""
     is_tall = matrices.shape[1] > matrices.shape[2]
     x = matrices.mT if is_tall else matrices  # the Gram matrix of the shorter side is cheaper
-    x = x / torch.linalg.matrix_norm(x, keepdim=True).clamp(min=1e-30)  # singular values are now at most 1
+    x = x / torch.linalg.matrix_norm(x, keepdim=True).clamp(min=SMALLEST_NORM)  # singular values are now at most 1
     a, b, c = NEWTON_SCHULZ
     for _ in range(NEWTON_SCHULZ_STEPS):
         gram = x @ x.mT
