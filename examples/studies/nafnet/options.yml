@@ -30,15 +30,15 @@ network_g:
   local: {train_size: [48, 48]}
 
 train:
-  total_iter: 2000
-  warmup_iter: 100
+  total_iter: 4000
+  warmup_iter: 200
   losses:
     pixel: {type: PSNRLoss}
-  optim_g: {type: Muon, lr: 6e-3}
-  scheduler: {type: LinearLR, total_iter: 2000}
+  optim_g: {type: Muon, lr: 3e-3}
+  scheduler: {type: LinearLR, total_iter: 4000}
 
 val:
-  val_freq: 500
+  val_freq: 1000
   metrics:
     psnr: {type: calculate_psnr}
 
