@@ -41,18 +41,18 @@ prediction:
   test_type: subtract
 
 train:
-  total_iter: 800
-  warmup_iter: 40
+  total_iter: 2000
+  warmup_iter: 100
   losses:
     pixel: {type: L1Loss}
-  optim_g: {type: Muon, lr: 1.2e-2}
-  scheduler: {type: LinearLR, total_iter: 800}
+  optim_g: {type: Muon, lr: 4e-3}
+  scheduler: {type: LinearLR, total_iter: 2000}
 
 val:
-  val_freq: 200
+  val_freq: 500
   metrics:
     psnr: {type: calculate_psnr}
 
 logger:
   print_freq: 100
-  save_checkpoint_freq: 400
+  save_checkpoint_freq: 1000
