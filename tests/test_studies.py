@@ -65,6 +65,17 @@ def test_the_sweep_at_full_size_has_the_same_number_of_variants(name, monkeypatc
     assert len(read_sweep(FOLDER / name / "full.yml")) == len(read_sweep(FOLDER / name / "sweep.yml"))
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("file", ["memory/why.yml", "fmanet/longer.yml"])
+def test_a_further_sweep_gives_the_runs_that_it_shares_the_same_options(file, monkeypatch) -> None:
+    monkeypatch.chdir(ROOT)
+    further = FOLDER / file
+    study = {run.root: run.options for run in read_sweep(further.with_name("sweep.yml"))}
+    shared = [run for run in read_sweep(further) if run.root in study]
+    assert shared
+    assert [run.root for run in shared if run.options != study[run.root]] == []
+
+
 @pytest.mark.parametrize("name", STUDIES)
 def test_a_page_is_short_and_names_files_that_exist(name) -> None:
     page = (FOLDER / name / "README.md").read_text(encoding="utf-8")

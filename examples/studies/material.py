@@ -6,6 +6,7 @@ Each kind has three parts, made of different pictures: train; tune, to choose se
 import itertools
 import shutil
 import zlib
+from collections.abc import Iterator
 from pathlib import Path
 
 import av
@@ -22,6 +23,8 @@ DEMO_CLIP = Path(__file__).parents[2] / "datasets" / "demo" / "bigbuckbunny.mp4"
 COUNTS = {"train": 160, "tune": 12, "test": 12}  # of clips, and of stereo pairs
 CLIP_FRAMES = 7
 CLIP_SIDE = 128
+SLOWEST, FASTEST = 2, 8  # motion in pixels a frame
+EXPOSURE = 5  # frames of a faster camera, whose mean is one blurred frame
 PAIR_HEIGHT, PAIR_WIDTH = 64, 192
 LARGEST_DISPARITY = 24
 STEREO_LQ = [
@@ -62,22 +65,44 @@ def save(path: Path, image: np.ndarray) -> None:
     write_image(path, np.ascontiguousarray(image))
 
 
-def write_clips(photos: Path, folder: Path, count: int) -> None:
-    """Move a camera over the photos by 2 to 8 pixels a frame. In half of the clips a layer moves in front."""
+def filmed(photos: Path, count: int, *, rate: int = 1) -> Iterator[np.ndarray]:
+    """Yield clips (t, h, w, 3) of a camera that moves over the photos. In half of them a layer moves in front.
+
+    A higher ``rate`` shows the same span of time in that many times the frames.
+    """
     clips = PhotoClipRecurrentDataset(
         dataroot_gt=str(photos),
         scale=4,
-        num_frame=CLIP_FRAMES,
+        num_frame=CLIP_FRAMES * rate,
         gt_size=CLIP_SIDE,
-        speed_range=(2, 8),
+        speed_range=(SLOWEST / rate, FASTEST / rate),
         still_prob=0,
         layer_range=(0, 1),
         cache_data=True,
     )
     for number in range(count):
         draw, index = divmod(number, len(clips))
-        for position, frame in enumerate(clips[index, draw]["gt"]):
-            save(folder / f"{number:03d}" / f"{position}.png", frame.permute(1, 2, 0).numpy())
+        yield clips[index, draw]["gt"].permute(0, 2, 3, 1).numpy()
+
+
+def write_clips(photos: Path, root: Path, part: str, count: int) -> None:
+    for number, clip in enumerate(filmed(photos, count)):
+        for position, frame in enumerate(clip):
+            save(root / f"clips/{part}/{number:03d}/{position}.png", frame)
+
+
+def write_blurred_clips(photos: Path, root: Path, part: str, count: int) -> None:
+    """Write sharp clips below motion, and below motion_lq blurred ones at a quarter of their size.
+
+    As in REDS, the blur comes from moments between the frames. If it were the mean of a window's own frames, FMA-Net
+    could explain it best with no flow at all.
+    """
+    for number, clip in enumerate(filmed(photos, count, rate=EXPOSURE)):
+        for position, exposed in enumerate(np.split(clip, CLIP_FRAMES)):
+            file = f"{part}/{number:03d}/{position}.png"
+            blurred = exposed.mean(axis=0).round().astype(np.uint8)
+            save(root / "motion" / file, exposed[EXPOSURE // 2])
+            save(root / "motion_lq" / file, degrade(blurred, [{"type": "Resize"}], scale=4)["lq"])
 
 
 def save_pair(root: Path, name: str, left: np.ndarray, right: np.ndarray) -> None:
@@ -102,7 +127,7 @@ def write_pairs(photos: list[np.ndarray], root: Path, part: str, count: int) -> 
 
 
 def write_material(folder: Path = FOLDER, counts: dict[str, int] = COUNTS) -> None:
-    """Write KIND/PART for photos, clips, pairs and pairs_lq, and a real stereo pair; keep a folder that exists."""
+    """Write KIND/PART for each kind of material, and a real stereo pair; keep a folder that exists."""
     if folder.exists():
         return
     unfinished = folder.with_name(f"{folder.name}.part")
@@ -110,7 +135,8 @@ def write_material(folder: Path = FOLDER, counts: dict[str, int] = COUNTS) -> No
     for part, photos in photos_by_part().items():
         for name, photo in photos.items():
             save(unfinished / "photos" / part / f"{name}.png", photo)
-        write_clips(unfinished / "photos" / part, unfinished / "clips" / part, counts[part])
+        write_clips(unfinished / "photos" / part, unfinished, part, counts[part])
+        write_blurred_clips(unfinished / "photos" / part, unfinished, part, counts[part])
         write_pairs(list(photos.values()), unfinished, part, counts[part])
     left, right, _ = skimage.data.stereo_motorcycle()
     save_pair(unfinished, "real/motorcycle", left[128:384, :736], right[128:384, :736])

@@ -6,9 +6,8 @@ scale: 4
 datasets:
   train:
     type: FMANetDataset
-    dataroot_gt: datasets/studies/clips/train
-    degradations: &blurred
-      - {type: FrameAverage, num_frame: 3}
+    dataroot_gt: datasets/studies/motion/train
+    dataroot_lq: datasets/studies/motion_lq/train
     find_flow: true
     num_frame: 3
     gt_size: 64
@@ -18,8 +17,8 @@ datasets:
   val:
     name: test
     type: FMANetTestDataset
-    dataroot_gt: datasets/studies/clips/test
-    degradations: *blurred
+    dataroot_gt: datasets/studies/motion/test
+    dataroot_lq: datasets/studies/motion_lq/test
     num_frame: 3
     padding: drop
     cache_data: true
@@ -33,7 +32,7 @@ network_g:
   num_RDB: 2
   growth_rate: 8
   num_dense_layer: 2
-  num_flow: 2
+  num_flow: 8
   num_FRMA: 2
   num_transformer_block: 1
   num_heads: 2
@@ -46,8 +45,8 @@ path:
   strict_load_g: false # stage 1 has only Net^D
 
 train:
-  total_iter: 500
-  warmup_iter: 25
+  total_iter: 800
+  warmup_iter: 40
   losses:
     output: {type: L1Loss}
     lr_warp: {type: L1Loss, loss_weight: 0.1}
@@ -56,14 +55,14 @@ train:
     hr_warp: {type: L1Loss, loss_weight: 0.01}
     flow: {type: L1Loss, loss_weight: 1e-5}
     D_TA: {type: L1Loss, loss_weight: 0.01}
-  optim_g: {type: Muon, lr: 8e-3}
-  scheduler: {type: LinearLR, total_iter: 500}
+  optim_g: {type: Muon, lr: 4e-3}
+  scheduler: {type: LinearLR, total_iter: 800}
 
 val:
-  val_freq: 125
+  val_freq: 200
   metrics:
     psnr: {type: calculate_psnr}
 
 logger:
   print_freq: 100
-  save_checkpoint_freq: 250
+  save_checkpoint_freq: 400

@@ -6,9 +6,8 @@ scale: 4
 datasets:
   train:
     type: FMANetDataset
-    dataroot_gt: datasets/studies/clips/train
-    degradations: &blurred
-      - {type: FrameAverage, num_frame: 3}
+    dataroot_gt: datasets/studies/motion/train
+    dataroot_lq: datasets/studies/motion_lq/train
     find_flow: true
     num_frame: 3
     gt_size: 64
@@ -18,8 +17,8 @@ datasets:
   val:
     name: test
     type: FMANetTestDataset
-    dataroot_gt: datasets/studies/clips/test
-    degradations: *blurred
+    dataroot_gt: datasets/studies/motion/test
+    dataroot_lq: datasets/studies/motion_lq/test
     num_frame: 3
     padding: drop
     gt_frames: all
@@ -34,7 +33,7 @@ network_g:
   num_RDB: 2
   growth_rate: 8
   num_dense_layer: 2
-  num_flow: 2
+  num_flow: 8
   num_FRMA: 2
   num_transformer_block: 1
   num_heads: 2
@@ -43,21 +42,21 @@ network_g:
   stage: 1
 
 train:
-  total_iter: 1000
-  warmup_iter: 50
+  total_iter: 3000
+  warmup_iter: 150
   losses:
     recon: {type: L1Loss}
     hr_warp: {type: L1Loss, loss_weight: 0.1}
     flow: {type: L1Loss, loss_weight: 1e-4}
     D_TA: {type: L1Loss, loss_weight: 0.1}
   optim_g: {type: Muon, lr: 4e-3}
-  scheduler: {type: LinearLR, total_iter: 1000}
+  scheduler: {type: LinearLR, total_iter: 3000}
 
 val:
-  val_freq: 250
+  val_freq: 750
   metrics:
     psnr: {type: calculate_psnr}
 
 logger:
   print_freq: 100
-  save_checkpoint_freq: 500
+  save_checkpoint_freq: 750
