@@ -1,8 +1,8 @@
 # A small RealBasicVSR learns to restore noisy, compressed frames of a clip, x2, and is validated on its last ones.
 #   python train.py -opt options/demo/realbasicvsr_bunny.yml
 #   python test.py  -opt options/demo/realbasicvsr_bunny.yml
-# Measured after 1600 steps: PSNR 27.25 dB, bicubic 23.64 dB; NIQE 6.17, bicubic 6.53, GT 3.00 (lower is better).
-# test.py takes the weights with the best PSNR in validation, those of step 1200: 27.39 dB and 6.12.
+# Measured after 1600 steps: PSNR 26.98 dB, bicubic 23.64 dB; NIQE 6.37, bicubic 6.53, GT 3.00 (lower is better).
+# test.py takes the weights with the best PSNR in validation, those of step 1200: 27.3 dB and 6.30.
 # Training and validation take 546 CPU-seconds with one thread.
 # Most of the noise is gone; a faint grain remains. Not reached: the fine texture of grass, leaves and bark, and a NIQE near
 # that of GT, which is what the GAN stage in options/train/RealBasicVSR is for.
