@@ -5,6 +5,7 @@ import logging
 import logging.handlers
 import os
 import sys
+import threading
 from collections import deque
 from collections.abc import Iterator
 from pathlib import Path
@@ -101,8 +102,16 @@ class _Early(logging.Handler):
         self.records.append(record)
 
 
+def _own_screen_lock() -> None:
+    """Replace tqdm's lock, which forks share: a worker that is killed while it logs would block all others for ever."""
+    tqdm.set_lock(threading.RLock())
+
+
 def setup() -> None:
     """Log to the screen, and keep the lines for ``to_file``. Called once, by the entry points."""
+    _own_screen_lock()
+    if sys.platform != "win32":
+        os.register_at_fork(after_in_child=_own_screen_lock)  # another thread may hold the parent's at the fork
     for name in ("stdout", "stderr"):
         stream = getattr(sys, name)
         if not isinstance(stream, _Stream):  # None if it was closed before the program started
