@@ -225,6 +225,16 @@ def test_a_build_killed_at_any_moment_resumes(clips: Path) -> None:
 
 
 @pytest.mark.fault
+@pytest.mark.posix
+@pytest.mark.parametrize("size", [0, 4096])
+def test_a_build_killed_while_lmdb_writes_its_headers_resumes(clips: Path, size: int) -> None:
+    whole = content(make_lmdb(recipe(clips, target=str(clips.parent / "whole.lmdb"), encoding="raw")))
+    assert killed(clips, "put", 1) == -9
+    os.truncate(f"{clips}.lmdb.partial/data.mdb", size)
+    assert content(make_lmdb(recipe(clips, encoding="raw"), resume=True)) == whole
+
+
+@pytest.mark.fault
 def test_a_partial_file_of_a_killed_build_is_replaced(clips: Path) -> None:
     partial = Path(f"{clips}.lmdb.partial")
     partial.mkdir()

@@ -3,6 +3,7 @@
 import contextlib
 import errno
 import json
+import mmap
 import os
 import shutil
 from collections.abc import Container
@@ -17,6 +18,7 @@ from vsr.utils.files import DISK_FULL
 from vsr.utils.progress import size_text
 
 BATCH_BYTES = 32 << 20  # size of a commit, each of which waits for the disk
+HEADER_BYTES = 2 * mmap.PAGESIZE  # the two pages that LMDB writes when it creates data.mdb
 FIRST_MAP = 64 << 20  # initial size limit of the LMDB; doubled when it is reached, but by MAP_STEP at most
 MAP_STEP = 1 << 30  # on Windows the file is as large as the map while it is open
 
@@ -44,8 +46,11 @@ class GrowingDatabase:
     """An unfinished data.mdb with its journal."""
 
     def __init__(self, folder: Path) -> None:
-        if (folder / "data.mdb").is_file():
-            check_whole(folder / "data.mdb")
+        file = folder / "data.mdb"
+        if file.is_file() and file.stat().st_size < HEADER_BYTES:  # killed at its creation, so it holds no image
+            file.unlink()
+        if file.is_file():
+            check_whole(file)
         self._folder = folder
         # The folder exists. On Windows py-lmdb would create another, under a garbled name, if the path is not ASCII.
         self._environment = lmdb.open(str(folder), map_size=FIRST_MAP, create=False)
