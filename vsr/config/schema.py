@@ -105,6 +105,18 @@ class DatasetOptions:
 
 
 @dataclass(frozen=True, kw_only=True)
+class ArrayOptions:
+    """How the data sets and `vsr restore` read and write arrays: .npy files, and TIFF files of any bands."""
+
+    # The values in the files that become 0 and 1: [low, high]. null: uint8 and uint16 span their type, and all other
+    # values must lie in [0, 1].
+    range: list[float] | None = None
+    lq_range: list[float] | None = None  # The same for LQ, if it differs from GT; null: as range.
+    # Order of the axes of a picture; a clip has the frames in front. null: hwc, or the order that a TIFF file states.
+    axes: Literal["hwc", "chw"] | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
 class StageOptions:
     """Start from the weights of an earlier training stage, named by its option file."""
 
@@ -275,6 +287,8 @@ class ValOptions:
     save_img: bool | None = None  # Save all restored frames; null: in tests only, not during training.
     # Further outputs of the network to save as pictures, such as a mask: [mask].
     save_outputs: list[str] = field(default_factory=list)
+    # With color: bands, the three bands that pictures show as red, green and blue, from 0; empty: the first three.
+    show_bands: list[int] = field(default_factory=list)
     draw_memory: int = 0  # MemoryEDVR: draw the weights of the memory for this many samples of each set.
     suffix: str | None = None  # Suffix of the names of saved images.
     metrics: Mapping[str, MetricOptions] = field(default_factory=dict)  # Metrics by name: {psnr: {type: ...}}.
@@ -394,7 +408,9 @@ class Options:
     name: str  # Name of the run and of its folders in experiments/ and results/.
     model_type: str = named("MODELS")  # Model class, which trains and restores: images, videos, stereo pairs ...
     scale: int = 1  # Upscaling factor, GT size / LQ size.
-    color: Literal["rgb", "gray"] = "rgb"  # Colour of all images; gray: one channel, for networks of one channel.
+    # Channels of all images. gray: one channel, the luma. bands: the channels of the data as they are, in any number.
+    color: Literal["rgb", "gray", "bands"] = "rgb"
+    arrays: ArrayOptions = field(default_factory=ArrayOptions)  # Range of values and axes of .npy and TIFF files.
     manual_seed: int = 0  # Random seed of initial weights, order of samples, crops, augmentation and dropout.
     imports: list[str] = field(default_factory=list)  # Python modules to import, which register your own classes.
     basicsr: str | None = None  # Folder of a fork of BasicSR: its code is run, and its classes replace those of vsr.
