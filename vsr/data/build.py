@@ -6,7 +6,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from vsr.config.dump import to_data
-from vsr.config.schema import Component, DatasetOptions
+from vsr.config.schema import ArrayOptions, Component, DatasetOptions
+from vsr.data.files.reading import reading_as
 from vsr.data.fingerprint import compared
 from vsr.data.grey import GreyDataset, with_grey_noise
 from vsr.data.known_files import known_files, parts_of
@@ -20,7 +21,13 @@ log = logging.getLogger(__name__)
 
 
 def build_dataset(
-    options: DatasetOptions | Mapping[str, Any], *, scale: int, seed: int, key: str, color: str = "rgb"
+    options: DatasetOptions | Mapping[str, Any],
+    *,
+    scale: int,
+    seed: int,
+    key: str,
+    color: str = "rgb",
+    arrays: ArrayOptions | Mapping[str, Any] | None = None,
 ) -> Any:
     """Build a data set; with on_bad_sample: skip, wrap it into ``ReplacingDataset``.
 
@@ -29,7 +36,9 @@ def build_dataset(
         scale: GT size / LQ size, from the option file.
         seed: manual_seed from the option file.
         key: Key of the section: 'train' for a training set, any other, such as 'val', for a test set.
-        color: color from the option file: 'gray' for images with one channel.
+        color: color from the option file: 'gray' for images with one channel, 'bands' for the channels of the
+            files as they are.
+        arrays: The section arrays of the option file, or a dict with its keys.
 
     Raises:
         ValueError, FileNotFoundError: As raised by the data set's constructor, with the section's name.
@@ -49,7 +58,8 @@ def build_dataset(
         option = options.dataset.as_option()
         if color == "gray":
             option, stages = with_grey_noise(option), with_grey_noise(stages)
-        dataset = DATASETS.build(option, scale=scale, seed=seed, degradations=stages, dataset_section=section)
+        with reading_as(color, ArrayOptions(**arrays) if isinstance(arrays, Mapping) else arrays):
+            dataset = DATASETS.build(option, scale=scale, seed=seed, degradations=stages, dataset_section=section)
         if options.dataset.type not in DATASETS.table and not getattr(dataset, "complete", False):
             dataset = completed(dataset, seed=seed, train=key == "train")
         if key == "train":

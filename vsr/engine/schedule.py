@@ -54,8 +54,9 @@ class Stage:
         """Build the training set of this stage; unless ``cached``, without cache_data."""
         section = self.section if cached else _with_arguments(self.section, {"cache_data": False})
         dataset = build_dataset(
-            section, scale=options.scale, seed=options.manual_seed, key="train", color=options.color
-        )
+            section, scale=options.scale, seed=options.manual_seed, key="train", color=options.color,
+            arrays=options.arrays,
+        )  # fmt: skip
         return CroppedDataset(dataset, self.crop, options.scale, options.manual_seed) if self.crop else dataset
 
     def values(self, sample: Mapping[str, Any]) -> int:

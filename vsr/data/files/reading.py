@@ -1,0 +1,51 @@
+"""How data sets read their files: the options ``color`` and ``arrays``, which hold for a whole option file.
+
+``build_dataset`` states them with ``reading_as``. Storages and degradations take them when they are built, so that no
+class of data set has to pass them on, not even a user's subclass.
+"""
+
+import contextlib
+from collections.abc import Iterator
+from contextvars import ContextVar
+from dataclasses import dataclass, field
+
+from vsr.config.schema import ArrayOptions
+
+
+@dataclass(frozen=True)
+class Reading:
+    """The options ``color`` and ``arrays``."""
+
+    color: str = "rgb"
+    arrays: ArrayOptions = field(default_factory=ArrayOptions)
+
+    @property
+    def keeps_bands(self) -> bool:
+        return self.color == "bands"
+
+
+_current: ContextVar[Reading | None] = ContextVar("reading", default=None)
+
+
+def current_reading() -> Reading:
+    """Return how a data set that is built now reads its files; outside ``reading_as`` as RGB."""
+    return _current.get() or Reading()
+
+
+@contextlib.contextmanager
+def reading_as(color: str = "rgb", arrays: ArrayOptions | None = None) -> Iterator[None]:
+    """Let the data sets and degradations that are built in this block use these options."""
+    token = _current.set(Reading(color, arrays or ArrayOptions()))
+    try:
+        yield
+    finally:
+        _current.reset(token)
+
+
+def require_rgb(option: str, what: str, advice: str = "Remove it") -> None:
+    """Raise ValueError if something that needs RGB is built with color: bands."""
+    if current_reading().keeps_bands:
+        raise ValueError(
+            f"{option}: expected no {what} with color: bands, as it needs RGB. {advice}, or set color: rgb for data "
+            "with three bands."
+        )
