@@ -1,0 +1,105 @@
+"""Write results as .npy or TIFF, in the type, axes and range of an input."""
+
+import itertools
+from collections.abc import Iterable
+from pathlib import Path
+from typing import IO, Any
+
+import numpy as np
+
+from vsr.media.array_content import Array
+from vsr.media.array_files import ARRAY_SUFFIXES
+from vsr.media.arrays import ArrayHeader, ArrayRules
+from vsr.utils.files import atomic_write
+
+_TIFF_LETTERS = {"t": "T", "h": "Y", "w": "X", "c": "S"}
+_MOST_TIFF_BYTES = 2**32 - 2**25  # larger data need BigTIFF
+
+
+def from_unit_range(picture: Array, dtype: np.dtype[Any], rules: ArrayRules) -> Array:
+    """Map floats in [0, 1] to the values of a file of this type: clamped to the range, and rounded for integers."""
+    low, high = rules.range_of(dtype)
+    values = picture.clip(0, 1).astype(np.float64)
+    values *= high - low
+    values += low
+    if dtype.kind != "f":
+        values.round(out=values)
+        low, high = np.ceil(low), np.floor(high)
+    if dtype.kind != "b":  # the range may be wider than the type
+        limits = np.finfo(dtype) if dtype.kind == "f" else np.iinfo(dtype)
+        low, high = max(low, float(limits.min)), min(high, float(limits.max))
+    return values.clip(low, high, out=values).astype(dtype)
+
+
+def write_array(path: str | Path, picture: Array, like: ArrayHeader, rules: ArrayRules) -> None:
+    """Write floats (h, w, c) in [0, 1] atomically, with the type and axes of ``like`` and the range of ``rules``.
+
+    The suffix decides between .npy and TIFF. The size and the bands are those of ``picture``.
+    """
+    write_stored(path, [from_unit_range(picture, like.dtype, rules)], None, like)
+
+
+def write_array_clip(
+    path: str | Path, frames: Iterable[Array], count: int, like: ArrayHeader, rules: ArrayRules
+) -> None:
+    """Like ``write_array`` for ``count`` frames in one file. One frame at a time is in memory."""
+    write_stored(path, (from_unit_range(frame, like.dtype, rules) for frame in frames), count, like)
+
+
+def write_stored(path: str | Path, frames: Iterable[Array], count: int | None, like: ArrayHeader) -> None:
+    """Write frames (h, w, c) of file values with the axes of ``like``: a clip of ``count``, or for None one picture."""
+    path = Path(path)
+    if path.suffix.lower() not in ARRAY_SUFFIXES:
+        raise ValueError(f"{path}: expected a suffix among {', '.join(ARRAY_SUFFIXES)}, got '{path.suffix}'")
+    frames = iter(frames)
+    first = next(frames)
+    is_npy = path.suffix.lower() == ".npy"
+    layout = _layout(like, first.shape[2], is_clip=count is not None, is_npy=is_npy)
+    lengths = dict(zip("thwc", (count or 1, *first.shape), strict=True))
+    shape = tuple(lengths[axis] for axis in layout)
+
+    with atomic_write(path, size=first.nbytes * lengths["t"]) as file:
+        if is_npy:
+            header = {"descr": np.lib.format.dtype_to_descr(first.dtype), "fortran_order": False, "shape": shape}
+            np.lib.format.write_array_header_1_0(file, header)
+        else:
+            _start_tiff(file, shape, first.dtype, _tiff_axes(like, layout))
+        for _, frame in zip(range(lengths["t"]), itertools.chain([first], frames), strict=True):
+            assert (frame.shape, frame.dtype) == (first.shape, first.dtype), "frames of a clip have one form"
+            file.write(np.ascontiguousarray(frame.transpose(2, 0, 1) if "chw" in layout else frame).data)
+
+
+def _layout(like: ArrayHeader, bands: int, *, is_clip: bool, is_npy: bool) -> str:
+    picture = like.layout.removeprefix("t")
+    if picture == "hw" and (bands > 1 or (is_clip and is_npy)):
+        picture = "hwc"
+    if bands == 1 and not is_npy and "S" in _tiff_axes(like, picture):  # TIFF has no axis of one sample
+        picture = "hw"
+    return "t" * is_clip + picture
+
+
+def _tiff_axes(like: ArrayHeader, layout: str) -> str:
+    """Return tifffile's letters for a layout. Bands stay one per page (C) if they were; else they are samples (S)."""
+    letters = "".join(_TIFF_LETTERS[axis] for axis in layout)
+    had_pages = like.tiff_axes and "S" not in like.tiff_axes and "chw" in like.layout
+    return letters.replace("S", "C") if had_pages else letters
+
+
+def _start_tiff(file: IO[bytes], shape: tuple[int, ...], dtype: np.dtype[Any], axes: str) -> None:
+    """Write an uncompressed TIFF without its values, and move to where they belong."""
+    import tifffile  # takes 0.1 s
+
+    is_rgb = "S" in axes and shape[axes.index("S")] == 3 and dtype in (np.uint8, np.uint16)
+    planes = None if "S" not in axes else "contig" if axes.endswith("S") else "separate"
+    place = tifffile.imwrite(
+        tifffile.FileHandle(file, "wb", name="result.tif"),  # the file has no name of its own
+        shape=shape,
+        dtype=dtype,
+        photometric="rgb" if is_rgb else "minisblack",
+        planarconfig=planes,
+        metadata={"axes": axes},
+        bigtiff=bool(np.prod(shape) * dtype.itemsize > _MOST_TIFF_BYTES),
+        returnoffset=True,
+    )
+    assert place is not None, "the values of an uncompressed file are contiguous"
+    file.seek(place[0])
