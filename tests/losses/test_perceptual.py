@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 import torch
 import torch.nn.functional as F
+from hub import Hub, hub  # noqa: F401  (a fixture)
 from servers import serving, without_proxy
 from torch import Tensor
 
@@ -266,3 +267,16 @@ def test_weights_come_from_an_address_once_and_only_as_their_digest_says(
     with pytest.raises(OSError, match=r"after 0 bytes.*save it as .*weights/gone\.pth"):
         losses.build({**small, "weights": gone, "sha256": digest})
     assert {p.name for p in (tmp_path / "cache" / "weights").glob("*.pth")} == {"net.pth", f"vgg-{digest[:8]}.pth"}
+
+
+@pytest.mark.parametrize("address", ["hf://lab/vgg/model.safetensors", "hf://lab/vgg", "hf://lab/vgg/vgg.pth"])
+def test_weights_come_from_the_hub_once(small: dict[str, Any], hub: Hub, address: str) -> None:  # noqa: F811
+    save = pytest.importorskip("safetensors.torch").save
+    hub.files["lab/vgg/model.safetensors"] = save(random_weights(VGG19, 7))
+    hub.files["lab/vgg/vgg.pth"] = Path(small["weights"]).read_bytes()
+    images = torch.rand(2, 1, 3, 8, 8)
+
+    assert losses.build({**small, "weights": address})(*images) == losses.build(small)(*images)
+    with pytest.raises(ValueError, match="expected a SHA-256 that begins with 00000000"):
+        losses.build({**small, "weights": address, "sha256": "0" * 8})
+    assert len(hub.sent) == 1

@@ -15,6 +15,8 @@ from vsr.registry import LOSSES, suggest
 from vsr.utils import files
 from vsr.utils.download import digest_in, fetch_once
 from vsr.utils.files import cache_root
+from vsr.utils.hub import fetch_from_hub
+from vsr.utils.optional import require
 
 log = logging.getLogger(__name__)
 
@@ -91,9 +93,9 @@ class PerceptualLoss(Loss):
         style_weight: Weight of the style loss; 0: off.
         criterion: Distance: 'l1' and 'l2' are the means of the absolute and the squared differences, 'fro' is the
             root of the sum of squares.
-        weights: File of a VGG's state_dict, or its address (http, https), from where it is downloaded once into
-            $VSR_CACHE/weights; None: the usual paths of the published weights.
-        sha256: SHA-256 of that file, whole or its first digits; a file that has another one is refused. An address
+        weights: File of a VGG's state_dict (.pth, .safetensors), or its address, from where it is downloaded once:
+            a URL, or hf://owner/repo/file. None: the usual paths of the published weights.
+        sha256: SHA-256 of that file, whole or its first digits; a file that has another one is refused. A URL
             needs it, unless it ends in the digest's first digits as torchvision's do, vgg19-dcbb9e9d.pth.
     """
 
@@ -221,7 +223,7 @@ def _located(weights: str, digest: str | None) -> Path:
         if digest is None and named is None:
             raise ValueError(f"sha256: expected the digest of {weights}, because it is downloaded, got none. Add it.")
         return fetch_once(weights, digest or named[1])  # type: ignore[index]
-    path = Path(weights)
+    path = fetch_from_hub(weights) if weights.startswith("hf://") else Path(weights).expanduser()
     if digest is not None and path.is_file() and not (found := files.sha256(path)).startswith(digest):
         raise ValueError(f"{path}: expected a SHA-256 that begins with {digest} (option sha256), got {found}.")
     return path
@@ -255,8 +257,9 @@ def _fill(vgg: VGGFeatures, path: Path) -> None:
     """Load the features from a VGG's state_dict; its other entries are not needed."""
     if not path.is_file():
         raise FileNotFoundError(f"{path}: expected the weights of a VGG (option weights), but the file does not exist.")
+    safetensors = require("safetensors.torch", str(path), "safetensors") if path.suffix == ".safetensors" else None
     try:
-        content = torch.load(path, map_location="cpu", weights_only=True)
+        content = safetensors.load_file(path) if safetensors else torch.load(path, "cpu", weights_only=True)
     except Exception as error:  # damaged or malicious files cause many kinds of errors
         if isinstance(error, MemoryError) or (isinstance(error, OSError) and error.filename is not None):
             raise

@@ -1,71 +1,19 @@
-"""Download weights from the Hugging Face Hub, and upload published folders, with the package huggingface_hub.
+"""Upload published folders to the Hugging Face Hub, and refuse code in those that come from it."""
 
-Its settings apply: `hf auth login` or HF_TOKEN, HF_HOME, HF_ENDPOINT for a mirror, HF_HUB_OFFLINE.
-"""
-
-import contextlib
 import os
 import re
 import shlex
 import sys
-from dataclasses import asdict, dataclass, replace
 from pathlib import Path
-from typing import Any
-from urllib.parse import unquote
 
 from vsr.config.base import read_chain
 from vsr.config.reader import read_file, show
-from vsr.utils.optional import require
-
-WEIGHTS, OPTIONS = "model.safetensors", "options.yml"  # in a folder of `vsr publish`
-_REPOSITORY = r"[\w.-]+/[\w.-]+"
-_ADDRESS = re.compile(
-    r"hf://(?:(?P<kind>model|dataset|space)s/|(?!(?:models|datasets|spaces|buckets)/))"
-    rf"(?P<repository>{_REPOSITORY})"
-    r"(?:@(?P<revision>refs/(?:convert/[\w.-]+|pr/\d+)|[^/]+))?"  # other slashes in a revision are written %2F
-    r"(?:/(?P<file>.*))?"
-)
-
-
-@dataclass(frozen=True)
-class HubFile:
-    """The parts of an hf:// address, by the names of ``hf_hub_download``."""
-
-    repo_type: str
-    repo_id: str
-    revision: str | None
-    filename: str
-
-
-def parse_address(address: str) -> HubFile:
-    """Read hf://[datasets/]owner/repo[@revision][/file] as ``parse_hf_uri`` does, which older packages lack."""
-    found = _ADDRESS.fullmatch(address)
-    if not found:
-        raise ValueError(f"{address}: expected hf://owner/repo/file, or hf://owner/repo for a folder of `vsr publish`.")
-    return HubFile(
-        repo_type=found["kind"] or "model",
-        repo_id=found["repository"],
-        revision=found["revision"] and unquote(found["revision"]),
-        filename=found["file"] or WEIGHTS,
-    )
-
-
-def fetch_from_hub(address: str) -> Path:
-    """Return the cached file of an hf:// address; without a file, the weights of `vsr publish`."""
-    wanted = parse_address(address)
-    hub = _library(address)
-    try:
-        path = Path(hub.hf_hub_download(**asdict(wanted)))
-        if wanted.filename == WEIGHTS:
-            options = replace(wanted, filename=OPTIONS, revision=path.parent.name)  # the folder is named by the commit
-            with contextlib.suppress(hub.errors.EntryNotFoundError):
-                hub.hf_hub_download(**asdict(options))
-    except Exception as error:  # its kinds depend on the versions of the package and of its HTTP client
-        raise RuntimeError(
-            f"{address}: could not download {wanted.filename}: {_reason(error)}. Check the address and the "
-            "connection; a private or gated repository needs `hf auth login`."
-        ) from error
-    return path
+from vsr.utils.hub import OPTIONS as OPTIONS
+from vsr.utils.hub import REPOSITORY, hub_library, short_reason
+from vsr.utils.hub import WEIGHTS as WEIGHTS
+from vsr.utils.hub import HubFile as HubFile
+from vsr.utils.hub import fetch_from_hub as fetch_from_hub
+from vsr.utils.hub import parse_address as parse_address
 
 
 def refuse_imports(options: Path) -> None:
@@ -96,9 +44,9 @@ def refuse_imports(options: Path) -> None:
 
 def check_push(repository: str) -> None:
     """Raise an error if ``push`` would lack the package, a login or a valid name; ask no server."""
-    if not re.fullmatch(_REPOSITORY, repository.removeprefix("hf://")):
+    if not re.fullmatch(REPOSITORY, repository.removeprefix("hf://")):
         raise ValueError(f"--push: expected OWNER/REPO, got {repository!a}.")
-    if not _library("--push").get_token():
+    if not hub_library("--push").get_token():
         raise ValueError("--push: expected a login to the Hub, found none. Run `hf auth login`, or set HF_TOKEN.")
 
 
@@ -106,7 +54,7 @@ def push(folder: Path, repository: str, *, private: bool = False) -> str:
     """Upload a folder as one commit to OWNER/REPO, which is created if necessary; return its hf:// address."""
     check_push(repository)
     repository = repository.removeprefix("hf://")
-    api = _library("--push").HfApi()
+    api = hub_library("--push").HfApi()
     try:
         api.create_repo(repository, private=private or None, exist_ok=True)  # None: as its organisation prescribes
         exposed = private and not api.model_info(repository).private
@@ -115,18 +63,8 @@ def push(folder: Path, repository: str, *, private: bool = False) -> str:
     except Exception as error:  # as in fetch_from_hub
         again = shlex.join(["hf", "upload", repository, str(folder), ".", *(["--private"] if private else [])])
         raise RuntimeError(
-            f"--push: could not upload to {repository}: {_reason(error)}. The folder is complete; run: {again}"
+            f"--push: could not upload to {repository}: {short_reason(error)}. The folder is complete; run: {again}"
         ) from error
     if exposed:
         raise ValueError(f"--private: expected a private repository, but {repository} is public. Nothing was uploaded.")
     return f"hf://{repository}"
-
-
-def _library(wanted_by: str) -> Any:
-    require("huggingface_hub.errors", wanted_by, "huggingface_hub>=0.34")
-    return require("huggingface_hub", wanted_by, "huggingface_hub")
-
-
-def _reason(error: Exception) -> str:
-    """Return the first lines of an error: the status, and what is missing."""
-    return " ".join([line for line in str(error).splitlines() if line][:2]).rstrip(".") or type(error).__name__
