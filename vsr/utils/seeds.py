@@ -10,7 +10,8 @@ import torch
 
 def derive_seed(*numbers: int) -> int:
     """Hash non-negative ``numbers``, such as (seed, step, rank), into one seed below 2**63."""
-    return int(np.random.SeedSequence(numbers).generate_state(1, np.uint64)[0] >> 1)
+    state = np.random.SeedSequence(numbers).generate_state(1, np.uint64)
+    return int(state[0]) >> 1  # NumPy 1 cannot shift its uint64 by a Python integer
 
 
 @contextlib.contextmanager
