@@ -36,13 +36,13 @@ FILES = [file for file in FILES if not file.startswith("options/builtin/")]  # s
 FAMILIES = {
     # Windows of REDS; stage 2, which loads and freezes the fitting weights of stage 1. Covers its stage 1, its size L,
     # and tests with the same metrics.
-    "train/EDVR/edvr_m_x4_reds": r"(train|test)/EDVR/edvr_[ml]_(wotsa_)?x4_(reds4?(_wotsa|_fast)?|vid4)",
+    "train/EDVR/edvr_m_x4_reds": r"(train|test)/EDVR/edvr_[ml]_(wotsa_)?x4_(reds4?(_wotsa|_fast|_muon)?|vid4)",
     # Scale 1 and the predeblurring module. The others have another type of LQ.
     "train/EDVR/edvr_l_deblur_reds": r"(train|test)/EDVR/edvr_l_(deblur|deblurcomp|srblur)_reds4?",
     "train/EDVR/edvr_m_x4_vimeo90k_wotsa": r"train/EDVR/edvr_[ml]_x4_vimeo90k(_wotsa)?",  # septuplets
     "test/EDVR/edvr_l_x4_vimeo90k": "",  # the middle frame of septuplets, by windows
     # Clips. basicvsrpp_vimeo90k_bi has reversed septuplets, and a previous stage whose weights all fit.
-    "train/BasicVSR/basicvsr_reds": r"(train|test)/BasicVSR/basicvsr_(vimeo90k_b[di]|reds(4|_fast)|vid4(_udm10_bd)?)",
+    "train/BasicVSR/basicvsr_reds": r"(train|test)/BasicVSR/basicvsr_(vimeo90k_b[di]|reds(4|_fast|_muon)|vid4(_udm10_bd)?)",
     "train/BasicVSR/iconvsr_reds": r"(train|test)/BasicVSR/iconvsr_(vimeo90k_b[di]|reds4|vid4|vid4_udm10_bd)",
     "train/BasicVSR/basicvsrpp_vimeo90k_bi": r"(train|test)/BasicVSR/basicvsrpp_(vimeo90k_bd|reds4?|vid4(_udm10_bd)?)",
     # Scale 1. The others read LQ from files.

@@ -19,6 +19,7 @@ from vsr.utils.files import atomic_write
 LABELS = {
     "train": ("Batch", "Before", "Expected", "Loss", "GPU-hours", "Data"),
     "test": ("Weights", "Published"),
+    "former name": ("Renamed",),  # a file that only keeps a released name working
 }
 INTRODUCTION = """\
 # Recipes
@@ -72,8 +73,8 @@ def header(path: Path) -> tuple[str, dict[str, str]]:
 
 
 def files(kind: str) -> list[Path]:
-    """Return the option files below options/train or options/test."""
-    return sorted((RECIPES / kind).rglob("*.yml"))
+    """Return the option files below options/train or options/test, without the former names of recipes."""
+    return sorted(path for path in (RECIPES / kind).rglob("*.yml") if "Renamed" not in header(path)[1])
 
 
 @functools.cache

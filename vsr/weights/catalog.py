@@ -89,8 +89,8 @@ CATALOG["clean video, x4"] = [
     Entry("MIA-VSR", "train/MIAVSR/miavsr_reds", "test/MIAVSR/miavsr_reds4", "miavsr_reds"),
     Entry("NanoVSR: small", "train/NanoVSR/nanovsr_reds", "test/NanoVSR/nanovsr_reds4", "nanovsr_644k"),
     Entry("TSPANv2", "train/TSPANv2/tspanv2_x4_reds"),
-    Entry("EDVR-M [with a memory](memory-edvr.md)", "train/MemoryEDVR/recommended",
-        checked="the memory gains 0.51 dB in a small network without PCD, on noisy frames"),
+    Entry("EDVR-M [with a memory](memory-edvr.md)", "train/MemoryEDVR/pixpatch_pcd",
+        checked="not measured with PCD; the memory gains in a small network without it, on noisy frames"),
     Entry("DUF, 52 layers: for blurred and subsampled frames", weights="duf_x4_52l", network={"type": "DUF"}),
     Entry("TOFlow: takes frames that are enlarged already", weights="toflow_x4", network={"type": "TOFlow"}),
 ]

@@ -1,5 +1,5 @@
 # The same question on REDS, with EDVR-M and its PCD, for a tenth of the recipe's steps.
-opt: train/MemoryEDVR/recommended
+opt: train/MemoryEDVR/pixpatch_pcd
 seeds: [0, 1, 2]
 runs:
   - {name: edvr_m_none, network_g.memory: {type: none}, val.draw_memory: 0}

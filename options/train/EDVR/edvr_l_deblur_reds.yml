@@ -4,7 +4,8 @@
 # Expected: REDS4 34.80 dB, SSIM 0.9487 by the published weights, whose training is not known (RGB, no border;
 #   BasicSR)
 # Loss: Charbonnier, summed over one process's batch: the gradient, averaged over processes, scales with
-#   batch_size_per_gpu, not with the number of processes. This factor has no effect on Adam, but on gradient clipping.
+#   batch_size_per_gpu, not with the number of processes. This factor matters to gradient clipping, and to Adam for
+#   gradients below its eps of 1e-8: with a mean, the first ones of EDVR's offset layers would be that small.
 # GPU-hours: not published
 # Data: vsr data prepare reds --root datasets/REDS --subsets train_sharp train_blur val_sharp val_blur
 # No released training file has this track. A draft in BasicSR's early history, which leaves out the official validation

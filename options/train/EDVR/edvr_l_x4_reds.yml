@@ -4,7 +4,8 @@
 # Expected: REDS4 30.93 dB, SSIM 0.8773 (PaddleGAN), 31.05 dB, SSIM 0.8793 (mmagic, batch 64), 31.09 dB, SSIM 0.8800
 #   (BasicSR) after 600k steps (RGB, no border)
 # Loss: Charbonnier, summed over one process's batch: the gradient, averaged over processes, scales with
-#   batch_size_per_gpu, not with the number of processes. This factor has no effect on Adam, but on gradient clipping.
+#   batch_size_per_gpu, not with the number of processes. This factor matters to gradient clipping, and to Adam for
+#   gradients below its eps of 1e-8: with a mean, the first ones of EDVR's offset layers would be that small.
 # GPU-hours: not published
 # Data: vsr data prepare reds --root datasets/REDS
 # BasicSR's own file cannot be built: it has ema_decay among the network's arguments.

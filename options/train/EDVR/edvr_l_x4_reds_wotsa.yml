@@ -4,7 +4,8 @@
 # Expected: REDS4 30.86 dB, SSIM 0.8761 (PaddleGAN) to 31.00 dB, SSIM 0.8784 (mmagic, batch 64) after 600k steps (RGB,
 #   no border)
 # Loss: Charbonnier, summed over one process's batch: the gradient, averaged over processes, scales with
-#   batch_size_per_gpu, not with the number of processes. This factor has no effect on Adam, but on gradient clipping.
+#   batch_size_per_gpu, not with the number of processes. This factor matters to gradient clipping, and to Adam for
+#   gradients below its eps of 1e-8: with a mean, the first ones of EDVR's offset layers would be that small.
 # GPU-hours: not published
 # Data: vsr data prepare reds --root datasets/REDS
 # BasicSR's own file cannot be built: it has ema_decay among the network's arguments.

@@ -1,25 +1,5 @@
-# NAFNet, width 32, GoPro, motion deblurring, with Muon: not the published training.
-# Batch: 32, 8 processes x 4: torchrun --standalone --nproc_per_node=8 train.py -opt THIS
-# Before: none
-# Expected: no results at this size. A small NAFNet reached Adam's PSNR in 60% of the steps, in denoising
-#   (benchmarks/RESULTS.md)
-# Loss: negative PSNR in dB of each image, mean over the batch
-# GPU-hours: not measured
-# Data: `vsr data prepare gopro`, 512x512 tiles of the frames at step 256
-# The rate is the recipe's: on small networks Muon's best rate was Adam's. The steps are 70% of the recipe's.
-base: nafnet_w64_gopro.yml
+# Former name of nafnet_w32_gopro_muon.yml, an untrained trial of Muon with fewer steps than the recipe.
+# Renamed: nafnet_w32_gopro_muon.yml
+# No measurement shows that these settings reach a PSNR sooner than the published ones.
+base: nafnet_w32_gopro_muon.yml
 name: NAFNet_w32_GoPro_fast
-
-datasets:
-  train:
-    batch_size_per_gpu: 4
-
-network_g:
-  width: 32
-
-train:
-  total_iter: 140000
-  reference_batch: 32
-  warmup_iter: 7000
-  optim_g: {type: Muon, lr: 1e-3, weight_decay: 1e-3}
-  scheduler: {type: LinearLR, total_iter: 140000}

@@ -3,7 +3,8 @@
 # Before: options/train/EDVR/edvr_m_x4_reds.yml, starts from its final weights
 # Expected: no published results
 # Loss: Charbonnier, summed over one process's batch: the gradient, averaged over processes, scales with
-#   batch_size_per_gpu, not with the number of processes. This factor has no effect on Adam, but on gradient clipping.
+#   batch_size_per_gpu, not with the number of processes. This factor matters to gradient clipping, and to Adam for
+#   gradients below its eps of 1e-8: with a mean, the first ones of EDVR's offset layers would be that small.
 # GPU-hours: not published
 # Data: vsr data prepare reds --root datasets/REDS
 # Only the memory is trained. To train all parameters: --set train.freeze=null
