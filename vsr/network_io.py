@@ -1,12 +1,13 @@
 """The extra inputs that a network takes beside LQ, and the outputs that it returns beside the restored picture."""
 
 import inspect
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from typing import Any
 
+import torch
 from torch import Tensor
 
-from vsr.network_spec import extra_inputs_of
+from vsr.network_spec import FLOW, extra_inputs_of, flow_inputs_of, spec_of
 
 Extras = Mapping[str, Any]  # extra inputs by name
 Outputs = dict[str, Tensor]  # by name; the picture is 'restored'
@@ -47,12 +48,62 @@ def has_frames(entry: Any, lq: Any, *, batched: bool = False) -> bool:
     return bool(shape[time_axis] == lq.shape[time_axis])
 
 
+def flows_among(entries: Extras, declared: Collection[str]) -> list[str]:
+    """Return the names of the entries whose channels are vectors (dx, dy): 'flow', and the ``declared`` ones.
+
+    Raises:
+        ValueError: A declared entry has no pairs of channels.
+    """
+    names = []
+    for name, entry in entries.items():
+        has_pairs = isinstance(entry, Tensor) and entry.dim() >= 3 and entry.shape[-3] % 2 == 0
+        if name in declared and not has_pairs:
+            got = tuple(entry.shape) if isinstance(entry, Tensor) else type(entry).__name__
+            raise ValueError(
+                f"{name}: expected a map (..., 2, h, w) with the channels dx and dy, as flow_inputs of the network "
+                f"names it, got {got}. Correct the data, or remove the name from flow_inputs."
+            )
+        if has_pairs and (name == FLOW or name in declared):
+            names.append(name)
+    return names
+
+
+def turn_vectors(flow: Tensor, *, horizontal: bool, vertical: bool, transposed: bool) -> Tensor:
+    """Return the vectors of a flow (..., 2n, h, w) for frames that were flipped, then transposed. No pixel moves."""
+    if not (horizontal or vertical or transposed):
+        return flow
+    dx, dy = flow.unflatten(-3, (-1, 2)).unbind(-3)
+    components = (-dx if horizontal else dx, -dy if vertical else dy)
+    return torch.stack(components[::-1] if transposed else components, -3).flatten(-4, -3)
+
+
+def is_clip_flow(entry: Any, lq: Any) -> bool:
+    """Return whether an entry is laid out like the flow of clips ([b,] t, c, h, w): ([b,] 2, t - 1, 2, h, w)."""
+    if not isinstance(entry, Tensor) or entry.dim() != len(lq.shape) + 1 or entry.dim() < 5:
+        return False
+    return bool(entry.shape[-5:] == (2, lq.shape[-4] - 1, 2, *lq.shape[-2:]))
+
+
+def flow_there_and_back(flow: Tensor) -> Tensor:
+    """Return the flow (..., 2, 2t - 1, 2, h, w) of a clip that is followed by its frames in reverse."""
+    at_the_turn = flow.new_zeros(*flow.shape[:-4], 1, *flow.shape[-3:])  # the last frame is shown twice
+    reversed_flow = flow.flip(-5, -4)  # forward and backward change places
+    return torch.cat((flow, at_the_turn, reversed_flow), -4)
+
+
 def example_extras(network: object, x: Tensor) -> dict[str, Any]:
-    """Return extra inputs that go with a batch x if there is no data: the network's own, else one channel like x."""
+    """Return extra inputs that go with a batch x if there is no data: the network's own, else one channel like x.
+
+    Flows are zero.
+    """
     names = extra_inputs_of(network)
     if not names:
         return {}
     examples: dict[str, Any] = {name: x[..., :1, :, :].clone() for name in names}
+    for name in {FLOW, *flow_inputs_of(network)}.intersection(names):
+        of_clips = name == FLOW and x.dim() == 5 and spec_of(network).temporal == "clip"
+        leading = (x.shape[0], 2, x.shape[1] - 1) if of_clips else x.shape[:-3]
+        examples[name] = x.new_zeros(*leading, 2, *x.shape[-2:])
     if own_examples := getattr(network, "example_inputs", None):
         examples.update(own_examples(x))
     return examples

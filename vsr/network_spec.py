@@ -6,6 +6,7 @@ from numbers import Real
 from typing import Any, Literal
 
 Temporal = Literal["image", "window", "clip"]
+FLOW = "flow"  # the entry of samples with the optical flow between their frames; see ``vsr.data.sample.Sample``
 CHANNEL_ATTRIBUTES = ("num_in_ch", "in_chans", "img_channel")  # as BasicSR, SwinIR and NAFNet call it
 
 
@@ -29,6 +30,7 @@ class NetworkSpec:
     channels: int | None = None
     channels_attribute: str = ""
     extra_inputs: tuple[str, ...] = ()
+    flow_inputs: tuple[str, ...] = ()
     num_frame: int | None = None
     center_frame_idx: int | None = None
     takes_photos: bool = False
@@ -69,6 +71,7 @@ def spec_of(network: object) -> NetworkSpec:
         channels=channels,
         channels_attribute=channels_attribute,
         extra_inputs=extra_inputs_of(network),
+        flow_inputs=flow_inputs_of(network),
         num_frame=num_frame,
         center_frame_idx=getattr(network, "center_frame_idx", None),
         takes_photos=getattr(network, "takes_photos", False),
@@ -79,7 +82,15 @@ def spec_of(network: object) -> NetworkSpec:
 
 def extra_inputs_of(network: object) -> tuple[str, ...]:
     """Return the names of the extra inputs that a network states."""
-    names = getattr(network, "extra_inputs", ())
+    return _names(getattr(network, "extra_inputs", ()))
+
+
+def flow_inputs_of(network: object) -> tuple[str, ...]:
+    """Return the names of the entries that a network, or its class, declares as flows."""
+    return _names(getattr(network, "flow_inputs", ()))
+
+
+def _names(names: Any) -> tuple[str, ...]:
     if isinstance(names, str):  # ("mask") without its comma
         return (names,)
     if isinstance(names, tuple | list):

@@ -12,7 +12,8 @@ import torch
 from torch import Tensor, nn
 from torch.utils._pytree import tree_flatten, tree_map, tree_unflatten
 
-from vsr.network_io import Extras, extras_for, has_frames
+from vsr.network_io import Extras, extras_for, has_frames, is_clip_flow
+from vsr.network_spec import FLOW
 
 Features = dict[str, Tensor]  # of one frame, by name; 'frame' is the frame itself
 FADE = 0.2  # share of its state that a stabilized network loses in each frame; see benchmarks/footage.py
@@ -167,10 +168,20 @@ def propagate(network: Recurrent, x: Tensor, chunk: Chunk | None) -> Iterator[Te
         yield from decoder.flush()
 
 
+def uses_given_flow(network: Recurrent, x: Tensor, extras: Extras) -> bool:
+    """Return whether ``update`` gets the extra input 'flow' instead of ``flows``: unless ``encode_clip`` takes it."""
+    return is_clip_flow(extras.get(FLOW), x) and FLOW not in extras_for(network.encode_clip, extras, after=3)
+
+
 class _Flows:
     """The optical flows between the visited frames, and from the frames at which the branches' states were left."""
 
     def __init__(self, network: Recurrent, x: Tensor, chunk: Chunk, visited: range) -> None:
+        if uses_given_flow(network, x, chunk.extras):
+            forward, backward = chunk.extras[FLOW].unbind(1)
+            self._to_previous = self._by_frame(backward, 1)
+            self._to_next = self._by_frame(forward, 0)
+            return
         before: list[Tensor] = []
         after: list[Tensor] = []
         for branch in chunk.routes(network.branches):
