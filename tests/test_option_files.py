@@ -42,7 +42,7 @@ FAMILIES = {
     "train/EDVR/edvr_m_x4_vimeo90k_wotsa": r"train/EDVR/edvr_[ml]_x4_vimeo90k(_wotsa)?",  # septuplets
     "test/EDVR/edvr_l_x4_vimeo90k": "",  # the middle frame of septuplets, by windows
     # Clips. basicvsrpp_vimeo90k_bi has reversed septuplets, and a previous stage whose weights all fit.
-    "train/BasicVSR/basicvsr_reds": r"(train|test)/BasicVSR/basicvsr_(vimeo90k_b[di]|reds(4|_fast|_muon)|vid4(_udm10_bd)?)",
+    "train/BasicVSR/basicvsr_reds": r"(train|test)/BasicVSR/basicvsr_(vimeo90k_b[di]|reds(4|_\w+)|vid4(_udm10_bd)?)",
     "train/BasicVSR/iconvsr_reds": r"(train|test)/BasicVSR/iconvsr_(vimeo90k_b[di]|reds4|vid4|vid4_udm10_bd)",
     "train/BasicVSR/basicvsrpp_vimeo90k_bi": r"(train|test)/BasicVSR/basicvsrpp_(vimeo90k_bd|reds4?|vid4(_udm10_bd)?)",
     # Scale 1. The others read LQ from files.
