@@ -134,6 +134,9 @@ class PathOptions:
     pretrain_network_g: str | StageOptions | None = None
     strict_load_g: bool = True  # Fail if keys or shapes in the checkpoint differ from network_g; false: load what fits.
     param_key_g: str | None = None  # Checkpoint entry to load; null: params_ema, else params, else the whole file.
+    # NAFSSR, FMA-Net: true if another program trained pretrain_network_g on BGR images, as their authors' code does;
+    # false: on RGB. null: BGR for the published files, else RGB. Files that vsr has written are always RGB.
+    bgr_g: bool | None = None
     pretrain_network_d: str | None = None  # Checkpoint of network_d to start training from.
     strict_load_d: bool = True  # Fail if keys or shapes in the checkpoint differ from network_d.
     param_key_d: str | None = None  # Entry of the checkpoint of network_d to load; null: as for param_key_g.
@@ -264,7 +267,9 @@ class BestOptions:
     """How the best weights, net_g_best.pth, are chosen."""
 
     set: str | None = None  # Key in datasets; null: the first one that is not train.
-    metric: str | None = None  # Name in val.metrics; null: the first one.
+    # Name in val.metrics. null: the first one; a run with a GAN or perceptual loss then hands out its last weights,
+    # unless that metric is perceptual.
+    metric: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
