@@ -12,7 +12,7 @@ from vsr.config.schema import Component, DatasetOptions
 from vsr.data.files.affixes import several_lq
 from vsr.data.files.folders import kind_of, walk
 from vsr.data.files.images import RootStorage, existing, in_order, list_roots, open_storage, stem
-from vsr.data.files.name_lists import match_names, read_clip_list, read_image_list
+from vsr.data.files.name_lists import match_names, read_clip_list, read_image_list, read_pair_list
 from vsr.data.files.names import gaps, paired_names
 from vsr.data.files.pairs import Pair, PairReader
 from vsr.data.files.roots import absolute
@@ -56,6 +56,8 @@ def search(section: DatasetOptions, scale: int, *, train: bool, tell: OnProblem)
             argument: [_names(root, argument, storage, own, tell) for root in roots if kind_of(root) != "video"]
             for argument, roots in roots_of(arguments).items()
         }
+        if not in_clip and (pairs := _listed_pairs(arguments, storage)):
+            return [Image(stem(name), Pair(*files, (0, 0)), reader) for name, files in pairs]
         known: dict[str, None] = {}
         for roots in there.values():
             for names in roots:  # names of LQ in the spelling of GT
@@ -113,6 +115,18 @@ def sections_of_parts(section: DatasetOptions) -> dict[str, DatasetOptions]:
         component = Component(type=part["type"], args=arguments)
         found[str(part.get("name") or number)] = replace(section, dataset=component)
     return found
+
+
+def _listed_pairs(arguments: Mapping[str, Any], storage: RootStorage) -> list[tuple[str, tuple[str, str]]]:
+    """Return the name of GT and both paths for each line of a list of pairs; nothing without such a list."""
+    listing, roots = arguments.get("meta_info_file"), roots_of(arguments)
+    gt, lq = roots.get("dataroot_gt", []), roots.get("dataroot_lq", [])
+    if not isinstance(listing, str) or len(gt) != 1 or len(lq) != 1:
+        return []
+    gt_names, _ = storage.held(gt[0], "dataroot_gt")
+    lq_names, _ = storage.held(lq[0], "dataroot_lq")
+    pairs = read_pair_list(listing, gt_names, lq_names, roots=[*gt, *lq])
+    return [(one, (str(absolute(gt[0]) / one), str(absolute(lq[0]) / other))) for one, other in pairs]
 
 
 def _has_videos(root: str) -> bool:

@@ -7,8 +7,9 @@ from typing import NamedTuple
 
 from vsr.data.files.affixes import find_affixes, log_pairs, several_lq
 from vsr.data.files.images import RootPair, Storage, stem
-from vsr.data.files.name_lists import match_names, read_image_list, read_pair_list
+from vsr.data.files.name_lists import check_suffixes_listed, match_names, read_image_list, read_pair_list
 from vsr.data.files.names import first_duplicate, log_left_out, pick, same_names
+from vsr.data.files.roots import absolute
 from vsr.data.files.spelling import keyed_as, spelled_as
 
 _LIST_OF_PAIRS = "Give GT and LQ the same names, or name the pairs in meta_info_file, with lines `gt, lq`."
@@ -40,14 +41,15 @@ def find_pairs(
     Raises:
         FileNotFoundError, ValueError: A root or the list is missing, or an image has no partner.
     """
-    gt = [_images(storage, pair.gt, pair.argument("dataroot_gt")) for pair in roots]
-    lq = [_images(storage, pair.lq, pair.argument("dataroot_lq")) for pair in roots]
+    is_listed = meta_info_file is not None
+    gt = [_images(storage, pair.gt, pair.argument("dataroot_gt"), is_listed=is_listed) for pair in roots]
+    lq = [_images(storage, pair.lq, pair.argument("dataroot_lq"), is_listed=is_listed) for pair in roots]
     chosen = [of_gt or of_lq for of_gt, of_lq in zip(gt, lq, strict=True)]
     if meta_info_file is not None:
         if len(roots) == 1 and gt[0] and lq[0]:
             listed = read_pair_list(meta_info_file, gt[0], lq[0], roots=roots[0][:2])
             if listed:
-                log_left_out(f"meta_info_file {meta_info_file}", gt[0], [name for name, _ in listed], "images")
+                _check_pair_list(meta_info_file, listed, roots[0], gt[0], lq[0])
                 return _listed_pairs(listed, meta_info_file, is_train=is_train)
         chosen = _listed_images(meta_info_file, roots, chosen)
     pairs = []
@@ -57,15 +59,39 @@ def find_pairs(
         elif not lq[number]:
             pairs += [PairNames(number, name, "") for name in names]
         else:
-            pairs += _matched(number, names, gt[number], lq[number], filename_tmpl, listed=meta_info_file is not None)
+            matched = _matched(number, names, gt[number], lq[number], filename_tmpl, listed=is_listed)
+            if is_listed:  # the list names only GT, so it cannot choose between a.png and a.jpg in LQ
+                used = {stem(pair.lq) for pair in matched}
+                _check_once([name for name in lq[number] if stem(name) in used], roots[number].lq)
+            pairs += matched
     return pairs
 
 
-def _images(storage: Storage, root: str | None, argument: str) -> list[str]:
+def _images(storage: Storage, root: str | None, argument: str, *, is_listed: bool) -> list[str]:
     names = storage.images(root, argument) if root is not None else []
+    if not is_listed:  # images that a list does not name may have any names
+        _check_once(names, root)
+    return names
+
+
+def _check_once(names: Sequence[str], root: str | None) -> None:
     if twice := first_duplicate(names):
         raise ValueError(f"{root}: expected one image for each name, got {twice}. Remove one of them.")
-    return names
+
+
+def _check_pair_list(
+    path: str, listed: Sequence[tuple[str, str]], roots: RootPair, gt: Sequence[str], lq: Sequence[str]
+) -> None:
+    """Check that a list of pairs is unambiguous, and log the images below the GT root that it does not use."""
+    gt_names = [name for name, _ in listed]
+    lq_names = [name for _, name in listed]
+    check_suffixes_listed(path, gt_names, gt)
+    check_suffixes_listed(path, lq_names, lq)
+    # LQ may lie below the GT root, as in Real-ESRGAN's guide.
+    gt_root, lq_root = (os.path.realpath(absolute(str(root))) for root in (roots.gt, roots.lq))
+    used = {os.path.normpath(os.path.join(lq_root, name)) for name in lq_names}
+    candidates = [name for name in gt if os.path.normpath(os.path.join(gt_root, name)) not in used]
+    log_left_out(f"meta_info_file {path}", dict.fromkeys([*gt_names, *candidates]), gt_names, "images")
 
 
 def _listed_pairs(listed: Sequence[tuple[str, str]], meta_info_file: str, *, is_train: bool) -> list[PairNames]:
@@ -88,6 +114,8 @@ def _listed_images(meta_info_file: str, roots: Sequence[RootPair], found: Sequen
         there = set(names)
         below = match_names([pair.below(name) for name in listed], there)
         chosen.append([name for name in dict.fromkeys(below) if name in there])
+        _check_once(chosen[-1], pair.gt or pair.lq)
+        check_suffixes_listed(meta_info_file, chosen[-1], names)
         log_left_out(f"meta_info_file {meta_info_file}", names, chosen[-1], "images")
     return chosen
 

@@ -7,6 +7,8 @@ that exist, and then by the form of the other lines.
 import functools
 import os
 import re
+import unicodedata
+from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from typing import NamedTuple, TypeAlias
@@ -179,6 +181,24 @@ def match_names(names: Iterable[str], known: Collection[str], *, roots: Roots = 
         return matched
     below = match_names([_below(name, folders) for name in matched], there)
     return [name if name in there or other not in there else other for name, other in zip(matched, below, strict=True)]
+
+
+def check_suffixes_listed(path: str, chosen: Iterable[str], known: Collection[str]) -> None:
+    """Raise ValueError if a list names an image without its suffix, and several images differ only in that."""
+    counts = Counter(map(stem, known))
+    if not (with_twins := [name for name in chosen if counts[stem(name)] > 1]):
+        return
+    text = "\n".join(line for _, line in list_lines(path, "meta_info_file"))
+    words = {word.rpartition("/")[2] for word in re.split(r"[\s,\"']+", _composed(text).replace("\\", "/"))}
+    for name in with_twins:
+        last_word = re.split(r"[\s,\"'/]+", _composed(name))[-1]
+        if last_word not in words:
+            twins = " and ".join(other for other in known if stem(other) == stem(name))
+            raise ValueError(f"{path}: expected one image for each name, got {twins}. Write the suffix into the list.")
+
+
+def _composed(text: str) -> str:
+    return unicodedata.normalize("NFC", text)
 
 
 def check_list_names(names: Collection[str], root: object) -> None:

@@ -12,6 +12,7 @@ from vsr.data.files.extra_roots import ExtraRoot
 from vsr.data.files.extras import ExtraOption, Extras
 from vsr.data.files.folders import Skipped, kind_of, unpack_hint, walk
 from vsr.data.files.images import Clip, existing, in_order, open_storage, stem
+from vsr.data.files.name_lists import check_suffixes_listed
 from vsr.data.files.names import first_duplicate, log_left_out, pick, read_image_list
 from vsr.data.files.pairs import Pair, PairReader
 from vsr.data.files.video_cache import frames_of_video, reserve_videos
@@ -64,15 +65,16 @@ class SingleImageDataset(Dataset[Sample]):
             self._files = _files(root, deinterlace)
         else:
             self._files = {name: os.path.join(root, name) for name in storage.images(dataroot_lq, "dataroot_lq")}
-        if twice := first_duplicate(list(self._files)):
-            raise ValueError(
-                f"dataroot_lq {dataroot_lq}: expected one image for each name, got {twice}. Rename one of them."
-            )
         self._names = list(self._files)
         if meta_info_file is not None:
             listed = read_image_list(meta_info_file, self._files, roots=[dataroot_lq])
             self._names = pick(listed, self._files, f"meta_info_file {meta_info_file}")
             log_left_out(f"meta_info_file {meta_info_file}", self._files, self._names, "images")
+            check_suffixes_listed(meta_info_file, self._names, self._files)
+        if twice := first_duplicate(self._names):
+            raise ValueError(
+                f"dataroot_lq {dataroot_lq}: expected one image for each name, got {twice}. Rename one of them."
+            )
         sizes = [storage.size(self._files[name]) for name in self._names[:: -(-len(self) // CHECKED_AT_START)]]
         self.extras = Extras(extra, self._extra_files, self._pair, self.reader)
         self.sample_bytes = ((4 if color else 3) + self.extras.bytes_per_lq_pixel) * max(
