@@ -75,11 +75,12 @@ def describe_network(network: AnyNetwork | NetworkDescriptor) -> NetworkDescript
         raise ValueError(f"network.temporal: expected 'image', 'window' or 'clip', got {spec.temporal!r}. Correct it.")
     if spec.temporal == "window" and not isinstance(spec.num_frame, int):
         raise ValueError(f"network.num_frame: expected the length of the window, got {spec.num_frame!r}. Set it.")
-    required = tuple(name for name in spec.extra_inputs if not _has_default(in_layout, name))
+    optional = [name for name in spec.extra_inputs if has_default(in_layout, name) or has_default(network, name)]
+    required = tuple(name for name in spec.extra_inputs if name not in optional)
     return NetworkDescriptor(network, spec, required)
 
 
-def _has_default(network: AnyNetwork, name: str) -> bool:
+def has_default(network: AnyNetwork, name: str) -> bool:
     """Return whether an extra input has a default: in ``forward``, or else in all the steps that take it."""
     inherited = (vars(kind)["forward"] for kind in type(network).__mro__ if "forward" in vars(kind))
     for forward in (network, *inherited):  # a subclass may leave the argument to the forward that it calls

@@ -10,7 +10,8 @@ from torch import Tensor
 
 from vsr.inference.inputs import upload
 from vsr.interfaces import NetworkSpec, has_frames, size_factor
-from vsr.network_io import Extras
+from vsr.network_io import Extras, is_clip_flow
+from vsr.network_spec import FLOW
 
 WHITE = {torch.uint8: 255, torch.uint16: 65535}
 
@@ -41,7 +42,14 @@ class Inputs:
             if isinstance(entry, Tensor) and (factor := size_factor(entry, x.shape, scale, batched=True)):
                 factors[name] = factor
         per_frame = frozenset(name for name, entry in extras.items() if has_frames(entry, x, batched=True))
+        if is_clip_flow(extras.get(FLOW), x):
+            per_frame |= {FLOW}
         return cls(x, extras, factors, per_frame)
+
+    @property
+    def has_clip_flow(self) -> bool:
+        """Whether 'flow' lies between the frames: (2, t - 1, 2, h, w), or (2, 2, h, w) from a frame's predecessor."""
+        return FLOW in self.per_frame and self.extras[FLOW].dim() == self.lq.dim() + 1
 
     @staticmethod
     def stack(frames: Sequence["Inputs"]) -> "Inputs":
@@ -50,11 +58,16 @@ class Inputs:
         extras = dict(first.extras)
         for name in first.per_frame:
             extras[name] = torch.stack([frame.extras[name] for frame in frames])
+        if first.has_clip_flow:
+            extras[FLOW] = extras[FLOW][1:].transpose(0, 1)
         return dataclasses.replace(first, lq=torch.stack([frame.lq for frame in frames]), extras=extras)
 
     def unbind(self) -> list["Inputs"]:
         """Return views of the frames; the opposite of ``stack``."""
-        return [self._index(i) for i in range(len(self.lq))]
+        inputs = self
+        if self.has_clip_flow:
+            inputs = dataclasses.replace(self, extras={**self.extras, FLOW: _flows_of_frames(self.extras[FLOW])})
+        return [inputs._index(i) for i in range(len(self.lq))]
 
     def as_batch(self) -> "Inputs":
         """Return the inputs with a new first axis of length 1."""
@@ -78,7 +91,10 @@ class Inputs:
         extras = dict(self.extras)
         if lq.dim() == 5:
             for name in self.per_frame:
-                extras[name] = extras[name][:, :1].expand(-1, lq.shape[1], *extras[name].shape[2:])
+                if name == FLOW and self.has_clip_flow:
+                    extras[name] = extras[name].new_zeros(len(lq), 2, lq.shape[1] - 1, 2, 1, 1)
+                else:
+                    extras[name] = extras[name][:, :1].expand(-1, lq.shape[1], *extras[name].shape[2:])
         for name, factor in self.factors.items():
             size = [factor * side for side in lq.shape[-2:]]
             extras[name] = extras[name][..., :1, :1].expand(*extras[name].shape[:-2], *size).contiguous()
@@ -101,7 +117,9 @@ def with_extras(frames: Iterable[Tensor], extras: Extras, spec: NetworkSpec, cou
         if number == 0:  # only now the size of the frames is known
             for name, given in extras.items():
                 entry = _from_array(given, frame, spec.scale)
-                if _is_per_frame(name, entry, frame, spec, count):
+                if name == FLOW and spec.temporal == "clip" and isinstance(entry, Tensor) and entry.dim() >= 5:
+                    sources[name] = iter(_flows_of_frames(_checked_clip_flow(entry, frame, count)))
+                elif _is_per_frame(name, entry, frame, spec, count):
                     sources[name] = iter(entry)
                 else:
                     constants[name] = _batch_of_one(entry, frame, spec.scale)
@@ -113,6 +131,22 @@ def with_extras(frames: Iterable[Tensor], extras: Extras, spec: NetworkSpec, cou
         }
         of_images = {name: factor for name, factor in factors.items() if factor is not None}
         yield Inputs(frame, constants | own, of_images, frozenset(own))
+
+
+def _checked_clip_flow(flow: Tensor, frame: Tensor, count: int | None) -> Tensor:
+    """Return the flow of a clip, which may be a batch of one, as (2, t - 1, 2, h, w)."""
+    expected = (2, flow.shape[-4] if count is None else count - 1, 2, *frame.shape[-2:])
+    if flow.shape not in (expected, (1, *expected)):
+        raise ValueError(
+            f"{FLOW}: expected {expected}, from each frame to the next and from the next to it, got "
+            f"{tuple(flow.shape)}. Pass the flows of these frames."
+        )
+    return flow.reshape(expected)
+
+
+def _flows_of_frames(flow: Tensor) -> list[Tensor]:
+    """Give each frame the flows between its predecessor and it. Those of the first are never read."""
+    return [flow.new_zeros(2, *flow.shape[2:]), *flow.unbind(1)]
 
 
 def _is_per_frame(name: str, entry: Any, frame: Tensor, spec: NetworkSpec, count: int | None) -> bool:

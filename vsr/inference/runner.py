@@ -24,6 +24,7 @@ from vsr.inference.settings import AnyNetwork, Settings
 from vsr.inference.tiles import select_output
 from vsr.interfaces import Chunk, NetworkSpec, WindowNetwork
 from vsr.network_io import Extras
+from vsr.network_spec import FLOW
 from vsr.utils.frame_indices import shortest_clip
 from vsr.utils.memory import empty_cache
 
@@ -116,7 +117,8 @@ class Runner:
             return _delivered(self._restore_each(inputs), moved)
         if self._loop and chunk:  # only a clip in one chunk restores its last frames with it: they need more memory
             borders = itertools.count(0, chunk - overlap)
-            cuts = cut_clip(inputs, borders, ahead=overlap, behind=self._loop.loop.context, ending=1)
+            behind = max(self._loop.loop.context, FLOW in (extras or {}))  # a flow leads to the frame before the chunk
+            cuts = cut_clip(inputs, borders, ahead=overlap, behind=behind, ending=1)
         else:
             cuts = overlapping(inputs, chunk, overlap)
         return _delivered(self._restore_chunks(cuts), moved)

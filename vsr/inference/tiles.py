@@ -15,7 +15,7 @@ from vsr.inference.extras import Inputs
 from vsr.inference.inputs import upload
 from vsr.inference.settings import AnyNetwork, Tiling
 from vsr.interfaces import NetworkSpec, outputs_of
-from vsr.network_io import Extras
+from vsr.network_io import Extras, flows_among, turn_vectors
 
 # This share of the overlap is discarded at each tile's edge, because the network saw padding instead of neighbours
 # there; over the rest the tiles are blended.
@@ -186,11 +186,16 @@ class Partition:
     def cut(self, inputs: Inputs) -> Iterator[tuple[Part, Inputs]]:
         """Yield each part with its inputs, in a size that the network accepts."""
         for view in self.views:
-            padded = inputs.map_images(functools.partial(self._padded_view, view))
+            padded = self._with_turned_flows(inputs, view).map_images(functools.partial(self._padded_view, view))
             of_view = grid(self.size_of(view), self.spec, self._tiling)
             for row, column in itertools.product(range(len(of_view.rows.starts)), range(len(of_view.columns.starts))):
                 part = Part(view, of_view, row, column)
                 yield part, padded.map_images(part.crop) if of_view.tiles > 1 else padded
+
+    def _with_turned_flows(self, inputs: Inputs, view: View) -> Inputs:
+        names = flows_among({name: inputs.extras[name] for name in inputs.factors}, self.spec.flow_inputs)
+        turned = {name: turn_vectors(inputs.extras[name], **view._asdict()) for name in names}
+        return dataclasses.replace(inputs, extras={**inputs.extras, **turned}) if turned else inputs
 
     def _padded_view(self, view: View, x: Tensor, factor: int) -> Tensor:
         return pad_for(view.apply(x, self.spec), self.spec, factor)
