@@ -2,11 +2,11 @@
 
 import dataclasses
 import logging
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from vsr.config.dump import to_data
-from vsr.config.schema import ArrayOptions, Component, DatasetOptions
+from vsr.config.schema import ArrayOptions, Component, DatasetOptions, Options
 from vsr.data.files.reading import reading_as
 from vsr.data.fingerprint import compared
 from vsr.data.grey import GreyDataset, with_grey_noise
@@ -14,8 +14,9 @@ from vsr.data.known_files import known_files, parts_of
 from vsr.data.loading.bad_samples import ReplacingDataset
 from vsr.data.plain import completed
 from vsr.interfaces import DataSet, with_defaults
+from vsr.network_spec import flow_inputs_of
 from vsr.processes import dist
-from vsr.registry import DATASETS, parameters_of
+from vsr.registry import DATASETS, NETWORKS, parameters_of
 
 log = logging.getLogger(__name__)
 
@@ -28,6 +29,7 @@ def build_dataset(
     key: str,
     color: str = "rgb",
     arrays: ArrayOptions | Mapping[str, Any] | None = None,
+    flows: Sequence[str] = (),
 ) -> Any:
     """Build a data set; with on_bad_sample: skip, wrap it into ``ReplacingDataset``.
 
@@ -39,6 +41,7 @@ def build_dataset(
         color: color from the option file: 'gray' for images with one channel, 'bands' for the channels of the
             files as they are.
         arrays: The section arrays of the option file, or a dict with its keys.
+        flows: Names of the entries of extra that are flows: flow_inputs of the network.
 
     Raises:
         ValueError, FileNotFoundError: As raised by the data set's constructor, with the section's name.
@@ -58,7 +61,7 @@ def build_dataset(
         option = options.dataset.as_option()
         if color == "gray":
             option, stages = with_grey_noise(option), with_grey_noise(stages)
-        with reading_as(color, ArrayOptions(**arrays) if isinstance(arrays, Mapping) else arrays):
+        with reading_as(color, ArrayOptions(**arrays) if isinstance(arrays, Mapping) else arrays, flows):
             dataset = DATASETS.build(option, scale=scale, seed=seed, degradations=stages, dataset_section=section)
         if options.dataset.type not in DATASETS.table and not getattr(dataset, "complete", False):
             dataset = completed(dataset, seed=seed, train=key == "train")
@@ -84,6 +87,20 @@ def build_dataset(
     log.info("datasets.%s: %s%s, %d samples", key, options.dataset.type, clips, len(dataset))
     dataset = GreyDataset(dataset) if color == "gray" else dataset
     return ReplacingDataset(dataset, seed=seed) if options.on_bad_sample == "skip" else dataset
+
+
+def dataset_of(options: Options, key: str, section: DatasetOptions | None = None) -> Any:
+    """Build the data set ``key`` of an option file, or another ``section`` in its place; see ``build_dataset``."""
+    network = options.network_g.type
+    return build_dataset(
+        section or options.datasets[key],
+        scale=options.scale,
+        seed=options.manual_seed,
+        key=key,
+        color=options.color,
+        arrays=options.arrays,
+        flows=flow_inputs_of(NETWORKS.get(network)) if network in NETWORKS.names() else (),
+    )
 
 
 def _kind_advice(name: str, *, train: bool) -> str:

@@ -40,9 +40,15 @@ def check_shares(name: str, shares: Sequence[float], count: int, of: str) -> Non
 def check_extra_name(name: str | None) -> str | None:
     """Return the name of a further entry of samples; raise ValueError unless a network can have such an argument."""
     if name is not None and (not str(name).isidentifier() or name in RESERVED):
+        advice = "Choose another name, such as mask or sigma."
+        if name == "flow":
+            advice = (
+                "For the flow between frames set dataroot_flow; give another flow a name of its own, and state it in "
+                "flow_inputs of the network."
+            )
         raise ValueError(
             f"extra: expected the name of an argument of the network, other than {', '.join(RESERVED)}, got '{name}'. "
-            "Choose another name, such as mask or sigma."
+            f"{advice}"
         )
     return name
 

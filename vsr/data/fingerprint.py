@@ -8,6 +8,7 @@ positions round(i * (n - 1) / (SAMPLED - 1)) are decoded, otherwise all. A size 
 sample, 'none' if the set has no such files: LQ made from GT on the fly does not count. The hash is the first 16 digits
 of the SHA-256 of, for each image of the sample, first of GT and then of LQ: the text 'HxW' in ASCII, a line
 feed, and H * W * 3 bytes of RGB, row by row; for 16-bit images two bytes per value, the lower one first.
+With another number of bands than three a size is 'HxWxC'. Floats are hashed as float32, after the mapping to [0, 1].
 
 So it is the same for files and LMDBs of any encoding, and on other machines. Names only matter for the order of the
 images. JPEG files are an exception: decoders may differ in the last bit.
@@ -20,6 +21,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
+from vsr.data.augment import Region
 from vsr.data.files.images import Storage
 from vsr.data.files.pairs import Pair, PairReader
 from vsr.data.known_files import known_files, parts_of
@@ -30,6 +32,7 @@ log = logging.getLogger(__name__)
 
 VERSION = "v1"
 SAMPLED = 32
+STRIP_PIXELS = 1 << 20
 
 
 class Image(NamedTuple):
@@ -52,8 +55,10 @@ class Image(NamedTuple):
 
     def storage_of(self, path: str) -> Storage:
         """Return the storage from which one of the files is read."""
+        if path == self.pair.gt:
+            return self.reader.storage
         reader = self.sharp_reader if self.sharp_reader is not None and path == self.sharp else self.reader
-        return reader.storage
+        return reader.lq_storage
 
     @property
     def files(self) -> list[str]:
@@ -99,13 +104,24 @@ def fingerprint(dataset: Any) -> str | None:
     for image in spread(images, SAMPLED):
         for path, found in zip(image.pair[:2], sizes, strict=True):
             if path is not None:
-                pixels = image.reader.storage.read(path)
-                size = f"{pixels.shape[0]}x{pixels.shape[1]}"
-                found.add(size)
-                digest.update(f"{size}\n".encode())
-                digest.update(np.ascontiguousarray(pixels, pixels.dtype.newbyteorder("<")).data)
+                found.add(_add_pixels(digest, image.storage_of(path), path))
     gt, lq = (("mixed" if len(found) > 1 else next(iter(found), "none")) for found in sizes)
     return f"{VERSION}-{len(images)}-{gt}-{lq}-{digest.hexdigest()[:16]}"
+
+
+def _add_pixels(digest: Any, storage: Storage, path: str) -> str:
+    """Add an image to a hash, and return its size as text. An array is read in strips, as it may be large."""
+    height, width = storage.size(path)
+    rows = max(1, STRIP_PIXELS // width) if storage.is_array(path) else height
+    size = f"{height}x{width}"
+    for top in range(0, height, rows):
+        strip = Region(top, 0, min(rows, height - top), width)
+        pixels = storage.read(path) if rows >= height else storage.read(path, strip)
+        if top == 0:
+            size += f"x{pixels.shape[2]}" if pixels.shape[2] != 3 else ""
+            digest.update(f"{size}\n".encode())
+        digest.update(np.ascontiguousarray(pixels, pixels.dtype.newbyteorder("<")).data)
+    return size
 
 
 def compared(dataset: Any, expected: str | None, key: str) -> str | None:

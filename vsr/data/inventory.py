@@ -103,7 +103,8 @@ def _files(dataset: Any) -> Iterator[tuple[str, str]]:
 
 def _of_clip(name: str, clip: Clip, videos: Mapping[Path, Path]) -> Iterator[tuple[str, str]]:
     if clip.numbered:  # cached frames, which other versions may write in other sizes
-        yield name, str(videos.get(clip.folder, ""))
+        is_array = clip.folder.is_file()
+        yield name, str(clip.folder if is_array else videos.get(clip.folder, ""))
         return
     folder = str(clip.folder)
     yield from ((f"{name}/{file}", os.path.join(folder, file)) for file in clip.files)

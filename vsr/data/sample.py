@@ -11,6 +11,7 @@ from torch import Tensor
 from torch.utils.data import default_collate
 
 from vsr.data.augment import Planes
+from vsr.data.channels import OPENCV_CHANNELS
 from vsr.data.worker_status import note_key
 
 Item: TypeAlias = tuple[int, int] | int  # (index, draw), or the index
@@ -22,7 +23,8 @@ QUICK_SIDE = 128  # side in pixels above which OpenCV is faster than numpy in sp
 class Sample(TypedDict, total=False):
     """One item of a data set; RGB, uint8 or uint16 as the files are, s is the scale.
 
-    With `color: gray` there is one channel instead of 3. After `Noise` with `clip: false`, lq is float32, white at 1.
+    With `color: gray` there is one channel instead of 3, with `color: bands` any number. Arrays of other types or with
+    a stated range are float32, white at 1, and so is lq after `Noise` with `clip: false`.
     Further entries, from the option ``extra`` of a data set or of a degradation, are laid out like lq.
 
     Args:
@@ -137,17 +139,24 @@ def _deep(images: Tensor) -> Tensor:
 
 
 def stacked(images: Sequence[Planes]) -> Tensor:
-    """Copy images (3, h, w), which may be views, into one tensor (t, 3, h, w), with 16 bits if one of them has."""
+    """Copy images (c, h, w), which may be views, into one tensor (t, c, h, w), of the widest of their types."""
     depth = max((image.dtype for image in images), key=lambda kind: kind.itemsize)
     if any(image.dtype != depth for image in images):
-        images = [image if image.dtype == depth else image * np.uint16(257) for image in images]
+        images = [image if image.dtype == depth else _widened(image, depth) for image in images]
     result = np.empty((len(images), *images[0].shape), depth)
     for target, image in zip(result, images, strict=True):
-        if image.shape[-1] < QUICK_SIDE:
+        if image.shape[-1] < QUICK_SIDE or len(image) > OPENCV_CHANNELS:
             target[...] = image
         else:
             _copy(image, target)
     return torch.from_numpy(result)
+
+
+def _widened(image: Planes, depth: np.dtype[Any]) -> Planes:
+    """Convert 8 bits to 16, or integers to float32 in [0, 1]."""
+    if depth == np.uint16:
+        return image * np.uint16(257)
+    return cast(Planes, image / np.float32(np.iinfo(image.dtype).max))
 
 
 def _copy(image: Planes, target: Planes) -> None:

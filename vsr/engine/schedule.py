@@ -11,7 +11,7 @@ from torch.utils._pytree import tree_leaves
 
 from vsr.config import Component, DatasetOptions, Options
 from vsr.config.schema import ScheduleEntry
-from vsr.data.build import build_dataset
+from vsr.data.build import dataset_of
 from vsr.data.cropped import CroppedDataset
 from vsr.data.sample import collated
 from vsr.engine.scaling import samples_a_step
@@ -53,10 +53,7 @@ class Stage:
     def dataset(self, options: Options, *, cached: bool = True) -> Any:
         """Build the training set of this stage; unless ``cached``, without cache_data."""
         section = self.section if cached else _with_arguments(self.section, {"cache_data": False})
-        dataset = build_dataset(
-            section, scale=options.scale, seed=options.manual_seed, key="train", color=options.color,
-            arrays=options.arrays,
-        )  # fmt: skip
+        dataset = dataset_of(options, "train", section)
         return CroppedDataset(dataset, self.crop, options.scale, options.manual_seed) if self.crop else dataset
 
     def values(self, sample: Mapping[str, Any]) -> int:

@@ -13,7 +13,7 @@ import numpy as np
 import torch
 
 from vsr.config.schema import Component, DatasetOptions, Options
-from vsr.data.build import build_dataset
+from vsr.data.build import dataset_of
 from vsr.data.files.clips import ClipSet
 from vsr.data.files.images import list_roots, stem
 from vsr.data.files.pairs import Pair
@@ -150,9 +150,7 @@ def advice(found: Comparison, *, free_memory: int, cores: int) -> list[str]:
 def _builder(section: DatasetOptions, options: Options) -> Callable[[Mapping[str, Any]], Any]:
     def build(arguments: Mapping[str, Any]) -> Any:
         component = Component(type=section.dataset.type, args=arguments)
-        return build_dataset(
-            replace(section, dataset=component), scale=options.scale, seed=options.manual_seed, key="train"
-        )
+        return dataset_of(options, "train", replace(section, dataset=component))
 
     return build
 

@@ -207,7 +207,7 @@ class ClipSet:
         return [self._without_bars(shot, part) for shot, part in parts.items()]
 
     def _without_bars(self, shot: Shot, clip: ClipPair) -> ClipPair:
-        shot.check_size(clip.name, self.storage.size(clip.main.path(0)))
+        shot.check_size(clip.name, (self.storage if clip.gt else self.reader.lq_storage).size(clip.main.path(0)))
         frame_size = self._lq_size(clip)
         region = shot.region_in(frame_size)
         size = region.height, region.width

@@ -4,12 +4,14 @@ import contextlib
 import logging
 import os
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
+from typing import NamedTuple
 
+from vsr.media.array_files import ARRAY_SUFFIXES, UNREAD_ARRAY_SUFFIXES, unread_array_format
 from vsr.media.images import IMAGE_SUFFIXES, MORE_IMAGE_SUFFIXES, UNREAD_IMAGE_SUFFIXES, VIDEO_SUFFIXES
 from vsr.utils.drives import missing_part, read_again
 from vsr.utils.text import amount, some
@@ -38,15 +40,34 @@ _RAW_VIDEO = (
     "Raw video does not state its size and format. Convert it without loss, with the values of your file: "
     "ffmpeg -f rawvideo -pix_fmt yuv420p -s 1920x1080 -i FILE.yuv -c:v ffv1 FILE.mkv"
 )
-_UNREAD = {**UNREAD_IMAGE_SUFFIXES, ".yuv": _RAW_VIDEO}  # advice by suffix
+_NPY = ".npy"
+_UNREAD = {  # advice by suffix
+    **UNREAD_IMAGE_SUFFIXES,
+    **{suffix: f"The format is {advice}." for suffix, advice in UNREAD_ARRAY_SUFFIXES.items()},
+    ".yuv": _RAW_VIDEO,
+    _NPY: "",  # see ``Skipped.lines``
+}
 
 _USUAL = dict.fromkeys(IMAGE_SUFFIXES, "image") | dict.fromkeys(VIDEO_SUFFIXES, "video")
 _EVERY = _USUAL | dict.fromkeys(MORE_IMAGE_SUFFIXES, "image") | dict.fromkeys(MORE_VIDEO_SUFFIXES, "video")
+_ARRAYS = {_NPY: "image"}
 _ARCHIVES = (".zip", ".tar", ".gz", ".tgz", ".bz2", ".xz", ".rar", ".7z")
 _NAMED = 5  # skipped folders named in a message; the others are counted
 
 _notes: ContextVar[list[str] | None] = ContextVar("notes", default=None)
 _logged: list[str] = []  # a run searches its sets several times, but logs this once
+
+
+class ArraySearch(NamedTuple):
+    """How a search treats arrays.
+
+    Args:
+        beside_pictures: .npy files count like pictures; False: only in a root without pictures and videos.
+        is_clip: Returns whether a .npy or TIFF file holds a clip.
+    """
+
+    beside_pictures: bool
+    is_clip: Callable[[Path], bool]
 
 
 @dataclass
@@ -81,13 +102,18 @@ class Skipped:
             named = [f"{folder} ({reason})" for folder, reason in list(self.folders.items())[:_NAMED]]
             more = ", ..." if len(self.folders) > _NAMED else ""
             lines.append(f"skipped {amount(len(self.folders), 'unreadable folder')}: {', '.join(named)}{more}")
-        if unread := {suffix: count for suffix, count in self.kinds.items() if suffix in _UNREAD}:
+        if unread := {suffix: count for suffix, count in self.kinds.items() if _UNREAD.get(suffix)}:
             ways = dict.fromkeys(_UNREAD[suffix] for suffix in unread)
             lines.append(f"skipped {_of_kinds(unread)}, which vsr does not read. {' '.join(ways)}")
-        if others := {suffix: count for suffix, count in self.kinds.items() if suffix not in unread}:
+        if others := {suffix: count for suffix, count in self.kinds.items() if suffix not in _UNREAD}:
             lines.append(
                 f"skipped {_of_kinds(others)}, because there are files with the usual suffixes. To use them, too, give "
                 "them the suffix of the others: vsr detects the format from the content"
+            )
+        if self.kinds[_NPY]:
+            lines.append(
+                f"skipped {_of_kinds({_NPY: self.kinds[_NPY]})}. Data sets read arrays from a root without pictures, "
+                "or with color: bands; the commands that prepare data, such as `vsr data lmdb`, take only pictures"
             )
         if self.below:
             lines.append(
@@ -145,8 +171,10 @@ def is_litter(name: str) -> bool:
 
 
 def unpack_hint(path: str | Path) -> str:
-    """Return the end of an error about a file where a folder is expected, if it is an archive or raw video."""
+    """Return the end of an error about a file where a folder is expected, if it is a format to convert."""
     suffix = _suffix(str(path))
+    if other := unread_array_format(path):
+        return f" The format is {other}."
     if suffix in _ARCHIVES:
         return " Unpack the archive, and name its folder."
     return f" {_RAW_VIDEO}" if suffix == ".yuv" else ""
@@ -165,6 +193,7 @@ def walk(
     every_kind: bool = False,
     more_images: Iterable[str] = (),
     skipped: Skipped | None = None,
+    arrays: ArraySearch | None = None,
 ) -> Iterator[tuple[Path, list[str], list[str]]]:
     """Yield (folder, names of its images, of its videos) for a folder and its subfolders; follow links, but no loops.
 
@@ -178,15 +207,20 @@ def walk(
         every_kind: Also yield MORE_IMAGE_SUFFIXES and MORE_VIDEO_SUFFIXES.
         more_images: With ``every_kind``: further suffixes of images that the caller can read.
         skipped: Collects what is skipped, for the caller's messages.
+        arrays: Also yield .npy files as images, and clip arrays as videos.
     """
     skipped = Skipped(folder) if skipped is None else skipped
-    for kinds in (_EVERY | dict.fromkeys(more_images, "image"),) if every_kind else (_USUAL, _EVERY):
+    # The next suffixes are tried only if nothing was found, so that a stray file does not change a data set.
+    attempts = [_EVERY | dict.fromkeys(more_images, "image")] if every_kind else [_USUAL, _EVERY]
+    if arrays is not None:
+        attempts = [kinds | _ARRAYS for kinds in attempts] if arrays.beside_pictures else [*attempts, _ARRAYS]
+    for kinds in attempts:
         skipped.clear()
         used = False
-        for found in _walk(folder, kinds, descend_below_images, above, skipped):
+        for found in _walk(folder, kinds, descend_below_images, above, skipped, arrays):
             used = used or bool(found[1] or found[2])
             yield found
-        if used or not any(suffix in _EVERY for suffix in skipped.kinds):
+        if used or not any(suffix in attempts[-1] or suffix in _EVERY for suffix in skipped.kinds):
             break
     skipped.report()
 
@@ -206,12 +240,13 @@ def _walk(
     descend_below_images: bool,
     above: tuple[tuple[int, int], ...],
     skipped: Skipped,
+    arrays: ArraySearch | None = None,
 ) -> Iterator[tuple[Path, list[str], list[str]]]:
     pending = [(root, above)]
     while pending:
         folder, above = pending.pop()
         try:
-            listing = read_again(partial(_Listing, folder, kinds), folder)
+            listing = read_again(partial(_Listing, folder, kinds, arrays), folder)
         except OSError as error:
             if missing_part(str(folder.parent)) and not isinstance(error, PermissionError):
                 raise  # the whole drive is unavailable, not only a folder
@@ -234,7 +269,7 @@ def _walk(
 class _Listing:
     """The content of a folder."""
 
-    def __init__(self, folder: Path, kinds: Mapping[str, str]) -> None:
+    def __init__(self, folder: Path, kinds: Mapping[str, str], arrays: ArraySearch | None) -> None:
         self.images: list[str] = []
         self.videos: list[str] = []
         self.folders: list[str] = []
@@ -264,14 +299,25 @@ class _Listing:
                     self.videos.append(name)
                 elif suffix in _EVERY or suffix in _UNREAD:
                     self.others[suffix] += 1
+                elif name.lower().endswith(".nii.gz"):
+                    self.others[".nii.gz"] += 1
                 elif entry.is_symlink() and not os.path.isfile(entry.path):
                     self.unreadable[entry.path] = "a broken or unreadable link"
                 elif "." in name and not is_litter(name):
                     self.unknown[suffix] += 1
         if one := next(iter(self.images or self.videos), None):
             os.lstat(os.path.join(folder, one))  # a folder may be listable although its files cannot be opened
-        if kinds is not _USUAL:
+        if kinds is not _USUAL and not (arrays and arrays.beside_pictures):
             self._drop_twins()
+        if arrays is not None and (candidates := [n for n in self.images if n.lower().endswith(ARRAY_SUFFIXES)]):
+            self._find_clips(folder, candidates, arrays)
+
+    def _find_clips(self, folder: Path, candidates: list[str], arrays: ArraySearch) -> None:
+        """Count clip arrays as videos. A folder may have a million frames: if the ends have no clip, none is one."""
+        if any(arrays.is_clip(folder / name) for name in {min(candidates), max(candidates)}):
+            clips = {name for name in candidates if arrays.is_clip(folder / name)}
+            self.videos += sorted(clips)
+            self.images = [name for name in self.images if name not in clips]
 
     def _drop_twins(self) -> None:
         """Drop images with a rarer suffix if one with a usual suffix has the same name, such as masks."""

@@ -1,16 +1,18 @@
 """Find clips and images below a root, and read them, whole or in part."""
 
+import copy
 import logging
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any, NamedTuple, Protocol, TypeAlias
+from typing import Any, NamedTuple, Protocol, TypeAlias, TypeVar
 
 from vsr.data.augment import Region
-from vsr.data.files.folders import Skipped, kind_of, unpack_hint
+from vsr.data.files.folders import ArraySearch, Skipped, kind_of, unpack_hint
 from vsr.data.files.folders import walk as walk
-from vsr.data.files.png_crops import decode_crop
+from vsr.data.files.picture_files import OrdinaryPictures, PicturesAndArrays, Source, file_and_frame, frame_names
+from vsr.data.files.reading import Reading, current_reading
 from vsr.data.files.roots import Clip as Clip
 from vsr.data.files.roots import absolute
 from vsr.data.files.roots import existing as existing
@@ -20,17 +22,26 @@ from vsr.data.files.roots import named_clips as named_clips
 from vsr.data.files.roots import stem as stem
 from vsr.data.files.video_cache import read_cached
 from vsr.data.worker_status import note_file
-from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES, Frame, image_size, read_bytes, read_image
+from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES, Frame
 from vsr.registry import suggest
 from vsr.utils.drives import read_again
 
 log = logging.getLogger(__name__)
 
+Result = TypeVar("Result")
 Roots: TypeAlias = str | list[str]  # one or several folders or LMDBs of a data set
 
 
 class Storage(Protocol):
     """Interface of image storage for data sets. An image is identified by its root and its path relative to it."""
+
+    @property
+    def for_lq(self) -> "Storage":
+        """The same storage for LQ files, which may have other bands and another range."""
+
+    @property
+    def pixel_bytes(self) -> int:
+        """The size of a pixel in memory, judged by the files that were opened; 3 for ordinary RGB pictures."""
 
     def clips(self, root: str, argument: str) -> dict[str, Clip]:
         """Find the clips of a root, in natural order of their names.
@@ -62,32 +73,77 @@ class Storage(Protocol):
         """Return whether reading a part of an image is faster than reading the whole."""
 
     def read(self, path: str, region: Region | None = None) -> Frame:
-        """Read an image, or a part of it, as (h, w, 3) RGB, uint8 or uint16 as stored. Do not write to the result."""
+        """Read an image, or a part of it, as (h, w, c). Do not write to the result.
+
+        It is RGB, or has the file's channels with color: bands; uint8 or uint16 as stored, or float32 in [0, 1].
+        """
 
     def size(self, path: str) -> tuple[int, int]:
         """Return (height, width) of an image without decoding it."""
 
+    def is_array(self, path: str) -> bool:
+        """Return whether an image is an array, which may be too large to be read whole."""
+
+    def source(self, path: str) -> Source:
+        """Return the file behind an image."""
+
 
 class DiskStorage:
-    """Stores images and videos as files in folders. For the methods see ``Storage``."""
+    """Stores images and videos as files in folders. For the methods see ``Storage``.
+
+    Args:
+        reading: The options of a data set; None: only ordinary pictures are found, and read as RGB.
+    """
+
+    def __init__(self, reading: Reading | None = None) -> None:
+        self._files = self._lq_files = OrdinaryPictures()
+        if reading is not None:
+            self._files, self._lq_files = PicturesAndArrays(reading), PicturesAndArrays(reading, of_lq=True)
+
+    @property
+    def for_lq(self) -> "DiskStorage":
+        other = copy.copy(self)
+        other._files = self._lq_files
+        return other
+
+    @property
+    def pixel_bytes(self) -> int:
+        return self._files.pixel_bytes
+
+    @property
+    def arrays(self) -> ArraySearch | None:
+        """The argument of ``walk`` that finds the arrays which this storage reads."""
+        files = self._files
+        if not files.reads_arrays:
+            return None
+        return ArraySearch(beside_pictures=files.keeps_bands, is_clip=lambda path: bool(files.frame_count(path)))
+
+    def clip_of(self, name: str, file: Path) -> Clip:
+        """Return the clip in a video file or in an array."""
+        count = self._files.frame_count(file)
+        return Clip(name, file) if count is None else Clip(name, file, frame_names(count), numbered=True)
 
     def clips(self, root: str, argument: str) -> dict[str, Clip]:
         """Find clips. The root may be a video file, a folder of images (one clip), or a folder that contains folders of
-        images or video files at any depth. Names that start with a dot are ignored.
+        images or video files at any depth. A clip array counts as a video. Names that start with a dot are ignored.
         """
         path = _folder_or_file(root, argument)
         if path.is_file():
-            if kind_of(path) != "video":
+            clip = self.clip_of(path.stem, path)
+            if clip.is_video and kind_of(path) != "video":
+                if self._files.is_array(str(path)):
+                    self._files.size(str(path))  # its own error says more
                 raise ValueError(
                     f"{argument}: expected a folder or a video file, got the file '{root}'.{unpack_hint(root)}"
                 )
-            return {path.stem: Clip(path.stem, path)}
+            return {path.stem: clip}
         found: dict[str, Clip] = {}
         skipped = Skipped(path)
-        for folder, images, videos in walk(path, descend_below_images=False, skipped=skipped):
+        for folder, images, videos in walk(path, descend_below_images=False, skipped=skipped, arrays=self.arrays):
             clips = [Clip(folder.relative_to(path).as_posix(), folder, in_order(images))] if images else []
             clips += [
-                Clip((folder / video).relative_to(path).with_suffix("").as_posix(), folder / video) for video in videos
+                self.clip_of((folder / video).relative_to(path).with_suffix("").as_posix(), folder / video)
+                for video in videos
             ]
             for clip in clips:
                 if clip.name in found:
@@ -108,7 +164,7 @@ class DiskStorage:
         if path.is_file():
             raise ValueError(f"{argument}: expected a folder of images, got the file '{root}'.{unpack_hint(root)}")
         skipped, found = Skipped(path), []
-        for folder, names, videos in walk(path, skipped=skipped):
+        for folder, names, videos in walk(path, skipped=skipped, arrays=self.arrays):
             below = "" if folder == path else f"{folder.relative_to(path).as_posix()}/"
             found += [below + name for name in names]
             skipped.videos += [below + name for name in videos]
@@ -122,19 +178,33 @@ class DiskStorage:
         return name
 
     def crops(self, path: str) -> bool:
-        return path.lower().endswith(".png")
+        return self._files.crops(path)
 
     def read(self, path: str, region: Region | None = None) -> Frame:
-        note_file(path)
-
-        def read() -> Frame:
-            return read_image(path, most_bits=16) if region is None else decode_crop(read_bytes(path), path, region)
-
-        return read_again(partial(read_cached, read, path), path)
+        return _patiently(partial(self._files.read, path, region), path)
 
     def size(self, path: str) -> tuple[int, int]:
-        note_file(path)
-        return read_again(partial(read_cached, partial(image_size, path, most_bits=16), path), path)
+        return _patiently(partial(self._files.size, path), path)
+
+    def is_array(self, path: str) -> bool:
+        return self._files.is_array(path)
+
+    def source(self, path: str) -> Source:
+        return self._files.source(path)
+
+
+def _patiently(read: Callable[[], Result], path: str) -> Result:
+    """Return ``read()``; wait for a drive that is away, and decode a frame again that is missing in the cache."""
+    note_file(path)
+    file, _ = file_and_frame(path)
+    return read_again(partial(read_cached, read, path), file)
+
+
+class _Lmdbs:
+    """The LMDBs among the roots of a data set."""
+
+    storage: Any = None
+    roots: tuple[str, ...] = ()  # with trailing separator
 
 
 class RootStorage:
@@ -142,12 +212,24 @@ class RootStorage:
 
     Args:
         expects_lmdb: Whether io_backend is lmdb; other roots then cause a warning, as reading files is slower.
+        reading: As for ``DiskStorage``.
     """
 
-    def __init__(self, *, expects_lmdb: bool = False) -> None:
+    def __init__(self, *, expects_lmdb: bool = False, reading: Reading | None = None) -> None:
         self._expects_lmdb = expects_lmdb
-        self._disk, self._lmdb = DiskStorage(), None  # type: DiskStorage, Any
-        self._lmdb_roots: tuple[str, ...] = ()  # with trailing separator
+        self._keeps_bands = reading is not None and reading.keeps_bands
+        self.disk = DiskStorage(reading)
+        self._lmdbs = _Lmdbs()  # shared with ``for_lq``
+
+    @property
+    def for_lq(self) -> "RootStorage":
+        other = copy.copy(self)
+        other.disk = self.disk.for_lq
+        return other
+
+    @property
+    def pixel_bytes(self) -> int:
+        return self.disk.pixel_bytes
 
     def is_lmdb(self, root: str) -> bool:
         """Return whether a root is an LMDB, or an incomplete one, judged by its name and the option."""
@@ -163,11 +245,13 @@ class RootStorage:
     def held(self, root: str, argument: str) -> tuple[list[str], list[str]]:
         """Return the images that ``images`` returns, and the keys in an LMDB's list that are missing in the LMDB."""
         storage = self._at(root, argument)
-        return (storage.images(root, argument), []) if storage is self._disk else self._lmdb.held(root, argument)
+        if storage is self.disk:
+            return storage.images(root, argument), []
+        return self._lmdbs.storage.held(root, argument)
 
     def listed(self, name: str, root: str | None = None) -> str:
-        in_lmdb = bool(self._lmdb_roots) if root is None else self.is_lmdb(root)
-        return (self._lmdb if in_lmdb else self._disk).listed(name)
+        in_lmdb = bool(self._lmdbs.roots) if root is None else self.is_lmdb(root)
+        return (self._lmdbs.storage if in_lmdb else self.disk).listed(name)
 
     def crops(self, path: str) -> bool:
         return self._of(path).crops(path)
@@ -178,27 +262,39 @@ class RootStorage:
     def size(self, path: str) -> tuple[int, int]:
         return self._of(path).size(path)
 
+    def is_array(self, path: str) -> bool:
+        return self._of(path) is self.disk and self.disk.is_array(path)
+
+    def source(self, path: str) -> Source:
+        return self.disk.source(path) if self._of(path) is self.disk else Source(path)
+
     def _at(self, root: str, argument: str) -> Storage:
         path = existing(root, argument)
         if not self.is_lmdb(root):
             if self._expects_lmdb:
                 log.warning("%s: io_backend is lmdb, but '%s' is not one; reading it as files", argument, root)
-            return self._disk
-        if self._lmdb is None:
+            return self.disk
+        if self._keeps_bands:
+            raise ValueError(
+                f"{argument}: expected files with color: bands, got the LMDB '{root}', which holds RGB pictures. Name "
+                "the folder of the files: arrays need no LMDB, as a crop reads only its part. Or set color: rgb."
+            )
+        if self._lmdbs.storage is None:
             from vsr.data.files.lmdb_reader import LmdbStorage  # the package lmdb is optional
 
-            self._lmdb = LmdbStorage()
-        self._lmdb_roots += (f"{path}{os.sep}",)
-        return self._lmdb
+            self._lmdbs.storage = LmdbStorage()
+        self._lmdbs.roots += (f"{path}{os.sep}",)
+        return self._lmdbs.storage
 
     def _of(self, path: str) -> Storage:
-        return self._lmdb if path.startswith(self._lmdb_roots) else self._disk
+        return self._lmdbs.storage if path.startswith(self._lmdbs.roots) else self.disk
 
 
 def open_storage(io_backend: Mapping[str, Any] | None) -> RootStorage:
     """Return the storage for the roots of a data set; None: files on disk.
 
-    Whether a root is an LMDB is detected; ``io_backend`` only states the expectation.
+    Whether a root is an LMDB is detected; ``io_backend`` only states the expectation. For the channels and the range
+    see ``vsr.data.files.reading``.
     """
     option = {"type": "disk"} if io_backend is None else dict(io_backend)
     kind = option.pop("type", None)
@@ -206,7 +302,7 @@ def open_storage(io_backend: Mapping[str, Any] | None) -> RootStorage:
         raise ValueError(f"io_backend.type: expected disk or lmdb, got {kind!r}.{suggest(str(kind), ['disk', 'lmdb'])}")
     if option:
         raise ValueError(f"io_backend: expected no key but type, got {', '.join(sorted(option))}. Remove it.")
-    return RootStorage(expects_lmdb=kind == "lmdb")
+    return RootStorage(expects_lmdb=kind == "lmdb", reading=current_reading())
 
 
 class RootPair(NamedTuple):

@@ -15,6 +15,7 @@ from typing import NamedTuple, TypeAlias
 
 from vsr.data.files.images import existing, stem
 from vsr.data.files.spelling import check_listable, spelled_as
+from vsr.media.arrays import ARRAY_SUFFIXES
 from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES
 from vsr.utils.files import read_text
 
@@ -231,7 +232,7 @@ def _has_suffix(name: str) -> bool:
     return name[name.rfind(".") :].lower() in _SUFFIXES
 
 
-_SUFFIXES = frozenset((*IMAGE_SUFFIXES, *VIDEO_SUFFIXES))
+_SUFFIXES = frozenset((*IMAGE_SUFFIXES, *VIDEO_SUFFIXES, *ARRAY_SUFFIXES))
 
 
 # --- lines ---------------------------------------------------------------------------------------

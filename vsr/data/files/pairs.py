@@ -113,7 +113,7 @@ class ClipPair:
 
 
 class PairReader:
-    """Reads pairs as planes (3, h, w), RGB, uint8 or uint16 like the files.
+    """Reads pairs as planes (c, h, w), with the channels and the type that the storage returns.
 
     GT that is larger than scale x LQ by less than one LQ pixel is cropped at the bottom and right.
 
@@ -135,24 +135,42 @@ class PairReader:
             if value < 1:
                 raise ValueError(f"{name}: expected 1 or more, got {value}.")
         self.storage, self.scale, self.gt_downscale = storage, scale, gt_downscale
+        self.lq_storage = storage.for_lq
         self.exact = exact
         self.videos: dict[Path, Path] = {}  # the video file of each folder with decoded frames
         self._cached: dict[tuple[str, str], Planes] = {}
         self._recent: dict[str, OrderedDict[str, Planes]] = {kind: OrderedDict() for kind in ("raw", "gt", "lq")}
         self._part: tuple[str, Region, Planes] | None = None  # of the last GT file
+        self._has_lq_files = False
         self._keep = {"raw": 1, "gt": max(1, keep), "lq": max(1, keep)}
+
+    @property
+    def gt_bytes(self) -> int:
+        """The size of a pixel of GT in memory, once ``pair`` was called; 3 for ordinary RGB pictures."""
+        return self.storage.pixel_bytes
+
+    @property
+    def lq_bytes(self) -> int:
+        """The same for LQ."""
+        return self.lq_storage.pixel_bytes if self._has_lq_files else self.gt_bytes
+
+    def storage_of_lq(self, gt: str | None, lq: str | None) -> Storage:
+        """Return the storage of a pair's LQ. With degradations at scale 1 the GT file stands in for it."""
+        return self.storage if lq is None or lq == gt else self.lq_storage
 
     def shown(self, path: str | Path | None) -> str:
         """Return a file or folder for messages: a video and its frame instead of their place in the cache."""
         place = Path(path or "")
-        if place.parent in self.videos:
-            return f"{self.videos[place.parent]}, frame {place.stem.lstrip('0') or 0}"
+        if place.parent in self.videos or place.parent.is_file():  # or a clip array
+            return f"{self.videos.get(place.parent, place.parent)}, frame {place.stem.lstrip('0') or 0}"
         return str(self.videos.get(place, path))
 
     def pair(self, gt: str | None, lq: str | None) -> Pair:
         """Read the files' headers and return the pair with its size; raise ValueError if the sizes do not match."""
-        sizes = [self.storage.size(path) if path is not None else None for path in (gt, lq)]
-        return self.fitted(gt, lq, *sizes)
+        gt_size = self.storage.size(gt) if gt is not None else None
+        lq_size = self.storage_of_lq(gt, lq).size(lq) if lq is not None else None
+        self._has_lq_files |= lq not in (None, gt)
+        return self.fitted(gt, lq, gt_size, lq_size)
 
     def fitted(
         self, gt: str | None, lq: str | None, gt_size: tuple[int, int] | None, lq_size: tuple[int, int] | None
@@ -174,7 +192,7 @@ class PairReader:
         return pair
 
     def lq(self, pair: Pair, region: Region | None = None) -> Planes:
-        """Return the LQ frame (3, h, w), or its part in ``region`` (in LQ pixels)."""
+        """Return the LQ frame (c, h, w), or its part in ``region`` (in LQ pixels)."""
         if isinstance(pair, PairWithinBars):
             frame, inner = pair.in_whole(region)
             return self.lq(frame, inner) if region else inner.of(self.lq(frame))
@@ -186,16 +204,17 @@ class PairReader:
             return (region or whole).of(cached)
         if pair.lq is not None:
             is_reduced = pair.lq == pair.gt and self.gt_downscale > 1
-            if region is not None and not is_reduced and self.storage.crops(path):
-                self._check_lq(pair, self.storage.size(path))
-                return _planes(self.storage.read(path, region))
+            storage = self.storage_of_lq(pair.gt, pair.lq)
+            if region is not None and not is_reduced and storage.crops(path):
+                self._check_lq(pair, storage.size(path))
+                return _planes(storage.read(path, region))
             return (region or whole).of(self._remembered("lq", path, lambda: self._read_lq(pair)))
         if region is None:
             return self._remembered("lq", path, lambda: self._shrunk(self.gt(pair), whole))
         return self._shrunk(self._gt_around(pair, region), region)
 
     def gt(self, pair: Pair, region: Region | None = None) -> Planes:
-        """Return the GT frame (3, s*h, s*w), or its part in ``region`` (in LQ pixels)."""
+        """Return the GT frame (c, s*h, s*w), or its part in ``region`` (in LQ pixels)."""
         pair, part = pair.in_whole(region)
         assert pair.gt is not None
         part = part.scaled(self.scale)
@@ -215,8 +234,9 @@ class PairReader:
             ValueError: They do not fit into the free memory.
         """
         wanted = [(pair.in_whole()[0], with_gt) for pair, with_gt in pairs]
-        area = sum(pair.size[0] * pair.size[1] * (1 + gt * self.scale**2) for pair, gt in wanted)
-        require_memory(3 * area, f"the frames of {where}")
+        gt_bytes = self.gt_bytes * self.scale**2
+        needed = sum(pair.size[0] * pair.size[1] * (self.lq_bytes + gt * gt_bytes) for pair, gt in wanted)
+        require_memory(needed, f"the frames of {where}")
 
         def load(item: tuple[Pair, bool]) -> None:
             pair, with_gt = item
@@ -232,7 +252,7 @@ class PairReader:
 
         for _ in map_files(load, wanted):
             pass
-        log.info("%s: loaded %d frames into memory, %.0f MB", where, len(wanted), 3 * area / 1e6)
+        log.info("%s: loaded %d frames into memory, %.0f MB", where, len(wanted), needed / 1e6)
 
     # --- frames and their parts ----------------------------------------------------------------
 
@@ -240,12 +260,12 @@ class PairReader:
         assert pair.lq is not None
         if pair.lq == pair.gt and self.gt_downscale > 1:
             return self._reduce(self._read_raw(pair))
-        frame = self.storage.read(pair.lq)
+        frame = self.storage_of_lq(pair.gt, pair.lq).read(pair.lq)
         self._check_lq(pair, frame.shape[:2])
         return _planes(frame)
 
     def _read_raw(self, pair: Pair) -> Frame:
-        """Return the GT file's pixels (h, w, 3) before any downscaling."""
+        """Return the GT file's pixels (h, w, c) before any downscaling."""
         assert pair.gt is not None
         frame = self.storage.read(pair.gt)
         self._check_gt(pair, self._reduced(frame.shape[:2]))
@@ -287,7 +307,7 @@ class PairReader:
         return pixels
 
     def _gt_around(self, pair: Pair, region: Region) -> Planes:
-        """Return the GT frame (3, s*h, s*w), valid only where the LQ pixels of ``region`` depend on it."""
+        """Return the GT frame (c, s*h, s*w), valid only where the LQ pixels of ``region`` depend on it."""
         assert pair.gt is not None
         if self.gt_downscale == 1 and not self.storage.crops(pair.gt):
             return self.gt(pair)
@@ -295,24 +315,24 @@ class PairReader:
         part = _source((height, width), self.scale, region)
         pixels = self._gt_part(pair, part)
         # An array of the whole frame's shape, so that the resizing weights are the same; the rest is never read.
-        frame = np.zeros((3, height, width), pixels.dtype)
+        frame = np.zeros((len(pixels), height, width), pixels.dtype)
         part.of(frame)[...] = pixels
         return frame
 
     def _raw_around(self, pair: Pair, region: Region) -> Frame:
-        """Return the GT file's pixels (h, w, 3), valid only where ``region`` of the reduced image depends on them."""
+        """Return the GT file's pixels (h, w, c), valid only where ``region`` of the reduced image depends on them."""
         assert pair.gt is not None
         if not self.storage.crops(pair.gt):
             return self._remembered_raw(pair)
         size = self.storage.size(pair.gt)
         part = _source(size, self.gt_downscale, region)
         pixels = self._gt_read(pair, part)
-        frame = np.zeros((3, *size), pixels.dtype)
+        frame = np.zeros((len(pixels), *size), pixels.dtype)
         part.of(frame)[...] = pixels
         return frame.transpose(1, 2, 0)
 
     def _shrunk(self, gt: Planes, region: Region) -> Planes:
-        """Return a part of the LQ frame made from a GT frame (3, s*h, s*w)."""
+        """Return a part of the LQ frame made from a GT frame (c, s*h, s*w)."""
         return _planes(imresize(gt.transpose(1, 2, 0), 1 / self.scale, region=region))
 
     def _remembered(self, kind: str, path: str, make: Callable[[], Planes]) -> Planes:
@@ -358,7 +378,7 @@ class PairReader:
 
 
 def _planes(frame: Frame) -> Planes:
-    """View (h, w, 3) as (3, h, w)."""
+    """View (h, w, c) as (c, h, w)."""
     return frame.transpose(2, 0, 1)
 
 

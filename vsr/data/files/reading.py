@@ -5,23 +5,31 @@ class of data set has to pass them on, not even a user's subclass.
 """
 
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 
 from vsr.config.schema import ArrayOptions
+from vsr.media.arrays import ArrayRules
 
 
 @dataclass(frozen=True)
 class Reading:
-    """The options ``color`` and ``arrays``."""
+    """The options ``color`` and ``arrays``, and the names of the entries of ``extra`` that are flows."""
 
     color: str = "rgb"
     arrays: ArrayOptions = field(default_factory=ArrayOptions)
+    flows: tuple[str, ...] = ()
 
     @property
     def keeps_bands(self) -> bool:
         return self.color == "bands"
+
+    def rules(self, *, of_lq: bool = False) -> ArrayRules:
+        """Return how the arrays of GT, or those of LQ, become pictures."""
+        name = "lq_range" if of_lq and self.arrays.lq_range is not None else "range"
+        ends = getattr(self.arrays, name)
+        return ArrayRules(None if ends is None else tuple(ends), self.arrays.axes, range_option=f"arrays.{name}")
 
 
 _current: ContextVar[Reading | None] = ContextVar("reading", default=None)
@@ -33,9 +41,9 @@ def current_reading() -> Reading:
 
 
 @contextlib.contextmanager
-def reading_as(color: str = "rgb", arrays: ArrayOptions | None = None) -> Iterator[None]:
+def reading_as(color: str = "rgb", arrays: ArrayOptions | None = None, flows: Sequence[str] = ()) -> Iterator[None]:
     """Let the data sets and degradations that are built in this block use these options."""
-    token = _current.set(Reading(color, arrays or ArrayOptions()))
+    token = _current.set(Reading(color, arrays or ArrayOptions(), tuple(flows)))
     try:
         yield
     finally:

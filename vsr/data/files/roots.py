@@ -12,13 +12,13 @@ from vsr.utils.pasted import pasted_hint
 
 @dataclass(frozen=True)
 class Clip:
-    """A named sequence of frames: a folder of images, or a video file that is not decoded yet.
+    """A named sequence of frames: a folder of images, a clip array, or a video file that is not decoded yet.
 
     Args:
         name: Path of the folder relative to the root, or the video's without suffix.
-        folder: Folder of the images, or the video file itself.
+        folder: Folder of the images, or the video file or array itself.
         files: Names of the images in natural order; empty for a video.
-        numbered: Whether vsr has numbered the frames of a decoded video; otherwise the names are the user's.
+        numbered: Whether vsr has numbered the frames of a decoded video or an array; otherwise the names are the user's.
     """
 
     name: str

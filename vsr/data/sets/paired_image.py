@@ -11,6 +11,7 @@ from torch import Tensor
 from torch.utils.data import Dataset
 
 from vsr.data.augment import Flips, GtSize, Planes, Region, crop_size, draw_flips, draw_region, holds
+from vsr.data.channels import in_groups
 from vsr.data.degradations.pipeline import Degradations, Degraded, build_degradations, drawn_maps
 from vsr.data.files.clips import check_roots, check_seed
 from vsr.data.files.extra_roots import ExtraRoot
@@ -19,6 +20,7 @@ from vsr.data.files.image_pairs import find_pairs
 from vsr.data.files.images import Clip, RootPair, existing, open_storage, pair_roots, stem
 from vsr.data.files.names import check_template
 from vsr.data.files.pairs import Pair, PairReader
+from vsr.data.files.reading import require_rgb
 from vsr.data.grey import studio_luma
 from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked, with_entries
 from vsr.registry import DATASETS
@@ -88,6 +90,8 @@ class PairedImageDataset(Dataset[Sample]):
         degradations: Sequence[Mapping[str, Any]] = (),
         seed: int = 0,
     ) -> None:
+        if color:
+            require_rgb("color", "luma (y)")
         self._sharpening: Degradations | None = None  # for the GT of pairs
         if dataroot_gt is not None and dataroot_lq is not None and _sharpens_only(degradations):
             self._sharpening, degradations = Degradations(degradations, scale=scale), ()
@@ -121,9 +125,12 @@ class PairedImageDataset(Dataset[Sample]):
             extra, self._extra_files, self._pair, self.reader,
             roots=len(self._roots), drawn=drawn, cache_data=cache_data,
         )  # fmt: skip
+        if enlarge_small:
+            self.extras.refuse_flows("enlarge_small", "false", "their vectors would not fit the enlarged image")
         self.sample_sizes = {self.crop or size: name for size, name in sizes.items()}
         area = max(height * width for height, width in self.sample_sizes)
-        image_bytes = (4 if color else 3) * (1 + self.has_gt * scale**2)
+        lq_bytes, gt_bytes = (4, 4) if color else (self.reader.lq_bytes, self.reader.gt_bytes)
+        image_bytes = lq_bytes + self.has_gt * gt_bytes * scale**2
         self.sample_bytes = area * (image_bytes + self.extras.bytes_per_lq_pixel)
 
     def __len__(self) -> int:
@@ -307,8 +314,7 @@ class PairedImageDataset(Dataset[Sample]):
 
 def _stretched(planes: Planes, height: int, width: int) -> Planes:
     """Resize planes (c, h, w) bilinearly, as HAT's ImageNetPairedDataset does."""
-    resized: Any = cv2.resize(planes.transpose(1, 2, 0), (width, height))
-    return resized.reshape(height, width, -1).transpose(2, 0, 1)
+    return in_groups(lambda image: cv2.resize(image, (width, height)), planes.transpose(1, 2, 0)).transpose(2, 0, 1)
 
 
 def _mirrored(planes: Planes, height: int, width: int) -> Planes:

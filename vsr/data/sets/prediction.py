@@ -13,11 +13,13 @@ import numpy as np
 import torch
 from torch.utils.data import Dataset
 
+from vsr.data.channels import as_rgb8, in_groups
 from vsr.data.files.clips import Deinterlace, check_seed, used_range
 from vsr.data.files.flow import dis_flow
 from vsr.data.files.images import Clip, existing, open_storage, stem
 from vsr.data.files.names import first_duplicate, gaps, log_left_out
 from vsr.data.files.pairs import Pair, PairReader, require_memory
+from vsr.data.files.reading import current_reading
 from vsr.data.files.short_clips import listed, require_used
 from vsr.data.files.video_cache import frames_of_video, list_frames, reserve_videos
 from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked
@@ -121,14 +123,16 @@ class _NextFrames(Dataset[Sample]):
         self.input_size, self.frame_interval = input_size, frame_interval
         self.random_interval = random_interval and self.is_train
         self.size = W, H
-        self.with_flow, self.sample_bytes = with_flow, W * H * (3 * (input_size + 1) + 8 * with_flow)
+        self.with_flow = with_flow
         self.storage = open_storage(io_backend)
         self.reader = PairReader(storage=self.storage, scale=1)  # for checks of whole files; samples are downscaled
         self._recent: OrderedDict[str, Frame] = OrderedDict()
-        self._keep = min((input_size + 1) * frame_interval, RECENT_BYTES // (3 * W * H))  # for d consecutive samples
         self._cached: dict[str, Frame] = {}
         self._allow_gaps, self._frames, self._deinterlace = allow_gaps, frames, deinterlace
         self.clips = self._long_enough(self._chosen(dataroot, meta_info_file, io_backend))
+        self._frame_bytes = W * H * self._pixel_bytes()
+        self.sample_bytes = (input_size + 1) * self._frame_bytes + 8 * W * H * with_flow
+        self._keep = min((input_size + 1) * frame_interval, RECENT_BYTES // self._frame_bytes)  # d consecutive samples
         self._items = [self._queries(len(clip.files), samples_per_clip) for clip in self.clips]
         self._ends = np.cumsum([len(queries) for queries in self._items])
         if cache_data:
@@ -179,7 +183,7 @@ class _NextFrames(Dataset[Sample]):
         sequence = stacked(frames)
         sample = Sample(lq=sequence[:-1], gt=sequence[-1], key=key, interval=interval)
         if self.with_flow:
-            last, following = (np.ascontiguousarray(frame.transpose(1, 2, 0)) for frame in frames[-2:])
+            last, following = (as_rgb8(frame.transpose(1, 2, 0)) for frame in frames[-2:])
             sample["flow"] = torch.from_numpy(dis_flow(last, following))
         return sample
 
@@ -261,7 +265,8 @@ class _NextFrames(Dataset[Sample]):
                 f"{before}: {lost} missing; {len(missing)} gaps in total. Complete the clip, take it off the lists, or "
                 "set allow_gaps: true."
             )
-        return Clip(name, folder, tuple(map(sys.intern, files)))  # ten thousand clips share names such as 0000000.jpg
+        shared = tuple(map(sys.intern, files))  # ten thousand clips share names such as 0000000.jpg
+        return Clip(name, folder, shared, numbered=clip.numbered)
 
     def _long_enough(self, clips: list[Clip]) -> list[Clip]:
         needed = self.input_size * self.frame_interval + 1
@@ -306,8 +311,15 @@ class _NextFrames(Dataset[Sample]):
 
     # --- pixels ----------------------------------------------------------------------------------
 
+    def _pixel_bytes(self) -> int:
+        """Return the size of a pixel in memory, and compare the bands of the clips."""
+        for clip in self.clips:
+            if current_reading().keeps_bands or self.storage.is_array(clip.path(0)):
+                self.storage.size(clip.path(0))
+        return self.storage.pixel_bytes
+
     def _frame(self, path: str) -> Frame:
-        """Return a downscaled frame (H, W, 3)."""
+        """Return a downscaled frame (H, W, c)."""
         if self._cached:
             return self._cached[path]
         if self.is_train:  # the next sample comes from elsewhere
@@ -323,14 +335,14 @@ class _NextFrames(Dataset[Sample]):
         width, height = self.size
         if frame.shape[:2] == (height, width):
             return frame
-        if frame.strides[1] == 1:  # planes of a raw LMDB: OpenCV would interleave them, but much more slowly
+        if frame.shape[2] == 3 and frame.strides[1] == 1:  # planes of a raw LMDB: OpenCV would interleave them, but much more slowly
             frame = cv2.merge([frame[..., channel] for channel in range(3)])  # type: ignore[assignment]
-        return cv2.resize(frame, self.size, interpolation=cv2.INTER_AREA)  # type: ignore[return-value]
+        return in_groups(lambda image: cv2.resize(image, self.size, interpolation=cv2.INTER_AREA), frame)
 
     def _preload(self) -> None:
         """Load all downscaled frames into memory; processes forked afterwards share them."""
         paths = [clip.path(i) for clip in self.clips for i in range(len(clip.files))]
-        needed = 3 * self.size[0] * self.size[1] * len(paths)
+        needed = self._frame_bytes * len(paths)
         require_memory(needed, f"{len(paths)} frames")
         make: Callable[[str], Frame] = lambda path: np.array(self._reduced(path))  # noqa: E731 (a copy: LMDBs give views)
         self._cached = dict(zip(paths, map_files(make, paths), strict=True))

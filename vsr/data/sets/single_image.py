@@ -11,10 +11,11 @@ from vsr.data.files.clips import Deinterlace
 from vsr.data.files.extra_roots import ExtraRoot
 from vsr.data.files.extras import ExtraOption, Extras
 from vsr.data.files.folders import Skipped, kind_of, unpack_hint, walk
-from vsr.data.files.images import Clip, existing, in_order, open_storage, stem
+from vsr.data.files.images import Clip, DiskStorage, existing, in_order, open_storage, stem
 from vsr.data.files.name_lists import check_suffixes_listed
 from vsr.data.files.names import first_duplicate, log_left_out, pick, read_image_list
 from vsr.data.files.pairs import Pair, PairReader
+from vsr.data.files.reading import require_rgb
 from vsr.data.files.video_cache import frames_of_video, reserve_videos
 from vsr.data.grey import studio_luma
 from vsr.data.sample import Sample, naming, stacked, with_entries
@@ -57,12 +58,14 @@ class SingleImageDataset(Dataset[Sample]):
         io_backend: Mapping[str, Any] | None = None,
         deinterlace: Deinterlace | None = None,
     ) -> None:
+        if color:
+            require_rgb("color", "luma (y)")
         self.color = color
         storage = open_storage(io_backend)
         self.reader = PairReader(storage=storage, scale=1)
         root = existing(dataroot_lq, "dataroot_lq")
         if not storage.is_lmdb(dataroot_lq):
-            self._files = _files(root, deinterlace)
+            self._files = _files(root, storage.disk, deinterlace)
         else:
             self._files = {name: os.path.join(root, name) for name in storage.images(dataroot_lq, "dataroot_lq")}
         self._names = list(self._files)
@@ -75,11 +78,10 @@ class SingleImageDataset(Dataset[Sample]):
             raise ValueError(
                 f"dataroot_lq {dataroot_lq}: expected one image for each name, got {twice}. Rename one of them."
             )
-        sizes = [storage.size(self._files[name]) for name in self._names[:: -(-len(self) // CHECKED_AT_START)]]
+        sizes = [self._pair(index).size for index in range(0, len(self), -(-len(self) // CHECKED_AT_START))]
         self.extras = Extras(extra, self._extra_files, self._pair, self.reader)
-        self.sample_bytes = ((4 if color else 3) + self.extras.bytes_per_lq_pixel) * max(
-            height * width for height, width in sizes
-        )
+        pixel_bytes = (4 if color else self.reader.lq_bytes) + self.extras.bytes_per_lq_pixel
+        self.sample_bytes = pixel_bytes * max(height * width for height, width in sizes)
 
     def __len__(self) -> int:
         return len(self._names)
@@ -116,23 +118,27 @@ class SingleImageDataset(Dataset[Sample]):
         return [Clip("", root.path, (file,)) for file in root.of_images(self.keys)]
 
 
-def _files(root: Path, deinterlace: Deinterlace | None) -> dict[str, str]:
+def _files(root: Path, storage: DiskStorage, deinterlace: Deinterlace | None) -> dict[str, str]:
     """Return the images below a root, or the root itself, by relative path, including frames of videos."""
     if root.is_file():
-        kind = kind_of(root)
+        clip = storage.clip_of(root.stem, root)
+        if clip.files:
+            return _frames(clip, deinterlace)
+        kind = kind_of(root) or storage.is_array(str(root))
         if not kind:
             raise ValueError(
                 f"dataroot_lq: expected a folder, an image or a video, got the file '{root}'.{unpack_hint(root)}"
             )
-        return _frames(root, root.parent, deinterlace) if kind == "video" else {root.name: str(root)}
+        return _frames(clip, deinterlace) if kind == "video" else {root.name: str(root)}
     found: dict[str, str] = {}
-    skipped, clips = Skipped(root), list[Path]()
-    for folder, images, videos in walk(root, every_kind=True, skipped=skipped):
+    skipped, clips = Skipped(root), list[Clip]()
+    for folder, images, videos in walk(root, every_kind=True, skipped=skipped, arrays=storage.arrays):
         found |= {(folder / name).relative_to(root).as_posix(): str(folder / name) for name in images}
-        clips += [folder / name for name in videos]
-    reserve_videos(clips, deinterlace=deinterlace)
-    for video in clips:
-        found |= _frames(video, root, deinterlace)
+        files = [folder / name for name in videos]
+        clips += [storage.clip_of(file.relative_to(root).with_suffix("").as_posix(), file) for file in files]
+    reserve_videos([clip.folder for clip in clips if clip.is_video], deinterlace=deinterlace)
+    for clip in clips:
+        found |= _frames(clip, deinterlace)
     if not found:
         raise ValueError(
             f"dataroot_lq: expected images ({' '.join(IMAGE_SUFFIXES)}) or videos ({' '.join(VIDEO_SUFFIXES)}) in "
@@ -141,7 +147,9 @@ def _files(root: Path, deinterlace: Deinterlace | None) -> dict[str, str]:
     return {name: found[name] for name in in_order(list(found))}
 
 
-def _frames(video: Path, root: Path, deinterlace: Deinterlace | None) -> dict[str, str]:
-    folder, names = frames_of_video(video, deinterlace=deinterlace)
-    clip = video.relative_to(root).with_suffix("").as_posix()
-    return {f"{clip}/{name}": str(folder / name) for name in names}
+def _frames(clip: Clip, deinterlace: Deinterlace | None) -> dict[str, str]:
+    """Return the frames of a video or a clip array."""
+    folder, names = clip.folder, clip.files
+    if clip.is_video:
+        folder, names = frames_of_video(clip.folder, deinterlace=deinterlace)
+    return {f"{clip.name}/{name}": str(folder / name) for name in names}

@@ -1,0 +1,214 @@
+"""Read pictures and arrays from files, with the channels and the range that ``color`` and ``arrays`` ask for.
+
+A frame of a clip array has a path like a file in a folder: 'clip.npy/00000003.npy'.
+"""
+
+import contextlib
+import os
+from collections.abc import Iterator
+from pathlib import Path
+from typing import NamedTuple
+
+import numpy as np
+
+from vsr.data.augment import Region
+from vsr.data.files.png_crops import decode_crop
+from vsr.data.files.reading import Reading
+from vsr.data.files.tiff_kinds import is_tiff_array
+from vsr.media.arrays import ARRAY_SUFFIXES, ArrayHeader, ArrayRules, Crop, array_header, read_array, to_unit_range
+from vsr.media.image_decoding import decode_pixels
+from vsr.media.image_headers import PNG
+from vsr.media.images import Frame, check_header, checked_header, image_size, quick_header, read_bytes, read_image
+from vsr.utils.text import amount
+
+NPY = ".npy"
+RGB_BYTES = 3  # of a pixel of an ordinary picture
+FLOAT_BYTES = 4
+
+
+class Source(NamedTuple):
+    """The file behind an image of a data set.
+
+    Args:
+        frame: Its number in a clip array; None: the file is the image.
+        header: None for an ordinary picture.
+    """
+
+    path: str
+    frame: int | None = None
+    header: ArrayHeader | None = None
+
+
+class _Bands(NamedTuple):
+    count: int
+    path: str  # the first file that was seen
+
+
+def frame_names(count: int) -> tuple[str, ...]:
+    """Return the names of the frames of a clip array."""
+    return tuple(f"{number:08d}{NPY}" for number in range(count))
+
+
+def file_and_frame(path: str) -> tuple[str, int | None]:
+    """Split the path of a frame of a clip array into its file and its number; other paths have no number."""
+    folder, name = os.path.split(path)
+    if name.endswith(NPY) and folder.lower().endswith(ARRAY_SUFFIXES) and os.path.isfile(folder):
+        return folder, int(name.removesuffix(NPY))
+    return path, None
+
+
+class OrdinaryPictures:
+    """Reads pictures of 8 or 16 bits as RGB."""
+
+    reads_arrays = False
+    keeps_bands = False
+    pixel_bytes = RGB_BYTES
+
+    def source(self, path: str) -> Source:
+        return Source(path)
+
+    def is_array(self, path: str) -> bool:
+        return False
+
+    def frame_count(self, path: Path) -> int | None:
+        """Return the number of frames of a clip array; None for any other file."""
+        return None
+
+    def crops(self, path: str) -> bool:
+        return path.lower().endswith(".png")
+
+    def read(self, path: str, region: Region | None) -> Frame:
+        return read_image(path, most_bits=16) if region is None else decode_crop(read_bytes(path), path, region)
+
+    def size(self, path: str) -> tuple[int, int]:
+        return image_size(path, most_bits=16)
+
+
+class PicturesAndArrays(OrdinaryPictures):
+    """Reads the files of one side of a data set, GT or LQ. With color: bands all must have the bands of the first.
+
+    Attributes:
+        rules: For the arrays of this side.
+        pixel_bytes: Of the largest pixel that was seen, in memory.
+    """
+
+    reads_arrays = True
+
+    def __init__(self, reading: Reading, *, of_lq: bool = False) -> None:
+        self.rules: ArrayRules = reading.rules(of_lq=of_lq)
+        self.keeps_bands = reading.keeps_bands
+        self._color = reading.color
+        self._as_stored = self.keeps_bands or self.rules.range is not None
+        self._bands: _Bands | None = None
+        self._confirmed = set[tuple[str, bool, bool]]()  # forms of ordinary pictures that have those bands
+        self._expects_ordinary_tiffs = False  # then TIFFs are not opened twice, to find out what they are
+
+    def source(self, path: str) -> Source:
+        file, frame = file_and_frame(path)
+        if frame is None and not self._opens_as_array(path):
+            return Source(path)
+        return Source(file, frame, array_header(file, self.rules))
+
+    def is_array(self, path: str) -> bool:
+        """Return whether a file is read as an array. After ordinary TIFFs a TIFF counts as one, until it fails."""
+        is_expected = self._expects_ordinary_tiffs and not path.lower().endswith(NPY)
+        return not is_expected and self._opens_as_array(path)
+
+    def frame_count(self, path: Path) -> int | None:
+        with contextlib.suppress(ValueError, OSError):  # reported when the file is used
+            if self._opens_as_array(str(path)):
+                return array_header(path, self.rules).frames
+        return None
+
+    def crops(self, path: str) -> bool:
+        return super().crops(path) or self.is_array(path)
+
+    def read(self, path: str, region: Region | None) -> Frame:
+        if not self.is_array(path):
+            with self._unless_array(path):
+                return self._as_it_is(path, region) if self.keeps_bands else super().read(path, region)
+        file, frame = file_and_frame(path)
+        pixels: Frame = read_array(file, self.rules, frame=frame, crop=Crop(*region) if region else None)
+        self._check_bands(file, pixels.shape[2], pixels.dtype.itemsize)
+        return pixels.repeat(3, 2) if pixels.shape[2] == 1 and not self.keeps_bands else pixels
+
+    def size(self, path: str) -> tuple[int, int]:
+        if not self.is_array(path):
+            with self._unless_array(path):
+                return self._size_as_it_is(path) if self.keeps_bands else super().size(path)
+        file, frame = file_and_frame(path)
+        header = array_header(file, self.rules)
+        if frame is None and header.frames not in (None, 1):
+            raise ValueError(
+                f"{path}: expected one picture, got a clip or volume of {header.frames} frames. Use a data set of "
+                "clips, such as VideoTrainDataset, with clips in a folder of their own; or save each slice as a file."
+            )
+        keeps_type = header.dtype in (np.uint8, np.uint16) and self.rules.range is None
+        self._check_bands(file, header.bands, header.dtype.itemsize if keeps_type else FLOAT_BYTES)
+        return header.size
+
+    def _opens_as_array(self, path: str) -> bool:
+        lower = path.lower()
+        if not lower.endswith(ARRAY_SUFFIXES):
+            return False
+        if lower.endswith(NPY):
+            return True
+        is_array = is_tiff_array(path, as_stored=self._as_stored)
+        self._expects_ordinary_tiffs = not is_array and not self._as_stored
+        return is_array
+
+    @contextlib.contextmanager
+    def _unless_array(self, path: str) -> Iterator[None]:
+        """Ignore that a file is no ordinary picture if it is an array; else advise the option for its channels."""
+        try:
+            yield
+        except ValueError as error:
+            if self._opens_as_array(path):
+                return
+            if not self.keeps_bands and ("got an alpha channel" in str(error) or " bands. " in str(error)):
+                raise ValueError(f"{error}. To use all channels as data, set color: bands") from error
+            raise
+
+    # --- color: bands ----------------------------------------------------------------------------
+
+    def _as_it_is(self, path: str, region: Region | None) -> Frame:
+        """Read an ordinary picture with its own channels: one for grey, and alpha as a further one."""
+        data = read_bytes(path)
+        header = checked_header(data, path, most_bits=16)
+        if region is not None and data.startswith(PNG) and not header.alpha:
+            pixels = decode_crop(data, path, region)[..., : 1 if header.grey else 3]
+        else:
+            pixels = decode_pixels(data, path, header)
+            if region is not None:
+                pixels = region.of(pixels.transpose(2, 0, 1)).transpose(1, 2, 0)
+        mapped: Frame = to_unit_range(pixels, path, self.rules)
+        self._check_bands(path, mapped.shape[2], mapped.itemsize)
+        return mapped
+
+    def _size_as_it_is(self, path: str) -> tuple[int, int]:
+        header = quick_header(path) or checked_header(read_bytes(path), path, most_bits=16)
+        check_header(path, header, 16)
+        # Not all headers state the channels, so the first picture of each form is decoded.
+        form = os.path.splitext(path)[1], header.grey, header.alpha
+        if form not in self._confirmed:
+            self._as_it_is(path, None)
+            self._confirmed.add(form)
+        return header.size
+
+    def _check_bands(self, path: str, count: int, value_bytes: int) -> None:
+        if not self.keeps_bands:
+            if count not in (1, 3):
+                raise ValueError(
+                    f"{path}: expected 1 or 3 bands with color: {self._color}, got {count}. Set color: bands to use "
+                    "the channels as they are."
+                )
+            self.pixel_bytes = max(self.pixel_bytes, 3 * value_bytes)
+            return
+        if self._bands is None:
+            self._bands, self.pixel_bytes = _Bands(count, path), 0
+        if count != self._bands.count:
+            raise ValueError(
+                f"{path}: expected {amount(self._bands.count, 'band')} like {self._bands.path}, got {count}. "
+                "Give all files the same bands, or move one of the two away."
+            )
+        self.pixel_bytes = max(self.pixel_bytes, count * value_bytes)
