@@ -129,7 +129,7 @@ def test_every_key_knows_its_line() -> None:
     [
         "a: !!python/object/apply:os.system ['true']",
         "a: !!python/name:os.system",
-        "a: !!python/tuple [1]",
+        "a: !!python/tuple 1",
         "a: !!binary aGk=",
         "a: !!set {x}",
         "a: !own 1",

@@ -1,6 +1,5 @@
 """Adapter for BasicSR's data sets: classes with ``__init__(self, opt)`` whose samples are float images in [0, 1]."""
 
-import copy
 import dataclasses
 import inspect
 import os
@@ -15,7 +14,8 @@ from torch import Tensor
 from torch.utils.data import Dataset, get_worker_info
 
 from vsr.compat.importing import installed
-from vsr.compat.options import Watched, report_unread, scale_of, with_old_names
+from vsr.compat.left_out import warn_of_idle_methods
+from vsr.compat.options import Watched, report_unread, scale_of, with_old_names, with_tuples
 from vsr.config import DatasetOptions
 from vsr.config.dialects.forks import ALL_OPTIONS, code_of
 from vsr.data.files.images import stem
@@ -45,8 +45,8 @@ class PortedDataset(Dataset[dict[str, Any]]):
     def __init__(self, *, seed: int, scale: int, dataset_section: Mapping[str, Any], **_: Any) -> None:
         opt = {
             "io_backend": {"type": "disk"},
-            **copy.deepcopy(dict(dataset_section)),
-            "scale": scale_of(dataset_section, scale),
+            **with_tuples(dataset_section),
+            "scale": with_tuples(scale_of(dataset_section, scale)),
         }
         opt |= {key: os.path.expanduser(v) for key, v in opt.items() if "dataroot" in key and isinstance(v, str)}
         known = {"type", "phase", "scale", "io_backend", *(field.name for field in dataclasses.fields(DatasetOptions))}
@@ -60,6 +60,7 @@ class PortedDataset(Dataset[dict[str, Any]]):
         if not len(self.dataset):
             raise ValueError(f"expected samples in {type(self).__name__}, got none. Check its paths.")
         self.seed, self.is_train = seed, opt["phase"] == "train"
+        warn_of_idle_methods(self.dataset, train=self.is_train)
         self.keys: Sequence[str] = () if self.is_train else _names(self.dataset)
         files = [os.path.realpath(entry["gt_path"]) for entry in _paths(self.dataset) if "gt_path" in entry]
         self.gt_files = files if files and os.path.isfile(files[0]) else []  # keys of an LMDB are not files
@@ -127,10 +128,13 @@ class _Sample(dict[str, Any]):
 
 def _builder_of(cls: Callable[..., Any]) -> Callable[..., Any]:
     """Return the function with which a copy of BasicSR builds its data sets, some in a way of their own; or ``cls``."""
-    package = sys.modules.get("basicsr.data") if cls.__module__.startswith("basicsr.") else None
-    names = vars(package) if package else {}
-    builder: Callable[..., Any] = names.get("build_dataset") or names.get("create_dataset") or cls
-    return builder
+    fork = installed()
+    if fork is None or not fork.owns(cls.__module__):
+        return cls
+    package = cls.__module__.partition(".")[0]  # a copy may have another name than basicsr
+    names = getattr(sys.modules.get(f"{package}.data"), "__dict__", {})
+    builder = names.get("build_dataset") or names.get("create_dataset")
+    return builder if inspect.isfunction(builder) else cls
 
 
 def _as_tensor(value: Any) -> Any:

@@ -106,11 +106,16 @@ def deform_conv2d(
 
 
 class DropPath(swinir.DropPath):
-    """Stochastic depth, with the argument of timm's class."""
+    """Stochastic depth, with the arguments of timm's class."""
 
-    def __init__(self, drop_prob: float | None = 0.0) -> None:
+    def __init__(self, drop_prob: float | None = 0.0, scale_by_keep: bool = True) -> None:
         super().__init__(drop_prob or 0.0)
         self.drop_prob = drop_prob
+        self.scale_by_keep = scale_by_keep
+
+    def forward(self, x: Tensor) -> Tensor:
+        dropped = super().forward(x)
+        return dropped * (1 - self.probability) if self.training and not self.scale_by_keep else dropped
 
 
 class DynamicUpsamplingFilter(nn.Module):

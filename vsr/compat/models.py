@@ -59,7 +59,7 @@ class Methods:
             return net
         return parallel(net, self.device, find_unused=self.opt["find_unused_parameters"])
 
-    def print_network(self, net: nn.Module) -> None:
+    def print_network(self, *_: Any, **__: Any) -> None:
         """Do nothing: vsr logs the network at the start of a run."""
 
     def load_network(self, net: nn.Module, load_path: str, strict: bool = True, param_key: str | None = None) -> None:
@@ -76,7 +76,7 @@ class Methods:
             net, param_key = [net], [param_key]
         content = {key: bare(network).state_dict() for network, key in zip(net, param_key, strict=True)}
         step = "latest" if current_iter == -1 else current_iter
-        with atomic_write(Path(self.opt["path"]["models"], f"{net_label}_{step}.pth")) as file:
+        with atomic_write(self.opt.beside_best(Path(self.opt["path"]["models"], f"{net_label}_{step}.pth"))) as file:
             torch.save(content, file)
 
     def save(self, epoch: int, current_iter: int | str) -> None:
@@ -85,7 +85,7 @@ class Methods:
         keys = [key for key, network in networks.items() if network is not None]
         self.save_network([networks[key] for key in keys], "net_g", current_iter, keys)
 
-    def save_training_state(self, epoch: int, current_iter: int | str) -> None:
+    def save_training_state(self, *_: Any, **__: Any) -> None:
         """Do nothing: the file would replace vsr's state of this step."""
 
     def model_ema(self, decay: float = 0.999) -> None:

@@ -1,5 +1,6 @@
 """The optimisers of BasicSR's model classes, which create and step them themselves: their rates and their guard."""
 
+import inspect
 from collections.abc import Sequence
 from typing import Any
 
@@ -45,7 +46,7 @@ class Rates:
     def __init__(self, model: Any, optimizers: Sequence[Optimizer], warmup_iter: int, fraction: float = 1) -> None:
         self._model = model
         self._optimizers = optimizers
-        self._warmup_iter = max(round(warmup_iter / fraction), -1)
+        self._warmup = _warmup_argument(model.update_learning_rate, max(round(warmup_iter / fraction), -1))
         self._fraction = fraction
         self._step = 0
         self._rates = [group["lr"] for group in self._groups()]  # of ``_step``, without the factors of roll-backs
@@ -76,11 +77,19 @@ class Rates:
             group["lr"] = rate
         step = 1 + int((step - 1) / self._fraction + 1e-6)  # the division may fall just short of a whole step
         for missed in range(self._step + 1, step + 1):
-            self._model.update_learning_rate(missed, warmup_iter=self._warmup_iter)
+            self._model.update_learning_rate(missed, **self._warmup)
         self._step = step
         self._rates = [group["lr"] for group in self._groups()]
         for group in self._groups():
             group["lr"] *= slowdown
+
+
+def _warmup_argument(method: Any, warmup_iter: int) -> dict[str, int]:
+    """Return the steps of the warm-up under the name that ``update_learning_rate`` has for them, if it has one."""
+    parameters = inspect.signature(method).parameters
+    if "warmup_iter" in parameters or any(each.kind is each.VAR_KEYWORD for each in parameters.values()):
+        return {"warmup_iter": warmup_iter}
+    return {name: warmup_iter for name in list(parameters)[1:2] if "warm" in name}
 
 
 def scheduler(name: str, optimizer: Optimizer, **arguments: Any) -> LambdaLR:

@@ -14,6 +14,7 @@ from vsr.config.dialects.renames import MOVES
 from vsr.config.dialects.unread import SECTIONS
 from vsr.config.dump import to_data
 from vsr.processes import dist
+from vsr.weights.find import BEST_WEIGHTS
 
 log = logging.getLogger(__name__)
 
@@ -53,6 +54,15 @@ def report_unread(paths: Iterable[str], reader: str) -> None:
 def scale_of(dataset: Mapping[str, Any], scale: int) -> Any:
     """Return the scale of a data set: that of the file, unless only the data set has one."""
     return dataset.get("scale", 1) if scale == 1 else scale
+
+
+def with_tuples(value: Any) -> Any:
+    """Return a copy of plain data in which tuples have exactly that type, as BasicSR reads them."""
+    if isinstance(value, Mapping):
+        return {key: with_tuples(entry) for key, entry in value.items()}
+    if isinstance(value, tuple):
+        return tuple(map(with_tuples, value))
+    return list(map(with_tuples, value)) if isinstance(value, list) else value
 
 
 def with_old_names(section: Mapping[str, Any], path: str) -> dict[str, Any]:
@@ -95,6 +105,16 @@ class Opt(Watched):
         keys = {path: path.rpartition(".")[2] for path in paths}
         report_unread([path for path, key in keys.items() if key not in TRANSLATED or claims(key)], reader)
 
+    def beside_best(self, file: Path) -> Path:
+        """Return where the class may write a file: net_g_best.pth is vsr's, if it has metrics to choose it by."""
+        best = Path(self["path"]["models"], BEST_WEIGHTS)
+        if not self.train or not self.options.val.metrics or file.resolve() != best.resolve():
+            return file
+        own = best.with_name(f"own_{BEST_WEIGHTS}")
+        if not own.exists():
+            log.info("%s follows val.best; the best weights that the model class saves go to %s", best, own.name)
+        return own
+
     def __deepcopy__(self, memo: dict[int, Any]) -> "Opt":
         new = Opt(self.options, self.device, train=self.train, host=self.host)
         new.clear()
@@ -104,7 +124,7 @@ class Opt(Watched):
 
 def _as_written(options: Options, train: bool) -> dict[str, Any]:
     """Return the options under BasicSR's keys, with ``extra`` in its places and without vsr's defaults."""
-    data = to_data(options)
+    data = with_tuples(to_data(options))
     extra = data.pop("extra") or {}
     for section in filter(None, (data, data["train"])):
         for key in [key for key, value in section.items() if isinstance(value, dict) and value.get("type") == UNNAMED]:

@@ -84,6 +84,8 @@ class SteppingModel(PortedModel):
                 terms = self.accumulate(batches, step)
         finally:
             self._updates = False
+        if dist.world_size() > 1 and self.code.defines("reduce_loss_dict"):
+            terms = self._of_first_process(terms)
         if not self.averages_itself or isinstance(self.optimizer, ScheduleFree):
             self._update_average()
         self.bad_steps_in_a_row = (self.bad_steps_in_a_row + self.skipped) * self.skipped
@@ -106,6 +108,11 @@ class SteppingModel(PortedModel):
                 continue
             terms[f"own_{name}" if name in _COLUMNS else name] = as_scalar(value, self.device)
         return terms
+
+    def _of_first_process(self, terms: Mapping[str, Tensor]) -> dict[str, Tensor]:
+        """Return the terms of rank 0: a fork's ``reduce_loss_dict`` leaves the means only there."""
+        values = dist.broadcast_json({name: term.item() for name, term in terms.items()})
+        return {name: as_scalar(value, self.device) for name, value in values.items()}
 
     def _before_step(self, optimizer: Any, *_: Any) -> None:
         """Clip and check the gradient before an optimiser in ``optimize_parameters`` applies it."""

@@ -1,5 +1,6 @@
 """BasicSR's registries: their decorators add classes to vsr's registries, with an adapter where the two differ."""
 
+import logging
 from collections.abc import Callable, Iterable
 from typing import Any
 
@@ -11,7 +12,10 @@ from vsr.compat.own_code import OwnCode
 from vsr.compat.own_step import SteppingModel
 from vsr.models.image import ImageModel
 from vsr.models.video import VideoModel
+from vsr.processes import logs
 from vsr.registry import DATASETS, LOSSES, METRICS, MODELS, NETWORKS, Registry
+
+log = logging.getLogger(__name__)
 
 
 class BasicsrRegistry:
@@ -53,12 +57,21 @@ class BasicsrRegistry:
         return name in self.table.names()
 
 
+def _print_network(self: Any, *args: Any, **kwargs: Any) -> Any:
+    """Run the fork's method without its log: vsr logs the network itself. A run does not depend on its success."""
+    try:
+        with logs.muted(logging.INFO):
+            return super(type(self), self).print_network(*args, **kwargs)
+    except Exception as error:  # forks count operations there, with packages that may be missing
+        log.warning("%s.print_network failed: %s: %s", type(self).__name__, type(error).__name__, error)
+        return None
+
+
 # What is vsr's even in a copy of BasicSR.
 _IMPOSED = {
     "device": property(lambda self: self.opt.device, lambda *_: None),  # a copy knows only 'cuda' and 'cpu'
-    "reduce_loss_dict": Methods.reduce_loss_dict,  # vsr's log averages over the processes, and waits for no GPU
-    "print_network": Methods.print_network,
-    "save_training_state": Methods.save_training_state,
+    "print_network": _print_network,
+    "save_training_state": Methods.save_training_state,  # its file would replace vsr's
 }
 
 

@@ -8,14 +8,26 @@ from pathlib import Path
 from typing import Any
 
 
+def train_scripts(folder: Path) -> list[Path]:
+    """Return the training programs of a fork: its files train.py, or else those whose names begin so."""
+    places = [folder, *sorted(models.parent for models in folder.glob("*/models"))]
+    found = [script for place in places for script in sorted(place.glob("train*.py"))]
+    return [script for script in found if script.name == "train.py"] or found
+
+
+def nodes_of(script: Path) -> list[ast.AST]:
+    """Return all nodes of a Python file; none if it has a syntax error, as it could not have been used either."""
+    try:
+        with warnings.catch_warnings(action="ignore"):
+            return list(ast.walk(ast.parse(script.read_bytes())))
+    except SyntaxError:
+        return []
+
+
 def sets_of_whole_options(folder: Path) -> Iterator[Any]:
     """Yield the data set classes that a fork builds itself from all options: ``train_set = Videos(opt, phase)``."""
     for script in sorted([*folder.glob("train*.py"), *folder.glob("basicsr/train*.py")]):
-        try:
-            with warnings.catch_warnings(action="ignore"):
-                nodes = list(ast.walk(ast.parse(script.read_bytes())))
-        except SyntaxError:  # it could not have been used either
-            continue
+        nodes = nodes_of(script)
         imports = [node for node in nodes if isinstance(node, ast.ImportFrom) and node.module and not node.level]
         modules = {alias.name: str(node.module) for node in imports for alias in node.names}
         for name in filter(None, map(_class_of_set, nodes)):

@@ -1,9 +1,12 @@
 """Run the validation method of a model class for BasicSR over a whole set, and return the figures that it computed."""
 
 import contextlib
+import inspect
 import logging
+import os
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import astuple
+from pathlib import Path
 from typing import Any
 
 import torch
@@ -149,6 +152,7 @@ class OwnValidation:
             seeded(self._opt.options.manual_seed),
             _exchanging_nothing_else(self._model),
             _feeding(self._model, self._opt.host),
+            _sparing_best_weights(self._opt),
             Listener(self._metrics, on_value).listening(kind.__module__ for kind in self._code.classes),
             contextlib.suppress(_Interrupted),
         ):
@@ -250,11 +254,14 @@ def _feeding(model: Any, host: Any) -> Iterator[None]:
     """
     feed_data = model.feed_data
 
-    def feed(data: Any, *args: Any, **kwargs: Any) -> Any:
+    def feed(*args: Any, **kwargs: Any) -> Any:
+        if not args:  # the batch is passed by name
+            args = (kwargs.pop(next(iter(inspect.signature(feed_data).parameters))),)
+        data, *others = args
         if isinstance(data, dict):
             data = {name: value.detach() if isinstance(value, Tensor) else value for name, value in data.items()}
         host.fed = data
-        return feed_data(data, *args, **kwargs)
+        return feed_data(data, *others, **kwargs)
 
     model.feed_data = feed
     try:
@@ -262,6 +269,21 @@ def _feeding(model: Any, host: Any) -> Iterator[None]:
     finally:
         del model.feed_data
         host.fed = {}
+
+
+@contextlib.contextmanager
+def _sparing_best_weights(opt: Opt) -> Iterator[None]:
+    """Keep a validation method that saves its own best weights from overwriting those that vsr has chosen."""
+    original = torch.save
+
+    def save(obj: Any, f: Any, *args: Any, **kwargs: Any) -> None:
+        original(obj, opt.beside_best(Path(f)) if isinstance(f, str | os.PathLike) else f, *args, **kwargs)
+
+    vars(torch).update(save=save)
+    try:
+        yield
+    finally:
+        vars(torch).update(save=original)
 
 
 @contextlib.contextmanager

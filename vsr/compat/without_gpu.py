@@ -15,8 +15,10 @@ def replacements() -> dict[tuple[Any, str], Callable[..., Any]]:
     """Return functions to use in place of PyTorch's, by their owner and name."""
     wrap = DistributedDataParallel.__init__
 
-    def wrap_on_cpu(self: Any, module: Any, device_ids: Any = None, output_device: Any = None, **others: Any) -> None:
-        wrap(self, module, **others)
+    def wrap_on_cpu(
+        self: Any, module: Any, device_ids: Any = None, output_device: Any = None, *args: Any, **kwargs: Any
+    ) -> None:
+        wrap(self, module, None, None, *args, **kwargs)
 
     return {
         (torch.Tensor, "cuda"): lambda self, *_, **__: self,

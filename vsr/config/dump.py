@@ -7,7 +7,7 @@ from typing import Any
 
 import yaml
 
-from vsr.config.reader import resolvers
+from vsr.config.reader import TUPLE_TAG, OptionError, TaggedTuple, parse, plain, resolvers
 from vsr.config.schema import Component, Options, key_of
 
 
@@ -23,6 +23,8 @@ def to_data(value: Any) -> Any:
         return data
     if isinstance(value, Mapping):
         return {key: to_data(entry) for key, entry in value.items()}
+    if isinstance(value, TaggedTuple):
+        return value
     return [to_data(entry) for entry in value] if isinstance(value, list | tuple) else value
 
 
@@ -30,6 +32,15 @@ def dump_options(options: Options) -> str:
     """Return YAML with every default written out, which ``load_options`` reads to equal options."""
     text: str = yaml.dump(to_data(options), Dumper=TextDumper, sort_keys=False, allow_unicode=True, width=120)
     return text
+
+
+def stored_options(state: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the options in a training state as plain data, without checking them; empty if it has none."""
+    try:
+        stored = plain(parse(str(state.get("options", "")), "the options of the training state"))
+    except OptionError:
+        return {}
+    return stored if isinstance(stored, dict) else {}
 
 
 def flatten(options: Any, path: str = "") -> Iterator[tuple[str, str]]:
@@ -67,3 +78,4 @@ def _text(dumper: yaml.SafeDumper, text: str) -> yaml.ScalarNode:
 
 
 TextDumper.add_representer(str, _text)
+TextDumper.add_representer(TaggedTuple, lambda dumper, value: dumper.represent_sequence(TUPLE_TAG, value))

@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from vsr.config.check import INVALID
+from vsr.config.own_sections import own_sections
 from vsr.config.reader import Mark, Node
 from vsr.config.schema import Component, Options, key_of
 
@@ -26,15 +27,19 @@ class Facts:
 
     def _value(self, path: tuple[str, ...]) -> Any:
         value: Any = self.options
-        for key in path:
+        for key in self._in_extra(path):
             value = entries(value).get(key)
         return value
+
+    def _in_extra(self, path: tuple[str, ...]) -> tuple[str, ...]:
+        """Return the full path if it begins with a section of the model class: these are kept in ``extra``."""
+        return ("extra", *path) if path and path[0] in own_sections(self.options.model_type) else path
 
     def where(self, *path: str) -> Mark:
         """Return the mark (file and line) of ``path``, or of the nearest section around it in the file."""
         node: Any = self.root
         mark = self.root.mark
-        for key in path:
+        for key in self._in_extra(path):
             below = entries(node).get(key)
             if isinstance(node, Node):
                 mark = node.where(key)
@@ -48,7 +53,7 @@ class Facts:
     def by_default(self, *path: str) -> str:
         """Return ' by default' if the file does not set ``path``, else ''."""
         node: Any = self.root
-        for key in path:
+        for key in self._in_extra(path):
             node = entries(node).get(key, INVALID)
         return " by default" if node is INVALID else ""
 

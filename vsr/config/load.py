@@ -5,12 +5,14 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
+from vsr.config import own_sections
 from vsr.config.base import mark_merging, merge, read_chain
 from vsr.config.check import Checker
 from vsr.config.dialects import forks, unread
 from vsr.config.dialects.basicsr import MODEL_TYPES, refuse_absent, translate
 from vsr.config.dialects.dependent import move_down
 from vsr.config.dialects.edvr_2019 import gpus_of_2019
+from vsr.config.dialects.fmanet_cfg import CFG_ADVICE, is_cfg
 from vsr.config.packaged import find_demo_data, option_file
 from vsr.config.protocols import expand_protocol
 from vsr.config.reader import Node, OptionError, read_override
@@ -47,6 +49,8 @@ def read_options(path: str | Path, overrides: Sequence[str] = ()) -> tuple[Optio
     options = checker.options(root)
     check_rules(options, root, checker)
     problems = [*checker.lines(), *problems]
+    if problems and is_cfg(path):
+        problems[-1] += CFG_ADVICE
     if problems:
         raise OptionError(problems) from checker.cause
     return find_demo_data(options), root
@@ -68,6 +72,7 @@ def _merged(path: str | Path, overrides: Sequence[str], problems: list[str], che
     root, *above = layers = [*files, *changes]
     moved, gpus = move_down(layers), gpus_of_2019(layers)
     code = _import_code(layers, checker)
+    own_sections.move_to_extra(layers, problems)
     of_basicsr = bool(code) or checker.of_fork or any(str(layer.get("model_type")) in MODEL_TYPES for layer in layers)
     for layer in layers:
         if code:
@@ -81,6 +86,7 @@ def _merged(path: str | Path, overrides: Sequence[str], problems: list[str], che
             mark_merging(layer, root)
         translate(layer, problems, over=root, gpus_2019=gpus)
         merge(root, layer, problems, is_file=is_file, keep={mark for mark in moved if moved[mark] > number})
+    own_sections.complete(root)
     if of_basicsr:
         unread.drop_unread(root)
     if code or checker.of_fork:

@@ -12,6 +12,7 @@ from vsr.config.channels import check_channels
 from vsr.config.check import Checker
 from vsr.config.dialects.basicsr import MODEL_TYPES
 from vsr.config.facts import Facts
+from vsr.config.own_sections import own_sections
 from vsr.config.reader import show
 from vsr.config.schema import Options, key_of
 from vsr.registry import suggest
@@ -89,13 +90,24 @@ def _warn_of_double_sharpening(facts: Facts) -> None:
 
 def _check_sections(facts: Facts, model: "Model", checker: Checker) -> None:
     """Report sections that the model class does not read."""
-    for key in [key_of(field) for field in dataclasses.fields(Options) if field.metadata.get("of_models")]:
-        if facts.get(key) is None or key in model.option_sections:
+    paths: list[tuple[str, ...]] = [(key_of(f),) for f in dataclasses.fields(Options) if f.metadata.get("of_models")]
+    extra = facts.get("extra") or {}
+    if "extra" not in model.option_sections and any(map(_readers_of, extra)):  # sections of users' classes
+        paths.remove(("extra",))
+        paths += [("extra", key) for key in extra if key not in own_sections(facts.get("model_type"))]
+    for path in paths:
+        key = path[-1]
+        if facts.get(*path) is None or key in model.option_sections:
             continue
-        readers = []
-        for name in vsr.registry.MODELS.names():
-            with contextlib.suppress(ImportError):  # a model class that this file does not use may be broken
-                readers += [name] if key in _as_model(vsr.registry.MODELS.get(name)).option_sections else []
-        known = " or ".join(readers) or "of a class that reads it"
-        text = f"expected this section only with model_type {known}, got {facts.get('model_type')}. Remove it."
-        checker.add(facts.where(key), text)
+        known = " or ".join(_readers_of(key)) or "of a class that reads it"
+        text = f"expected this section only with model_type {known}, got {facts.get('model_type')}."
+        checker.add(facts.where(*path), f"{text} Remove it, or set it to null.")
+
+
+def _readers_of(section: str) -> list[str]:
+    """Return the model classes that read a section."""
+    readers = []
+    for name in vsr.registry.MODELS.names():
+        with contextlib.suppress(ImportError):  # a model class that this file does not use may be broken
+            readers += [name] if section in _as_model(vsr.registry.MODELS.get(name)).option_sections else []
+    return readers

@@ -1,8 +1,8 @@
 """Read YAML into plain data that remembers the file and line of every key.
 
 The rules are those of the YAML 1.2 core schema: ``true`` and ``false`` are the only booleans, ``1e-4`` is a number, and
-``on``, ``yes``, ``010``, ``000`` and ``12:30`` are text. Aliases and ``<<`` merges work. Duplicate keys, tags of Python
-objects and aliases that expand to huge documents are errors.
+``on``, ``yes``, ``010``, ``000`` and ``12:30`` are text. Aliases, ``<<`` merges and ``!!python/tuple`` work. Duplicate
+keys, other tags of Python objects and aliases that expand to huge documents are errors.
 """
 
 import functools
@@ -28,10 +28,12 @@ MAX_NODES = 20_000  # values in a file after its aliases are expanded; large opt
 MAX_DEPTH = 50  # nested levels
 
 _TAG = "tag:yaml.org,2002:"
+TUPLE_TAG = f"{_TAG}python/tuple"
 _TYPES = {"str": "text", "int": "a whole number", "float": "a number", "bool": "true or false", "null": "null"}
 _BOOLS = {"true": True, "True": True, "TRUE": True, "false": False, "False": False, "FALSE": False}
 # Digits with leading zeros are text: 000 and 010 are names of clips, not numbers.
 _INT = re.compile(r"[-+]?(?:0|[1-9][0-9]*)|0o[0-7]+|0x[0-9a-fA-F]+")
+_GROUPED_INT = re.compile(r"[-+]?[1-9][0-9]*(?:_[0-9]+)+")  # 300_000, a number in BasicSR's YAML 1.1
 _FLOAT = re.compile(
     r"[-+]?(?:(?:0|[1-9][0-9]*)(?:\.[0-9]*(?:[eE][-+]?[0-9]+)?|[eE][-+]?[0-9]+)"
     r"|\.[0-9]+(?:[eE][-+]?[0-9]+)?|\.(?:inf|Inf|INF))|\.(?:nan|NaN|NAN)"
@@ -112,6 +114,10 @@ class Node(dict[str, Any]):
         return self.marks.get(key, self.mark.below(key))
 
 
+class TaggedTuple(tuple[Any, ...]):
+    """A list with the tag ``!!python/tuple``. Saved options keep its tag; they write other tuples as lists."""
+
+
 def plain(value: Any) -> Any:
     """Return ``value`` without marks: dicts, lists and scalars only."""
     if isinstance(value, dict):
@@ -189,7 +195,8 @@ def parse(text: str, source: str, at: Mark | None = None, *, of_fork: bool = Fal
     """Parse YAML of the file ``source``; return a Node, a list or a scalar.
 
     ``at`` is the mark of an override, which all values get instead of line numbers. With ``of_fork``, or the key
-    ``basicsr``, a repeated key replaces the earlier one and yes, no, on and off are booleans, as in BasicSR.
+    ``basicsr``, a repeated key replaces the earlier one, yes, no, on and off are booleans, and 1_000 is a number, as
+    in BasicSR.
     """
     lines = enumerate([] if text.isascii() else text.split("\n"), 1)
     hints = {number: hint for number, line in lines if (hint := pasted_hint(re.split(r"(?:^|\s)#", line)[0]))}
@@ -320,10 +327,14 @@ class _Converter:
             return self._mapping(node, mark)
         if isinstance(node, yaml.SequenceNode) and kind == "seq":
             return [self.convert(child, self._at(child, mark.below(i))) for i, child in enumerate(node.value)]
+        if isinstance(node, yaml.SequenceNode) and node.tag == TUPLE_TAG:
+            return TaggedTuple(plain(self.convert(child, mark.below(i))) for i, child in enumerate(node.value))
         if isinstance(node, yaml.ScalarNode) and kind in {*_TYPES, "merge"}:
             _warn_of_pasted(node.value, mark)
             if self.of_fork and not node.style and node.value.lower() in ("yes", "no", "on", "off"):
                 return node.value.lower() in ("yes", "on")
+            if self.of_fork and not node.style and _GROUPED_INT.fullmatch(node.value):
+                return int(node.value)
             if node.style == '"' and one_line(node.value) != node.value:  # "C:\new\tests"
                 log.warning("%s: read as %s. %s", mark, show(node.value), _BACKSLASH)
             try:

@@ -5,10 +5,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-import yaml
-
 from vsr.config import Options
-from vsr.config.dump import to_data
+from vsr.config.dump import stored_options, to_data
 from vsr.data.degradations.blur import note_on_earlier_bd
 from vsr.data.inventory import compare_inventories
 from vsr.engine import basicsr_runs, checkpoint
@@ -107,23 +105,24 @@ def changed_options(state: Mapping[str, Any], options: Options) -> dict[str, str
 
     A state has all options of the version that wrote it. Those that it lacks are new, and count as unchanged.
     """
-    try:
-        stored = yaml.safe_load(str(state.get("options", ""))) or {}
-    except yaml.YAMLError:
-        stored = {}
-    return dict(_changes(stored, to_data(options), ""))
+    return dict(_changes(stored_options(state), to_data(options), ""))
 
 
 def _changes(before: Any, now: Any, path: str) -> Iterator[tuple[str, str]]:
     if isinstance(before, dict) and isinstance(now, dict):
         for key in {**before, **now}:
-            if key in before or path in NAMED:
+            if key in before or path in NAMED or _is_own_section(path):
                 yield from _changes(before.get(key), now.get(key), f"{path}.{key}".lstrip("."))
     elif isinstance(before, list) and isinstance(now, list) and len(before) == len(now) and dict in map(type, now):
         for number, pair in enumerate(zip(before, now, strict=True)):
             yield from _changes(*pair, f"{path}.{number}")
     elif before != now:
         yield path, f"{path} was {listed(before) or 'null'} and is {listed(now) or 'null'} now"
+
+
+def _is_own_section(path: str) -> bool:
+    """Return whether a path lies in a section of a user's model class, all of whose keys the user chooses."""
+    return path.startswith("extra.")
 
 
 def _load(model: RestorationModel, state: Mapping[str, Any], path: str, weights: Path) -> None:

@@ -5,9 +5,8 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-import yaml
-
 from vsr.config import Options
+from vsr.config.dump import stored_options
 from vsr.config.schema import Component
 
 log = logging.getLogger(__name__)
@@ -26,11 +25,8 @@ def keep_as_begun(options: Options, state: Mapping[str, Any] | None, *, force: b
     """
     if state is None or force:
         return options
-    try:
-        stored = yaml.safe_load(str(state.get("options", "")))
-    except yaml.YAMLError:
-        return options
-    if not isinstance(stored, dict) or not stored.get("train"):
+    stored = stored_options(state)
+    if not stored.get("train"):
         return options
     options = _keep_rate_of_net_d(options, stored)
     return _keep_sharpened_real_images(options, stored)

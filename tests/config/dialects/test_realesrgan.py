@@ -39,7 +39,7 @@ def test_every_key_moves_to_its_stage() -> None:
     root = plain(translated(f"{text}jpeg_range: [1, 2]\njpeg_range2: [3, 4]\nqueue_size: 180\ngt_size: 256\n"))
     assert list(root) == ["model_type", "datasets"]
     train = root["datasets"]["train"]
-    assert (list(train), train["gt_size"]) == (["type", "gt_size", "degradations"], 256)
+    assert (list(train), train["gt_size"]) == (["type", "gt_size", "enlarge_small", "degradations"], 256)
     stages = train["degradations"]
     assert (stages[1]["blur_sigma"], stages[5]["blur_sigma"]) == ([1, 2], [3, 4])
     assert (stages[4]["jpeg_range"], stages[8]["groups"][1][0]["jpeg_range"]) == ([1, 2], [3, 4])

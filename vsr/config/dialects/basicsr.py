@@ -14,7 +14,7 @@ from vsr.config.dialects.edvr_2019 import refuse_overrides, rename_arguments, tr
 from vsr.config.dialects.memory import translate_mode
 from vsr.config.dialects.realesrgan import MODELS as REALESRGAN_MODELS
 from vsr.config.dialects.realesrgan import translate_realesrgan
-from vsr.config.dialects.renames import find_paths, is_own, mapping, move, move_keys, overrule, put, sets
+from vsr.config.dialects.renames import allow_small, find_paths, is_own, mapping, move, move_keys, overrule, put, sets
 from vsr.config.reader import Node, OptionError, show
 
 log = logging.getLogger(__name__)
@@ -180,9 +180,8 @@ def _read_as_nafnet(root: Node, over: Node | None) -> None:
 def _mirror_as_nafnet(dataset: Node) -> None:
     """NAFNet's data set mirrors the borders of pairs that are smaller than gt_size."""
     is_vsrs = dataset.get("type") == "PairedImageDataset" and not is_own(vsr.registry.DATASETS, dataset["type"])
-    if is_vsrs and "enlarge_small" not in dataset:
-        log.info("%s: is read with enlarge_small: true, as NAFNet mirrors small images", dataset.where("type"))
-        dataset.put("enlarge_small", True, dataset.where("type"))
+    if is_vsrs:
+        allow_small(dataset, "NAFNet")
 
 
 def _sum_outputs_as_nafnet(root: Node) -> None:

@@ -4,7 +4,7 @@ import logging
 import os
 from pathlib import Path
 
-from vsr.config.dialects.renames import is_own, mapping, overrule, sets, type_of_set
+from vsr.config.dialects.renames import allow_small, is_own, mapping, overrule, sets, type_of_set
 from vsr.config.reader import Node
 from vsr.registry import DATASETS
 
@@ -60,8 +60,8 @@ def translate_sets(root: Node, over: Node | None = None) -> None:
         if dataset.get("type") == "ImageNetPairedDataset":  # HAT's
             log.info("%s: read as PairedImageDataset, which makes LQ from GT", dataset.where("type"))
             dataset["type"] = "PairedImageDataset"
-            if not dataset.keys() & {"dataroot_lq", "degradations", "enlarge_small"}:
-                dataset.put("enlarge_small", True, dataset.where("type"))
+            if not dataset.keys() & {"dataroot_lq", "degradations"}:
+                allow_small(dataset, "HAT")
         own = dataset.get("type") or type_of_set(over, dataset.mark.path.removeprefix("datasets."))
         for (kind, key), instead in _UNUSED.items():
             if own == kind and key in dataset:

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from itertools import accumulate
 from typing import Any
 
-from vsr.config.dialects.renames import find_paths, mapping, move, put, type_of_set
+from vsr.config.dialects.renames import allow_small, find_paths, mapping, move, put, type_of_set
 from vsr.config.reader import Node, show
 
 log = logging.getLogger(__name__)
@@ -193,6 +193,8 @@ def _sets(root: Node, problems: list[str], over: Node | None) -> None:
             log.info("%s: memcached is read as disk: vsr reads the files", dataset.where("mode"))
             dataset["mode"] = dataset["mode"].removesuffix("_mc")
         move(dataset, "mode", "type", problems, tell=False)
+        if name == "train" and dataset.get("type") in ("LQGT", "LRHR"):
+            allow_small(dataset, "the code of 2019")
         _rename(dataset, "type", _SETS)
         if dataset.get("padding") == "new_info":
             log.info("%s: new_info is read as reflection_circle", dataset.where("padding"))

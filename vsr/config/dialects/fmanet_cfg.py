@@ -14,7 +14,10 @@ from vsr.utils.pasted import pasted_hint
 
 log = logging.getLogger(__name__)
 
+# Errors advise vsr's keys, which have no place in this format.
+CFG_ADVICE = " An experiment.cfg holds only FMA-Net's keys: give those of vsr with --set KEY=VALUE."
 SAMPLES = 266 * 98  # windows of 3 frames in REDS without REDS4, whose clips have 100 frames
+_REMOVE = "Remove it. Give a key of vsr with --set KEY=VALUE."
 _HALVED = (0.65, 0.9, 0.95, 0.975)  # fractions of the epochs after which the learning rate is halved
 _SECTIONS = ("experiment", "training", "network", "validation", "test")
 _UNUSED = {
@@ -33,6 +36,11 @@ _USED = {
     ),
     "validation": ("val_period",),
 }  # fmt: skip
+
+
+def is_cfg(path: str | Path) -> bool:
+    """Return whether an option file is read as an experiment.cfg."""
+    return Path(path).suffix.lower() == ".cfg"
 
 
 def read_cfg(path: str | Path, changes: Sequence[Node] = ()) -> Node:
@@ -114,9 +122,9 @@ class _Reader:
             known = [*_USED.get(section, ()), *(key.partition(".")[2] for key in _UNUSED if key.startswith(section))]
             for key in self.ini.options(section) if section != "network" else ():
                 if key not in known:
-                    self.problems.append(f"{self.mark(section, key)}: unknown key in an experiment.cfg. Remove it.")
+                    self.problems.append(f"{self.mark(section, key)}: unknown key in an experiment.cfg. {_REMOVE}")
             if section not in _SECTIONS:
-                self.problems.append(f"{self.mark(section)}: unknown section in an experiment.cfg. Remove it.")
+                self.problems.append(f"{self.mark(section)}: unknown section in an experiment.cfg. {_REMOVE}")
         for name, instead in _UNUSED.items():
             section, _, key = name.partition(".")
             if self.ini.has_option(section, key):
@@ -139,6 +147,9 @@ class _Reader:
             before = f"{folder}/FMANet_stage1/models/net_g_best.pth"
             sections["path"] |= {"pretrain_network_g": before, "strict_load_g": False}
             log.info("%s: stage 2 starts from the best weights of stage 1, %s", self.mark("training", "stage"), before)
+        if sections["network_g"].get("in_channels") == 1:
+            log.info("%s: sets color: gray, one channel for all images", self.mark("network", "in_channels"))
+            sections["color"] = "gray"
         root: Node = _nodes(sections, Mark(self.source, line=1))  # later errors use vsr's keys
         network = root["network_g"]
         for key in self.ini.options("network") if self.ini.has_section("network") else ():

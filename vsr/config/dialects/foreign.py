@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from vsr.config.dialects.fmanet_cfg import read_cfg
+from vsr.config.dialects.fmanet_cfg import is_cfg, read_cfg
 from vsr.config.dialects.hints import advice
 from vsr.config.dialects.renames import sets
 from vsr.config.reader import MAX_BYTES, Node, OptionError, parse, read_file, show
@@ -31,7 +31,7 @@ def read_option_file(path: str | Path, changes: Sequence[Node] = ()) -> Node:
 
     ``changes`` are the files and overrides above it; see ``read_cfg``.
     """
-    if Path(path).suffix.lower() == ".cfg":
+    if is_cfg(path):
         return read_cfg(path, changes)
     try:
         root = read_file(path, of_fork=any(change.get("basicsr") for change in changes))

@@ -17,7 +17,7 @@ from vsr.config.dialects.renames import MOVES, find_paths, is_own, mapping, put,
 from vsr.config.dialects.unread import OVERWRITTEN, SECTIONS
 from vsr.config.dump import to_data
 from vsr.config.reader import Mark, Node, OptionError, plain, show
-from vsr.config.schema import key_of
+from vsr.config.schema import Options, key_of
 from vsr.registry import DATASETS, FORK_LOADERS, LOSSES, METRICS, MODELS, NETWORKS, suggest
 
 log = logging.getLogger(__name__)
@@ -75,6 +75,12 @@ def load_fork(top: Node) -> dict[str, str]:
     except ValueError as error:
         raise OptionError([f"{mark}: {error}"]) from error
     return lost
+
+
+def warn_of_left_out(options: Options) -> None:
+    """Warn of what the train.py and the loader of a fork would do in this training; see ``vsr.compat.left_out``."""
+    if "warn_of_own_loop" in FORK_LOADERS.names():  # ``load_fork`` has registered it
+        FORK_LOADERS.get("warn_of_own_loop")(options)
 
 
 def code_of(model_type: Any) -> OwnCode | None:

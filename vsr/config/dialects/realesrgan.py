@@ -3,7 +3,7 @@
 import logging
 from typing import Any
 
-from vsr.config.dialects.renames import find_paths, is_own, mapping, sets
+from vsr.config.dialects.renames import allow_small, find_paths, is_own, mapping, sets
 from vsr.config.reader import Mark, Node, OptionError, show
 from vsr.registry import DATASETS
 
@@ -39,6 +39,7 @@ def translate_realesrgan(root: Node, over: Node | None = None) -> None:
     if over is not None and not own_keys and find_paths(over, ["datasets", "train", "degradations"]):
         if dataset.get("type") == "RealESRGANDataset":  # the stages of the base stay
             dataset["type"] = "PairedImageDataset"
+            _allow_small(dataset, over)
         return
     if root.get("model_type") not in MODELS:
         return
@@ -48,6 +49,7 @@ def translate_realesrgan(root: Node, over: Node | None = None) -> None:
     if dataset.get("type") == "RealESRGANDataset":
         log.info("%s: RealESRGANDataset is read as PairedImageDataset, which makes LQ from GT", dataset.where("type"))
         dataset["type"] = "PairedImageDataset"
+        _allow_small(dataset, over)
     stages = [
         *_sharpening(root, over, replaced="degradations" in dataset),
         _stage("RandomBlur", dataset, {key: key for key in _BLUR}),
@@ -70,6 +72,11 @@ def translate_realesrgan(root: Node, over: Node | None = None) -> None:
     if "queue_size" in root:
         _, mark = root.take("queue_size")
         log.info("%s: ignored: each sample has different degradations, so a queue is not needed", mark)
+
+
+def _allow_small(dataset: Node, over: Node | None) -> None:
+    if over is None or not find_paths(over, ["datasets", "train", "enlarge_small"]):
+        allow_small(dataset, "Real-ESRGAN")
 
 
 def _has_pairs(root: Node, dataset: Node) -> bool:

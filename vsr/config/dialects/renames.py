@@ -121,6 +121,16 @@ def mapping(mark: Mark, **entries: Any) -> Node:
     return node
 
 
+def allow_small(dataset: Node, program: str) -> None:
+    """Set enlarge_small for a training set whose original takes images below gt_size, unless the file has that key."""
+    if "enlarge_small" not in dataset:
+        mark = dataset.where("type")
+        log.info(
+            "%s: is read with enlarge_small: true, as %s takes images that are smaller than the crop", mark, program
+        )
+        dataset.put("enlarge_small", True, mark)
+
+
 def sets(root: Node) -> Iterator[Node]:
     """Yield the sections of all data sets, including the parts of a MixedDataset."""
     datasets = root.get("datasets")

@@ -1,0 +1,165 @@
+"""Warn of what a fork's ``train.py`` and its loader do beyond BasicSR's: vsr runs neither of them.
+
+The source is searched for the usual ways in which forks change the loop. This cannot find every change.
+"""
+
+import ast
+import logging
+import re
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+from vsr.compat.train_script import nodes_of, train_scripts
+from vsr.config import Options
+from vsr.processes import dist
+from vsr.registry import DATASETS, FORK_LOADERS, MODELS
+
+log = logging.getLogger(__name__)
+
+Finding = tuple[ast.expr | ast.stmt, str]  # a place in the source, and what happens there
+
+_ADVICE = "Move it into the model class or the data set (docs/run-a-basicsr-project.md)"
+_MODEL = re.compile(r"model\.(\w+)(.*)")
+_DATASET = re.compile(r"(?:\w*loader\.dataset|train_(?:data)?set)\.(\w+)(.*)")
+_OPTION = re.compile(r"\w*opt(\[.*)?\['(\w+)'\]")
+_FEEDING = ("feed_data", "feed_train_data")
+_STEPPING = (*_FEEDING, "optimize_parameters", "update_learning_rate")
+# Methods of a model that vsr calls, or whose work it does itself.
+_COVERED = re.compile("|".join((*_STEPPING, r"get_\w+", r"save\w*", r"print_\w+", "validation", "resume_training")))
+_PASSED = re.compile(r"iter|step|logger|scaler|is_val")  # in the arguments that vsr's loop passes, too
+_LOADING = re.compile(r"\w*(Sampler|Prefetcher|DataLoader)\w*")
+_OF_BASICSR = (
+    "EnlargedSampler", "DistIterSampler", "DistributedSampler", "RandomSampler", "SequentialSampler", "CPUPrefetcher",
+    "CUDAPrefetcher", "DataLoader", "PrefetchDataLoader",
+)  # fmt: skip
+_SET_BY_BASICSR = ("root_path", "dist", "rank", "world_size", "manual_seed", "is_train", "num_gpu", "phase", "name")
+
+
+def warn_of_idle_methods(dataset: Any, *, train: bool) -> None:
+    """Warn of the methods of a data set that only a fork's loader or ``train.py`` would call."""
+    idle = [name for name in dir(dataset) if _is_of_loop(name) and (train or name != "set_epoch")]
+    if idle and dist.is_main():
+        log.warning(
+            "%s: vsr does not call %s: it stacks the samples as they are, and tells a data set no epoch. Move that "
+            "work into __getitem__, or into feed_data of the model class",
+            type(dataset).__name__,
+            " or ".join(idle),
+        )
+
+
+def _is_of_loop(name: str) -> bool:
+    return "collate" in name.lower() or name == "set_epoch"
+
+
+@FORK_LOADERS.register
+def warn_of_own_loop(options: Options) -> None:
+    """Warn of each place in the fork's ``train.py`` and ``data/__init__.py`` that would change this training."""
+    if options.basicsr is None or not dist.is_main():
+        return
+    folder = Path(options.basicsr)
+    model = getattr(MODELS.get(options.model_type), "original", None)
+    section = options.datasets.get("train")
+    dataset = getattr(DATASETS.get(section.dataset.type), "original", None) if section else None
+    for file in (*train_scripts(folder), *sorted(folder.glob("*/data/__init__.py"))):
+        nodes = nodes_of(file)
+        found = [*_of_loader(nodes)]
+        if file.name != "__init__.py":
+            found += [*_of_calls(nodes, model, dataset), *_of_assignments(nodes), *_of_batches(nodes)]
+        lines: dict[str, int] = {}
+        for node, what in sorted(found, key=lambda finding: finding[0].lineno):
+            lines.setdefault(what, node.lineno)
+        if lines:
+            listed = "; ".join(f"{what} (line {line})" for what, line in lines.items())
+            log.warning("%s: vsr does not run this file, and so leaves out: %s. %s", file, listed, _ADVICE)
+
+
+def _of_loader(nodes: list[ast.AST]) -> Iterator[Finding]:
+    """Yield collate functions, and samplers, prefetchers and loaders that BasicSR does not have."""
+    # ``warn_of_idle_methods`` knows whether the data set of this run has such a method.
+    of_dataset = any(isinstance(node, ast.Attribute) and _is_collate_method(node) for node in nodes)
+    for value in _values_of("collate_fn", nodes) if not of_dataset else ():
+        if ast.unparse(value).rpartition(".")[2] not in ("None", "default_collate"):
+            yield value, f"the collate function {_short(value)}"
+    for call in (node for node in nodes if isinstance(node, ast.Call)):
+        name = ast.unparse(call.func).rpartition(".")[2]
+        if _LOADING.fullmatch(name) and name not in _OF_BASICSR:
+            yield call, name
+
+
+def _is_collate_method(node: ast.Attribute) -> bool:
+    return "collate" in node.attr.lower() and ast.unparse(node.value).endswith("set")
+
+
+def _values_of(argument: str, nodes: list[ast.AST]) -> Iterator[ast.expr]:
+    """Yield the values of an argument: in calls, and in dicts of arguments."""
+    for node in nodes:
+        if isinstance(node, ast.keyword) and node.arg == argument:
+            yield node.value
+        elif isinstance(node, ast.Dict):
+            pairs = zip(node.keys, node.values, strict=True)
+            yield from (value for key, value in pairs if key is not None and ast.unparse(key) == repr(argument))
+        elif isinstance(node, ast.Assign) and ast.unparse(node.targets[0]).endswith(f"[{argument!r}]"):
+            yield node.value
+
+
+def _of_calls(nodes: list[ast.AST], model: Any, dataset: Any) -> Iterator[Finding]:
+    """Yield calls that vsr does not make, or makes with fewer arguments; the classes are those of this run."""
+    statements = {id(node.value) for node in nodes if isinstance(node, ast.Expr)}
+    for call in (node for node in nodes if isinstance(node, ast.Call)):
+        name = ast.unparse(call.func)
+        of_model, of_dataset = _MODEL.fullmatch(name), _DATASET.fullmatch(name)
+        if name.endswith("autocast"):
+            yield call, "autocast"
+        elif of_model and of_model[1] in _STEPPING:
+            arguments = [*call.args, *call.keywords][of_model[1] in _FEEDING :]
+            if others := [_short(each) for each in arguments if not _PASSED.search(ast.unparse(each))]:
+                yield call, f"{', '.join(others)} as an argument of {of_model[1]}"
+        elif found := of_model or of_dataset:
+            method, below = found.groups()
+            is_covered = _COVERED.fullmatch(method) if of_model else _is_of_loop(method)
+            # Of the calls on a part, such as model.net_g, those whose result is used only read it.
+            acts = id(call) in statements if below else hasattr(model if of_model else dataset, method)
+            if acts and (below or not is_covered):
+                yield call, f"the call of {name}"
+
+
+def _of_assignments(nodes: list[ast.AST]) -> Iterator[Finding]:
+    """Yield changes of the model, the data set, the options, the learning rates and of what is frozen."""
+    for statement, target in _targets(nodes):
+        option = _OPTION.fullmatch(target)
+        is_option = option and option[2] not in _SET_BY_BASICSR and not target.startswith("opt['path']")
+        is_training = target.endswith((".requires_grad", "group['lr']"))
+        if is_option or is_training or _MODEL.fullmatch(target) or _DATASET.fullmatch(target):
+            yield statement, f"the assignment to {target}"
+
+
+def _of_batches(nodes: list[ast.AST]) -> Iterator[Finding]:
+    """Yield changes of a batch on its way from the loader to the model."""
+    # vsr has Restormer's progressive learning, for which its loop builds new batches.
+    is_progressive = any(isinstance(node, ast.Constant) and node.value == "gt_sizes" for node in nodes)
+    for call in (node for node in nodes if isinstance(node, ast.Call) and node.args):
+        if ast.unparse(call.func).removeprefix("model.") not in _FEEDING:
+            continue
+        batch = call.args[0]
+        if not isinstance(batch, ast.Name):
+            yield from [] if is_progressive else [(call, f"the batch {_short(batch)}")]
+            continue
+        for statement, target in _targets(nodes):
+            reads_batch = re.search(rf"\b{batch.id}\b", ast.unparse(statement.value))
+            if target.startswith(f"{batch.id}[") or (target == batch.id and reads_batch):
+                yield statement, f"the change of {target}"
+
+
+def _targets(nodes: list[ast.AST]) -> Iterator[tuple[ast.Assign | ast.AugAssign, str]]:
+    """Yield each assignment with the source of each thing that it assigns to."""
+    for node in nodes:
+        if isinstance(node, ast.Assign | ast.AugAssign):
+            for target in node.targets if isinstance(node, ast.Assign) else [node.target]:
+                for part in target.elts if isinstance(target, ast.Tuple) else [target]:
+                    yield node, ast.unparse(part)
+
+
+def _short(node: ast.AST) -> str:
+    text = ast.unparse(node)
+    return text if len(text) <= 60 else f"{text[:57]}..."

@@ -1,0 +1,47 @@
+"""Sections of option files that users' model classes name in ``option_sections``; they are kept in ``extra``."""
+
+import dataclasses
+from collections.abc import Sequence
+from typing import Any
+
+import vsr.registry
+from vsr.config.dialects.renames import is_own, put
+from vsr.config.reader import Node
+from vsr.config.schema import Options, key_of
+
+
+def own_sections(model_type: Any) -> list[str]:
+    """Return the sections that a model class reads, and that are no options of vsr."""
+    if not is_own(vsr.registry.MODELS, model_type):
+        return []
+    named = getattr(vsr.registry.MODELS.get(model_type), "option_sections", ())
+    of_vsr = {key_of(field) for field in dataclasses.fields(Options)}
+    return [name for name in ([named] if isinstance(named, str) else named) if name not in of_vsr]
+
+
+def move_to_extra(layers: Sequence[Node], problems: list[str]) -> None:
+    """Move the sections of all model classes to ``extra``, in each file and override.
+
+    An override of a section then also finds it in the options.yml of a run.
+    """
+    for name in _of_all_models():
+        for layer in (layer for layer in layers if name in layer):
+            put(layer, ["extra", name], *layer.take(name), problems)
+
+
+def complete(root: Node) -> None:
+    """Remove the sections that are null from the merged file, and add an empty one for each that its class lacks."""
+    extra = root.get("extra")
+    if isinstance(extra, Node):
+        removed = [name for name in _of_all_models() if name in extra and extra[name] is None]
+        for name in removed:
+            extra.take(name)
+        if removed and not extra:
+            root.take("extra")
+    for name in own_sections(root.get("model_type")):
+        if not isinstance(extra, Node) or name not in extra:
+            put(root, ["extra", name], Node(root.where(name)), root.where(name), [])
+
+
+def _of_all_models() -> list[str]:
+    return sorted({name for model in vsr.registry.MODELS.names() for name in own_sections(model)})
