@@ -55,6 +55,7 @@ COMMANDS = {  # and groups of commands, in the order of ``--help``
     "data prepare": "convert downloaded data sets into the layout of the recipes",
     "data prepare reds": "REDS",
     "data prepare vimeo90k": "Vimeo-90K's septuplets",
+    "data prepare vid4": "Vid4, the test set of video super-resolution",
     "data prepare gopro": "GoPro",
     "data prepare sidd": "SIDD Medium",
     "data prepare flickr1024": "Flickr1024, stereo pairs",
