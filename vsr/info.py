@@ -17,6 +17,7 @@ from vsr.inference.complexity import Complexity, complexity, input_shapes, usual
 from vsr.interfaces import spec_of
 from vsr.recipes import header, load
 from vsr.registry import NETWORKS
+from vsr.utils.meta import on_meta
 from vsr.utils.text import aligned
 from vsr.weights.catalog import CATALOG, COMPARED_WITH, Entry, File
 from vsr.weights.published import TABLE
@@ -62,7 +63,7 @@ def costs(cost: Complexity) -> dict[str, str]:
 
 def row(option: Mapping[str, Any]) -> dict[str, str]:
     """Return the row of a network, given as ``{"type": name, **arguments}``."""
-    with torch.device("meta"):
+    with on_meta():
         network = vsr.build_network(option)
     return {"network": option["type"], **facts(network), **costs(complexity(network))}
 

@@ -12,7 +12,7 @@ from vsr.engine.states import has_description, read_about
 from vsr.reports.best import read_memory, step_of, stopped_early
 from vsr.reports.budget import read_budget
 from vsr.reports.ema_lag import warn_of_lagging_average
-from vsr.weights.find import best_weights, newest_weights, numbered_weights
+from vsr.weights.of_run import best_weights, newest_weights, numbered_weights, run_weights
 
 log = logging.getLogger(__name__)
 
@@ -146,7 +146,7 @@ def for_test(options: Options, *, named: bool | None = None) -> Options:
         key = None if path.param_key_g == started.get("path.param_key_g") else path.param_key_g
         more = ", param_key_g and strict_load_g" if key != path.param_key_g or not path.strict_load_g else ""
         log.info("using the run's weights; ignored: path.pretrain_network_g%s. --set names other weights", more)
-        path = replace(path, param_key_g=key, strict_load_g=True)
+        path = replace(path, param_key_g=key, strict_load_g=True, bgr_g=None)
     return with_weights(replace(options, path=path), weights)
 
 
@@ -167,12 +167,12 @@ def run_options(root: Path) -> dict[str, str]:
 
 
 def trained_weights(options: Options) -> str:
-    """Return the best, or else the newest, weights of the training run of this name.
+    """Return the weights of the training run of this name, see ``run_weights``.
 
     Raises:
         FileNotFoundError: The run has no weights.
     """
-    weights = best_weights(_models(options)) or newest_weights(_models(options))
+    weights = run_weights(_models(options))
     if weights is None:
         raise FileNotFoundError(
             f"path.pretrain_network_g: expected a checkpoint to test, or weights of a training run in "

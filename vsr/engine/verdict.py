@@ -8,12 +8,14 @@ from pathlib import Path
 import torch
 from torch import Tensor
 
+from vsr.config.dump import to_data
 from vsr.engine.best_weights import BestWeights
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist
 from vsr.reports.best import StartValue, ValidationState, checkpoint_entries
 from vsr.utils.files import atomic_write
 from vsr.weights.load import fill, read_weights
+from vsr.weights.of_run import trades_metric_for_texture
 
 log = logging.getLogger(__name__)
 
@@ -67,7 +69,8 @@ def _starting_weights(model: RestorationModel, root: Path) -> dict[str, Tensor]:
         return {}
     network = copy.deepcopy(model.inference_network)
     try:
-        fill(network, read_weights(path.pretrain_network_g, path.param_key_g), source=path.pretrain_network_g)
+        weights = read_weights(path.pretrain_network_g, path.param_key_g, foreign_bgr=path.bgr_g)
+        fill(network, weights, source=path.pretrain_network_g)
     except (OSError, ValueError) as error:
         log.debug("%s", error)
         return {}
@@ -93,10 +96,14 @@ def log_verdict(best: BestWeights, state: ValidationState) -> None:
         text += ". Tensors that the checkpoint lacked were untrained at the start"
 
     sign = 1 if higher_is_better else -1
-    if state.best and sign * (state.best.value - start) > 0:
+    if trades_metric_for_texture(to_data(best.model.options), metric):
+        log.info(
+            "%s. A GAN or perceptual loss trades such metrics for texture: compare the pictures. Other commands use "
+            "the last weights",
+            text,
+        )
+    elif state.best and state.best.step > 0 and sign * (state.best.value - start) > 0:
         log.info("%s", text)
-    elif best.model.options.network_d is not None:
-        log.info("%s. A GAN loss usually trades such metrics for texture: compare the pictures", text)
     else:
         log.warning(
             "%s. Fine-tuning has gained nothing: keep the starting weights, or try a lower train.optim_g.lr, or "

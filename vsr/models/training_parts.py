@@ -4,6 +4,7 @@ import contextlib
 import copy
 import logging
 from collections.abc import Callable, Iterator, Mapping
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -31,9 +32,10 @@ from vsr.models.teacher import Teacher
 from vsr.network_spec import extra_inputs_of
 from vsr.optim import build_optimizer, build_schedule, load_by_name, state_by_name
 from vsr.optim.optional import ScheduleFree
-from vsr.processes import dist
+from vsr.processes import dist, logs
 from vsr.utils.records import Record
 from vsr.weights.load import build_network, fill, for_inference, read_weights
+from vsr.weights.of_run import is_of_run
 
 log = logging.getLogger(__name__)
 
@@ -86,12 +88,17 @@ class TrainingParts(Restorer):
 
     def load_pretrained(self, source: str) -> set[str]:
         """Load a checkpoint, using path.param_key_g and path.strict_load_g; return the names of loaded tensors."""
+        path = self.options.path
         averaged = self.trains or self.options.val.weights == "ema"
-        weights = read_weights(source, self.options.path.param_key_g, averaged=averaged)
-        loaded = set[str]()
-        for network in (self.network_g, self.network_ema):
-            if network is not None:
-                loaded = fill(network, weights, source=source, strict=self.options.path.strict_load_g, fold_rgb=True)
+        weights = read_weights(source, path.param_key_g, averaged=averaged, foreign_bgr=path.bgr_g)
+        is_stage = self.trains and is_of_run(Path(source))
+        load = partial(
+            fill, weights=weights, source=source, strict=path.strict_load_g, fold_rgb=True, is_stage=is_stage
+        )
+        loaded = load(self.network_g)
+        if self.network_ema is not None:
+            with logs.muted(logging.WARNING):  # the same lines again
+                load(self.network_ema)
         if self.trains:
             self.freezing.check_loaded(loaded, source)
         return loaded

@@ -15,11 +15,10 @@ from torch import Tensor, nn
 
 from vsr.reports.log import read_log
 from vsr.reports.origin import read_origin, weights_digest
-from vsr.weights.find import BEST_WEIGHTS, numbered_weights
+from vsr.weights.of_run import BEST_WEIGHTS, numbered_weights
+from vsr.weights.of_run import STATE_FILE as STATE_FILE
 
 log = logging.getLogger(__name__)
-
-STATE_FILE = "validation.json"
 
 
 @dataclass(frozen=True)

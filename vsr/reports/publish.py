@@ -52,7 +52,7 @@ def publish(run: Run, folder: Path, *, licence: str, weights: Path | None = None
     Args:
         folder: New, or empty.
         licence: Of the weights, as an SPDX identifier such as 'cc-by-4.0'.
-        weights: The checkpoint; None: the run's best, or else its newest.
+        weights: The checkpoint; None: that of ``vsr.weights.of_run.run_weights``.
 
     Raises:
         ValueError: The folder is not empty, the run has no option file, or the weights belong to another network.

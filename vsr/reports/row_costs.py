@@ -5,13 +5,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-import torch
-
 from vsr.config import load_options
 from vsr.registry import NETWORKS
 from vsr.reports.best import checkpoint_entries
 from vsr.reports.costs import Cost, count_cost
 from vsr.reports.runs import Run
+from vsr.utils.meta import on_meta
 from vsr.weights.find import newest_weights
 
 log = logging.getLogger(__name__)
@@ -69,6 +68,6 @@ def _builds_measured_network(option: Mapping[str, Any], run: Run) -> bool:
     weights = checkpoint_entries(checkpoint).get("params")
     if weights is None:
         return True
-    with torch.device("meta"):
+    with on_meta():
         built = NETWORKS.build(option).state_dict()
     return sorted(value.shape for value in built.values()) == sorted(value.shape for value in weights.values())

@@ -62,8 +62,6 @@ def deduce(weights: Mapping[str, Tensor], *, source: str) -> dict[str, Any]:
         raise ValueError(f"{source}: {error} {_ADVICE}") from error
     arguments = ", ".join(f"{key}={value!r}" for key, value in option.items() if key != "type")
     log.info("%s: detected from its tensors: %s(%s)", source, option["type"], arguments)
-    if option["type"] in ("NAFSSR", "NAFNetSR"):
-        log.info("%s: assumed bgr=False: RGB order, as in vsr's own training", source)
     for reason, values in assumed:
         log.info("%s: assumed %s: %s", source, ", ".join(f"{k}={v!r}" for k, v in values.items()), reason)
     return option
@@ -129,6 +127,8 @@ def _edvr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
         "with_predeblur": predeblur,
         "with_tsa": tsa,
     }
+    if "pcd_align.flow_guided" in shapes:
+        option["flow_guided"] = True
     if not option["hr_in"]:
         option["scale"] = upsampled_by(shapes)
     assume("the centre frame is restored", center_frame_idx=None)

@@ -76,6 +76,7 @@ _MEMBERS = (
 
 
 _TORCH_PICKLE = b"\x80\x02\x8a\nl\xfc\x9cF\xf9 j\xa8P\x19."  # start of files written by torch before 1.6
+_METADATA = {"written_by": "vsr"}  # of .safetensors files
 
 
 class Unread:
@@ -124,7 +125,7 @@ def read_file(path: Path, *, device: str = "cpu") -> Any:
             what, advice = other
             raise _RefusedError(f"{path}: expected a checkpoint of PyTorch (.pth, .safetensors), got {what}. {advice}")
         start = _start(path)  # more reliable than the suffix
-        if start[8:9] == b"{" or (path.suffix == ".safetensors" and not start.startswith((b"PK", _TORCH_PICKLE))):
+        if is_safetensors(path) or (path.suffix == ".safetensors" and not start.startswith((b"PK", _TORCH_PICKLE))):
             return _safetensors(path).load_file(path)
         if device != "meta":
             _check_sums(path)
@@ -146,12 +147,32 @@ def write_file(path: Path, weights: Mapping[str, Tensor]) -> None:
     """Write a network's tensors atomically: a .safetensors file contains them directly, others under 'params'."""
     path.parent.mkdir(parents=True, exist_ok=True)
     if path.suffix == ".safetensors":
-        content = _safetensors(path).save({name: value.clone().contiguous() for name, value in weights.items()})
+        tensors = {name: value.clone().contiguous() for name, value in weights.items()}
+        content = _safetensors(path).save(tensors, metadata=_METADATA)
         with atomic_write(path) as file:
             file.write(content)
     else:
         with atomic_write(path) as file:
             torch.save({"params": dict(weights)}, file)
+
+
+def is_written_by_vsr(path: Path, content: Mapping[Any, Any]) -> bool:
+    """Return whether any version of vsr has written a checkpoint, whatever its name is now.
+
+    A .pth file has no mark, since other programs read all its entries as networks; its form shows it. vsr saves plain
+    dicts into an open file, which torch 2.1 and later store as archive/byteorder and so on. BasicSR, NAFNet and
+    FMA-Net save an OrderedDict to a path, after which torch names that folder.
+    """
+    if {"step", "draw", "model"} <= content.keys():  # a training state
+        return True
+    if is_safetensors(path):
+        with importlib.import_module("safetensors").safe_open(path, "pt") as file:
+            # Earlier versions wrote no mark. Their published folders have the options beside the weights.
+            return file.metadata() == _METADATA or path.with_name("options.yml").is_file()
+    if type(content.get("params")) is not dict or not zipfile.is_zipfile(path):
+        return False
+    with zipfile.ZipFile(path) as archive:
+        return "archive/byteorder" in archive.namelist()
 
 
 def holds(path: Path, weights: Mapping[str, Tensor]) -> bool:
@@ -165,6 +186,11 @@ def holds(path: Path, weights: Mapping[str, Tensor]) -> bool:
     if not isinstance(content, dict) or content.keys() != weights.keys():
         return False
     return all(isinstance(value, Tensor) and torch.equal(value, weights[name]) for name, value in content.items())
+
+
+def is_safetensors(path: Path) -> bool:
+    """Return whether a file begins like a .safetensors file, whatever its suffix is."""
+    return _start(path)[8:9] == b"{"
 
 
 def _start(path: Path) -> bytes:

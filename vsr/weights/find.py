@@ -9,12 +9,16 @@ from pathlib import Path
 
 from vsr.utils.files import cache_root, sha256
 from vsr.weights.hub import fetch_from_hub
+from vsr.weights.of_run import BEST_WEIGHTS as BEST_WEIGHTS
+from vsr.weights.of_run import best_weights as best_weights
+from vsr.weights.of_run import newest_weights as newest_weights
+from vsr.weights.of_run import numbered_weights as numbered_weights
+from vsr.weights.of_run import run_weights
 from vsr.weights.published import TABLE, BuiltIn
 from vsr.weights.zoo import FOLDER, Report, advice, fetch, fetch_url, invisible
 
 log = logging.getLogger(__name__)
 
-BEST_WEIGHTS = "net_g_best.pth"  # by the metric in val.best
 SUFFIXES = (".pth", ".pt", ".safetensors", ".ckpt")
 _NEAREST = 5
 _ADDRESS = re.compile(r"(https?|hf):[/\\]+(.*)", re.DOTALL)  # a Path has made one slash of the two
@@ -24,8 +28,8 @@ def find_weights(named: str | Path, *, report: Report | None = None) -> Path:
     """Return the checkpoint that ``named`` refers to.
 
     Args:
-        named: A file; a run folder, whose best or else newest weights are used; a folder with one checkpoint; or
-            what ``local_path`` downloads.
+        named: A file; a run folder, see ``run_weights``; a folder with one checkpoint; or what
+            ``local_path`` downloads.
         report: See ``vsr.weights.zoo.fetch``.
 
     Raises:
@@ -66,6 +70,11 @@ def local_path(named: str | Path, *, report: Report | None = None) -> Path:
     return fetch_from_hub(address) if found[1] == "hf" else fetch_url(address, report=report)
 
 
+def is_download(name: str) -> bool:
+    """Return whether ``local_path`` would download this: it is a published name or an address, and no file."""
+    return not os.path.exists(name) and (name in TABLE or _ADDRESS.fullmatch(name) is not None)
+
+
 def not_found(path: Path, otherwise: str = "Check the path.") -> str:
     """Return the likely reason why there is no checkpoint at ``path``, and what to do."""
     if os.path.islink(path):
@@ -75,26 +84,9 @@ def not_found(path: Path, otherwise: str = "Check the path.") -> str:
     return invisible(str(path)).strip() or advice(path) or similar + otherwise
 
 
-def best_weights(models: Path) -> Path | None:
-    """Return the weights with the best validation result of a run; ``models`` is a folder in the run folder."""
-    best = models / BEST_WEIGHTS
-    return best if best.is_file() else None
-
-
-def newest_weights(models: Path) -> Path | None:
-    """Return the weights of a run's last step; ``models`` is a folder in the run folder."""
-    return max(numbered_weights(models).items(), default=(0, None))[1]
-
-
-def numbered_weights(models: Path) -> dict[int, Path]:
-    """Return the weights of a run by their step."""
-    steps = ((path.stem.removeprefix("net_g_"), path) for path in models.glob("net_g_*.pth"))
-    return {int(step): path for step, path in steps if step.isdecimal()}
-
-
 def _in_folder(folder: Path) -> Path:
     for models in (folder / "models", folder):
-        if found := best_weights(models) or newest_weights(models):
+        if found := run_weights(models):
             return found
     files = sorted(path for path in folder.iterdir() if path.suffix in SUFFIXES)
     if {"model_D_best.pt", "model_R_best.pt"} <= {path.name for path in files}:

@@ -110,12 +110,17 @@ def _rrdb_2018(names: Iterable[str]) -> tuple[Rule, ...]:
     )
 
 
+# OpenMMLab's UNetDiscriminatorWithSpectralNorm. Its ModifiedVGG has the names of VGGStyleDiscriminator.
+_OPENMMLAB_UNET_MARK = r"conv_8\.weight_orig$"
+_OPENMMLAB_UNET: tuple[Rule, ...] = ((r"^conv_(\d)\.", r"conv\1."),)
+
 # name, pattern that identifies it, and its rules or a function that returns them; the first match is used
 _DIALECTS = (
     ("ESRGAN of 2018", re.compile(_RRDB_2018_MARK), _rrdb_2018),
     ("RCAN of 2018", re.compile(_RCAN_2018_MARK), _RCAN_2018),
     ("EDSR of 2018", re.compile(_EDSR_2018_MARK), _EDSR_2018),
     ("OpenMMLab", re.compile(_OPENMMLAB_MARK), _OPENMMLAB),
+    ("OpenMMLab", re.compile(_OPENMMLAB_UNET_MARK), _OPENMMLAB_UNET),
     ("EDVR of 2019", re.compile(_EDVR_2019_MARK), _EDVR_2019),
     ("RRDBNet of 2019", re.compile(_RRDB_2019_MARK), _RRDB_2019),
     ("MSRResNet of 2019", re.compile(_SRRESNET_2019_MARK), _SRRESNET_2019),
@@ -132,6 +137,8 @@ _PARTS = tuple(
         "generator", "net_g", "netG", "network_g", "model", "net", "network",
     )
 )  # fmt: skip
+_FMANET_FIRST = "degradation_learning_network.feature_extractor.0.weight"
+_NAFSSR_ENDS = {"intro.weight": 1, "up.0.weight": 0, "up.0.bias": 0}  # with the axis of their colours
 _MEAN, _STD = (0.485, 0.456, 0.406), (0.229, 0.224, 0.225)  # SpyNet's, of an RGB image in [0, 1]
 
 
@@ -170,22 +177,28 @@ def translate(weights: Mapping[str, Tensor]) -> tuple[dict[str, Tensor], str]:
     return weights, "; ".join(found)
 
 
+def can_turn_colours(weights: Mapping[str, Tensor]) -> bool:
+    """Return whether these are tensors of NAFSSR, NAFNetSR or FMANet for three colours."""
+    if _FMANET_FIRST in weights:
+        return weights[_FMANET_FIRST].shape[1] == 3
+    return _NAFSSR_ENDS.keys() <= weights.keys() and weights["intro.weight"].shape[1] == 3
+
+
 def red_first(weights: Mapping[str, Tensor]) -> dict[str, Tensor]:
     """Convert tensors of NAFSSR, NAFNetSR or FMANet, trained on BGR, to those of a network for RGB.
 
     In the first two, only the first and the last convolution have colour channels; their pixel shuffle keeps the
     channels of each colour together.
     """
-    first = weights.get("degradation_learning_network.feature_extractor.0.weight")
-    if first is not None and first.shape[1] == 3:
-        return fmanet_weights.red_first(weights)
-    ends = {"intro.weight": 1, "up.0.weight": 0, "up.0.bias": 0}
-    if not ends.keys() <= weights.keys() or weights["intro.weight"].shape[1] != 3:
+    if not can_turn_colours(weights):
         raise ValueError(
             "bgr: expected a NAFSSR, NAFNetSR or FMANet for colour images, got another network. Remove bgr."
         )
+    if _FMANET_FIRST in weights:
+        return fmanet_weights.red_first(weights)
     turned = {
-        name: weights[name].unflatten(axis, (3, -1)).flip(axis).flatten(axis, axis + 1) for name, axis in ends.items()
+        name: weights[name].unflatten(axis, (3, -1)).flip(axis).flatten(axis, axis + 1)
+        for name, axis in _NAFSSR_ENDS.items()
     }
     return {**weights, **turned}
 

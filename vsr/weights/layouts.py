@@ -6,6 +6,7 @@ from typing import Any, TypeGuard
 from torch import Tensor
 
 from vsr.weights.files import Unread
+from vsr.weights.key_maps import unwrap
 
 # Entries with a network in various frameworks, averaged weights first. OpenMMLab writes the averaged weights to
 # state_dict, and the trained ones to ema_state_dict.
@@ -16,6 +17,8 @@ _TRAINED = (
     "params", "state_dict", "model_state_dict", "network_g", "net_g", "netG", "generator", "G", "g", "model", "net",
     "network", "module", "weights", "ema_state_dict",
 )  # fmt: skip
+# Entries with a discriminator, or prefixes of its tensors in the state_dict of a whole trainer.
+_DISCRIMINATOR = ("discriminator", "net_d", "netD", "network_d", "params_d", "adversary")
 
 
 def find_network(content: Any, *, averaged: bool = True, depth: int = 4) -> tuple[str, dict[str, Tensor]] | None:
@@ -48,6 +51,25 @@ def find_network(content: Any, *, averaged: bool = True, depth: int = 4) -> tupl
         if inside:
             return inside[0] if len(inside) == 1 else None
     return ("", tensors) if tensors else None
+
+
+def find_discriminator(content: Any, depth: int = 3) -> tuple[str, dict[str, Tensor]] | None:
+    """Return the entry and the tensors of a discriminator that is stored beside its generator; None without one."""
+    parts = as_mapping(content)
+    if parts is None or depth == 0:
+        return None
+    tensors = {unwrap(str(name)): value for name, value in parts.items() if isinstance(value, Tensor)}
+    for entry in _DISCRIMINATOR:
+        if found := find_network(parts.get(entry)):
+            return entry, found[1]
+        prefix = f"{entry}."
+        own = {name.removeprefix(prefix): value for name, value in tensors.items() if name.startswith(prefix)}
+        if 0 < len(own) < len(tensors):  # a discriminator alone may call its layers so
+            return entry, own
+    for entry in _TRAINED:
+        if found := find_discriminator(parts.get(entry), depth - 1):
+            return f"{entry}.{found[0]}", found[1]
+    return None
 
 
 def get_entry(content: Any, entry: str) -> Any:

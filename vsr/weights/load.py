@@ -1,10 +1,8 @@
 """Load checkpoints into networks, and explain any mismatch."""
 
-import difflib
 import logging
 import math
 import os
-import re
 from collections.abc import Collection, Mapping
 from pathlib import Path
 from typing import Any
@@ -15,24 +13,25 @@ from torch import Tensor, nn
 from vsr.config import Options, load_options
 from vsr.interfaces import spec_of
 from vsr.registry import NETWORKS, Option
+from vsr.utils.meta import on_meta
 from vsr.utils.text import and_more
 from vsr.weights import fmanet_weights
-from vsr.weights.detect import deduce, deduce_option
+from vsr.weights.channel_order import expects_bgr
+from vsr.weights.detect import deduce
 from vsr.weights.files import holds, read_file, write_file
-from vsr.weights.find import local_path, not_found
+from vsr.weights.find import is_download, local_path, not_found
 from vsr.weights.grey import folded_to_grey
 from vsr.weights.hub import refuse_imports
 from vsr.weights.input_kind import state_size_multiple, state_temporal
 from vsr.weights.key_maps import red_first, translate, unwrap
-from vsr.weights.layouts import as_mapping, describe_state, find_network, get_entry
-from vsr.weights.other_networks import name_other
+from vsr.weights.layouts import as_mapping, describe_state, find_discriminator, find_network, get_entry
+from vsr.weights.mismatch import compare, random_share
+from vsr.weights.of_run import warn_of_starting_weights
 
 log = logging.getLogger(__name__)
 
 # Arguments with checkpoints for parts of a network: not needed when the whole network is loaded.
 _PARTS_FROM = frozenset({"spynet_path", "edvr_path", "load_path"})
-# NAFNet trained its stereo networks on BGR images, and published them under these names.
-_BLUE_FIRST = re.compile(r"NAFSSR-[TSBL]_[24]x\.pth")
 
 
 def list_networks() -> list[str]:
@@ -56,13 +55,21 @@ def build_network(option: Option) -> nn.Module:
     It consists of PyTorch's own layers. For the speed of ``vsr.restore`` in a loop of your own, call
     ``vsr.ops.accelerate`` on it.
     """
-    network: Any = NETWORKS.build(option)
+    arguments = _with_downloads(option if isinstance(option, Mapping) else option.as_option())
+    network: Any = NETWORKS.build(arguments)
     if not isinstance(network, nn.Module):
         raise ValueError(f"{type(network).__name__}: expected a network, a torch.nn.Module, got none. Inherit from it.")
-    arguments = option if isinstance(option, Mapping) else option.as_option()
     if arguments["type"] not in NETWORKS.table:
         state_temporal(network, arguments)
     return network
+
+
+def _with_downloads(option: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the option with files instead of the published names and addresses of its pretrained parts."""
+    if torch.get_default_device().type == "meta":  # nothing is loaded
+        return dict(option)
+    named = {key: option[key] for key in _PARTS_FROM if isinstance(option.get(key), str)}
+    return {**option, **{key: str(local_path(name)) for key, name in named.items() if is_download(name)}}
 
 
 def load_network(
@@ -87,7 +94,8 @@ def load_network(
         param_key: Entry of the checkpoint; None: params_ema, else params, else the whole. With ``val.weights: raw`` in
             the option file, params come first.
         bgr: Whether the network was trained on BGR images, like NAFSSR in NAFNet's code; it is then converted to RGB.
-            None: detect the files published by NAFNet or written by FMA-Net's code.
+            None: RGB for files of vsr; else path.bgr_g of ``options``; else BGR for the files published by NAFNet or
+            written by FMA-Net's code, and RGB with a warning for other files of these networks.
 
     Raises:
         FileNotFoundError: The checkpoint does not exist.
@@ -126,18 +134,17 @@ def _with_option(
     if isinstance(options, str | Path):
         options = load_options(options)
     raw = isinstance(options, Options) and options.val.weights == "raw"  # the run's figures are of these weights
-    weights: Mapping[str, Tensor] = read_weights(path, param_key, averaged=not raw, bgr=bgr)
+    stated = options.path.bgr_g if isinstance(options, Options) else None
+    weights: Mapping[str, Tensor] = read_weights(path, param_key, averaged=not raw, bgr=bgr, foreign_bgr=stated)
     if options is None:
         weights = _translated(weights, str(path))
     return _network_option(options, weights, str(path)), weights
 
 
 def _network_option(
-    options: Options | Mapping[str, Any] | str | Path | None, weights: Mapping[str, Tensor], source: str
+    options: Options | Mapping[str, Any] | None, weights: Mapping[str, Tensor], source: str
 ) -> dict[str, Any]:
     """Return the network in ``options``, or the one detected from ``weights``, without checkpoints for its parts."""
-    if isinstance(options, str | Path):
-        options = load_options(options)
     if isinstance(options, Options):
         options = options.network_g.as_option()
     if options is None:
@@ -175,7 +182,10 @@ def convert(
     sources = [path, *fmanet_weights.parts_beside(path), *([options] if isinstance(options, str | Path) else [])]
     if target.exists() and any(os.path.exists(source) and target.samefile(source) for source in sources):
         raise FileExistsError(f"{target}: expected a new file, got one that is converted. Choose another name.")
-    weights = _translated(read_weights(path, param_key, bgr=bgr), str(path))
+    if isinstance(options, str | Path):
+        options = load_options(options)
+    stated = options.path.bgr_g if isinstance(options, Options) else None
+    weights = _translated(read_weights(path, param_key, bgr=bgr, foreign_bgr=stated), str(path))
     weights = _fitting_option(_network_option(options, weights, str(path)), weights, str(path))
     if overwrite or not os.path.lexists(target):
         write_file(target, weights)
@@ -187,13 +197,18 @@ def convert(
 
 def _fitting_option(option: Option, weights: Mapping[str, Tensor], source: str) -> dict[str, Tensor]:
     """Return ``weights`` by the names of the network of ``option``; raise ValueError unless all match."""
-    with torch.device("meta"):  # only names and shapes
+    with on_meta():
         network = build_network(option)
     return _fitting(network, weights, source=source, strict=True)
 
 
 def read_weights(
-    path: str | Path, param_key: str | None = None, *, averaged: bool = True, bgr: bool | None = None
+    path: str | Path,
+    param_key: str | None = None,
+    *,
+    averaged: bool = True,
+    bgr: bool | None = None,
+    foreign_bgr: bool | None = None,
 ) -> dict[str, Tensor]:
     """Return the tensors of a checkpoint by their names in the file.
 
@@ -206,10 +221,9 @@ def read_weights(
             state_dict, else the whole file.
         averaged: Without ``param_key``, prefer params_ema to params.
         bgr: See ``load_network``.
+        foreign_bgr: Replaces a ``bgr`` of None, unless vsr has written the file.
     """
-    path = local_path(path)
-    if not os.path.exists(path):
-        raise FileNotFoundError(f"{path}: expected a checkpoint, found no such file. {not_found(path)}")
+    path = _existing(path)
     content, *others = fmanet_weights.read_parts(path, _read)
     official = param_key is None and fmanet_weights.is_official(content)
     if official:
@@ -236,10 +250,33 @@ def read_weights(
     entry = ".".join(filter(None, (param_key, network[0])))
     log.info("weights: %s%s", path, f", entry '{entry}'" if entry else "")
     weights = {unwrap(name): value for name, value in network[1].items()}
-    if bgr or (bgr is None and (official or _BLUE_FIRST.fullmatch(path.name))):
+    warn_of_starting_weights(path)
+    if bgr is None and official:
+        bgr = foreign_bgr is not False
+    elif bgr is None:
+        bgr = expects_bgr(path, content, weights, foreign_bgr)
+    if bgr:
         weights = red_first(weights)
         log.info("%s: converted from BGR, on which it was trained, to RGB", path)
     return weights
+
+
+def read_discriminator(path: str | Path, param_key: str | None = None) -> dict[str, Tensor]:
+    """Return the tensors of a discriminator: from a file of its own, or from one that also has the generator."""
+    path = _existing(path)
+    content = _read(path) if path.is_file() else {}
+    found = find_discriminator(content if param_key is None else get_entry(content, param_key))
+    if found is None:
+        return read_weights(path, param_key)
+    log.info("weights: %s, entry '%s'", path, found[0])
+    return {unwrap(name): value for name, value in found[1].items()}
+
+
+def _existing(named: str | Path) -> Path:
+    path = local_path(named)
+    if not os.path.exists(path):
+        raise FileNotFoundError(f"{path}: expected a checkpoint, found no such file. {not_found(path)}")
+    return path
 
 
 def _read(path: Path) -> dict[Any, Any]:
@@ -253,7 +290,14 @@ def _read(path: Path) -> dict[Any, Any]:
 
 
 def fill(
-    network: nn.Module, weights: Mapping[str, Tensor], *, source: str, strict: bool = True, fold_rgb: bool = False
+    network: nn.Module,
+    weights: Mapping[str, Tensor],
+    *,
+    source: str,
+    strict: bool = True,
+    fold_rgb: bool = False,
+    is_stage: bool = False,
+    option: str = "network_g",
 ) -> set[str]:
     """Copy ``weights`` into ``network``; return the names of the loaded tensors.
 
@@ -265,17 +309,28 @@ def fill(
         strict: Raise an error for any difference in names or shapes. Otherwise matching tensors are loaded, and
             the others are logged.
         fold_rgb: Let a grey network start from the weights of its RGB form, see ``folded_to_grey``.
+        is_stage: The weights are from an earlier stage, so further parts and another scale cause no warning.
+        option: 'network_g' or 'network_d', for messages.
 
     Raises:
         ValueError: There is a difference and ``strict`` is set, or nothing matches.
     """
-    fitting = _fitting(network, weights, source=source, strict=strict, fold_rgb=fold_rgb)
+    fitting = _fitting(
+        network, weights, source=source, strict=strict, fold_rgb=fold_rgb, is_stage=is_stage, option=option
+    )
     network.load_state_dict(fitting, strict=False)
     return set(fitting)
 
 
 def _fitting(
-    network: nn.Module, weights: Mapping[str, Tensor], *, source: str, strict: bool, fold_rgb: bool = False
+    network: nn.Module,
+    weights: Mapping[str, Tensor],
+    *,
+    source: str,
+    strict: bool,
+    fold_rgb: bool = False,
+    is_stage: bool = False,
+    option: str = "network_g",
 ) -> dict[str, Tensor]:
     """Return those of ``weights`` that match ``network``, by its names; see ``fill``."""
     own = network.state_dict()
@@ -285,25 +340,20 @@ def _fitting(
         weights, folded = folded_to_grey(network, weights)
         if folded:
             log.info("%s: weights for RGB were folded into those of a grey network: %s", source, and_more(folded))
-    unlike = [name for name in own if name in weights and own[name].shape != weights[name].shape]
-    missing = [name for name in own if name not in weights]
-    # Ignore scalars that belong to the trainer, such as the number of averaged steps.
-    # TorchScript also stores non-persistent buffers.
-    passing = {name: buffer for name, buffer in network.named_buffers() if name not in own}
-    unexpected = [
-        name
-        for name, value in weights.items()
-        if name not in own and ("." in name or value.dim()) and not _is_same(value, passing.get(name))
-    ]
-    fitting = {name: weights[name] for name in own if name in weights and name not in unlike}
-    if missing or unexpected or unlike:
-        report = _mismatch(network, own, weights, missing, unexpected, unlike)
+    mismatch = compare(network, weights)
+    fitting = {name: weights[name] for name in mismatch.fitting}
+    if mismatch.exists:
+        left = random_share(network, fitting)
         if strict or not fitting:
-            left = _random_share(network, fitting)
-            advice = f", or path.strict_load_g: false to load what matches{left}" if fitting else ""
-            raise ValueError(f"{source}: {report} Set network_g (options) to the network of the checkpoint{advice}.")
-        left = _random_share(network, fitting)
-        log.warning("%s: %d of %d tensors loaded%s. %s", source, len(fitting), len(own), left, report)
+            advice = f", or path.strict_load_{option[-1]}: false to load what matches{left}" if fitting else ""
+            raise ValueError(
+                f"{source}: {mismatch.report()} Set {option} (options) to the network of the checkpoint{advice}."
+            )
+        loaded = f"{source}: {len(fitting)} of {len(own)} tensors loaded"
+        if is_stage and mismatch.is_next_stage():
+            log.info("%s. %s", loaded, mismatch.describe_stage())
+        else:
+            log.warning("%s%s. %s", loaded, left, mismatch.report())
     # Buffers may contain infinite values by design, such as attention masks.
     wrong = [name for name, value in fitting.items() if not _finite(value)]
     broken = [name for name in wrong if own[name].is_meta or _finite(own[name])]
@@ -311,24 +361,8 @@ def _fitting(
         report = f"expected finite weights, got NaN or infinite values in {len(broken)} tensors: {and_more(broken)}."
         if strict:
             raise ValueError(f"{source}: {report} Use a checkpoint of an earlier step, or download the file again.")
-        log.warning("%s: %s They are not loaded%s.", source, report, _random_share(network, own.keys() - broken))
+        log.warning("%s: %s They are not loaded%s.", source, report, random_share(network, own.keys() - broken))
     return {name: value for name, value in fitting.items() if name not in broken}
-
-
-def _random_share(network: nn.Module, loaded: Collection[str]) -> str:
-    """Return the end of a sentence about the parameters that keep their initial values; '' if there are none."""
-    sizes = {name: value.numel() for name, value in network.named_parameters()}
-    left = sum(size for name, size in sizes.items() if name not in loaded)
-    if not left:
-        return ""
-    share = 100 * left / sum(sizes.values())
-    return f": {share:.3g}% of the parameters stay RANDOM, so the results are wrong until the network is trained"
-
-
-def _is_same(value: Tensor, buffer: Tensor | None) -> bool:
-    if buffer is None or value.shape != buffer.shape:
-        return False
-    return buffer.is_meta or torch.allclose(value.to(buffer), buffer)
 
 
 def _finite(value: Tensor) -> bool:
@@ -346,35 +380,3 @@ def _translated(weights: Mapping[str, Tensor], source: str, wanted: Collection[s
         return weights
     log.info("%s: translated %s", source, what)
     return translated
-
-
-def _mismatch(
-    network: nn.Module,
-    own: Mapping[str, Tensor],
-    weights: Mapping[str, Tensor],
-    missing: list[str],
-    unexpected: list[str],
-    unlike: list[str],
-) -> str:
-    lines = [f"expected the {len(own)} tensors of {type(network).__name__}, got {len(weights)}."]
-    if len(missing) > len(own) // 2 and (held := _held(weights)) not in (None, type(network).__name__):
-        lines.append(f"The file has {held}.")
-    if missing:
-        lines.append(f"{len(missing)} missing: {and_more(missing)}.")
-    if unexpected:
-        lines.append(f"{len(unexpected)} unexpected: {and_more(unexpected)}.")
-        close = difflib.get_close_matches(unexpected[0], missing, n=1, cutoff=0.6)
-        if close:
-            lines.append(f"Is '{unexpected[0]}' the network's '{close[0]}'?")
-    if unlike:
-        shapes = [f"{name} {tuple(weights[name].shape)} instead of {tuple(own[name].shape)}" for name in unlike]
-        lines.append(f"{len(unlike)} of another shape: {and_more(shapes)}.")
-    return " ".join(lines)
-
-
-def _held(weights: Mapping[str, Tensor]) -> str | None:
-    """Return the network type of a checkpoint, or None if it cannot be detected."""
-    try:
-        return str(deduce_option({name: tuple(value.shape) for name, value in weights.items()})[0]["type"])
-    except ValueError:
-        return name_other(weights.keys())

@@ -14,10 +14,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "file", help="the checkpoint; for FMA-Net the folder, or model_R_best.pt with model_D_best.pt beside it"
     )
     parser.add_argument("new_file", help="the .pth or .safetensors file to write")
-    parser.add_argument(
+    order = parser.add_mutually_exclusive_group()
+    order.add_argument(
         "--bgr", action="store_true", default=None,
         help="the network was trained on BGR images (NAFSSR; FMA-Net is recognised)",
     )  # fmt: skip
+    order.add_argument(
+        "--rgb", dest="bgr", action="store_false", default=None, help="the network was trained on RGB images"
+    )
     parser.add_argument("--options", metavar="YML", help="an option file with the network_g of the weights")
     parser.add_argument("--param_key", help="the entry to convert, for example params instead of params_ema")
     parser.add_argument("--overwrite", action="store_true", help="replace an existing new_file")

@@ -1,0 +1,120 @@
+"""Choose the checkpoint that a run folder stands for, in every command."""
+
+import json
+import logging
+import re
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+log = logging.getLogger(__name__)
+
+BEST_WEIGHTS = "net_g_best.pth"  # by the metric in val.best
+STATE_FILE = "validation.json"  # in the run folder; ``vsr.reports.best`` has its content
+# By their names, so that a user's own classes count, too, and nothing has to be imported.
+_TEXTURE_LOSS = re.compile(r"(?i:perceptual|lpips|dists|vgg|contextual)|GAN")
+_PERCEPTUAL_METRIC = re.compile(r"(?i:lpips|dists|niqe|musiq|iqa|brisque|ntire|(^|_)fid($|_))")
+
+
+def run_weights(models: Path) -> Path | None:
+    """Return the best weights of a run, or its newest ones; None if it has none. ``models`` is in the run folder.
+
+    The best ones are skipped where they would undo the training: if they are those before the first step, or if the run
+    trades the metric that has selected them for texture.
+    """
+    best = best_weights(models)
+    step, newest = max(numbered_weights(models).items(), default=(0, None))
+    if best is None or step == 0:
+        return best or newest
+    root = models.absolute().parent
+    selected = _selected(root)
+    options = _read(root / "options.yml")
+    if selected.get("step") == step:
+        return best
+    if trades_metric_for_texture(options, selected.get("metric")):
+        log.info(
+            "%s: using the last weights, of step %d: a GAN or perceptual loss trades %s, which has selected %s, for "
+            "texture. val.best.metric names a metric to select by",
+            root, step, selected.get("metric") or "the metric", BEST_WEIGHTS,
+        )  # fmt: skip
+        return newest
+    if selected.get("step") == 0:
+        log.warning(
+            "%s: using the last weights, of step %d, although the starting weights have a better %s. Those are in %s",
+            root, step, selected.get("metric"), best,
+        )  # fmt: skip
+        return newest
+    return best
+
+
+def trades_metric_for_texture(options: Mapping[str, Any], metric: str | None) -> bool:
+    """Return whether a run's losses are meant to worsen the metric that selects its best weights by default.
+
+    Args:
+        options: Of the run, as plain data. They may be from another version.
+        metric: Its name in val.metrics; None: the first one.
+    """
+    losses = [loss for loss in _section(options, "train", "losses").values() if isinstance(loss, Mapping)]
+    kinds = [str(loss.get("type")) for loss in losses if loss.get("loss_weight") != 0]
+    adds_texture = bool(options.get("network_d")) or any(map(_TEXTURE_LOSS.search, kinds))
+    if not adds_texture or _section(options, "val", "best").get("metric"):
+        return False
+    metrics = _section(options, "val", "metrics")
+    name = str(metric or next(iter(metrics), ""))
+    return not _PERCEPTUAL_METRIC.search(str(_section(metrics, name).get("type", name)))
+
+
+def warn_of_starting_weights(file: Path) -> None:
+    """Warn if a checkpoint in a run folder holds the weights before the first step."""
+    if file.name == BEST_WEIGHTS:
+        is_untrained = _selected(file.absolute().parent.parent).get("step") == 0
+    else:
+        is_untrained = file.name == "net_g_0.pth" and is_of_run(file)
+    if is_untrained:
+        log.warning("%s: has the starting weights of its run (step 0), and nothing of what the run has learned", file)
+
+
+def is_of_run(file: Path) -> bool:
+    """Return whether a checkpoint lies in a run folder."""
+    models = file.absolute().parent
+    return models.name == "models" and (models.parent / "options.yml").is_file()
+
+
+def best_weights(models: Path) -> Path | None:
+    """Return the weights with the best validation result of a run; ``models`` is a folder in the run folder."""
+    best = models / BEST_WEIGHTS
+    return best if best.is_file() else None
+
+
+def newest_weights(models: Path) -> Path | None:
+    """Return the weights of a run's last step; ``models`` is a folder in the run folder."""
+    return max(numbered_weights(models).items(), default=(0, None))[1]
+
+
+def numbered_weights(models: Path) -> dict[int, Path]:
+    """Return the weights of a run by their step."""
+    steps = ((path.stem.removeprefix("net_g_"), path) for path in models.glob("net_g_*.pth"))
+    return {int(step): path for step, path in steps if step.isdecimal()}
+
+
+def _selected(root: Path) -> Mapping[str, Any]:
+    """Return the step and the metric that have selected the best weights; empty if they are unknown."""
+    return _section(_read(root / STATE_FILE), "best")
+
+
+def _read(path: Path) -> Mapping[str, Any]:
+    """Return a JSON or YAML file of a run folder; empty if it is missing or damaged, as in a partial copy."""
+    try:
+        text = path.read_text(encoding="utf-8")
+        return _section(json.loads(text) if path.suffix == ".json" else yaml.safe_load(text))
+    except (OSError, ValueError, yaml.YAMLError) as error:
+        log.debug("%s: could not be read: %s", path, error)
+        return {}
+
+
+def _section(data: Any, *keys: str) -> Mapping[str, Any]:
+    for key in keys:
+        data = data.get(key) if isinstance(data, Mapping) else None
+    return data if isinstance(data, Mapping) else {}
