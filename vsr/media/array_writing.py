@@ -13,7 +13,21 @@ from vsr.media.arrays import ArrayHeader, ArrayRules
 from vsr.utils.files import atomic_write
 
 _TIFF_LETTERS = {"t": "T", "h": "Y", "w": "X", "c": "S"}
+_FEWEST_LEVELS = 255  # a narrower range, such as [0, 1], is meant for floats
 _MOST_TIFF_BYTES = 2**32 - 2**25  # larger data need BigTIFF
+
+
+def result_type(dtype: np.dtype[Any], of_input: ArrayRules, of_result: ArrayRules) -> np.dtype[Any]:
+    """Return the type for the result of an input: its own, or float32 if that is too narrow for another range."""
+    if of_input.range == of_result.range:
+        return dtype
+    low, high = of_result.range_of(dtype)
+    if dtype.kind == "f":
+        holds_range = max(-low, high) <= float(np.finfo(dtype).max)
+    else:
+        is_within = dtype.kind != "b" and np.iinfo(dtype).min <= low and high <= np.iinfo(dtype).max
+        holds_range = is_within and high - low >= _FEWEST_LEVELS
+    return dtype if holds_range else np.dtype(np.float32)
 
 
 def from_unit_range(picture: Array, dtype: np.dtype[Any], rules: ArrayRules) -> Array:
@@ -48,25 +62,32 @@ def write_array_clip(
 
 def write_stored(path: str | Path, frames: Iterable[Array], count: int | None, like: ArrayHeader) -> None:
     """Write frames (h, w, c) of file values with the axes of ``like``: a clip of ``count``, or for None one picture."""
-    path = Path(path)
-    if path.suffix.lower() not in ARRAY_SUFFIXES:
-        raise ValueError(f"{path}: expected a suffix among {', '.join(ARRAY_SUFFIXES)}, got '{path.suffix}'")
+    with atomic_write(Path(path)) as file:
+        write_into(file, path, frames, count, like)
+
+
+def write_into(
+    file: IO[bytes], name: str | Path, frames: Iterable[Array], count: int | None, like: ArrayHeader
+) -> None:
+    """Like ``write_stored`` for an open, empty file. The suffix of ``name`` decides the format."""
+    suffix = Path(name).suffix
+    if suffix.lower() not in ARRAY_SUFFIXES:
+        raise ValueError(f"{name}: expected a suffix among {', '.join(ARRAY_SUFFIXES)}, got '{suffix}'")
     frames = iter(frames)
     first = next(frames)
-    is_npy = path.suffix.lower() == ".npy"
+    is_npy = suffix.lower() == ".npy"
     layout = _layout(like, first.shape[2], is_clip=count is not None, is_npy=is_npy)
     lengths = dict(zip("thwc", (count or 1, *first.shape), strict=True))
     shape = tuple(lengths[axis] for axis in layout)
 
-    with atomic_write(path, size=first.nbytes * lengths["t"]) as file:
-        if is_npy:
-            header = {"descr": np.lib.format.dtype_to_descr(first.dtype), "fortran_order": False, "shape": shape}
-            np.lib.format.write_array_header_1_0(file, header)
-        else:
-            _start_tiff(file, shape, first.dtype, _tiff_axes(like, layout))
-        for _, frame in zip(range(lengths["t"]), itertools.chain([first], frames), strict=True):
-            assert (frame.shape, frame.dtype) == (first.shape, first.dtype), "frames of a clip have one form"
-            file.write(np.ascontiguousarray(frame.transpose(2, 0, 1) if "chw" in layout else frame).data)
+    if is_npy:
+        header = {"descr": np.lib.format.dtype_to_descr(first.dtype), "fortran_order": False, "shape": shape}
+        np.lib.format.write_array_header_1_0(file, header)
+    else:
+        _start_tiff(file, shape, first.dtype, _tiff_axes(like, layout))
+    for _, frame in zip(range(lengths["t"]), itertools.chain([first], frames), strict=True):
+        assert (frame.shape, frame.dtype) == (first.shape, first.dtype), "frames of a clip have one form"
+        file.write(np.ascontiguousarray(frame.transpose(2, 0, 1) if "chw" in layout else frame).data)
 
 
 def _layout(like: ArrayHeader, bands: int, *, is_clip: bool, is_npy: bool) -> str:
