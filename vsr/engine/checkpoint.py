@@ -25,6 +25,7 @@ from vsr.processes import dist
 from vsr.reports.file_names import archived_name
 from vsr.reports.origin import weights_digest
 from vsr.utils.files import atomic_write, sha256
+from vsr.utils.trash import remove
 from vsr.weights.find import BEST_WEIGHTS as BEST_WEIGHTS
 
 log = logging.getLogger(__name__)
@@ -96,7 +97,8 @@ def finish_save(folder: RunFolder) -> Path | None:
         log.debug("%s: cannot be completed: %s", path, error)
         return None
     weights = {"params": model["network_g"], "params_ema": model["network_ema"]}
-    _write(folder.models / f"net_g_{step}.pth", {name: value for name, value in weights.items() if value is not None})
+    weights = {name: dict(value) for name, value in weights.items() if value is not None}  # as ``model.weights`` gives
+    _write(folder.models / f"net_g_{step}.pth", weights)
     if adversary is not None:
         _write(folder.models / f"net_d_{step}.pth", {"params": adversary["network"]})
     origins = {"resumed_from": content["resumed_from"]} if "resumed_from" in content else {}  # not in early versions
@@ -206,7 +208,7 @@ def drop_latest(folder: RunFolder) -> None:
     for network in ("net_g", "net_d"):
         latest, numbered = folder.models / f"{network}_latest.pth", folder.models.glob(f"{network}_[0-9]*.pth")
         if latest.is_file() and any(filecmp.cmp(path, latest, shallow=False) for path in numbered):
-            latest.unlink()
+            remove(latest)
 
 
 def _write(path: Path, content: dict[str, Any]) -> None:
@@ -244,6 +246,6 @@ def _remove(folder: RunFolder, step: int) -> None:
         folder.states / f"{step}.state",
     ):
         try:
-            path.unlink(missing_ok=True)
+            remove(path)
         except OSError as error:
             log.warning("%s: could not remove it: %s", path, error)

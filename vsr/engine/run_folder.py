@@ -17,6 +17,7 @@ from vsr.reports.budget import Budget
 from vsr.reports.file_names import archived_name
 from vsr.utils.files import atomic_write
 from vsr.utils.locks import UNPROTECTED, LockedError, NoLocksError, lock_file
+from vsr.utils.trash import put_back, remove
 
 log = logging.getLogger(__name__)
 
@@ -65,8 +66,9 @@ class RunFolder:
             folder.mkdir(parents=True, exist_ok=True)
         self._take_lock()
         for folder in (self.root, self.models, self.states):
+            put_back(folder)
             for leftover in folder.glob(".*.tmp"):  # unfinished writes of a killed process
-                leftover.unlink()
+                remove(leftover)
             with tempfile.TemporaryFile(dir=folder) as file:
                 file.write(b"x")
 

@@ -6,7 +6,6 @@
 Charades: Sigurdsson et al., Hollywood in Homes, ECCV 2016. HumanEva: Sigal et al., IJCV 87, 2010.
 """
 
-import shutil
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
@@ -31,6 +30,7 @@ from vsr.media.photo_files import check_quality
 from vsr.prepare.jobs import images_in, run_jobs, safe_unpack, target_folder
 from vsr.utils.files import link_or_copy, way_to
 from vsr.utils.provenance import FOLDER_RECORD
+from vsr.utils.trash import remove_tree
 
 UNPACKED = ".unpacked"  # in the output folder: unpacked files that are not converted yet
 MAX_FILES = 20_000_000  # limit for an archive: Charades has 7 million frames
@@ -219,11 +219,11 @@ def _make(
     if not dry_run:
         for leftover in target.glob(".part.*"):  # left by a killed run: a clip, or vsr.json
             if leftover.is_dir():
-                shutil.rmtree(leftover)
+                remove_tree(leftover)
             else:
                 leftover.unlink()
         run_jobs(ClipJob.run, missing, workers=workers, what=target.name, unit="clips")
-        shutil.rmtree(target / UNPACKED, ignore_errors=True)
+        remove_tree(target / UNPACKED, ignore_errors=True)
     return lines + _finish(target, known, lists, shortest, dry_run=dry_run)
 
 

@@ -36,6 +36,7 @@ from vsr.utils.progress import Progress, size_text
 from vsr.utils.provenance import FOLDER_RECORD, FolderRecord, changed_settings, content_mark
 from vsr.utils.signals import blocked
 from vsr.utils.text import amount, some
+from vsr.utils.trash import remove, remove_tree
 
 log = logging.getLogger(__name__)
 
@@ -204,9 +205,9 @@ def _source_paths(folder: Path, names: Iterable[str]) -> list[str]:
 def _remove(paths: Iterable[Path]) -> None:
     for path in paths:
         if path.is_dir():
-            shutil.rmtree(path)
+            remove_tree(path)
         else:
-            path.unlink(missing_ok=True)
+            remove(path)
 
 
 def images_in(folder: Path) -> tuple[str, ...]:

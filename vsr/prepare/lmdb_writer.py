@@ -36,6 +36,7 @@ from vsr.utils.parallel_map import map_in, processors
 from vsr.utils.progress import Progress, size_text
 from vsr.utils.provenance import FOLDER_RECORD, FolderRecord, changed_settings, content_mark
 from vsr.utils.text import require_known
+from vsr.utils.trash import remove
 
 log = logging.getLogger(__name__)
 
@@ -202,7 +203,7 @@ def _own(partial: Path, recipe: Recipe, *, resume: bool, fresh: bool) -> Iterato
         begun = None if fresh else _settings(partial)
         if begun is None:  # a new build, or one that was killed at its start
             for name in _OURS - {"build.lock"}:
-                (partial / name).unlink(missing_ok=True)
+                remove(partial / name)
             FolderRecord(partial).write(recipe.settings())
         elif not resume:
             raise FileExistsError(

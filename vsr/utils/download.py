@@ -15,6 +15,7 @@ from pathlib import Path
 
 from vsr.utils.files import DISK_FULL, cache_root, sha256, take_place
 from vsr.utils.locks import holding
+from vsr.utils.trash import remove
 
 log = logging.getLogger(__name__)
 
@@ -53,7 +54,7 @@ def download(url: str, target: Path, *, digest: str = "", report: Callable[[int,
         part = target.with_name(f"{target.name}.part")
         tag = _tag_file(part)
         if part.is_symlink() or not (digest or tag.is_file()):
-            part.unlink(missing_ok=True)  # without a digest or tag, nothing proves that two parts belong together
+            remove(part)  # without a digest or tag, nothing proves that two parts belong together
         try:
             _transfer(url, part, report)
         except (urllib.error.URLError, http.client.HTTPException, ConnectionError, TimeoutError, ssl.SSLError) as error:
@@ -142,7 +143,7 @@ def check(file: Path, digest: str) -> None:
     """Delete ``file`` and raise ValueError unless its SHA-256 begins with ``digest``."""
     found = sha256(file)
     if not found.startswith(digest):
-        file.unlink()
+        remove(file)
         raise ValueError(
             f"{file}: expected a file whose SHA-256 begins with {digest}, got {found}. "
             "It was deleted. Download it again; if the error persists, the source or a proxy has changed the file."

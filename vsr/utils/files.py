@@ -13,6 +13,8 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import IO, Any, TypeVar
 
+from vsr.utils.trash import remove, vacated
+
 DISK_FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)  # numbers of errors: no space, or a limit of the user
 _NOT_WRITABLE = (errno.ENOENT, errno.ENOTDIR, errno.EACCES, errno.EPERM, errno.EROFS)
 SECONDS_OPEN = 5.0  # how long to retry replacing a file that another program on Windows has open
@@ -61,7 +63,7 @@ def replacing(path: Path, *, size: int = 0, durable: bool = True, temporary: Pat
         raise OSError(fault.errno, _explained(path, fault, max(size, written))) from error
     finally:
         with contextlib.suppress(OSError):
-            temporary.unlink()
+            remove(temporary)
 
 
 @contextlib.contextmanager
@@ -92,7 +94,8 @@ def take_place(new: Path, path: Path) -> None:
     end = time.monotonic() + SECONDS_OPEN
     while True:
         try:
-            os.replace(new, path)
+            with vacated(path):
+                os.replace(new, path)
             return
         except PermissionError:
             if sys.platform != "win32" or time.monotonic() > end:
@@ -221,6 +224,9 @@ def _sync_folder(folder: Path) -> None:
     descriptor = os.open(folder, os.O_RDONLY)
     try:
         os.fsync(descriptor)
+    except OSError as error:
+        if error.errno not in (errno.EINVAL, errno.ENOSYS, errno.EOPNOTSUPP):  # some mounted drives cannot do it
+            raise
     finally:
         os.close(descriptor)
 

@@ -3,7 +3,6 @@
 import itertools
 import json
 import math
-import shutil
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -39,6 +38,7 @@ from vsr.prepare.scan.cuts import AROUND, FLASH, find_cuts, thumbnail
 from vsr.utils.files import atomic_write, take_place
 from vsr.utils.parallel_map import map_ahead, processors
 from vsr.utils.progress import Progress
+from vsr.utils.trash import remove_tree
 
 LONGEST = 250  # frames that are fitted together; longer shots are divided
 SEARCHED = 1 << 14  # frames of GT that are searched for a shot, at most
@@ -245,7 +245,7 @@ class ClipAligner:
 
     def _write_aside(self, pairs: Sequence[Partners], registration: Registration) -> list[float]:
         """Write the pairs into the folder of work; return their differences."""
-        shutil.rmtree(self.work / "frames", ignore_errors=True)
+        remove_tree(self.work / "frames", ignore_errors=True)
 
         def write(item: tuple[int, tuple[Frame, Frame]]) -> float:
             position, frames = item

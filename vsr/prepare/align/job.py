@@ -3,7 +3,6 @@
 import codecs
 import csv
 import logging
-import shutil
 import statistics
 from collections import Counter
 from collections.abc import Sequence
@@ -24,6 +23,7 @@ from vsr.prepare.outputs import quoted
 from vsr.utils.csv_names import to_cell
 from vsr.utils.files import atomic_write
 from vsr.utils.text import amount, some
+from vsr.utils.trash import remove, remove_tree
 
 log = logging.getLogger(__name__)
 
@@ -55,7 +55,7 @@ def align(lq: str, gt: str, output: str, settings: Settings) -> list[AlignedShot
         for number, (lq_clip, gt_clip) in enumerate(clips.values()):
             shots += _align_clip(lq_clip, gt_clip, root, root / WORK / str(number), settings)
         for thumbnails in (root / WORK).glob("*.grey"):
-            thumbnails.unlink()
+            remove(thumbnails)
         _write_table(root / TABLE, shots)
     return shots
 
@@ -83,7 +83,7 @@ def _align_clip(lq: Clip, gt: Clip, root: Path, work: Path, settings: Settings) 
         return [shot.to_json() for shot in ClipAligner(lq, gt, root, work, settings).run()]
 
     stored = read_or_make(work.with_suffix(".json"), run)
-    shutil.rmtree(work, ignore_errors=True)
+    remove_tree(work, ignore_errors=True)
     return [AlignedShot.from_json(shot) for shot in stored]
 
 
