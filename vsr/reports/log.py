@@ -20,6 +20,7 @@ from vsr.models.offset_watch import PREFIX as OFFSET
 from vsr.models.terms import Term, readings
 from vsr.processes import dist
 from vsr.reports.trackers import Tracker, start_trackers
+from vsr.utils.tensorboard import summary_writer_class
 
 try:
     import resource
@@ -223,9 +224,7 @@ class TrainLog:
 
     def _open_writer(self) -> Any:
         if self._writer is None:
-            from torch.utils.tensorboard import SummaryWriter  # takes seconds to import
-
-            self._writer = SummaryWriter(str(self.folder / "tb"), purge_step=self.start + 1)
+            self._writer = summary_writer_class()(str(self.folder / "tb"), purge_step=self.start + 1)
         return self._writer
 
     def guarded(self, what: str, write: Any, *arguments: Any, again: bool = False) -> None:
