@@ -3,15 +3,13 @@
 import os
 import re
 import shlex
-import sys
-import threading
 from pathlib import Path
 
 import pytest
 
 from vsr.cli.main import main
 from vsr.config import load_options
-from vsr.engine import free_gpus, sweep
+from vsr.engine import sweep
 from vsr.engine.train import train
 
 
@@ -132,36 +130,6 @@ def test_wrong_seeds_and_baselines_are_refused(file: Path, lines: str, message: 
     file.write_text(f"{file.read_text(encoding='utf-8')}{lines}\n", encoding="utf-8")
     with pytest.raises(ValueError, match=message):
         sweep.read_sweep(file)
-
-
-def test_free_gpus_take_runs_side_by_side(file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("CUDA_VISIBLE_DEVICES", "4,6,7")
-    monkeypatch.delenv("VSR_DEVICE", raising=False)
-    monkeypatch.setattr("torch.cuda.device_count", lambda: 3)
-    gib = 2**30
-    monkeypatch.setattr(
-        free_gpus, "_free_and_total_bytes", lambda: [[23 * gib, 24 * gib], [gib, 24 * gib], [8 * gib] * 2]
-    )
-    both, used = threading.Barrier(2), []
-
-    def train_on(run: sweep.SweepRun, gpu: str) -> int:
-        used.append(gpu)
-        both.wait(timeout=60)
-        return 1
-
-    monkeypatch.setattr(sweep, "_train_on", train_on)
-    runs = sweep.read_sweep(file)
-    assert sweep.train_all(runs) == runs
-    assert sorted(used) == ["4", "4", "7", "7"]
-
-
-def test_a_run_beside_others_sees_one_gpu_and_shows_why_it_failed(
-    file: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
-) -> None:
-    program = "import os, sys; sys.exit('sees ' + os.environ['CUDA_VISIBLE_DEVICES'])"
-    monkeypatch.setattr(sweep, "TRAIN", (sys.executable, "-c", program))
-    assert sweep._train_on(sweep.read_sweep(file)[0], "7") == 1
-    assert "sees 7" in caplog.text
 
 
 @pytest.mark.slow

@@ -10,8 +10,8 @@ A sweep file:
   seeds: [0, 1, 2]                    trains each variant with each seed, for error bars
   baseline: {train.optim_g.lr: 2e-4, network_g.num_feat: 64}      default: the first variant
 
-Runs train side by side if several GPUs are free. The same command continues an interrupted sweep.
-The run folders in experiments/ are named after the differences.
+Runs train side by side if several GPUs are free, and wait if all are full.
+The same command continues an interrupted sweep. The run folders in experiments/ are named after the differences.
 
 examples:
   vsr sweep rates.yml

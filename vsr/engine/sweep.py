@@ -1,26 +1,23 @@
 """Sweeps: train one option file with several overrides, on this machine or as a SLURM array."""
 
 import logging
-import os
-import queue
 import re
 import shlex
 import subprocess
 import sys
-import tempfile
-from collections import deque
 from collections.abc import Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 
 from vsr.config import OptionError, Options, load_options
 from vsr.engine import states
 from vsr.engine.budget import as_planned
-from vsr.engine.free_gpus import VISIBLE, free_gpus
+from vsr.engine.free_gpus import gpu_names
 from vsr.engine.resume import changed_options
 from vsr.engine.run_folder import RunFolder, run_root
 from vsr.engine.sweep_file import plan_runs
+from vsr.engine.sweep_processes import RunProcesses, run_on_gpus
 from vsr.engine.validation import should_validate
 from vsr.processes import logs
 from vsr.reports.best import read_memory, stopped_early
@@ -30,7 +27,6 @@ from vsr.utils.text import and_more
 log = logging.getLogger(__name__)
 
 TRAIN = (sys.executable, "-m", "vsr", "train")
-LAST_LINES = 12  # of the output of a failed run
 # Options that a run may change without becoming another one: it continues, or validates again.
 MEASURING = re.compile(r"val\.|datasets\.(val|test)")
 HARMLESS = re.compile(
@@ -134,6 +130,9 @@ def train_all(runs: Sequence[SweepRun]) -> list[SweepRun]:
     """Train each run in a separate process, side by side if several GPUs are free; return those that did not finish.
 
     Finished runs are skipped, and an interrupted run continues: the same command resumes the sweep.
+
+    Raises:
+        KeyboardInterrupt: A signal has stopped the sweep, after the active runs have saved their states.
     """
     waiting: dict[str, SweepRun] = {}  # by the label in the log
     for number, run in enumerate(runs, start=1):
@@ -144,8 +143,8 @@ def train_all(runs: Sequence[SweepRun]) -> list[SweepRun]:
         else:
             waiting[label] = run
 
-    if gpus := free_gpus():
-        return _train_side_by_side(waiting, gpus)
+    if gpus := gpu_names():
+        return _train_on_gpus(waiting, gpus)
     failed = []
     for label, run in waiting.items():
         log.info("%s", label)
@@ -154,26 +153,18 @@ def train_all(runs: Sequence[SweepRun]) -> list[SweepRun]:
     return failed
 
 
-def _train_side_by_side(waiting: Mapping[str, SweepRun], gpus: Sequence[str]) -> list[SweepRun]:
-    """Give each GPU the next run as soon as it is idle; return the runs that did not finish."""
-    idle: queue.SimpleQueue[str] = queue.SimpleQueue()
-    for gpu in gpus:
-        idle.put(gpu)
-
-    def train(label: str) -> bool:
-        gpu = idle.get()
-        log.info("%s, on GPU %s", label, gpu)
-        try:
-            return _succeeded(waiting[label], _train_on(waiting[label], gpu))
-        finally:
-            idle.put(gpu)
-
-    pool = ThreadPoolExecutor(len(gpus))
-    try:
-        succeeded = list(pool.map(train, waiting))
-    finally:
-        pool.shutdown(cancel_futures=True)  # after Ctrl-C the active runs save their states, and no other one starts
-    return [run for run, success in zip(waiting.values(), succeeded, strict=True) if not success]
+def _train_on_gpus(waiting: Mapping[str, SweepRun], gpus: Sequence[str]) -> list[SweepRun]:
+    """Give each GPU the next run as soon as it is free; return the runs that did not finish."""
+    commands = {label: [*TRAIN, *run.arguments] for label, run in waiting.items()}
+    failed = set()
+    with closing(run_on_gpus(commands, gpus)) as as_they_end:
+        for ended in as_they_end:
+            run = waiting[ended.label]
+            if ended.status and ended.output:
+                log.warning("%s:\n%s", run.root, ended.output)
+            if not _succeeded(run, ended.status):
+                failed.add(ended.label)
+    return [run for label, run in waiting.items() if label in failed]
 
 
 def _succeeded(run: SweepRun, status: int) -> bool:
@@ -222,21 +213,8 @@ def _sbatch(arguments: Sequence[str], command: str) -> str:
 
 
 def _train(run: SweepRun) -> int:
-    """Train in a separate process; return its exit status. After Ctrl-C it may save its state first."""
-    process = subprocess.Popen([*TRAIN, *run.arguments])
-    try:
-        return process.wait()
-    except KeyboardInterrupt:  # the run received it, too
-        process.wait()
-        raise
-
-
-def _train_on(run: SweepRun, gpu: str) -> int:
-    """Train on one GPU beside other runs; return the exit status. The output is shown only if the run fails."""
-    with tempfile.TemporaryFile("w+", errors="replace") as output:
-        environment = {**os.environ, VISIBLE: gpu}
-        status = subprocess.run([*TRAIN, *run.arguments], env=environment, stdout=output, stderr=output).returncode
-        if status:
-            output.seek(0)
-            log.warning("%s:\n%s", run.root, "".join(deque(output, maxlen=LAST_LINES)).rstrip())
-    return status
+    """Train in a separate process; return its exit status."""
+    with closing(RunProcesses()) as processes:
+        processes.start(str(run.root), [*TRAIN, *run.arguments])
+        (ended,) = processes.wait()
+    return ended.status

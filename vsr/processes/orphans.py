@@ -5,15 +5,18 @@ This file does not import torch: train.py calls it first of all, seconds before 
 
 import contextlib
 import ctypes
+import functools
 import os
 import signal
 import sys
 import threading
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 MARK = "TORCHELASTIC_RUN_ID"  # set by torchrun for its processes, and inherited by their child processes
 POLL = 2.0  # seconds between checks of the parent, on systems without a signal for its death
+_SET_PARENT_DEATH_SIGNAL = 1  # PR_SET_PDEATHSIG of sys/prctl.h
 
 _parent = (os.getpid(), os.getppid())  # of the process that imported this; a forked one has a different parent
 
@@ -38,11 +41,17 @@ def die_with_parent() -> None:
     """Kill this process when its parent ends, which may not be able to do it itself."""
     parent = _parent[1] if _parent[0] == os.getpid() else os.getppid()
     if sys.platform == "linux":
-        set_parent_death_signal = 1  # PR_SET_PDEATHSIG of sys/prctl.h
-        ctypes.CDLL(None).prctl(set_parent_death_signal, signal.SIGKILL)
+        ctypes.CDLL(None).prctl(_SET_PARENT_DEATH_SIGNAL, signal.SIGKILL)
         _die_if_orphaned(parent)  # no signal is sent if the parent died before that call
     elif sys.platform != "win32":
         threading.Thread(target=_watch, args=(parent,), name="parent watch", daemon=True).start()
+
+
+def stop_with_parent() -> Callable[[], object] | None:
+    """Return a ``preexec_fn`` with which a child gets SIGTERM when the calling thread ends; None except on Linux."""
+    if sys.platform != "linux":
+        return None
+    return functools.partial(ctypes.CDLL(None).prctl, _SET_PARENT_DEATH_SIGNAL, signal.SIGTERM)
 
 
 def _watch(parent: int) -> None:

@@ -1,4 +1,4 @@
-"""Find NVIDIA's driver without PyTorch, to explain why PyTorch does not use a GPU."""
+"""Ask NVIDIA's driver without PyTorch: for the memory of the GPUs, and to explain why PyTorch does not use one."""
 
 import os
 import re
@@ -17,7 +17,7 @@ def driver_version() -> str | None:
     try:
         text = DRIVER.read_text(encoding="utf-8")
     except OSError:
-        text = _ask_nvidia_smi()
+        text = _ask_nvidia_smi("driver_version")
     if not text:
         return None
     found = re.search(r"\d+\.\d[\d.]*", text)
@@ -43,11 +43,17 @@ def unused_gpu() -> str:
     )
 
 
-def _ask_nvidia_smi() -> str:
+def query_gpus(*fields: str) -> list[dict[str, str]]:
+    """Return these fields of nvidia-smi for each GPU, without units; empty if it is missing or fails."""
+    rows = [line.split(", ") for line in _ask_nvidia_smi(",".join(fields)).splitlines()]
+    return [dict(zip(fields, row, strict=True)) for row in rows if len(row) == len(fields)]
+
+
+def _ask_nvidia_smi(fields: str) -> str:
     program = shutil.which("nvidia-smi")
     if program is None:
         return ""
-    command = [program, "--query-gpu=driver_version", "--format=csv,noheader"]
+    command = [program, f"--query-gpu={fields}", "--format=csv,noheader,nounits"]
     try:
         return subprocess.run(command, capture_output=True, text=True, check=True, timeout=SECONDS).stdout.strip()
     except (OSError, subprocess.SubprocessError):  # it is installed, but finds no GPU or no driver
