@@ -26,6 +26,7 @@ TRIAL_SHARE = 0.05  # of the hours, for measuring the speed
 LONGEST_TRIAL = 120.0  # seconds
 MOST_FOR_VALIDATION = 0.1  # of the time of the steps; a short run validates less often than its recipe
 MOST_FOR_SAVES = 0.05
+NOTICEABLE = 0.1  # share of the hours from which a delay is worth a warning
 FEWEST_FOR_TRAINING = 0.5  # share of the hours that is kept for the run, however long its start has taken
 
 
@@ -106,9 +107,24 @@ def plan_hours(
             "train.hours: %s gets %d steps, about %s (a step takes %.3g s, a validation %.3g s)",
             run.recipe.name, budget.steps, duration(budget.seconds), timing.step, timing.validation,
         )  # fmt: skip
+        _warn_of_cold_drive(timing, budget)
         if dist.is_main():
             write_budget(run.root, budget)
     return budgets
+
+
+def _warn_of_cold_drive(timing: Timing, budget: Budget) -> None:
+    """Warn if reading samples for the first time takes much of the hours, or would without a cache."""
+    if budget.steps * timing.cold < NOTICEABLE * budget.seconds:
+        return
+    cold_steps = min(timing.cold_steps, budget.steps)
+    without_cache = budget.seconds + (budget.steps - cold_steps) * timing.cold
+    log.warning(
+        "train.hours: a step takes %.3g s while it waits for samples that are read for the first time, and %.3g s with "
+        "cached ones. The plan has %d such slow steps; if the cache cannot hold the training set, the run takes up to "
+        "%s. Copy the data to a local disk",
+        timing.step + timing.cold, timing.step, cold_steps, duration(without_cache),
+    )  # fmt: skip
 
 
 def fit_steps(recipes: Sequence[Options], timings: Sequence[Timing], seconds: float) -> list[Budget]:
@@ -149,7 +165,8 @@ def _budget(recipe: Options, timing: Timing, fraction: float) -> Budget:
     if recipe.path.pretrain_network_g is not None:
         validations += 1  # of the starting weights, for the verdict
     saves = math.ceil(budget.steps / options.logger.save_checkpoint_freq)
-    return replace(budget, seconds=budget.steps * timing.step + validations * timing.validation + saves * timing.save)
+    training = budget.steps * timing.step + min(budget.steps, timing.cold_steps) * timing.cold
+    return replace(budget, seconds=training + validations * timing.validation + saves * timing.save)
 
 
 def duration(seconds: float) -> str:

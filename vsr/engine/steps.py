@@ -1,5 +1,6 @@
 """Load the micro-batches of each training step: they depend only on the seed, the step and the rank."""
 
+import itertools
 import logging
 from collections.abc import Generator, Iterable, Iterator
 from contextlib import AbstractContextManager, closing, nullcontext
@@ -142,13 +143,16 @@ class StepBatches:
                     hangs.go()
 
     def trial_batches(
-        self, model: RestorationModel, stage: Stage, sample: Batch, root: Path
+        self, model: RestorationModel, stage: Stage, sample: Batch, root: Path, *, period: int | None = None
     ) -> Generator[list[Batch], None, None]:
-        """Return the micro-batches of any number of steps of a stage, for a trial in the run folder ``root``."""
+        """Return the micro-batches of any number of steps of a stage, for a trial in the run folder ``root``.
+
+        With ``period``, the samples of that many first steps are read again and again.
+        """
         if stage is not self._stage:
             self._enter(stage, sample)
         bad = BadSamples(root / REPORT, stage.section.max_bad_samples)
-        return self._groups(model, stage, range(stage.first, stage.first + 10**9), bad)
+        return self._groups(model, stage, range(stage.first, stage.first + 10**9), bad, period)
 
     def _work_after(self, number: int) -> float:
         """Return the work of the stages after ``left[number]``, in steps of that stage."""
@@ -157,7 +161,7 @@ class StepBatches:
         return later / work[number]
 
     def _groups(
-        self, model: RestorationModel, stage: Stage, steps: range, bad: BadSamples
+        self, model: RestorationModel, stage: Stage, steps: range, bad: BadSamples, period: int | None = None
     ) -> Generator[list[Batch], None, None]:
         """Yield this process's micro-batches of each step, and set the weight that the model gives them."""
         if self._fits_batch:
@@ -165,6 +169,7 @@ class StepBatches:
             factor = stage.recipe_batch / stage.section.batch_size_per_gpu
             model.loss_factors = dict.fromkeys(self.summed_terms, factor)
         sampler = self._sampler(stage, self.dataset, steps)
+        sampler.period = period
         pin_memory = model.device.type == "cuda"
         with closing(build_train_loader(self.dataset, stage.section, sampler, pin_memory=pin_memory)) as loader:
             yield from grouped(bad.watched(loader), sampler.per_step)
@@ -184,6 +189,9 @@ class _Share(TrainSampler):
     Args:
         whole: The batches of all processes.
         batches: Of one step, over all processes.
+
+    Attributes:
+        period: The number of steps after which the batches repeat without end; None: they do not.
     """
 
     def __init__(self, whole: TrainSampler, batches: int) -> None:
@@ -192,12 +200,16 @@ class _Share(TrainSampler):
         self._batches = batches
         self._own = range(dist.rank(), batches, dist.world_size())
         self.per_step = len(self._own)
+        self.period: int | None = None
 
     def __len__(self) -> int:
         return len(self._whole) // self._batches * self.per_step
 
     def __iter__(self) -> Iterator[list[tuple[int, int]]]:
-        for number, batch in enumerate(self._whole):
+        batches = iter(self._whole)
+        if self.period is not None:
+            batches = itertools.cycle(itertools.islice(batches, self.period * self._batches))
+        for number, batch in enumerate(batches):
             if number % self._batches in self._own:
                 yield batch
 
