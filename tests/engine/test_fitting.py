@@ -89,6 +89,26 @@ def test_a_resumed_run_keeps_its_batch_although_more_memory_is_free(tiny, tmp_pa
     assert_same_run(tmp_path / "experiments/whole", tmp_path / "experiments/tiny", 4)
 
 
+@pytest.mark.parametrize(("mode", "compiled_sizes"), [("true", [2]), ("max-autotune-no-cudagraphs", [4, 2])])
+def test_the_sizes_are_tried_uncompiled(tiny, memory, monkeypatch, mode, compiled_sizes):
+    sizes = []
+
+    def compiled(function, _):
+        def call(batch, *more):
+            if torch._dynamo.eval_frame._stance.stance != "force_eager":
+                sizes.append(len(batch["lq"]))
+                if sizes[-1] > 2:
+                    raise torch.OutOfMemoryError("out of memory")
+            return function(batch, *more)
+
+        return call
+
+    monkeypatch.setattr("vsr.models.restoration.compiled", compiled)
+    memory.most = 2 if mode == "true" else 4
+    train(load_options(tiny, [*FIT, f"train.compile={mode}", "train.total_iter=1", "datasets.val=null"]))
+    assert list(dict.fromkeys(sizes)) == compiled_sizes
+
+
 def test_mixup_is_named_only_if_the_batch_differs(tiny, memory, caplog):
     mixup = [*FIT, "train.batch_augment=[{type: Mixup}]", "train.total_iter=1", "datasets.val=null"]
     with caplog.at_level(logging.WARNING):

@@ -122,6 +122,24 @@ class _Trial:
 def _largest_that_fits(
     model: RestorationModel, data: StepBatches, stage: Stage, sample: Batch, candidates: list[int]
 ) -> int:
+    """Return the largest size that fits on all processes. The search runs uncompiled: each size would take minutes."""
+    with model.uncompiled():
+        sizes = _sizes_that_fit(model, data, stage, sample, candidates)
+    assert model.options.train is not None
+    if model.options.train.compile not in (False, True, "default"):  # CUDA graphs and autotuning take more memory
+        while len(sizes) > 1 and not _fits(model, stage, sample, sizes[-1]):
+            sizes.pop()
+    if not sizes:  # the smallest one may still fit when it is compiled
+        sizes = [candidates[0]]
+        with memory_advice(model, [stage.batch_of(sample, sizes[0])], f"{stage.first}, tried in advance"):
+            _try(model, stage, sample, sizes[0])
+    dist.wait_for_all()
+    return int(min(dist.gather_json(sizes[-1])))
+
+
+def _sizes_that_fit(
+    model: RestorationModel, data: StepBatches, stage: Stage, sample: Batch, candidates: list[int]
+) -> list[int]:
     """Try ascending sizes, and stop before one that would not fit: some systems swap instead of raising an error."""
     device = model.device
     parameters = sum(parameter.nbytes for parameter in model.network_g.parameters())
@@ -129,8 +147,10 @@ def _largest_that_fits(
     free = free_memory(device) / (dist.local_world_size() if device.type == "cpu" else 1)
     limit = _in_use(device) + USABLE * free - buckets
 
-    with memory_advice(model, [stage.batch_of(sample, candidates[0])], f"{stage.first}, tried in advance"):
-        trials = [_try(model, stage, sample, candidates[0])]
+    smallest = _try_if_possible(model, stage, sample, candidates[0])
+    if smallest is None:
+        return []
+    trials = [smallest]
     for size in candidates[1:]:
         if _forecast(trials, size) > limit or not data.loader_fits(stage, size):
             break
@@ -138,8 +158,7 @@ def _largest_that_fits(
         if trial is None or (device.type == "cuda" and trial.peak > limit):
             break
         trials.append(trial)
-    dist.wait_for_all()
-    return int(min(dist.gather_json(trials[-1].size)))
+    return [trial.size for trial in trials]
 
 
 def _forecast(trials: list[_Trial], size: int) -> float:
