@@ -32,7 +32,7 @@ from vsr.models.restoration import RestorationModel
 from vsr.ops import winograd
 from vsr.registry import MODELS
 from vsr.reports.log import TrainLog
-from vsr.utils.precision import set_tf32
+from vsr.utils.precision import half_precision, set_tf32
 
 
 class Training(NamedTuple):
@@ -70,6 +70,7 @@ REDUCED = {  # the same with small networks and batches
 FORMS: dict[str, tuple[str, ...]] = {  # of vsr, by the options that make them
     "vsr": (),
     "vsr, channels last": ("train.channels_last=true",),
+    "vsr, float16, channels last": ("train.channels_last=true", "train.precision=float16"),
     "vsr, bfloat16, channels last": ("train.channels_last=true", "train.precision=bfloat16"),
     "vsr, CUDA graph": (),
 }
@@ -172,7 +173,9 @@ def measure(
         what = f"{name}, LQ {shape}, {form}"
         if device.type != "cuda" and "graph" in form:
             continue
-        if "bfloat16" in form and name == "BasicVSR++" and device.type == "cpu":  # many CPUs emulate it, for minutes
+        if "float16" in form and name == "BasicVSR++" and device.type == "cpu":  # many CPUs emulate both, for minutes
+            continue
+        if "bfloat16" in form and half_precision(device) != "bfloat16":  # emulated, it would use up the part's time
             continue
         try:
             speed, busy, memory = steps(name, form, device, *settings, reduced=reduced)

@@ -1,6 +1,7 @@
 """examples/colab.ipynb runs on a CPU, on a small video and for a few seconds."""
 
 import json
+import os
 import sys
 from pathlib import Path
 from types import SimpleNamespace
@@ -12,6 +13,7 @@ from matplotlib.figure import Figure
 from videos import write_video
 
 from vsr.media.images import read_image
+from vsr.media.source import VideoSource
 
 
 def code_cells():
@@ -24,14 +26,48 @@ def test_the_notebook_is_stored_without_output_and_without_an_address():
     assert code_cells()[0]["source"][0].startswith('SOURCE = ""')
 
 
+def cell_with(text):
+    (source,) = (source for cell in code_cells() if text in (source := "".join(cell["source"])))
+    return source
+
+
+def test_the_drive_is_mounted_before_the_source_is_read():
+    sources = ["".join(cell["source"]) for cell in code_cells()]
+    assert sources.index(cell_with("drive.mount(")) < sources.index(cell_with("fetch(SOURCE)"))
+
+
+def test_after_a_failed_kernel_the_notebook_continues_and_shows_the_benchmark(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("VSR_OPS", "auto")
+    monkeypatch.setattr("torch.cuda.is_available", lambda: True)
+    shown = []
+
+    def run(*words, check=True, env=os.environ):
+        fails = "pip" not in words and env["VSR_OPS"] != "off"
+        if fails and "doctor" not in words:
+            Path("results/gpu").mkdir(parents=True)
+            Path("results/gpu/gpu.md").write_text("| kernels | FAILED |")
+        assert not (check and fails)
+        return int(fails)
+
+    names = {"run": run, "VSR": ["vsr"], "os": os, "sys": sys, "Path": Path}
+    names |= {"clear_output": lambda: None, "display": shown.append, "Markdown": str}
+    names["CHECKOUT"] = SimpleNamespace(rglob=lambda pattern: iter([ROOT / pattern]))
+    exec(cell_with('"doctor"'), names)
+    exec(cell_with("benchmarks/gpu.py"), names)
+    assert os.environ["VSR_OPS"] == "off"
+    assert shown == ["| kernels | FAILED |"]
+
+
 @pytest.mark.slow
-def test_the_notebook_trains_and_shows_a_curve_and_a_figure(tmp_path, monkeypatch, capsys):
+def test_the_notebook_trains_and_shows_a_curve_a_table_a_figure_and_a_video(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("PYTHONPATH", str(ROOT))
     monkeypatch.setenv("VSR_DEVICE", "cpu")
     monkeypatch.setattr("torch.cuda.is_available", lambda: False)
     shown = []
-    display = SimpleNamespace(Image=Path, clear_output=lambda wait=False: None, display=shown.append)
+    display = SimpleNamespace(Image=Path, Markdown=str, Video=lambda name, **_: Path(name), display=shown.append)
+    display.clear_output = lambda wait=False: None
     monkeypatch.setitem(sys.modules, "IPython.display", display)
     scene = np.random.default_rng(0).integers(256, size=(16, 24, 3), dtype=np.uint8).repeat(4, 0).repeat(4, 1)
     write_video(tmp_path / "mine.mp4", [np.ascontiguousarray(scene[:, shift : shift + 64]) for shift in range(30)])
@@ -43,8 +79,9 @@ def test_the_notebook_trains_and_shows_a_curve_and_a_figure(tmp_path, monkeypatc
     for cell in cells:
         exec(cell, names)
 
-    *curves, picture = shown
+    *curves, table, picture, video = shown
     assert isinstance(curves[-1], Figure)
     assert all(axes.lines for axes in curves[-1].axes)
     assert read_image(picture).shape[1] == 2100
-    assert "| after | 0.17 |" in capsys.readouterr().out
+    assert "| after | 0.17 |" in table
+    assert next(VideoSource(video).read()).shape[:2] == (64, 2 * 64)  # bicubic beside the result

@@ -138,6 +138,21 @@ def test_the_reason_for_slow_code_is_reported_and_is_an_error_only_with_vsr_ops_
     assert f"VSR_OPS={value}" in report["installed"]["settings"]
 
 
+@pytest.mark.parametrize(
+    ("failed", "ops", "status"), [("kernel", "auto", 0), ("kernel", "require", 1), ("definition", "auto", 1)]
+)
+def test_a_gpu_kernel_with_a_fallback_is_only_a_warning(monkeypatch, capsys, failed, ops, status):
+    verdict = {"definition": {"float32": 2.0}, "kernel": {"float32": 1.0}, failed: {"float32": "illegal instruction"}}
+    monkeypatch.setenv("VSR_OPS", ops)
+    monkeypatch.setattr(doctor, "devices", lambda: [torch.device("cpu"), torch.device("cuda")])
+    monkeypatch.setattr(doctor, "cases", lambda device: [])
+    monkeypatch.setattr(doctor, "installed", dict)
+    monkeypatch.setattr(doctor, "gpu_problem", lambda device: "")
+    monkeypatch.setattr(doctor.deform_choice, "verdict", lambda device, again: verdict)
+    assert doctor.main([]) == status
+    assert f"{'PROBLEM' if status else 'WARNING'}: cuda: the trial of '{failed}' failed" in capsys.readouterr().out
+
+
 def test_an_invalid_setting_is_reported(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     monkeypatch.setenv("VSR_OPS", "on")
     assert doctor.main([]) == 1

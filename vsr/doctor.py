@@ -320,23 +320,32 @@ def text(report: dict[str, Any]) -> str:
     lines += ["", *aligned(table)]
     lines += ["", *dict.fromkeys(f"{row['device']}: {row['path']}, {row['why']}" for row in report["ops"])]
     lines += [line for device, verdict in report["trials"].items() for line in trial_table(device, verdict)]
+    lines += [f"WARNING: {warning}" for warning in report.get("warnings", ())]
     lines += [f"PROBLEM: {problem}" for problem in report["problems"]]
     return "\n".join(lines)
 
 
 def examination() -> dict[str, Any]:
-    """Return what is installed, what each operator runs, and the problems."""
+    """Return what is installed, what each operator runs, the problems, and warnings of faults that have a fallback."""
     cpu, *gpus = devices()
     # First, while this process does not hold the GPU: some admit only one.
     trials = {str(gpu): deform_choice.verdict(gpu, again=True) for gpu in gpus if library.mode() != "off"}
     with full_float32():
         rows = [examine(cpu, case) for case in cases(cpu)]
     problems = [row["problem"] for row in rows if row["problem"]] + [gpu_problem(gpu) for gpu in gpus]
-    problems += [f"{gpu}: {fault}" for gpu, verdict in trials.items() for fault in deform_choice.faults(verdict)]
+    warnings = []
+    for gpu_name, verdict in trials.items():
+        for name, results in verdict.items():
+            faults = [f"{gpu_name}: {fault}" for fault in deform_choice.faults({name: results})]
+            if name == "definition" or ("kernel" in name and library.mode() == "require"):
+                problems += faults
+            else:
+                warnings += [f"{fault}. vsr uses another implementation where this one fails" for fault in faults]
     return {
         "installed": installed(),
         "ops": rows,
         "trials": trials,
+        "warnings": warnings,
         "problems": list(dict.fromkeys(filter(None, problems))),
     }
 

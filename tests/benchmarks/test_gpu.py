@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import torch
 from kit import ROOT
 
 import vsr
@@ -55,6 +56,16 @@ def test_every_part_names_a_function(gpu: Any) -> None:
             f"\ndef {name}(device: torch.device, *, reduced: bool)"
             in (ROOT / "benchmarks" / f"{module}.py").read_text()
         )
+
+
+@pytest.mark.parametrize(("capability", "halves"), [((7, 5), ["float16"]), ((8, 0), ["float16", "bfloat16"])])
+def test_training_is_measured_in_the_half_precisions_of_the_gpu(gpu, monkeypatch, capability, halves):
+    training = importlib.import_module("gpu_training")
+    settings = []
+    monkeypatch.setattr(torch.cuda, "get_device_capability", lambda device: capability)
+    monkeypatch.setattr(training, "steps", lambda *given, reduced: settings.extend(given[3:]) or (1.0, None, None))
+    list(training.nafnet(torch.device("cuda"), reduced=True))
+    assert [text.partition("=")[2] for text in settings if text.startswith("train.precision")] == halves
 
 
 def test_doctor_asks_for_a_checkout(

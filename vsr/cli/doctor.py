@@ -4,8 +4,8 @@
     vsr doctor --json > machine.json
     vsr doctor --gpu                    in a checkout: build, test and measure vsr on this GPU, in under nine minutes
 
-exit status: 1 if compiled kernels fail or differ from their reference, or if VSR_OPS=require cannot be satisfied;
-with --gpu, if a part of it fails.
+exit status: 1 if code that vsr would run fails or differs from its reference, or if VSR_OPS=require cannot be
+satisfied; with --gpu, if a part of it fails. A GPU kernel that fails is a warning: vsr uses another implementation.
 """
 
 import argparse
