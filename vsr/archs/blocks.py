@@ -127,15 +127,20 @@ def grey_value(colour: Sequence[float]) -> Sequence[float]:
     return [sum(share * value for share, value in zip(LUMA, colour, strict=True))]
 
 
+def for_bands(values: Sequence[float], channels: int, further: float) -> Sequence[float]:
+    """Return values of red, green and blue for any number of channels; those after the third get ``further``."""
+    return [*values, *[further] * (channels - len(values))][:channels]
+
+
 def channel_mean(rgb_mean: Sequence[float], channels: int) -> Tensor:
     """Return the mean colour (1, channels, 1, 1) of the images that a network is made for; one value serves for all.
 
-    Of a mean in RGB, grey images get the luma, and channels after the first three get zero.
+    Of a mean in RGB, grey images get the luma; other images get its values in order, and zero after the third.
     """
     if channels == 1:
         rgb_mean = grey_value(rgb_mean)
-    elif len(rgb_mean) == 3 and channels > 3:
-        rgb_mean = [*rgb_mean, *[0.0] * (channels - 3)]
+    elif len(rgb_mean) == 3:
+        rgb_mean = for_bands(rgb_mean, channels, 0.0)
     if len(rgb_mean) not in (1, channels):
         raise ValueError(
             f"rgb_mean: expected {channels} values, one for each channel of the input, or a single one, "
@@ -171,7 +176,7 @@ def check_channels(num_in_ch: int, num_out_ch: int) -> None:
     if num_in_ch < 1 or num_out_ch < 1 or 1 < num_in_ch < num_out_ch:
         raise ValueError(
             f"num_out_ch: expected 1 to num_in_ch ({num_in_ch}) channels, got {num_out_ch}. "
-            "The network adds detail to the first num_out_ch channels of its input."
+            "The network adds detail to the first num_out_ch channels of its input; RRDBNet and SPAN do not."
         )
 
 

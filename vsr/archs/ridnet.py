@@ -6,7 +6,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr.archs.blocks import ResidualBlockNoBN, check_images, check_positive, grey_value
+from vsr.archs.blocks import ResidualBlockNoBN, check_images, check_positive, for_bands, grey_value
 from vsr.archs.edsr import check_range
 from vsr.archs.rcan import ChannelAttention
 from vsr.interfaces import Network
@@ -63,7 +63,7 @@ class RIDNet(Network):
     The attention is global: what tiles give differs a little from what the whole image gives.
 
     Args:
-        in_channels, out_channels: Must be 3 (RGB).
+        in_channels, out_channels: Channels of the input and of the output, the same number.
         mid_channels: Feature channels, 16 or more.
         num_block: Attention modules.
         img_range: The network calculates with pixels in [0, img_range]; its input and output are in [0, 1].
@@ -89,15 +89,16 @@ class RIDNet(Network):
         super().__init__()
         check_positive(num_block=num_block)
         check_range(img_range)
-        if in_channels not in (1, 3) or out_channels != in_channels or mid_channels < 16:
+        if in_channels < 1 or out_channels != in_channels or mid_channels < 16:
             raise ValueError(
-                "in_channels, mid_channels, out_channels: expected 3 or 1, 16 or more, and the first again, "
+                "in_channels, mid_channels, out_channels: expected 1 or more, 16 or more, and the first again, "
                 f"got {in_channels}, {mid_channels}, {out_channels}."
             )
         self.img_range = img_range
         self.num_in_ch = in_channels
         if in_channels == 1:
             rgb_mean, rgb_std = (grey_value(values) for values in (rgb_mean, rgb_std))
+        rgb_mean, rgb_std = for_bands(rgb_mean, in_channels, 0.0), for_bands(rgb_std, in_channels, 1.0)
         self.sub_mean = _shift([-img_range * mean for mean in rgb_mean], rgb_std)
         self.add_mean = _shift([img_range * mean for mean in rgb_mean], rgb_std)
         self.head = nn.Conv2d(in_channels, mid_channels, 3, padding=1)

@@ -72,7 +72,9 @@ class TOFlow(Network):
     ) -> None:
         super().__init__()
         if num_in_ch not in (1, 3):
-            raise ValueError(f"num_in_ch: expected 3, or 1 for grey, got {num_in_ch}.")
+            raise ValueError(
+                f"num_in_ch: expected 3, or 1 for grey, got {num_in_ch}. For other bands choose EDVR or BasicVSR."
+            )
         self.num_in_ch = num_in_ch
         self.adapt_official_weights = adapt_official_weights
         self.register_buffer("mean", torch.tensor([0.485, 0.456, 0.406]).view(1, 3, 1, 1))

@@ -1,8 +1,12 @@
-"""Check that the channels of networks fit the data: three for RGB, one for `color: gray`."""
+"""Check that the channels of networks fit the data: three for RGB, one for `color: gray`.
+
+With `color: bands` only the data know their channels: see ``vsr.models.bands``.
+"""
 
 from typing import TYPE_CHECKING
 
 import vsr.registry
+from vsr.config.bands import check_takes_bands
 from vsr.config.check import Checker
 from vsr.config.facts import Facts
 from vsr.utils.text import amount
@@ -19,6 +23,8 @@ _OUT = (
     "num_out_ch", "out_chans", "out_channels", "out_nc", "out_ch", "out_channel", "output_nc", "output_channels",
 )  # fmt: skip
 _OF_ONE_VIEW = ("img_channel", "img_channels")  # NAFNet's names; in stereo networks the channels of each view
+IN_ARGUMENTS = (*_IN, *_OF_ONE_VIEW)
+OUT_ARGUMENTS = _OUT
 _DATA = {
     1: "color: gray",
     2: "stereo pairs with color: gray",
@@ -33,6 +39,9 @@ def check_channels(facts: Facts, checker: Checker, model: "Model") -> None:
     Users' own networks may join or split channels: for them only 1 channel for RGB data and 3 for grey data are errors.
     LQ from a user's own data set may have any number of channels.
     """
+    if facts.get("color") == "bands":
+        check_takes_bands(facts, checker, model)
+        return
     if not facts.get("datasets") or facts.get("model_type") not in vsr.registry.MODELS.table:
         return
     for key in ("network_g", "network_d"):
@@ -75,6 +84,8 @@ def _check_argument(facts: Facts, checker: Checker, key: str, argument: str, mod
     advice = f"Set it to {expected}"
     if expected == 3 and value == 1:
         advice += ", or color: gray for the whole file"
+    elif not model.of_pairs and value not in (1, 3):
+        advice += f", or color: bands for data with {value} bands"
     text = f"expected {amount(expected, 'channel')} for {_DATA[expected]}, got {value}{facts.by_default(key, argument)}"
     checker.add(facts.where(key, argument), f"{text}. {advice}.")
 

@@ -7,6 +7,7 @@ import sys
 from collections.abc import Mapping
 
 import vsr.registry
+from vsr.config.bands import check_band_options
 from vsr.config.check import Checker
 from vsr.config.facts import Facts, entries
 from vsr.config.model_rules import check_model
@@ -74,6 +75,7 @@ def check_rules(options: Options, root: Node, checker: Checker) -> None:
     for rule in rules:
         if rule not in skipped:
             rule(facts, checker)
+    check_band_options(facts, checker)
     check_model(facts, checker)
 
 

@@ -7,7 +7,7 @@ from typing import Any
 from vsr.config import Options
 from vsr.config.dump import to_data
 from vsr.engine.loaded_set import LoadedSet
-from vsr.interfaces import spec_of
+from vsr.interfaces import Metric, spec_of
 from vsr.models.own_code import replaces
 from vsr.models.restoration import RestorationModel
 from vsr.registry import METRICS
@@ -35,6 +35,7 @@ def origin_of(part: LoadedSet, model: RestorationModel, weights: str, revision: 
     arguments = section.dataset.args
 
     making_of_lq = {"scale": part.scale, "gt_downscale": arguments.get("gt_downscale"), "color": options.color}
+    making_of_lq |= {name: value for name in ("lq_range", "axes") if (value := getattr(options.arrays, name))}
     for number, stage in enumerate(to_data(section.degradations), start=1):
         making_of_lq[f"degradation {number}"] = stage
 
@@ -109,10 +110,20 @@ def definitions(model: RestorationModel, sets: Sequence[LoadedSet]) -> Mapping[s
     reference = _disparity_reference(model, sets)
     defined = {}
     for name, metric in model.metrics.items():
-        defined[name] = metric.definition
+        defined[name] = metric.definition + _rounding(model, metric, sets)
         if metric.of_pairs and reference:
             defined[name] += f"; {reference}"
     return defined
+
+
+def _rounding(model: RestorationModel, metric: Metric, sets: Sequence[LoadedSet]) -> str:
+    """Return how a metric treats GT that is finer than 8 bits, with the names of the sets if they differ in that."""
+    set_names: dict[str, list[str]] = {}  # by the words for them
+    for part in sets:
+        set_names.setdefault(part.rounding(model).describe(metric), []).append(part.name)
+    if len(set_names) == 1:
+        return "".join(f", {words}" for words in set_names if words)
+    return "".join(f"; {words} on {', '.join(names)}" for words, names in set_names.items() if words)
 
 
 def _disparity_reference(model: RestorationModel, sets: Sequence[LoadedSet]) -> str:

@@ -73,10 +73,13 @@ class EvaluationSet(LoadedSet):
         if model.validates_itself and restore is None:
             return model.validate_set(self.dataset, self.key, stop=lambda: stop is not None and stop.asked())
         lead = self._lead(model)
+        model.rounding = rounding = self.rounding(model)
         with self.batches(model, stop=stop, lead=lead) as batches:
             records = model.validate(
                 batches, restore=restore, on_frame=on_frame, lead=lead, after_gaps=self.after_gaps()
             )
+        rounding.some_rounded = dist.any_process(rounding.some_rounded)  # a set may mix depths
+        rounding.some_unrounded = dist.any_process(rounding.some_unrounded)
         if restore is None:
             warn_of_unapplied_methods(model, self)
         return records
@@ -84,6 +87,8 @@ class EvaluationSet(LoadedSet):
     def baseline(self, model: RestorationModel, *, stop: StopRequest | None = None) -> list[Record] | None:
         """Measure the input, upsampled if necessary, with the model's metrics; None if it should not be compared."""
         if model.validates_itself or not (self.compare_bicubic or model.compares_input):
+            return None
+        if "input" not in self._baseline_records and not self.compares_input(model):
             return None
         return self._measure_once("input", model, lambda batch: self.bicubic(batch, of_pairs=model.of_pairs), stop)
 
@@ -128,7 +133,7 @@ class EvaluationSet(LoadedSet):
     def bicubic(self, batch: Batch, scale: int | None = None, *, of_pairs: bool | None = None) -> Tensor:
         """Upsample a prepared batch of one by antialiased bicubic: (1, 3, H, W), (1, 6, H, W) or (1, t, 3, H, W)."""
         if of_pairs is None:
-            of_pairs = batch["lq"].shape[-3] == 6
+            of_pairs = batch["lq"].shape[-3] == 6 and self.options.color != "bands"
         return enlarged_input(self, batch, scale or self.scale, of_pairs=of_pairs)
 
     def pictures(

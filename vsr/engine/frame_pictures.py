@@ -9,31 +9,41 @@ import torch
 from torch import Tensor
 from torch.utils.data import default_collate
 
+from vsr.config import Options
 from vsr.data.sample import prefixed
 from vsr.engine.loaded_set import LoadedSet
 from vsr.inference import AHEAD, BEHIND
-from vsr.media.images import to_8_bits, write_image
+from vsr.media.images import write_image
 from vsr.models.restoration import Batch, OnFrame, RestorationModel
 from vsr.models.samples import frame_keys
 from vsr.reports.file_names import frame_file
-from vsr.utils.levels import to_levels
+from vsr.reports.saved_frames import save_frame
+from vsr.utils.levels import three_bands, to_levels
 from vsr.utils.resize import imresize
 
 PAIR_CHANNELS = (2, 6)  # of a picture with two grey or two RGB views
 
 
-def frame_writer(root: Path, suffix: str | None) -> OnFrame:
-    """Return a function that writes a frame below ``root`` under its key; of a stereo pair KEY_L and KEY_R."""
+def frame_writer(root: Path, suffix: str | None, part: LoadedSet | None = None) -> OnFrame:
+    """Return a function that writes a frame below ``root`` under its key; of a stereo pair KEY_L and KEY_R.
+
+    Args:
+        part: The set whose restored frames they are: they get the format of its files. None: pictures of 8 bits.
+    """
+    of_bands = part is not None and part.options.color == "bands"
 
     def write(key: str, image: np.ndarray) -> None:
         views = {key: image}
-        if image.shape[2] in PAIR_CHANNELS:
+        if not of_bands and image.shape[2] in PAIR_CHANNELS:
             left, right = np.split(image, 2, axis=2)
             views = {f"{key}_L": left, f"{key}_R": right}
         for name, view in views.items():
             path = frame_file(root, suffix, name)
             path.parent.mkdir(parents=True, exist_ok=True)
-            write_image(path, view)
+            if part is None:
+                write_image(path, view)
+            else:
+                save_frame(path, view, part.source(key), part.results_reading)
 
     return write
 
@@ -72,7 +82,8 @@ def enlarged_input(part: LoadedSet, batch: Batch, scale: int, *, of_pairs: bool)
         lq = lq[:, lq.shape[1] // 2 if shown is None else shown]
     views = 2 if of_pairs else 1
     colours = batch["gt"].shape[-3] // views if "gt" in batch else part.colours
-    lq = _colour_channels(lq, views, colours)
+    if part.options.color != "bands":
+        lq = _colour_channels(lq, views, colours)
     frames = lq.flatten(0, -4).cpu()
     if scale > 1:
         frames = torch.stack([imresize(frame, scale) for frame in frames])
@@ -100,8 +111,7 @@ def pictures_of(
         restored: The restored frame, if it is already there; None restores it again.
 
     Returns:
-        Three uint8 (h, w, 3) RGB pictures; the last is None without ground truth. The views of a stereo pair
-        are placed side by side.
+        Three pictures from ``to_show``; the last is None without ground truth.
     """
     model.set_key = part.key
     samples = _samples_of(part, model, key, with_neighbours=restored is None)
@@ -115,11 +125,11 @@ def pictures_of(
 
     index = _frame_index(batch, key) or 0
     prepared = model.prepare(batch)
-    target = side_by_side(_picture(prepared["gt"], index)) if "gt" in prepared else None
+    target = to_show(_picture(prepared["gt"], index), part.options) if "gt" in prepared else None
     if "frames" in prepared:  # upsample only the displayed frame of a clip
         prepared["lq"] = prepared["lq"][:, index : index + 1]
     enlarged = enlarged_input(part, prepared, model.enlarges, of_pairs=model.of_pairs)
-    return side_by_side(_picture(enlarged, 0)), side_by_side(restored), target
+    return to_show(_picture(enlarged, 0), part.options), to_show(restored, part.options), target
 
 
 def _samples_of(part: LoadedSet, model: RestorationModel, key: str, *, with_neighbours: bool) -> Iterator[Any]:
@@ -155,10 +165,15 @@ def _picture(images: Tensor, index: int) -> np.ndarray:
     return to_levels(images.reshape(-1, *images.shape[-3:])[index], 8)
 
 
+def to_show(frame: np.ndarray, options: Options) -> np.ndarray:
+    """Return a frame (h, w, c) as uint8 RGB: three of its bands, or the views of a stereo pair side by side."""
+    if options.color == "bands":
+        return three_bands(frame, options.val.show_bands)
+    return side_by_side(frame)
+
+
 def side_by_side(image: np.ndarray) -> np.ndarray:
     """Return a picture as uint8 (h, w, 3); the views of a stereo pair (h, w, 6) as one (h, 2w, 3), left one first."""
     if image.shape[2] in PAIR_CHANNELS:
         image = np.concatenate(np.split(image, 2, axis=2), axis=1)
-    if image.shape[2] == 1:
-        image = image.repeat(3, axis=2)
-    return to_8_bits(image)
+    return three_bands(image)

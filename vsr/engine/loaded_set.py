@@ -1,21 +1,27 @@
 """The data of a validation or test set, and how it is loaded. ``vsr.engine.evaluate`` measures a model on it."""
 
-from collections.abc import Collection, Sequence
+import itertools
+from collections.abc import Collection, Iterator, Sequence
 from functools import cached_property
 from typing import Any
 
-from torch.utils.data import Dataset, Subset
+from torch.utils.data import Dataset, Subset, default_collate
 
 from vsr import interfaces
 from vsr.config import DatasetOptions, Options
 from vsr.data.build import build_dataset
 from vsr.data.files.clips import ClipSet
 from vsr.data.fingerprint import fingerprint
+from vsr.data.grey import GreyDataset
 from vsr.data.loading.loader import build_val_loader, share_of
 from vsr.data.loading.workers import WatchedLoader
+from vsr.data.sources import Source, Sources, sources_of
 from vsr.interfaces import with_defaults
 from vsr.models.restoration import RestorationModel
+from vsr.models.rounding import Rounding, rounding_of
 from vsr.processes import dist
+from vsr.reports.saved_frames import reading_of_results
+from vsr.utils.seeds import seeded
 
 
 class LoadedSet:
@@ -30,20 +36,58 @@ class LoadedSet:
         self.key = key
         self.scale = options.scale
         self.colours = 1 if options.color == "gray" else 3
+        self.options = options
         self.section: DatasetOptions = options.datasets[key]
         self.name = self.section.name or key
         self.dataset: Any = build_dataset(
-            self.section, scale=options.scale, seed=options.manual_seed, key=key, color=options.color
-        )
+            self.section, scale=options.scale, seed=options.manual_seed, key=key, color=options.color,
+            arrays=options.arrays,
+        )  # fmt: skip
         self.facts = with_defaults(self.dataset, interfaces.EvaluationSet)
+        self.results_reading = reading_of_results(options.color, options.arrays)
         self.compare_bicubic = options.val.compare_bicubic
         self.methods_checked = False  # see ``warn_of_unapplied_methods``
+        self._rounding: Rounding | None = None
 
     def first_sample(self, model: RestorationModel) -> Any:
         """Return the first sample as the model gets it; for a clip that is read frame by frame, one frame."""
         if self.reads_by_frame(model):
             return self.dataset.frame(0, 0)
         return self.dataset[0]
+
+    def rounding(self, model: RestorationModel) -> Rounding:
+        """Return whether the frames are measured in 8 bits, which the depth of GT decides."""
+        if self._rounding is None:
+            with seeded(0):  # a user's data set may draw from the global random numbers
+                self._rounding = self._find_rounding(model)
+        return self._rounding
+
+    def _find_rounding(self, model: RestorationModel) -> Rounding:
+        if model.validates_itself or self.section.dataset.args.get("color") == "y":  # BasicSR rounds its luma
+            return Rounding("rounded")
+        dataset = self.dataset.dataset if isinstance(self.dataset, GreyDataset) else self.dataset
+        samples = (model.arranged(default_collate([sample])) for sample in self._samples(dataset, model))
+        first = next(samples)
+        entry = "gt" if "gt" in first else "lq"  # without GT, it only decides how frames are saved
+        found = rounding_of(batch[entry] for batch in itertools.chain([first], samples))
+        becomes_grey = dataset is not self.dataset and first[entry].shape[-3] in (3, 6)
+        if becomes_grey and first[entry].is_floating_point() and found.floats != "unrounded":
+            return Rounding("rounded")  # the luma of 8-bit colours lies between the levels; that of files is rounded
+        return found if entry == "gt" else Rounding(found.floats)
+
+    def _samples(self, dataset: Any, model: RestorationModel) -> Iterator[Any]:
+        """Yield each sample, or each frame if clips are read that way."""
+        if self.reads_by_frame(model):
+            dataset = ClipFrames(dataset, range(len(dataset)))
+        for index in range(len(dataset)):
+            yield dataset[index]
+
+    def compares_input(self, model: RestorationModel) -> bool:
+        """Return whether LQ can be measured against GT: bands of LQ correspond only to as many bands of GT."""
+        if not model.of_bands:
+            return True
+        sample = self.first_sample(model)
+        return "gt" in sample and sample["gt"].shape[-3] == sample["lq"].shape[-3]
 
     def reads_by_frame(self, model: RestorationModel) -> bool:
         """Return whether whole clips are read frame by frame, for a model that restores them that way."""
@@ -83,6 +127,15 @@ class LoadedSet:
     def fingerprint(self) -> str | None:
         """The fingerprint of the set's files, which takes minutes for large sets."""
         return fingerprint(self.dataset)
+
+    def source(self, key: str) -> Source | None:
+        """Return the file in whose form a restored frame is saved: that of its GT, or else of its LQ."""
+        sources = self._sources.get(key) or next(iter(self._sources.values()), None)  # some sets name their own keys
+        return None if sources is None else sources.gt or sources.lq
+
+    @cached_property
+    def _sources(self) -> dict[str, Sources]:
+        return sources_of(self.dataset)
 
     def reference(self, model: RestorationModel) -> str | None:
         """Return the reference of disparity metrics, a key of ``results.REFERENCES``; None without such metrics."""

@@ -9,7 +9,7 @@ import torch
 from torch import Tensor, nn
 from torch.utils.data import default_collate
 
-from vsr.engine.frame_pictures import side_by_side
+from vsr.engine.frame_pictures import to_show
 from vsr.engine.loaded_set import LoadedSet
 from vsr.models.restoration import RestorationModel
 from vsr.models.weight_pictures import arrow_picture, drawn_indices, slot_pictures
@@ -33,7 +33,7 @@ def memory_pictures(part: LoadedSet, model: RestorationModel) -> Iterator[tuple[
             window = _middle(_window(part, model, index), model)
             weights = _weights(model.inference_network, memory, window)
         center = to_levels(window[0, window.shape[1] // 2 if center_index is None else center_index], 8)
-        yield part.dataset.keys[index], _picture(weights[0], side_by_side(center), memory.slots)
+        yield part.dataset.keys[index], _picture(weights[0], to_show(center, model.options), memory.slots)
 
 
 def _memory_of(model: RestorationModel) -> Any:

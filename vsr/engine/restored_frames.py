@@ -10,13 +10,15 @@ import torch
 from torch import Tensor
 
 from vsr.data.files.folders import is_litter, kind_of
+from vsr.data.files.picture_files import PicturesAndArrays, frame_names
 from vsr.data.grey import luma, studio_luma
 from vsr.data.sample import to_float
 from vsr.engine.evaluate import EvaluationSet
-from vsr.media.images import Frame, natural_key, quick_header, read_image
+from vsr.media.arrays import ARRAY_SUFFIXES, ArrayRules, array_header
+from vsr.media.images import Frame, natural_key, quick_header
 from vsr.media.reader import count_frames, read_pictures
 from vsr.models.restoration import Batch
-from vsr.utils.text import and_more
+from vsr.utils.text import amount, and_more
 
 log = logging.getLogger(__name__)
 
@@ -51,7 +53,7 @@ class RestoredFrames:
     """Takes the place of the network for one set: maps a batch to the other program's frames.
 
     Args:
-        root: A folder with the set's images, or with a folder or video for each clip; or the video of its only clip.
+        root: A folder with the set's images, or with a folder, video or array for each clip; or its only clip.
         test_set: Whose frames they are.
         stereo: Each sample is a pair.
 
@@ -65,6 +67,7 @@ class RestoredFrames:
         self.to_grey = studio_luma if test_set.section.dataset.args.get("color") == "y" else luma
         self.places: dict[str, tuple[Path, int | None]] = {}  # by key: the file, and the number of a video's frame
         self._video: Video | None = None
+        self._files = PicturesAndArrays(test_set.results_reading)
 
         clips = _names_by_clip(test_set.dataset)
         for clip, frames in clips.items():
@@ -73,21 +76,38 @@ class RestoredFrames:
             if source.is_dir():
                 in_order = bool(clip) and not stereo
                 places = [(file, None) for file in _matching_files(source, names, in_order=in_order)]
+            elif _is_array(source):
+                places = self._array_frames(source, len(names))
+            elif self._files.keeps_bands:
+                raise ValueError(
+                    f"{source}: expected pictures or arrays for color: bands, got a video. Save the frames in a folder."
+                )
             else:
                 places = _video_frames(source, len(names))  # type: ignore[assignment]
             self.places |= {f"{clip}/{name}".lstrip("/"): place for name, place in zip(names, places, strict=True)}
+
+    def _array_frames(self, file: Path, count: int) -> list[tuple[Path, None]]:
+        found = self._files.frame_count(file) or 1
+        if found != count:
+            raise ValueError(
+                f"{file}: expected the {count} frames that are measured, got {found}. Restore exactly these."
+            )
+        return [(file / name, None) for name in frame_names(count)]
 
     def __call__(self, batch: Batch) -> Tensor:
         """Return the frames (1, t, c, h, w) of a prepared batch of one sample, in [0, 1]."""
         key = batch["key"][0]
         keys = [f"{key}/{name[0]}" for name in batch["frames"]] if "frames" in batch else [key]
         pictures = batch["gt"] if "gt" in batch else batch["lq"]
-        is_grey = pictures.shape[-3] == len(self.views)
+        is_grey = pictures.shape[-3] == len(self.views) and not self._files.keeps_bands
         height, width = (self.scale * side for side in batch["lq"].shape[-2:])
         frames = []
         for key in keys:
             views = [self._read(key + view, height, width, grey=is_grey) for view in self.views]
             frames.append(torch.cat(views))
+            if self._files.keeps_bands and "gt" in batch and len(frames[-1]) != pictures.shape[-3]:
+                expected = amount(pictures.shape[-3], "band")
+                raise ValueError(f"{self.places[key][0]}: expected {expected} like GT, got {len(frames[-1])}.")
         return torch.stack(frames)[None]
 
     def _read(self, key: str, height: int, width: int, *, grey: bool) -> Tensor:
@@ -100,14 +120,20 @@ class RestoredFrames:
         planes = torch.from_numpy(np.ascontiguousarray(picture[:height, :width].transpose(2, 0, 1)))
         if not grey:
             return to_float(planes)
-        header = quick_header(path) if number is None else None
-        if header is not None and header.grey:  # it is the luma already
+        if number is None and self._is_grey(path):  # it is the luma already
             return to_float(planes[:1])
         return to_float(self.to_grey(planes))
 
+    def _is_grey(self, path: Path) -> bool:
+        array = self._files.source(str(path)).header
+        if array is not None:
+            return array.bands == 1
+        header = quick_header(path)
+        return header is not None and header.grey
+
     def _picture(self, path: Path, number: int | None) -> Frame:
         if number is None:
-            return read_image(path, most_bits=16)
+            return self._files.read(str(path), None)
         if self._video is None or self._video.path != path:
             self.close()
             self._video = Video(path)
@@ -152,17 +178,29 @@ def _names_by_clip(dataset: Any) -> dict[str, list[str]]:
 
 
 def _named(folder: Path, name: str) -> Path | None:
-    """Return the subfolder or the video with this name."""
+    """Return the subfolder, the video or the array with this name."""
     path = folder / name
     if path.is_dir():
         return path
     if not path.parent.is_dir():
         return None
-    videos = [file for file in sorted(path.parent.iterdir()) if file.stem == path.name and kind_of(file) == "video"]
+    named = [file for file in sorted(path.parent.iterdir()) if file.stem == path.name]
+    videos = [file for file in named if kind_of(file) == "video"] or [file for file in named if _is_clip_array(file)]
     if len(videos) > 1:
         found = and_more([file.name for file in videos])
         raise ValueError(f"{path.parent}: expected one video for {name}, got {found}. Move the others away.")
     return videos[0] if videos else None
+
+
+def _is_array(file: Path) -> bool:
+    return file.suffix.lower() in ARRAY_SUFFIXES
+
+
+def _is_clip_array(file: Path) -> bool:
+    try:
+        return _is_array(file) and array_header(file, ArrayRules(axes="hwc")).frames is not None
+    except ValueError:  # such as a picture that only looks like an array by its suffix
+        return False
 
 
 def _source_of(root: Path, clip: str, *, is_only_clip: bool) -> Path:
@@ -187,7 +225,10 @@ def _matching_files(folder: Path, names: Sequence[str], *, in_order: bool) -> li
     Args:
         in_order: Pictures with other names are accepted if their number fits.
     """
-    pictures = [file for file in folder.iterdir() if kind_of(file) == "image" and not is_litter(file.name)]
+    there = [file for file in folder.iterdir() if not is_litter(file.name)]
+    pictures = [file for file in there if kind_of(file) == "image"]
+    if len(pictures) < len(names):  # else .npy files beside the pictures are something else, such as flows
+        pictures = [file for file in there if kind_of(file) == "image" or _is_array(file)]
     files = {file.stem: file for file in pictures}
     if len(files) < len(pictures):
         twice = next(file for file in pictures if files[file.stem] != file)

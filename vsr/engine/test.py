@@ -19,19 +19,18 @@ from vsr.engine.evaluate import EvaluationSet, evaluate, frame_writer
 from vsr.engine.restored_frames import RestoredFrames, find_restored
 from vsr.engine.run_folder import ResultsFolder
 from vsr.engine.stages import for_test, run_options
-from vsr.media.images import read_image
 from vsr.models.restoration import OnFrame, RestorationModel
 from vsr.processes import dist, logs
 from vsr.registry import MODELS
 from vsr.reports.best import step_of
 from vsr.reports.costs import Cost, cost_to_store
 from vsr.reports.ema_lag import decay_of_run, warn_of_lagging_average
-from vsr.reports.file_names import frame_file
 from vsr.reports.measured import write_about
 from vsr.reports.origin import digest_of, weights_digest
 from vsr.reports.report import common_baseline, pick_examples, write_report
 from vsr.reports.results import format_sets, write_csv, write_sets_csv
 from vsr.reports.runs import budget_note
+from vsr.reports.saved_frames import read_saved, saved_file
 from vsr.reports.summary import Example, Results
 from vsr.utils.devices import device_name
 from vsr.utils.records import Record
@@ -175,7 +174,7 @@ def _test(
         log.info("the training of these weights was %s", subject.budget)
 
     def save(part: EvaluationSet) -> OnFrame | None:
-        return frame_writer(pictures_of(part, root), options.val.suffix) if saves(options) else None
+        return frame_writer(pictures_of(part, root), options.val.suffix, part) if saves(options) else None
 
     def other_frames(part: EvaluationSet) -> RestoredFrames:
         return subject.frames[part.key]
@@ -283,18 +282,18 @@ def examples_of(part: EvaluationSet, model: RestorationModel, results: Results, 
     examples = []
     first = next(iter(results.definitions), None)
     for label, key in pick_examples(results.records, first, results.higher_is_better[first]) if first else []:
-        restored = _read_saved(pictures, model.options.val.suffix, key)
+        restored = _read_saved(pictures, part, key)
         before, after, target = part.pictures(model, key, restored)
         examples.append(Example(label=label, key=key, metrics=values[key], before=before, after=after, target=target))
     return examples
 
 
-def _read_saved(pictures: Path, suffix: str | None, key: str) -> np.ndarray | None:
+def _read_saved(pictures: Path, part: EvaluationSet, key: str) -> np.ndarray | None:
     """Return a saved frame, or both views of a saved pair as six channels; None if it was not saved."""
     for names in ([key], [f"{key}_L", f"{key}_R"]):
-        files = [frame_file(pictures, suffix, name) for name in names]
-        if all(file.is_file() for file in files):
-            return np.concatenate([read_image(file, most_bits=16) for file in files], axis=2)
+        files = [file for name in names if (file := saved_file(pictures, part.options.val.suffix, name))]
+        if len(files) == len(names):
+            return np.concatenate([read_saved(file, part.results_reading) for file in files], axis=2)
     return None
 
 

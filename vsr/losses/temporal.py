@@ -52,7 +52,8 @@ class TemporalLoss(Loss):
                 "Use a VideoRecurrent... data set with num_frame: 2 or more."
             )
         with torch.no_grad():
-            rgb = as_rgb(gt).unflatten(0, gt.shape[:2])  # the flows and the confidence expect three channels
+            picture = gt if gt.shape[2] in (1, 3) else gt.mean(2, keepdim=True)  # of other bands their mean
+            rgb = as_rgb(picture).unflatten(0, gt.shape[:2])  # the flows and the confidence expect three channels
             before = rgb[:, :-1].flatten(0, 1)
             after = rgb[:, 1:].flatten(0, 1)
             if self.flow == "dis":

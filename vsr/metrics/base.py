@@ -30,6 +30,7 @@ class ImageMetric(Metric):
 
     decimals = 4  # to print
     any_picture = True
+    bands = False  # True: any number of channels is one image, also 2 and 6; set for `color: bands`
     window = 1  # smallest side of what crop_border leaves
 
     def __init__(
@@ -95,7 +96,8 @@ class ImageMetric(Metric):
     ) -> float:
         """Return the value for two RGB images (h, w, 3), or (h, w, 6) for a stereo pair; grey: (h, w, 1 or 2).
 
-        They are uint8, or floats in [0, 255]. The other arguments are not used.
+        With ``bands`` they are (h, w, c). They are uint8, or floats in [0, 255].
+        The other arguments are not used.
 
         Raises:
             ValueError: as for a call.
@@ -106,11 +108,21 @@ class ImageMetric(Metric):
             restored, target = restored.astype(np.float64), target.astype(np.float64)
         elif kinds != {"uint8"}:
             raise ValueError(f"restored and target: expected uint8, got {restored.dtype} and {target.dtype}")
+        if self.bands:
+            return self.compare_bands(*self.cropped_views(restored, target)[0])
         return self._of_arrays([_three_axes(image, "HWC") for image in (restored, target)])
 
     def compare(self, restored: Array, target: Array) -> float:
         """Return the value of one view: RGB (h, w, 3), or (h, w, 1) grey, uint8 or float64 in [0, 255]."""
         raise NotImplementedError
+
+    def compare_bands(self, restored: Array, target: Array) -> float:
+        """Return the value of images (h, w, c) with any number of bands, which OpenCV may not take at once."""
+        return self.compare(restored, target)
+
+    def mean_of_bands(self, restored: Array, target: Array) -> float:
+        """Return the mean of ``compare`` of each band, as a grey image."""
+        return _mean([self.compare(restored[..., [band]], target[..., [band]]) for band in range(restored.shape[2])])
 
     def compare_tensors(self, restored: Tensor, target: Tensor) -> float:
         """Return the value of one view: (c, h, w) float64 in [0, 1], RGB, or luma alone if ``self.luma``."""
@@ -132,12 +144,12 @@ class ImageMetric(Metric):
     def _views(self, image: Any) -> list[Any]:
         """Split an array or tensor (c, h, w) into its views and crop them."""
         channels, height, width = image.shape
-        if channels not in (1, 2, 3, 6):
+        if not self.bands and channels not in (1, 2, 3, 6):
             raise ValueError(
                 f"restored: expected 1, 3 or 6 channels (2: a grey pair), got (c, h, w) {tuple(image.shape)}"
             )
         views = [image]
-        if channels in (2, 6):  # a stereo pair
+        if not self.bands and channels in (2, 6):  # a stereo pair
             views = [image[: channels // 2], image[channels // 2 :]]
         if self.left_only:
             views = [views[0][:, :, LEFT_MARGIN:]]

@@ -36,9 +36,9 @@ class WarpingError(FollowingMetric):
         *,
         disparity: Array | None = None,
     ) -> float:
-        """Return the value of RGB frames uint8 (h, w, 3); for the arguments see ``Metric``."""
+        """Return the value of RGB frames (h, w, 3) in [0, 255]; for the arguments see ``Metric``."""
         frames = checked(restored, target, before, "warping error")
-        first, second = map(np.ascontiguousarray, frames[-2:])
+        first, second = map(_in_8_bits, frames[-2:])  # DIS flow takes no others
         back, forth = dis_flow(second, first), dis_flow(first, second)
         moved = _moved(frames[0].astype(np.float32), back)
         visible = _meet(back, np.asarray(_moved(forth.transpose(1, 2, 0), back)).transpose(2, 0, 1))
@@ -46,6 +46,10 @@ class WarpingError(FollowingMetric):
             return 0.0  # a cut: nothing from the previous frame is visible
         difference = (frames[1].astype(np.float32) - moved)[visible] / 255
         return 1000 * float(np.square(difference).mean(dtype=np.float64))
+
+
+def _in_8_bits(frame: Array) -> Array:
+    return np.ascontiguousarray(frame if frame.dtype == np.uint8 else np.rint(frame).astype(np.uint8))
 
 
 def _moved(image: Array, flow: Flow) -> Array:
@@ -87,7 +91,7 @@ class TLP(FollowingMetric):
         *,
         disparity: Array | None = None,
     ) -> float:
-        """Return the value of RGB frames uint8 (h, w, 3); for the arguments see ``Metric``."""
+        """Return the value of RGB frames (h, w, 3) in [0, 255]; for the arguments see ``Metric``."""
         frames = checked(restored, target, before, "tLP")
         images = torch.from_numpy(np.stack(frames)).to(self._device).permute(0, 3, 1, 2).float() / 255
         with torch.inference_mode(), tf32(False):

@@ -32,7 +32,9 @@ class Judged(DeviceMetric):
         self._compare = compare
 
     def judge(self, *images: Tensor) -> Tensor:
-        return self._compare(*(image.expand(-1, 3, -1, -1) for image in images)).squeeze()
+        if not self.bands:
+            images = tuple(image.expand(-1, 3, -1, -1) for image in images)
+        return self._compare(*images).squeeze()
 
 
 @METRICS.register

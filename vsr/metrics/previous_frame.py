@@ -23,6 +23,7 @@ class FollowingMetric(Metric):
     """
 
     follows = True
+    any_picture = True
     higher_is_better = False
     decimals = 4
     unit = ""
@@ -64,6 +65,8 @@ class FollowingMetric(Metric):
         if not isinstance(image, np.ndarray) or image.ndim != 3:
             got = image.shape if isinstance(image, np.ndarray) else type(image).__name__
             raise ValueError(f"restored and target: expected frames with three axes, or tensors, got {got}")
+        if image.dtype != np.uint8:
+            raise ValueError(f"restored and target: expected uint8 frames or tensors, got {image.dtype}")
         return (image.transpose(1, 2, 0) if self.input_order == "CHW" else image)[..., ::-1]
 
 
@@ -75,14 +78,17 @@ def checked(restored: Array, target: Array | None, before: tuple[Array, Array] |
         name: The metric's, for error messages.
 
     Raises:
-        ValueError: the frames differ in size or are not uint8 (h, w, 3), or the previous frame is missing.
+        ValueError: the frames differ in size or are neither uint8 nor floats (h, w, 3), or the previous is missing.
     """
     if before is None:
         raise ValueError("before: expected the previous frame, restored and ground truth, got None. Pass both.")
     frames = [before[0], restored] + ([before[1], target] if target is not None else [])
-    if any(frame.shape != restored.shape or frame.dtype != np.uint8 for frame in frames) or restored.ndim != 3:
+    are_pictures = all(frame.dtype in (np.uint8, np.float64) for frame in frames) and restored.ndim == 3
+    if not are_pictures or any(frame.shape != restored.shape for frame in frames):
         got = ", ".join(f"{frame.dtype} {frame.shape}" for frame in frames)
-        raise ValueError(f"restored, target and before: expected uint8 (h, w, 3) of equal size, got {got}")
+        raise ValueError(f"restored, target and before: expected uint8 or float64 (h, w, 3) of equal size, got {got}")
+    if any(frame.dtype != np.uint8 for frame in frames):
+        frames = [frame.astype(np.float32) for frame in frames]  # OpenCV's type for floats
     if restored.shape[2] == 1:  # grey
         return [frame.repeat(3, axis=2) for frame in frames]
     if restored.shape[2] != 3:

@@ -32,6 +32,10 @@ class PSNR(ImageMetric):
         mse = total / count
         return 10 * math.log10(255.0**2 / mse) if mse else (math.nan if math.isnan(mse) else math.inf)
 
+    def compare_bands(self, restored: Array, target: Array) -> float:
+        """Return the PSNR of the mean squared error over all bands."""
+        return self.compare(restored.reshape(len(restored), -1), target.reshape(len(target), -1))
+
     def compare_tensors(self, restored: Tensor, target: Tensor) -> float:
         mse = (restored - target).square().mean().item()
         return -10 * math.log10(mse + 1e-8)

@@ -31,6 +31,9 @@ class SkimageSSIM(ImageMetric):
         luminance = (2 * mean_x * mean_y + _C1) / (mean_x**2 + mean_y**2 + _C1)
         return float((luminance * (2 * covariance + _C2) / (variances + _C2)).mean())
 
+    def compare_bands(self, restored: Array, target: Array) -> float:
+        return self.mean_of_bands(restored, target)
+
     def compare_tensors(self, restored: Tensor, target: Tensor) -> float:
         return self.compare(*(np.ascontiguousarray(255 * t.cpu().permute(1, 2, 0).numpy()) for t in (restored, target)))
 

@@ -88,6 +88,11 @@ class SSIM(ImageMetric):
             count += similarity.size
         return total / count
 
+    def compare_bands(self, restored: Array, target: Array) -> float:
+        if not self.over_channels:
+            return self.mean_of_bands(restored, target)
+        return self.compare_on_device(*(torch.from_numpy(image / 255).permute(2, 0, 1) for image in (restored, target)))
+
     def compare_tensors(self, restored: Tensor, target: Tensor) -> float:
         if restored.device.type == "cpu":  # OpenCV is many times faster there
             arrays = (np.ascontiguousarray(255 * t.permute(1, 2, 0).numpy()) for t in (restored, target))

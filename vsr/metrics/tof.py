@@ -16,7 +16,7 @@ _FARNEBACK = (0.5, 3, 15, 3, 5, 1.2, 0)  # scale, levels, window, iterations, po
 class TOF(FollowingMetric):
     """Mean length of the difference of two flows, in pixels: of the restored frames, and of the ground truth.
 
-    Both lead from the frame before to the frame itself, by Farneback's method (SCIA 2003) on 8-bit grey, as in Chu et
+    Both lead from the frame before to the frame itself, by Farneback's method (SCIA 2003) on grey frames, as in Chu et
     al., TecoGAN (ACM Trans. Graphics 39, 2020), which names it tOF.
     """
 
@@ -35,7 +35,7 @@ class TOF(FollowingMetric):
         *,
         disparity: Array | None = None,
     ) -> float:
-        """Return the value of RGB frames uint8 (h, w, 3).
+        """Return the value of RGB frames (h, w, 3): uint8, or float64 in [0, 255].
 
         Args:
             restored, target: The frame as it was restored, and its ground truth.
@@ -43,7 +43,7 @@ class TOF(FollowingMetric):
             disparity: Not used.
 
         Raises:
-            ValueError: the frames differ in size, are not uint8 (h, w, 3), or too small for a value.
+            ValueError: the frames differ in size, are not such frames, or too small for a value.
         """
         frames = checked(restored, target, before, "tOF")
         inner = tuple(_inner(side) for side in target.shape[:2])

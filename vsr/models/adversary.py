@@ -78,7 +78,9 @@ class Adversary:
         try:
             with torch.no_grad():
                 self.network(images)
-        except ValueError as error:
+        except (ValueError, RuntimeError) as error:
+            if isinstance(error, RuntimeError) and "channels" not in str(error):  # such as too little memory
+                raise
             raise ValueError(f"network_d: expected a discriminator for the GT of {where}: {error}") from error
 
     def teaches(self, step: int) -> bool:

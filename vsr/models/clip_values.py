@@ -14,7 +14,8 @@ class ClipValues:
     frame of the share before, and its value of that frame replaces the one that was measured without the next frame.
     """
 
-    def __init__(self, metrics: Mapping[str, Metric]) -> None:
+    def __init__(self, metrics: Mapping[str, Metric], *, bands: bool = False) -> None:
+        self.bands = bands
         self.starts = {name: metric.start_clip for name, metric in metrics.items() if metric.start_clip is not None}
         self.measures: dict[str, ClipMeasure] = {}
         self.keys: list[str] = []  # of the frames in ``measures``
@@ -29,7 +30,7 @@ class ClipValues:
             self.measures = {name: start() for name, start in self.starts.items()}
         self.keys.append(key)
         for measure in self.measures.values():
-            measure.add(*plain(restored, target))  # type: ignore[arg-type]
+            measure.add(*plain(restored, target, bands=self.bands))  # type: ignore[arg-type]
 
     def gathered(self, lead: int) -> dict[str, dict[str, float]]:
         """Return the values of all processes by key and metric; ``lead``: frames added before this process's share."""

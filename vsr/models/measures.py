@@ -5,13 +5,14 @@ from collections.abc import Mapping
 
 import torch
 
-from vsr.config import Options
+from vsr.config import Component, Options
 from vsr.interfaces import Metric, as_metric
+from vsr.metrics.base import ImageMetric
 from vsr.registry import METRICS
 
 
 def build_metrics(options: Options, *, of_pairs: bool, device: torch.device | str = "cpu") -> dict[str, Metric]:
-    """Build val.metrics, by name; their definitions include the precision of the network.
+    """Build val.metrics, by name; their definitions include the range of arrays and the precision of the network.
 
     Args:
         options: A checked option file.
@@ -22,7 +23,7 @@ def build_metrics(options: Options, *, of_pairs: bool, device: torch.device | st
         ValueError: A metric for stereo pairs is used with another kind of model.
     """
     metrics = {
-        name: as_metric(METRICS.build(metric.metric.as_option(), device=str(device)))
+        name: _built(metric.metric, device, bands=options.color == "bands")
         for name, metric in options.val.metrics.items()
     }
     for name, metric in metrics.items():
@@ -34,9 +35,21 @@ def build_metrics(options: Options, *, of_pairs: bool, device: torch.device | st
             )
         if options.color == "gray":  # metrics that take grey images compare them as they are; the others repeat them
             metric.definition = re.sub(r"\b(RGB|Y)\b" if metric.any_picture else r"\bRGB\b", "grey", metric.definition)
+        elif options.color == "bands":
+            metric.definition = re.sub(r"\bRGB\b", "all bands", metric.definition)
+        if options.arrays.range is not None:  # its width is the peak of a PSNR
+            low, high = options.arrays.range
+            metric.definition += f", range {low:.9g} to {high:.9g}"
         if options.val.precision != "float32":
             metric.definition += f", network in {options.val.precision}"
     return metrics
+
+
+def _built(option: Component, device: torch.device | str, *, bands: bool) -> Metric:
+    metric = METRICS.build(option.as_option(), device=str(device))
+    if isinstance(metric, ImageMetric):
+        metric.bands = bands
+    return as_metric(metric)
 
 
 def check_measurable(metrics: Mapping[str, Metric], where: str, height: int, width: int, *, video: bool = True) -> None:

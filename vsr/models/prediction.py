@@ -83,7 +83,8 @@ class PredictionModel(RestorationModel):
                 "Write forward(x, *, with_weights=False), which returns (out, weights) if asked; weights may be {}."
             )
         channels = 2 if self.test_type == "opticalflow" else 3
-        if self.network_g.num_out_ch != channels:
+        follows_data = self.of_bands and self.test_type != "opticalflow"  # ``check_sample`` compares them
+        if not follows_data and self.network_g.num_out_ch != channels:
             raise ValueError(
                 f"network_g.num_out_ch: expected {channels} for prediction.test_type {self.test_type}, "
                 f"got {self.network_g.num_out_ch}. Change one of them."
@@ -125,6 +126,13 @@ class PredictionModel(RestorationModel):
             )
         if self.test_type == "opticalflow" and "flow" not in sample:
             raise ValueError(f"{where}.with_flow: expected true for prediction.test_type opticalflow, got false.")
+        if self.of_bands and shape[1] != target[0]:
+            raise ValueError(f"{where}: expected GT with the {shape[1]} bands of the frames before, got {target[0]}.")
+        if self.of_bands and self.test_type != "opticalflow" and self.network_g.num_out_ch != target[0]:
+            raise ValueError(
+                f"network_g.num_out_ch: expected {target[0]}, the bands of {where}, got {self.network_g.num_out_ch}. "
+                f"Set it to {target[0]}."
+            )
         super().check_sample(sample, where, train=train)
 
     # ---------------------------------------------------------------- training

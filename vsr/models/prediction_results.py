@@ -25,13 +25,14 @@ from torch import Tensor, nn
 
 from vsr.config import Component, Options, PredictionOptions
 from vsr.interfaces import outputs_of
-from vsr.media.images import Frame, to_uint8, write_image
+from vsr.media.images import Frame, write_image
 from vsr.models.restorer import Totals
 from vsr.models.weight_pictures import WORDS_HEIGHT as WORDS_HEIGHT
 from vsr.models.weight_pictures import WORDS_WIDTH as WORDS_WIDTH
 from vsr.models.weight_pictures import drawn_indices, slot_pictures
 from vsr.optim import state_by_name
 from vsr.utils.files import atomic_write
+from vsr.utils.levels import three_bands, to_levels
 
 log = logging.getLogger(__name__)
 
@@ -201,7 +202,7 @@ def _pictures(model: Predictor, out: Tensor, batch: Mapping[str, Any]) -> Pictur
     if model.prediction.test_type == "subtract":
         true = batch["gt"] - batch["lq"][:, -1]
         frames |= {"difference": 0.5 + out[0] / 2, "difference_target": 0.5 + true[0] / 2}
-    pictures = {name: to_uint8(frame) for name, frame in frames.items()}
+    pictures = {name: three_bands(to_levels(frame, 8), model.options.val.show_bands) for name, frame in frames.items()}
     if model.prediction.test_type == "opticalflow":
         longest = float(batch["flow"].norm(dim=1).max())
         flows = {"flow": out[0], "flow_target": batch["flow"][0]}

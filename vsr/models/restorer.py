@@ -14,12 +14,15 @@ import torch
 from torch import Tensor, nn
 
 from vsr.config import Options
-from vsr.data.sample import to_device
+from vsr.data.sample import collated, to_device
 from vsr.inference import AnyNetwork, Runner, Settings, Tiling
 from vsr.interfaces import Metric, Model, spec_of, with_defaults
+from vsr.models.bands import check_network_g, check_restored_bands
 from vsr.models.clip_values import ClipValues
 from vsr.models.gradients import autocast
-from vsr.models.samples import as_measured, named_frames, plain
+from vsr.models.own_code import replaces
+from vsr.models.rounding import Rounding
+from vsr.models.samples import as_measured, named_frames, plain, to_floats
 from vsr.processes import dist
 from vsr.utils.levels import to_levels
 from vsr.utils.precision import tf32
@@ -29,7 +32,7 @@ log = logging.getLogger(__name__)
 
 Batch = Mapping[str, Any]
 Restore = Callable[[Batch], Tensor]  # a prepared batch -> its restored frames
-OnFrame = Callable[[str, np.ndarray], None]  # (key, restored frame as RGB (h, w, 3), with the data's bit depth)
+OnFrame = Callable[[str, np.ndarray], None]  # (key, restored frame (h, w, c): uint8, uint16 or float32, as the data)
 Pictures = tuple[np.ndarray, np.ndarray | None]  # restored frame and ground truth, see ``as_measured``
 Totals = Mapping[str, float]  # of one set, by metric
 
@@ -57,7 +60,9 @@ class Restorer(Model):
     compiled: bool
     compares_input = False  # also measure the input if val.compare_bicubic is false
     set_key = ""  # key in ``datasets`` of the set that is being restored
+    rounding: Rounding | None = None  # of that set; None: each frame decides by its own GT
     output_name = "restored"  # the output of the network that ``restore`` returns; another one to save its pictures
+    _checked_bands: tuple[tuple[int, ...], ...] = ()  # the channels of LQ and GT that ``check_bands`` has accepted
     _runners: dict[str, Runner] | None = None  # by output; only during a validation, when the weights do not change
 
     @property
@@ -75,6 +80,31 @@ class Restorer(Model):
         if self.network_ema is not None and self.options.val.weights == "ema":
             return self.network_ema
         return self.network_g
+
+    @property
+    def of_bands(self) -> bool:
+        """Whether channels are bands, in any number: neither colours nor the views of a stereo pair."""
+        return self.options.color == "bands"
+
+    def check_bands(self, sample: Batch, where: str) -> None:
+        """With `color: bands`, raise ValueError if the networks do not fit the channels of a data set's sample."""
+        if not self.of_bands:
+            return
+        counts = tuple(sample[name].shape[-3] for name in ("lq", "gt") if name in sample)
+        if counts in self._checked_bands:
+            return
+
+        @torch.no_grad()
+        def trial() -> Tensor:
+            self.inference_network.eval()
+            with self.uncompiled():
+                return self.restore_at_precision(self._on_demand(collated([sample])))
+
+        # A user's model class may give its network other channels than those of the sample.
+        if not replaces(self, "arranged", "prepare", "forward", "restore", "feed_data"):
+            check_network_g(self.options.network_g, sample, where, trial, outputs_images=self.outputs_images)
+        check_restored_bands(self.options, sample, where)
+        self._checked_bands = (*self._checked_bands, counts)
 
     def arranged(self, batch: Batch) -> Batch:
         """Return a batch of the loader in which ``gt`` is the target of ``restore``."""
@@ -193,7 +223,7 @@ class Restorer(Model):
         """
         self.inference_network.eval()
         records: list[Record] = []
-        clips = ClipValues(self.metrics)
+        clips = ClipValues(self.metrics, bands=self.of_bands)
         previous_clip = ""
         previous: Pictures | None = None  # of the last frame, unless that was not finite
         if restore is None:
@@ -204,9 +234,9 @@ class Restorer(Model):
             for number, (batch, frames) in enumerate(results):
                 is_image = batch["lq"].dim() == 4
                 is_predicted = "interval" in batch  # such frames are not consecutive
-                named = named_frames(self.arranged(batch))
+                named = named_frames(self.arranged(batch), self.rounding)
                 for (key, target), frame in zip(named, frames.reshape(-1, *frames.shape[-3:]), strict=True):
-                    picture, truth = as_measured(frame, target)
+                    picture, truth = as_measured(frame, target, bands=self.of_bands)
                     is_finite = bool(torch.isfinite(frame).all())
                     clip = key.rpartition("/")[0]
                     starts_anew = is_image or key in after_gaps
@@ -223,10 +253,21 @@ class Restorer(Model):
                         log.warning("%s: the restored frame has non-finite values; its metrics are NaN", key)
                         values = dict.fromkeys(self._measurable(truth, before), math.nan)
                     if on_frame:
-                        has_16_bits = batch["lq"].dtype == torch.uint16 if target is None else target.dtype == np.uint16
-                        on_frame(key, to_levels(frame, 16) if has_16_bits else picture)
+                        on_frame(key, self._to_save(frame, picture, target, batch))
                     records.append(Record(key, values, is_image, self.options.val.totals == "frames"))
         return self._gather(records, clips, lead)
+
+    def _to_save(self, frame: Tensor, measured: np.ndarray, target: np.ndarray | None, batch: Batch) -> np.ndarray:
+        """Return a restored frame in the depth in which it was measured; without GT, in that of LQ."""
+        if target is None:
+            has_16_bits = batch["lq"].dtype == torch.uint16
+            has_floats = self.rounding is not None and self.rounding.floats == "unrounded"
+        else:
+            has_16_bits = target.dtype == np.uint16
+            has_floats = target.dtype.kind == "f"
+        if has_16_bits:
+            return to_levels(frame, 16)
+        return to_floats(frame) if has_floats else measured
 
     def _gather(self, records: list[Record], clips: ClipValues, lead: int) -> list[Record]:
         """Return the records of all processes, with the values of metrics that measure clips or the whole set."""
@@ -269,8 +310,8 @@ class Restorer(Model):
                 continue
             frame, truth, last = restored, target, before
             if not metric.any_picture:
-                frame, truth = plain(frame, truth)
-                last = last and plain(*last)
+                frame, truth = plain(frame, truth, bands=self.of_bands)
+                last = last and plain(*last, bands=self.of_bands)
             if metric.follows:
                 value = float(metric.measure(frame, truth, before=last))  # type: ignore[arg-type]
             else:

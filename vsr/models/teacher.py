@@ -130,4 +130,9 @@ class Teacher:
                 f"train.teacher.weights: expected a network of scale {self._scale}, got {type(self.network).__name__} "
                 f"of scale {scale:g}. Use other weights, or change scale."
             )
+        if "gt" in sample and output.shape[-3] != sample["gt"].shape[-3]:
+            raise ValueError(
+                f"train.teacher.weights: expected a network that returns the {sample['gt'].shape[-3]} channels of GT, "
+                f"got {type(self.network).__name__} with {output.shape[-3]}. Use other weights."
+            )
         return sample.get("gt", output)

@@ -14,10 +14,10 @@ from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 from matplotlib.patches import Rectangle
 
-from vsr.media.images import Frame, read_image, to_8_bits
+from vsr.media.images import Frame, read_image
 from vsr.reports.checks import differences
 from vsr.reports.originals import originals
-from vsr.reports.pictures import saved_picture
+from vsr.reports.pictures import saved_picture, shown_picture
 from vsr.reports.results import decimals_of
 from vsr.reports.runs import Run, frames_of, metrics_of, worst_frames
 from vsr.utils.files import atomic_write
@@ -151,7 +151,7 @@ def _restored(run: Run, set_name: str, key: str, metric: str) -> Panel:
             f"{run.root}: expected the saved frame {key} of {set_name}, found none. Name the folder of its test, which "
             "`vsr test --set val.save_img=true` writes."
         )
-    return Panel(run.name, to_8_bits(read_image(file, most_bits=16)), _value(part.records, key, metric))
+    return Panel(run.name, shown_picture(run, file), _value(part.records, key, metric))
 
 
 def _value(records: Sequence[Record], key: str, metric: str) -> str:

@@ -12,9 +12,10 @@ import numpy as np
 from vsr.config import Options, load_options
 from vsr.data.build import build_dataset
 from vsr.data.sample import to_float
-from vsr.media.images import to_uint8, write_image
+from vsr.media.images import write_image
 from vsr.reports.runs import Run
 from vsr.reports.side_by_side import enlarge
+from vsr.utils.levels import three_bands, to_levels
 
 log = logging.getLogger(__name__)
 
@@ -63,7 +64,7 @@ def originals(
                 continue
             found: dict[str, dict[str, list[tuple[int | None, Path]]]] = {"input": {}, "ground truth": {}}
             for number, key in enumerate(frames):
-                for kind, image in _pictures(dataset, key, size).items():
+                for kind, image in _pictures(dataset, key, size, options).items():
                     path = folder / kind / f"{number}.png"
                     path.parent.mkdir(parents=True, exist_ok=True)
                     write_image(path, image)
@@ -79,11 +80,14 @@ def _dataset(options: Options, name: str) -> Any:
     """Return the data set with this name in the run's options; None if it has none."""
     for key, section in options.datasets.items():
         if key != "train" and name == (section.name or key):
-            return build_dataset(section, scale=options.scale, seed=options.manual_seed, key=key, color=options.color)
+            return build_dataset(
+                section, scale=options.scale, seed=options.manual_seed, key=key, color=options.color,
+                arrays=options.arrays,
+            )  # fmt: skip
     return None
 
 
-def _pictures(dataset: Any, key: str, size: tuple[int, int]) -> dict[str, np.ndarray]:
+def _pictures(dataset: Any, key: str, size: tuple[int, int], options: Options) -> dict[str, np.ndarray]:
     """Return the input and the ground truth of a frame; for a stereo pair, the left view."""
     if key in dataset.keys:
         sample = dataset[dataset.keys.index(key)]
@@ -97,5 +101,7 @@ def _pictures(dataset: Any, key: str, size: tuple[int, int]) -> dict[str, np.nda
         if entry in sample:
             images = sample[entry]
             image = images[len(images) // 2] if images.dim() == 4 else images
-            found[kind] = enlarge(to_uint8(to_float(image[:3])), *size)
+            if options.color != "bands":
+                image = image[: 3 if len(image) >= 3 else 1]
+            found[kind] = enlarge(three_bands(to_levels(to_float(image), 8), options.val.show_bands), *size)
     return found

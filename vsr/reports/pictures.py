@@ -13,12 +13,15 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
-from vsr.media.images import image_size
+from vsr.config.schema import ArrayOptions
+from vsr.media.images import Frame, image_size, write_image
 from vsr.reports.comparison import spread
-from vsr.reports.file_names import frame_file
+from vsr.reports.origin import digest_of
 from vsr.reports.originals import PictureSeries, originals
 from vsr.reports.results import decimals_of
 from vsr.reports.runs import Run, frames_of, metrics_of, worst_frames
+from vsr.reports.saved_frames import read_saved, reading_of_results, saved_file
+from vsr.utils.levels import three_bands
 
 log = logging.getLogger(__name__)
 
@@ -95,7 +98,10 @@ def _of_set(runs: Sequence[Run], name: str, most: int, made: Path) -> SetOfPictu
         shown = [(step, folder) for step, folder in found.items() if step is None or step in taken]
         suffix = (run.options.get("val") or {}).get("suffix")
         files = {
-            key: [(step, path) for step, root in shown if (path := saved_picture(root, suffix, key))] for key in frames
+            key: [
+                (step, _as_png(run, path, made)) for step, root in shown if (path := saved_picture(root, suffix, key))
+            ]
+            for key in frames
         }
         part = run.measured.get(name)
         values = {r.key: r.metrics.get(metric) for r in part.records} if part else {}
@@ -105,7 +111,7 @@ def _of_set(runs: Sequence[Run], name: str, most: int, made: Path) -> SetOfPictu
     first = next((path for source in sources for files in source.files.values() for _, path in files), None)
     if first is None:
         return None
-    height, width = image_size(first)
+    height, width = image_size(first, most_bits=16)
     sources += originals(runs, name, frames, (height, width), made)
     return SetOfPictures(name=name, frames=frames, steps=steps, size=(width, height), sources=sources)
 
@@ -119,7 +125,24 @@ def _chosen(runs: Sequence[Run], name: str, metric: str, most: int) -> list[str]
 
 def saved_picture(folder: Path, suffix: str | None, key: str) -> Path | None:
     """Return the saved frame of a key (left view of a stereo pair), or None."""
-    return next((path for name in (key, f"{key}_L") if (path := frame_file(folder, suffix, name)).is_file()), None)
+    return next((path for name in (key, f"{key}_L") if (path := saved_file(folder, suffix, name))), None)
+
+
+def shown_picture(run: Run, path: Path) -> Frame:
+    """Return a saved frame of a run as uint8 RGB: with `color: bands`, the bands of its val.show_bands."""
+    arrays = ArrayOptions(**(run.options.get("arrays") or {}))
+    reading = reading_of_results(run.options.get("color", "rgb"), arrays)
+    return three_bands(read_saved(path, reading), (run.options.get("val") or {}).get("show_bands") or ())
+
+
+def _as_png(run: Run, path: Path, folder: Path) -> Path:
+    """Return a picture that browsers show for a saved frame: the file itself, or a new one in ``folder``."""
+    if path.suffix == ".png" and run.options.get("color") != "bands":
+        return path
+    folder.mkdir(parents=True, exist_ok=True)
+    picture = folder / f"{digest_of(str(path))}.png"
+    write_image(picture, shown_picture(run, path))
+    return picture
 
 
 def _embedded(path: Path) -> str:

@@ -19,6 +19,7 @@ from vsr.reports.log import read_log
 from vsr.reports.measured import Measured, finite, read_about, read_measured
 from vsr.reports.origin import read_origin
 from vsr.reports.results import decimals_of
+from vsr.reports.saved_frames import SUFFIXES
 
 log = logging.getLogger(__name__)
 
@@ -353,7 +354,7 @@ def frames_of(runs: Sequence[Run], set_name: str) -> list[str]:
     if not keys:
         for run in runs:
             folder = next(reversed(run.pictures(set_name).values()), None)
-            files = folder.rglob("*.png") if folder else ()
+            files = [file for file in folder.rglob("*") if file.suffix in SUFFIXES] if folder else []
             keys |= {path.relative_to(str(folder)).with_suffix("").as_posix() for path in files}
     return sorted(keys, key=natural_key)
 

@@ -1,10 +1,14 @@
-"""Round float images to the levels of 8 or 16 bits."""
+"""Round float images to the levels of 8 or 16 bits, and to pictures that show three of their bands."""
 
+from collections.abc import Sequence
 from typing import Any
 
+import numpy as np
 import numpy.typing as npt
 import torch
 from torch import Tensor
+
+_FIRST_BANDS = {1: (0, 0, 0), 2: (0, 1, 1)}  # of frames with fewer than three; equal bands look grey
 
 
 def to_levels(image: Tensor, bits: int) -> npt.NDArray[Any]:
@@ -12,6 +16,27 @@ def to_levels(image: Tensor, bits: int) -> npt.NDArray[Any]:
     levels = image.detach().float().clamp(0, 1).nan_to_num_(0).mul_(2**bits - 1).round_()
     levels = levels.to(torch.uint8 if bits == 8 else torch.int32)  # torch has few operations for uint16
     return levels.permute(1, 2, 0).contiguous().cpu().numpy().astype(f"uint{bits}", copy=False)
+
+
+def in_unit_range(frame: npt.NDArray[Any]) -> npt.NDArray[Any]:
+    """Return uint8 or uint16 as floats in [0, 1], and floats as they are."""
+    return frame if frame.dtype.kind == "f" else frame / np.iinfo(frame.dtype).max
+
+
+def three_bands(frame: npt.NDArray[Any], bands: Sequence[int] = ()) -> npt.NDArray[np.uint8]:
+    """Return three bands of a frame (h, w, c) as a uint8 picture (h, w, 3).
+
+    Args:
+        frame: uint8, uint16, or floats in [0, 1].
+        bands: Three, or one for grey. If there are none, or the frame lacks one, as LQ may, the first three are shown.
+    """
+    count = frame.shape[2]
+    if not bands or max(bands) >= count:
+        bands = _FIRST_BANDS.get(count, (0, 1, 2))
+    chosen = np.take(frame, np.resize(bands, 3), axis=2)
+    if chosen.dtype == np.uint8:
+        return chosen
+    return np.asarray(np.rint(255 * in_unit_range(chosen).clip(0, 1)), np.uint8)
 
 
 def extremes_sum(image: Tensor) -> Tensor:

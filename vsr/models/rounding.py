@@ -1,0 +1,86 @@
+"""Decide whether the frames of a set are rounded to 8 bits before they are measured."""
+
+import logging
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from typing import Literal
+
+import torch
+from torch import Tensor
+
+from vsr.interfaces import Metric
+
+log = logging.getLogger(__name__)
+
+TOLERANCE = 1e-6  # in [0, 1]: a few roundings of float32
+MANY_LEVELS = 16  # a frame with fewer values, such as a black one, may lie on the grid of 8 bits by chance
+
+
+@dataclass
+class Rounding:
+    """How the frames of one set are measured: rounded if GT has 8 bits, and unrounded if it is finer.
+
+    Attributes:
+        floats: For GT of floats. 'by grid': a frame is rounded if its GT lies on the grid of 8 bits.
+        some_rounded, some_unrounded: What is known of the set's frames so far.
+    """
+
+    floats: Literal["by grid", "rounded", "unrounded"] = "by grid"
+    some_rounded: bool = False
+    some_unrounded: bool = False
+    _has_warned: bool = field(default=False, repr=False)
+
+    def target(self, gt: Tensor) -> Tensor:
+        """Return a frame's GT as uint8 if the frame is to be rounded; else as uint16, or as float64 in [0, 1]."""
+        if gt.is_floating_point():
+            if self.floats == "rounded" or (self.floats == "by grid" and is_on_grid(gt)):
+                gt = _levels(gt).to(torch.uint8)
+            else:
+                self._warn_of_values_outside(gt)
+                gt = gt.double().clamp(0, 1)
+        if gt.dtype == torch.uint8:
+            self.some_rounded = True
+        else:
+            self.some_unrounded = True
+        return gt
+
+    def describe(self, metric: Metric) -> str:
+        """Return the words that a metric's definition needs on this set; '' for the usual 8 bits."""
+        if not self.some_unrounded or "rounded" in metric.definition:  # such a one states it for all sets
+            return ""
+        if not metric.any_picture:
+            return "rounded to 8 bits"
+        return "unrounded where GT is finer than 8 bits" if self.some_rounded else "unrounded"
+
+    def _warn_of_values_outside(self, gt: Tensor) -> None:
+        lowest, highest = (float(value) for value in gt.aminmax())
+        if not self._has_warned and (lowest < -TOLERANCE or highest > 1 + TOLERANCE):
+            self._has_warned = True
+            log.warning(
+                "GT has values from %g to %g, and is clamped to [0, 1] for the metrics. Scale it in the data set",
+                lowest, highest,
+            )  # fmt: skip
+
+
+def rounding_of(targets: Iterable[Tensor]) -> Rounding:
+    """Return the rounding of a set from the GT of its samples; only the first that is not flat is read."""
+    for gt in targets:
+        if gt.dtype == torch.uint8:
+            break
+        if not gt.is_floating_point():
+            return Rounding(some_unrounded=True)
+        if not is_on_grid(gt):
+            return Rounding("unrounded", some_unrounded=True)
+        if len(_levels(gt).to(torch.uint8).unique()) >= MANY_LEVELS:
+            break
+    return Rounding()
+
+
+def is_on_grid(gt: Tensor) -> bool:
+    """Return whether floats in [0, 1] are the levels of 8 bits divided by 255, as exactly as their type allows."""
+    nearest = (_levels(gt) / 255).to(gt.dtype)
+    return bool((gt - nearest).abs().max() <= TOLERANCE)
+
+
+def _levels(gt: Tensor) -> Tensor:
+    return gt.float().clamp(0, 1).mul_(255).round_()

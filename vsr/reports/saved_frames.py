@@ -1,0 +1,85 @@
+"""Write, find and read the saved frames of validations and tests: pictures, or arrays in the form of the data."""
+
+import dataclasses
+import os
+from pathlib import Path
+
+import cv2
+import numpy as np
+
+from vsr.config.schema import ArrayOptions
+from vsr.data.files.picture_files import PicturesAndArrays, Source
+from vsr.data.files.reading import Reading
+from vsr.interfaces import Array
+from vsr.media.array_writing import from_unit_range, write_array
+from vsr.media.arrays import ArrayHeader
+from vsr.media.images import checked_header, read_bytes, write_image
+from vsr.reports.file_names import frame_file
+from vsr.utils.files import atomic_write
+from vsr.utils.levels import in_unit_range
+
+SUFFIXES = (".png", ".npy", ".tif")
+_BANDS_OF_PNG = (1, 3, 4)
+
+
+def reading_of_results(color: str, arrays: ArrayOptions) -> Reading:
+    """Return how restored frames are stored: like GT, and with the bands last unless arrays.axes says otherwise."""
+    return Reading(color, dataclasses.replace(arrays, axes=arrays.axes or "hwc"))
+
+
+def save_frame(path: Path, frame: Array, like: Source | None, reading: Reading) -> None:
+    """Save a restored frame in the format, type and range of a file of its data set.
+
+    Pictures of any format become PNG, which loses nothing. What a PNG cannot hold becomes .npy.
+
+    Args:
+        path: With the suffix .png, which is replaced for arrays.
+        frame: (h, w, c): uint8, uint16, or floats in [0, 1].
+        like: That file; None: the data set names no files.
+        reading: From ``reading_of_results``.
+    """
+    rules = reading.rules()
+    header = like.header if like else None
+    if header is None and (pixels := _as_picture(frame, like, reading)) is not None:
+        _write_png(path, pixels)
+        return
+    if header is None:
+        kind = frame.dtype if rules.range is None else np.dtype(np.float32)
+        height, width, bands = frame.shape
+        header = ArrayHeader(height, width, bands, frames=None, dtype=kind, layout=str(rules.axes))
+    write_array(path.with_suffix(header.suffix), in_unit_range(frame), header, rules)
+
+
+def _as_picture(frame: Array, like: Source | None, reading: Reading) -> Array | None:
+    """Return the pixels of a PNG for a frame; None if it needs an array."""
+    if not reading.keeps_bands:
+        return None if frame.dtype.kind == "f" else frame
+    if like is None or frame.shape[2] not in _BANDS_OF_PNG:
+        return None
+    rules = reading.rules()
+    if rules.range is None:
+        return None if frame.dtype.kind == "f" else frame
+    if not os.path.isfile(like.path):  # in an LMDB or a video
+        return None
+    bits = checked_header(read_bytes(like.path), like.path, most_bits=16).bits
+    return from_unit_range(in_unit_range(frame), np.dtype(np.uint8 if bits <= 8 else np.uint16), rules)
+
+
+def _write_png(path: Path, pixels: Array) -> None:
+    if pixels.shape[2] != 4:
+        write_image(path, pixels)
+        return
+    _, data = cv2.imencode(".png", cv2.cvtColor(pixels, cv2.COLOR_RGBA2BGRA))  # the fourth band is stored as alpha
+    with atomic_write(path) as file:
+        file.write(data.tobytes())
+
+
+def saved_file(folder: Path, suffix: str | None, key: str) -> Path | None:
+    """Return the saved frame of a key, in any format; None if there is none."""
+    path = frame_file(folder, suffix, key)
+    return next((file for kind in SUFFIXES if (file := path.with_suffix(kind)).is_file()), None)
+
+
+def read_saved(path: Path, reading: Reading) -> Array:
+    """Read a saved frame as (h, w, c): uint8, uint16 or float32 in [0, 1]; RGB unless the run has `color: bands`."""
+    return PicturesAndArrays(reading).read(str(path), None)
