@@ -81,7 +81,8 @@ class FastDVDnet(Network):
         num_in_ch: Channels of a frame, and of the output.
         num_feat: Feature channels at the full size; they double at each of the two smaller ones.
         num_frame_feat: Feature channels of each frame, before the frames are merged.
-        default_noise: Standard deviation of the noise, of 255, for calls without ``noise_map``, as in `vsr restore`.
+        default_noise: Standard deviation of the noise, of 255, where there is no ``noise_map``: in `vsr restore`, and
+            in training and tests on samples without one.
         init_scale: Factor of the initial weights of the layers that return the noise. The authors' is 1; with a small
             one, training starts at the noisy frame, which suits short runs.
     """

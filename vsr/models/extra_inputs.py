@@ -1,29 +1,83 @@
 """Take the extra inputs of a network from a batch, and arrange them like LQ for its frames, windows and views."""
 
+import logging
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 import torch
 from torch import Tensor
 
+from vsr.inference.descriptor import has_default
 from vsr.interfaces import has_frames, size_factor
+from vsr.network_spec import FLOW, extra_inputs_of, flow_inputs_of
+
+log = logging.getLogger(__name__)
 
 
-def check_extra_inputs(names: Sequence[str], entries: Collection[str], where: str, network: str) -> None:
+class DefaultInputs:
+    """Decides which extra inputs are left to the defaults of a network, because the samples lack them.
+
+    An input that the training samples have is never among them: validation would measure another task.
+
+    Attributes:
+        names: These inputs, as far as ``see`` has found them.
+    """
+
+    def __init__(self) -> None:
+        self.names: frozenset[str] = frozenset()
+        self._trained: set[str] = set()
+
+    def see(self, network: Any, entries: Collection[str], where: str, *, train: bool, warn: bool = True) -> None:
+        """Take note of the ``entries`` of the samples of ``where``; the training set comes first."""
+        if train:
+            self._trained.update(entries)
+        for name in extra_inputs_of(network):
+            if name in (*entries, *self._trained, *self.names) or not has_default(network, name):
+                continue
+            self.names |= {name}
+            if warn:
+                log.warning(
+                    "%s: the samples have no '%s', so %s uses its default. To pass it: %s",
+                    where, name, type(network).__name__, _sources(name),
+                )  # fmt: skip
+
+
+def check_flow_inputs(network: Any) -> None:
+    """Raise ValueError unless the class of a network states its flows: data sets are built without the network."""
+    if flow_inputs_of(network) != flow_inputs_of(type(network)):
+        raise ValueError(
+            f"network_g: expected flow_inputs as an attribute of the class {type(network).__name__}, got one that its "
+            "constructor sets. Move it to the class; it may name entries that the network does not always take."
+        )
+
+
+def check_extra_inputs(
+    names: Sequence[str], entries: Collection[str], where: str, network: str, optional: Collection[str] = ()
+) -> None:
     """Raise ValueError unless the ``entries`` of the samples of ``where`` include the extra inputs of ``network``."""
     for name in names:
-        if name not in entries:
+        if name not in entries and name not in optional:
             raise ValueError(
                 f"{where}: expected samples with '{name}', an extra input of {network}, got only "
-                f"{', '.join(entries)}. Let the data set read it (extra: {{{name}: FOLDER}}), let a degradation "
-                f"hand it on (extra: {name}), or return it from your own data set."
+                f"{', '.join(entries)}. To pass it: {_sources(name)}."
             )
 
 
-def take_extra_inputs(batch: Mapping[str, Any], names: Sequence[str], network: str) -> dict[str, Any]:
-    """Return these entries of a prepared batch, as keyword arguments for ``network``."""
-    check_extra_inputs(names, batch.keys(), "datasets", network)
-    return {name: _as_float32(batch[name]) for name in names}
+def _sources(name: str) -> str:
+    if name == FLOW:
+        return "set dataroot_flow, or with_flow for clips of photos, or return it from your own data set"
+    return (
+        f"let the data set read it (extra: {{{name}: FOLDER}}), let a degradation hand it on (extra: {name}), or "
+        "return it from your own data set"
+    )
+
+
+def take_extra_inputs(
+    batch: Mapping[str, Any], names: Sequence[str], network: str, optional: Collection[str] = ()
+) -> dict[str, Any]:
+    """Return these entries of a prepared batch as keyword arguments for ``network``; ``optional`` ones may lack."""
+    check_extra_inputs(names, batch.keys(), "datasets", network, optional)
+    return {name: _as_float32(batch[name]) for name in names if name in batch}
 
 
 def _as_float32(entry: Any) -> Any:

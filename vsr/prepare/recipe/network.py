@@ -9,6 +9,7 @@ from torch import nn
 
 from vsr.config.schema import DatasetOptions
 from vsr.inference.complexity import allocated_by
+from vsr.inference.descriptor import has_default
 from vsr.inference.inputs import frames_first
 from vsr.interfaces import NetworkSpec, outputs_of, spec_of
 from vsr.ops import accelerated
@@ -73,10 +74,10 @@ def choose_network(scale: int, *, photos: bool, weights: str | None) -> Chosen:
             f"--from: expected a network for videos or images, got {option['type']} ({spec.kind}, "
             f"{spec.input_channels} channels). Start from one of its recipes: vsr recipes list."
         )
-    if spec.extra_inputs:
+    if required := [name for name in spec.extra_inputs if not has_default(network, name)]:
         raise ValueError(
             f"--from: expected a network that takes only pictures, got {option['type']}, which also takes "
-            f"{', '.join(spec.extra_inputs)}. Start from the option file that trained it."
+            f"{', '.join(required)}. Start from the option file that trained it."
         )
     if spec.scale not in (None, scale):
         raise ValueError(f"--from: expected scale {scale} for this --task, got weights of scale {spec.scale}.")
