@@ -1,11 +1,14 @@
 """Random crops, flips and rotations, applied consistently to frames, flow fields and stereo pairs."""
 
-from typing import Any, Literal, NamedTuple, TypeAlias, cast
+from typing import Any, Literal, NamedTuple, TypeAlias
 
 import numpy as np
 import numpy.typing as npt
+import torch
 
-Planes: TypeAlias = npt.NDArray[np.unsignedinteger[Any]]  # (..., h, w), uint8 or uint16
+from vsr.network_io import turn_vectors
+
+Planes: TypeAlias = npt.NDArray[Any]  # (..., h, w): uint8, uint16, or float32 with white at 1
 Flow: TypeAlias = npt.NDArray[np.float32]  # (..., 2, h, w): pixel (y, x) of a frame is (y + dy, x + dx) of the other
 GtSize: TypeAlias = int | list[int] | Literal["whole"]  # the option gt_size: a side, [height, width], or no crop
 
@@ -53,14 +56,11 @@ class Flips(NamedTuple):
     def apply_flow(self, flow: Flow) -> Flow:
         """Return a copy of the flow (..., 2, h, w), channels (dx, dy), for two frames that are flipped in the same way.
 
-        The vectors are changed with the image: each flip negates its component, transposing swaps them.
+        The vectors are changed with the image: each flip negates its component, transposing swaps them. Several flows
+        may follow each other along the channels.
         """
-        moved = cast(Flow, self.apply(cast(Planes, flow))).copy()
-        if self.horizontal:
-            moved[..., 0, :, :] *= -1
-        if self.vertical:
-            moved[..., 1, :, :] *= -1
-        return moved[..., ::-1, :, :].copy() if self.transposed else moved
+        moved = torch.from_numpy(self.apply(flow).copy())
+        return turn_vectors(moved, **self._asdict()).numpy()
 
 
 class StereoFlips(NamedTuple):
@@ -75,7 +75,7 @@ class StereoFlips(NamedTuple):
     order: tuple[int, int, int] = (0, 1, 2)
 
     def apply(self, left: Planes, right: Planes) -> tuple[Planes, Planes]:
-        """Return (left, right), each (..., 3, h, w), as views unless the colours are permuted."""
+        """Return (left, right), each (..., c, h, w), as views unless the colours are permuted."""
         if self.horizontal:
             left, right = right[..., ::-1], left[..., ::-1]
         if self.vertical:
@@ -83,6 +83,13 @@ class StereoFlips(NamedTuple):
         if self.order != (0, 1, 2):
             left, right = left[..., list(self.order), :, :], right[..., list(self.order), :, :]
         return left, right
+
+    def apply_flow(self, left: Flow, right: Flow) -> tuple[Flow, Flow]:
+        """Return copies of the flows of both views, flipped and swapped like the views; see ``Flips.apply_flow``."""
+        flips = Flips(self.horizontal, self.vertical)
+        if self.horizontal:
+            left, right = right, left
+        return flips.apply_flow(left), flips.apply_flow(right)
 
 
 def crop_size(gt_size: GtSize, scale: int) -> tuple[int, int] | None:

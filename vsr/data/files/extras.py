@@ -19,6 +19,7 @@ from vsr.data.files.clips import ClipSet
 from vsr.data.files.extra_roots import ARRAY_SUFFIX, ExtraRoot
 from vsr.data.files.images import Clip, RootStorage, list_roots
 from vsr.data.files.pairs import ClipPair, Pair, PairReader, require_memory
+from vsr.data.files.reading import current_reading
 from vsr.data.sample import prefixed, stacked
 from vsr.data.worker_status import note_file
 from vsr.utils.drives import read_again
@@ -49,6 +50,7 @@ class Extra:
     Attributes:
         factor: Size of a map relative to LQ, 1 or the scale; None: the files are no maps.
         per_frame: Whether the entry has a value for each frame, along its first dimension.
+        is_flow: Whether the network declares it as a flow: its channels are vectors (dx, dy) in pixels of the map.
 
     Raises:
         ValueError: A file cannot be read, or differs from the first in size or channels.
@@ -63,6 +65,7 @@ class Extra:
         storage: RootStorage,
     ) -> None:
         self.name, self.files = name, files
+        self.is_flow = name in current_reading().flows
         self._pair_of, self._storage = pair_of, storage
         self._scale, self._downscale = reader.scale, reader.gt_downscale
         self._cached: dict[str, Array] = {}
@@ -74,6 +77,8 @@ class Extra:
             self._grey = self.is_picture and all(_is_grey(self._load(files[item].path(0))) for item in checked)
             self.factor, first = self._as_map(self._load(self._first), pair_of(0, 0))
         self._shape = first.shape
+        if self.is_flow:
+            self._check_flow()
         for item in checked:
             sample = self.read(item, 0)
         self.per_frame = self.factor is not None or any(len(clip.files) > 1 for clip in files)
@@ -119,7 +124,8 @@ class Extra:
         if self.factor is None and values[0].size == 1:  # in this layout they are windowed and chunked with the frames
             values = [value.reshape(1, 1, 1) for value in values]
         elif self.factor is not None and flips is not None:
-            values = [flips.apply(value) for value in values]
+            flipped = flips.apply_flow if self.is_flow else flips.apply
+            values = [flipped(value) for value in values]
         return self.stack(values)
 
     def stack(self, values: Sequence[Array]) -> Tensor:
@@ -162,7 +168,16 @@ class Extra:
         if self._downscale == 1 or planes.shape[1:] == whole.size:
             return part.of(planes)
         pixels = planes if self.is_picture else planes.astype(np.float32)
-        return imresize(pixels.transpose(1, 2, 0), 1 / self._downscale, region=part).transpose(2, 0, 1)
+        reduced = imresize(pixels.transpose(1, 2, 0), 1 / self._downscale, region=part).transpose(2, 0, 1)
+        return reduced / self._downscale if self.is_flow else reduced
+
+    def _check_flow(self) -> None:
+        if self.is_picture or self.factor is None or self._shape[0] % 2:
+            got = "a picture" if self.is_picture else f"the shape {self._load(self._first).shape}"
+            raise ValueError(
+                f"extra.{self.name}: {self._first}: expected a flow, an array ({ARRAY_SUFFIX}) of (h, w, 2) in the "
+                f"size of its LQ or GT, got {got}. Save dx and dy, or remove the name from flow_inputs of the network."
+            )
 
     def _check_like_first(self, path: str, factor: int | None, value: Array, pair: Pair) -> None:
         if self.factor is None:
@@ -185,7 +200,8 @@ class Extra:
     def _log(self, sample: Array) -> None:
         if self.factor is not None:
             size = "LQ" if self.factor == 1 else "GT"
-            log.info("extra.%s: maps of the size of %s, channels: %d", self.name, size, len(sample))
+            kind = "flows" if self.is_flow else "maps"
+            log.info("extra.%s: %s of the size of %s, channels: %d", self.name, kind, size, len(sample))
             return
         level = logging.WARNING if self.is_picture else logging.INFO  # such a picture is more often a mistake
         log.log(
@@ -244,6 +260,12 @@ class Extras:
         """Return the entries of a single image."""
         return {extra.name: extra.of_image(item, region, flips) for extra in self}
 
+    def refuse_flows(self, option: str, expected: str, reason: str) -> None:
+        """Raise ValueError if an entry is a flow, for an option that would make its vectors wrong."""
+        for extra in self:
+            if extra.is_flow:
+                raise ValueError(f"{option}: expected {expected} with the flow extra.{extra.name}: {reason}.")
+
     def stored_files(self) -> dict[str, str]:
         """Return the path of every file by a name that does not depend on the place of its root."""
         return {
@@ -272,6 +294,11 @@ class ClipExtras(Extras):
         """Return the entries of a sample with these frames of a clip."""
         item = self._items[clip.name]
         return {extra.name: extra.of_frames(item, positions, region, flips) for extra in self}
+
+    def require_order(self, option: str, expected: str) -> None:
+        """Raise ValueError if an entry is a flow, for an option that reverses or skips frames."""
+        reason = "a file for each frame does not say to which frame it leads. Change that, or use dataroot_flow"
+        self.refuse_flows(option, expected, reason)
 
     def _pair(self, item: int, position: int) -> Pair:
         return self._clips.clips[item].pair(position)

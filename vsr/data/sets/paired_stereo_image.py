@@ -1,7 +1,7 @@
 """Stereo pairs of images, for super-resolution of both views (Flickr1024, Middlebury, KITTI)."""
 
 import os
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import numpy as np
@@ -19,6 +19,8 @@ from vsr.data.augment import (
     draw_stereo_regions,
     holds,
 )
+from vsr.data.degradations.pipeline import Degraded, drawn_maps
+from vsr.data.degradations.stereo import build_stereo_degradations
 from vsr.data.files.clips import check_roots, check_seed
 from vsr.data.files.disparity import find_disparities, read_disparity
 from vsr.data.files.extra_roots import ExtraRoot
@@ -27,6 +29,7 @@ from vsr.data.files.images import Clip, existing, open_storage, stem
 from vsr.data.files.name_lists import read_image_list
 from vsr.data.files.names import log_left_out, pick, same_names
 from vsr.data.files.pairs import Pair, PairReader
+from vsr.data.files.reading import require_rgb
 from vsr.data.files.stereo_layouts import Views, find_views
 from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked, with_entries
 from vsr.data.sets.paired_image import CHECKED_AT_START
@@ -69,6 +72,8 @@ class PairedStereoImageDataset(Dataset[Sample]):
         meta_info_file: List of the pairs to use, lines ``name`` or ``name (h,w,c)``.
         cache_data: Keep the decoded images in memory.
         io_backend: Where the images are: {type: disk} in files, {type: lmdb} in LMDBs at the dataroots.
+        degradations: Degradations that make LQ from GT, instead of bicubic downscaling. Both views get the same
+            kernels, qualities and strengths, but each its own noise.
         seed: Random seed of the run.
 
     Raises:
@@ -95,9 +100,15 @@ class PairedStereoImageDataset(Dataset[Sample]):
         meta_info_file: str | None = None,
         cache_data: bool = False,
         io_backend: Mapping[str, Any] | None = None,
+        degradations: Sequence[Mapping[str, Any]] = (),
         seed: int = 0,
     ) -> None:
+        self.degradations, dataroot_lq = build_stereo_degradations(
+            degradations, scale=scale, dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq
+        )
         check_roots(dataroot_gt, dataroot_lq, scale)
+        if flip_RGB:
+            require_rgb("flip_RGB", "permutation of colours", "Set it to false")
         if use_rot:
             raise ValueError(
                 "use_rot: expected false, got true: disparity must stay horizontal, but rotating a pair would make it "
@@ -126,7 +137,10 @@ class PairedStereoImageDataset(Dataset[Sample]):
             self._pairs = [self.views(index) for index in range(len(self))]
             views = [(view, self.has_gt) for pair in self._pairs for view in pair]
             self.reader.preload(views, where=f"{len(self)} stereo pairs")
-        self.extras = Extras(extra, self._extra_files, self._view, self.reader, cache_data=cache_data)
+        drawn = self.degradations.extra_names if self.degradations else []
+        self.extras = Extras(extra, self._extra_files, self._view, self.reader, drawn=drawn, cache_data=cache_data)
+        if self.is_train and random_offset:
+            self.extras.refuse_flows("random_offset", "0", "shifting one view would change a flow between the views")
         area = max(height * width for height, width in self.sample_sizes)
         self.sample_bytes = 2 * area * (3 + 3 * self.has_gt * scale**2 + self.extras.bytes_per_lq_pixel)
         if self._disparities:
@@ -184,23 +198,32 @@ class PairedStereoImageDataset(Dataset[Sample]):
         with naming(key):
             pair, flips = self.views(index), StereoFlips()
             regions: tuple[Region | None, Region | None] = (None, None)
+            degraded = None
             if self.is_train:
                 self._check_crop(pair)
                 rng = np.random.default_rng((self.seed, draw, index))
                 crop = self.crop or pair[0].size
                 regions = draw_stereo_regions(rng, pair[0].size, crop, max_shift=self.random_offset)
                 flips = draw_stereo_flips(rng, **self.flips)
+                if self.degradations:
+                    degraded = self.degradations.crop_views(self.reader.gt, pair, regions, rng)
+            elif self.degradations:
+                degraded = self.degradations.whole_views(self.reader.gt, pair, key)
+            lq, gt = degraded or self._read(pair, regions)
 
-            def both(read: Callable[[Pair, Region | None], Planes]) -> Tensor:
-                left, right = map(read, pair, regions)
-                return stacked(flips.apply(left, right)).flatten(0, 1)
-
-            sample = Sample(lq=both(self.reader.lq), key=key)
-            if self.has_gt:
-                sample["gt"] = both(self.reader.gt)
+            sample = Sample(lq=_joined([view.lq for view in lq], flips), key=key)
+            if gt:
+                sample["gt"] = _joined(gt, flips)
             if self._disparities:
                 sample["disparity"] = self._disparity(index, pair[0])
-            return with_entries(sample, {extra.name: _of_views(extra, index, regions, flips) for extra in self.extras})
+            drawn = {name: maps.flatten(0, 1) for name, maps in drawn_maps(lq).items()}  # equal in both views
+            extras = {extra.name: _of_views(extra, index, regions, flips) for extra in self.extras}
+            return with_entries(sample, drawn, extras)
+
+    def _read(self, pair: Sequence[Pair], regions: Sequence[Region | None]) -> tuple[list[Degraded], list[Planes]]:
+        """Return the LQ of both views, and their GT if there is one."""
+        lq = [Degraded(planes, {}) for planes in map(self.reader.lq, pair, regions)]
+        return lq, list(map(self.reader.gt, pair, regions)) if self.has_gt else []
 
     def _view(self, index: int, side: int) -> Pair:
         return self.views(index)[side]
@@ -251,7 +274,8 @@ class PairedStereoImageDataset(Dataset[Sample]):
             folder = str(existing(root, argument))
             if folder not in names:
                 names[folder] = self.reader.storage.images(root, argument)
-            views = find_views(names[folder], VIEWS[argument], argument, root)
+            official = VIEWS["dataroot_gt" if self.degradations else argument]  # at scale 1 GT stands in for LQ
+            views = find_views(names[folder], official, argument, root)
             first = next((views.keys for _, views in self._files.values()), [])
             self._files[argument] = folder, views.spelled_as(first)
         found = [views.keys for _, views in self._files.values()]
@@ -293,6 +317,11 @@ class PairedStereoImageDataset(Dataset[Sample]):
             )
 
 
+def _joined(views: Sequence[Planes], flips: StereoFlips) -> Tensor:
+    """Return the flipped views (c, h, w) as one tensor (2c, h, w)."""
+    return stacked(flips.apply(*views)).flatten(0, 1)
+
+
 def _of_views(extra: Extra, index: int, regions: Sequence[Region | None], flips: StereoFlips) -> Tensor:
     """Return a further entry of a pair: maps as (2c, h, w), other values of two files as (2, ...)."""
     if not extra.per_frame:
@@ -300,6 +329,8 @@ def _of_views(extra: Extra, index: int, regions: Sequence[Region | None], flips:
     left, right = (extra.read(index, side, region) for side, region in enumerate(regions))
     if extra.factor is None:
         return extra.stack([right, left] if flips.horizontal else [left, right])
+    if extra.is_flow:
+        return extra.stack(flips.apply_flow(left, right)).flatten(0, 1)
     if not (extra.is_picture and len(left) == 3):
         flips = flips._replace(order=(0, 1, 2))  # its channels are no colours
     return extra.stack(flips.apply(left, right)).flatten(0, 1)
