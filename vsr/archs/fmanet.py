@@ -10,6 +10,7 @@ masks, (b, 3 * num_flow, t, h, w): dx, dy in pixels and a logit each.
 # ruff: noqa: N803 - the official names of arguments
 
 import math
+from collections.abc import Mapping
 from typing import Any
 
 import torch
@@ -27,7 +28,8 @@ from vsr.archs.fmanet_blocks import (
     per_frame,
     two_convs,
 )
-from vsr.interfaces import Network
+from vsr.interfaces import Network, has_frames
+from vsr.network_spec import extra_inputs_of, flow_inputs_of
 from vsr.ops.dynamic_filter import down_filter, image_warp, up_filter
 from vsr.registry import NETWORKS
 
@@ -43,6 +45,13 @@ def to_frames(clip: Tensor) -> Tensor:
 def to_clip(frames: Tensor, t: int) -> Tensor:
     """Convert (b*t, channels, h, w) to (b, channels, t, h, w)."""
     return frames.unflatten(0, (-1, t)).transpose(1, 2)
+
+
+def channels_first(extras: Mapping[str, Any], x: Tensor) -> dict[str, Any]:
+    """Lay out the extra inputs that have the frames of x (b, t, channels, h, w) as FMA-Net's clips are."""
+    return {
+        name: entry.transpose(1, 2) if has_frames(entry, x, batched=True) else entry for name, entry in extras.items()
+    }
 
 
 class _Net(nn.Module):
@@ -225,6 +234,8 @@ class NetR(_Net):
 class FMANet(Network):
     """FMA-Net: joint video super-resolution and deblurring of the centre frame of a clip.
 
+    A subclass with ``extra_inputs`` takes them in ``forward``, after y; those with frames are (b, channels, t, h, w).
+
     Args:
         in_channels: Channels of a frame.
         dim: Feature channels (c), a multiple of num_seq, num_flow and num_heads.
@@ -363,6 +374,10 @@ class CenterFrame(nn.Module):
         ValueError: The network is in stage 1, which does not restore.
     """
 
+    def __new__(cls, network: FMANet | None = None) -> "CenterFrame":
+        # Not in ``forward``: its code is part of FMA-Net's identity, by which stopped jobs of `vsr restore` continue.
+        return super().__new__(_CenterFrameWithExtras if extra_inputs_of(network) else cls)
+
     def __init__(self, network: FMANet) -> None:
         super().__init__()
         if network.stage == 1:
@@ -371,12 +386,19 @@ class CenterFrame(nn.Module):
         self.kind, self.temporal, self.checkpointed = network.kind, network.temporal, network.checkpointed
         self.size_multiple, self.min_size, self.scale = network.size_multiple, network.min_size, network.scale
         self.num_in_ch, self.num_frame, self.channels_last = network.in_channels, network.num_seq, network.channels_last
+        self.extra_inputs, self.flow_inputs = extra_inputs_of(network), flow_inputs_of(network)
         self.train(network.training)
 
     def forward(self, x: Tensor) -> Tensor:
         if x.dim() != 5 or x.shape[1:3] != (self.num_frame, self.num_in_ch):
             raise ValueError(f"x: expected (b, {self.num_frame}, {self.num_in_ch}, h, w), got {tuple(x.shape)}.")
         outputs: dict[str, Tensor] = self.network(x.transpose(1, 2))
+        return outputs["output"]
+
+
+class _CenterFrameWithExtras(CenterFrame):
+    def forward(self, x: Tensor, **extras: Any) -> Tensor:
+        outputs: dict[str, Tensor] = self.network(x.transpose(1, 2), **channels_first(extras, x))
         return outputs["output"]
 
 

@@ -1,13 +1,13 @@
 """Augmentation of whole batches on the device: Mixup, CutMix, CutBlur, channel shuffling.
 
-A batch has float images ``lq`` (b, ..., c, h, w) and ``gt`` (b, ..., 3, s*h, s*w); further entries of their sizes, such
+A batch has float images ``lq`` (b, ..., c, h, w) and ``gt`` (b, ..., c, s*h, s*w); further entries of their sizes, such
 as masks, change with them. Only a few random numbers are drawn on the host; pixels stay on the device. They depend only
 on (seed, step, rank), and so are the same after a resume.
 """
 
 import copy
 import logging
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 import numpy as np
@@ -16,12 +16,15 @@ import torch.nn.functional as F
 from torch import Tensor
 
 from vsr.data.checks import check_prob, check_range
+from vsr.data.files.reading import reading_as, require_rgb
 from vsr.interfaces import size_factor
+from vsr.network_io import flows_among
 from vsr.registry import BATCH_AUGMENTS
 
 log = logging.getLogger(__name__)
 
 Rng = np.random.Generator
+_POSITION_UNIT = 2**14  # pixels; so positions are exact, and in [0, 1] like the images that an augmentation expects
 
 
 class BatchAugment:
@@ -32,6 +35,7 @@ class BatchAugment:
         mixes: Whether it needs other samples of the batch.
         keeps_real: The discriminator gets GT as it was before, as the entry ``real`` of the batch. It must be the last.
         moves_pixels: Whether it flips or shifts the images. Like one that mixes, it is then applied to masks, too.
+            The vectors of flows are turned as the pixels are. It must keep the order of the frames.
         adds: Names of the entries that ``apply_to_batch`` adds.
     """
 
@@ -193,6 +197,7 @@ class RGBShuffle(BatchAugment):
     """
 
     def __init__(self, *, prob: float = 1.0) -> None:
+        require_rgb("train.batch_augment", "RGBShuffle")
         self.prob = check_prob(prob)
 
     def apply(self, lq: Tensor, gt: Tensor, rng: Rng) -> tuple[Tensor, Tensor]:
@@ -206,12 +211,15 @@ class RGBShuffle(BatchAugment):
         return entry.dim() >= 4 and entry.shape[-3] in (3, 6)  # an RGB image, or two views
 
 
-def build_batch_augments(options: Sequence[Mapping[str, Any]], *, batch_size: int | None) -> list[BatchAugment]:
+def build_batch_augments(
+    options: Sequence[Mapping[str, Any]], *, batch_size: int | None, color: str = "rgb"
+) -> list[BatchAugment]:
     """Build the augmentations of ``train.batch_augment``.
 
     Args:
         options: Each a ``type`` and its arguments.
         batch_size: Samples of a batch; None: not known.
+        color: color from the option file.
 
     Raises:
         ValueError: One is unknown, has an invalid argument, or has nothing to mix.
@@ -219,9 +227,11 @@ def build_batch_augments(options: Sequence[Mapping[str, Any]], *, batch_size: in
     augments: list[BatchAugment] = []
     for number, option in enumerate(options):
         try:
-            augments.append(BATCH_AUGMENTS.build(option))
+            with reading_as(color):
+                augments.append(BATCH_AUGMENTS.build(option))
         except ValueError as error:
-            raise ValueError(f"train.batch_augment[{number}]: {error}") from error
+            reason = str(error).removeprefix("train.batch_augment: ")
+            raise ValueError(f"train.batch_augment[{number}]: {reason}") from error
         if augments[-1].keeps_real and number < len(options) - 1:
             raise ValueError(f"train.batch_augment[{number}]: expected {option['type']} as the last one. Move it down.")
         if augments[-1].mixes and batch_size == 1:
@@ -232,8 +242,14 @@ def build_batch_augments(options: Sequence[Mapping[str, Any]], *, batch_size: in
     return augments
 
 
-def augment_batch(augments: Sequence[BatchAugment], batch: Mapping[str, Any], seeds: Sequence[int]) -> dict[str, Any]:
-    """Return a batch with new images, which depend only on ``seeds`` and the batch."""
+def augment_batch(
+    augments: Sequence[BatchAugment], batch: Mapping[str, Any], seeds: Sequence[int], flows: Collection[str] = ()
+) -> dict[str, Any]:
+    """Return a batch with new images, which depend only on ``seeds`` and the batch.
+
+    Args:
+        flows: Names of the entries that are flows, besides 'flow'.
+    """
     result = dict(batch)
     for number, augment in enumerate(augments):
         rng = np.random.default_rng([*seeds, number])
@@ -242,10 +258,52 @@ def augment_batch(augments: Sequence[BatchAugment], batch: Mapping[str, Any], se
         if rng.random() >= augment.prob:
             continue
         if isinstance(augment, BatchAugment):
-            result = augment.apply_to_batch(result, rng)
+            result = _applied_with_flows(augment, result, rng, flows)
         else:  # a user's class need not inherit
             result["lq"], result["gt"] = augment.apply(result["lq"], result["gt"], rng)
     return result
+
+
+def _applied_with_flows(
+    augment: BatchAugment, batch: Mapping[str, Any], rng: Rng, declared: Collection[str]
+) -> dict[str, Any]:
+    """Return the changed batch, in which the vectors of flows fit the changed frames."""
+    if type(augment).apply_to_batch is not BatchAugment.apply_to_batch:  # it decides about all entries itself
+        return augment.apply_to_batch(batch, rng)
+    names = flows_among({name: batch[name] for name in further_images(batch)}, declared)
+    if not (augment.mixes or augment.moves_pixels):  # several flows may have as many channels as colours
+        return augment.apply_to_batch(batch, rng) | {name: batch[name] for name in names}
+    sources = {}
+    for name in names if augment.moves_pixels else ():
+        sources[name] = augment._apply_to_entry(_positions(batch[name]), batch["lq"], copy.deepcopy(rng))
+    result = augment.apply_to_batch(batch, rng)
+    return result | {name: _turned(result[name], moved) for name, moved in sources.items()}
+
+
+def _positions(flow: Tensor) -> Tensor:
+    """Return a map like a flow (..., 2n, h, w) that has the (x, y) of each pixel, divided by _POSITION_UNIT."""
+    rows, columns = (torch.arange(side, device=flow.device) / _POSITION_UNIT for side in flow.shape[-2:])
+    grid = torch.stack(torch.meshgrid(columns, rows, indexing="xy"))
+    return grid.repeat(*flow.shape[:-3], flow.shape[-3] // 2, 1, 1)
+
+
+def _turned(flow: Tensor, sources: Tensor) -> Tensor:
+    """Return the vectors of a moved flow in the axes of the moved frames, given the moved ``_positions``.
+
+    How the positions change from pixel to pixel shows any flip, rotation or zoom. The median ignores seams and borders.
+    """
+    # Sorted, because torch.median along an axis is refused in deterministic runs on a GPU.
+    differences = [sources.diff(dim=axis).flatten(-2).sort().values for axis in (-1, -2)]
+    steps = [_POSITION_UNIT * values[..., values.shape[-1] // 2] for values in differences]
+    (x_by_column, y_by_column), (x_by_row, y_by_row) = (
+        step.unflatten(-1, (-1, 2))[..., None, None].unbind(-3) for step in steps
+    )
+    determinant = x_by_column * y_by_row - x_by_row * y_by_column
+    dx, dy = flow.unflatten(-3, (-1, 2)).unbind(-3)
+    turned = [(y_by_row * dx - x_by_row * dy) / determinant, (x_by_column * dy - y_by_column * dx) / determinant]
+    is_known = determinant != 0  # not if most of the image was erased
+    vectors = [new.where(is_known, old) for new, old in zip(turned, (dx, dy), strict=True)]
+    return torch.stack(vectors, -3).flatten(-4, -3)
 
 
 def warn_of_unknown_augments(augments: Sequence[BatchAugment], extra_inputs: Sequence[str]) -> None:

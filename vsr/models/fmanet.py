@@ -1,14 +1,15 @@
 """FMA-Net's two training stages: first learn the degradation, then the restoration as well."""
 
-import functools
 import logging
 from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Any
 
 import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
+from vsr.archs.fmanet import channels_first
 from vsr.config import Options
 from vsr.interfaces import Loss, with_defaults
 from vsr.models.fmanet_options import FMANET_LOSSES, check_fmanet
@@ -94,7 +95,9 @@ class FMANetModel(RestorationModel):
         return {**batch, "gt": measured[:, measured.shape[1] // 2], "gt_frames": frames}
 
     def forward(self, batch: Batch) -> dict[str, Tensor]:
-        outputs: dict[str, Tensor] = self.parallel(batch["lq"].transpose(1, 2), batch["gt_frames"].transpose(1, 2))
+        x, y = batch["lq"], batch["gt_frames"]
+        extras = channels_first(self.extra_inputs_of(batch), x)
+        outputs: dict[str, Tensor] = self.parallel(x.transpose(1, 2), y.transpose(1, 2), **extras)
         return {"restored": outputs["recon" if self.stage == 1 else "output"], **outputs}
 
     def losses(self, outputs: Mapping[str, Tensor], batch: Batch, step: int) -> dict[str, Tensor]:
@@ -127,15 +130,9 @@ class FMANetModel(RestorationModel):
             return super().restore(batch)  # does not use GT
         large = F.pixel_unshuffle(batch["gt_frames"], self.options.scale)  # to LQ's size, so that the same tiles fit
         joined = torch.cat((batch["lq"], large), 2)
-        blur = functools.partial(self._blurred, accelerated(self.inference_network))
-        return self._restored(joined, self_ensemble=False, network=blur)
-
-    def _blurred(self, network: nn.Module, joined: Tensor) -> Tensor:
-        channels = joined.shape[2] // (1 + self.options.scale**2)
-        x, large = joined[:, :, :channels], joined[:, :, channels:]
-        y = F.pixel_shuffle(large, self.options.scale)
-        recon: Tensor = network(x.transpose(1, 2), y.transpose(1, 2))["recon"]
-        return recon
+        extras = self.extra_inputs_of(batch)
+        blur = _Blur(accelerated(self.inference_network), self.options.scale, tuple(extras))
+        return self._restored(joined, self_ensemble=False, network=blur, extras=extras)
 
     # --- checks --------------------------------------------------------------------------------
 
@@ -168,6 +165,22 @@ class FMANetModel(RestorationModel):
                 "dataroot_flow, or set find_flow: true, or remove the loss", where,
             )  # fmt: skip
         super().check_sample(sample, where, train=train)
+
+
+@dataclass(frozen=True)
+class _Blur:
+    """Net^D as a function of one tensor, for tiles: LQ with the unshuffled GT behind its channels."""
+
+    network: nn.Module
+    factor: int  # GT size / LQ size; not 'scale', which would be read as that of the output
+    extra_inputs: tuple[str, ...]
+
+    def __call__(self, joined: Tensor, **extras: Any) -> Tensor:
+        channels = joined.shape[2] // (1 + self.factor**2)
+        x, large = joined[:, :, :channels], joined[:, :, channels:]
+        y = F.pixel_shuffle(large, self.factor)
+        recon: Tensor = self.network(x.transpose(1, 2), y.transpose(1, 2), **channels_first(extras, x))["recon"]
+        return recon
 
 
 def _center(frames: Tensor) -> Tensor:

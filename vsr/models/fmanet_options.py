@@ -34,10 +34,11 @@ PROTOCOLS = {"FMANet": FMANet()}  # as in vsr.config.fmanet of version 0.1.0
 def check_fmanet(facts: Facts, checker: Checker) -> None:
     """Report option errors that are specific to FMANetModel."""
     network, stage = facts.get("network_g"), facts.get("network_g", "stage")
-    if network is not None and network.type != "FMANet":
+    is_fmanet = network is not None and _is_fmanet(network.type)
+    if network is not None and not is_fmanet:
         text = "expected model_type FMANetModel and network_g.type FMANet together, got one of them. Change the other."
         checker.add(facts.where("model_type"), text)
-    if network is None or network.type != "FMANet" or stage not in FMANET_LOSSES:
+    if not is_fmanet or stage not in FMANET_LOSSES:
         return
     _check_losses(facts, stage, checker)
     if facts.get("train", "batch_augment"):
@@ -52,6 +53,11 @@ def check_fmanet(facts: Facts, checker: Checker) -> None:
         if stage == 1 and facts.get("val", key):
             text = "expected false in stage 1, which makes blurred LQ frames from sharp ones, got true. Remove it."
             checker.add(facts.where("val", key), text)
+
+
+def _is_fmanet(name: str) -> bool:
+    """Return whether a network is FMANet, or a user's change of it."""
+    return getattr(vsr.registry.NETWORKS.get(name), "model_type", None) == "FMANetModel"
 
 
 def _check_losses(facts: Facts, stage: int, checker: Checker) -> None:

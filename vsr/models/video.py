@@ -15,6 +15,8 @@ from vsr.models.extra_inputs import of_clip, per_frame
 from vsr.models.own_code import replaces
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.restorer import OnDemand
+from vsr.network_io import flow_there_and_back, flows_among, is_clip_flow
+from vsr.network_spec import FLOW
 from vsr.registry import MODELS
 from vsr.utils.frame_indices import generate_frame_indices
 from vsr.weights.input_kind import state_temporal_by_sample
@@ -49,7 +51,34 @@ class VideoModel(RestorationModel):
             if temporal != "clip" and value:
                 name = self.options.network_g.type
                 raise ValueError(f"val.{key}: expected false for {name}, which is not a clip network, got true.")
+        self._check_flows(sample, where, train=train)
         super().check_sample(sample, where, train=train)
+
+    def _check_flows(self, sample: Batch, where: str, *, train: bool) -> None:
+        """Check that the flows of a sample mean what the network takes: those of a window, or those of a clip."""
+        spec = spec_of(self.network_g)
+        name = self.options.network_g.type
+        taken = {entry: sample[entry] for entry in spec.extra_inputs if entry in sample}
+        for entry in flows_among(taken, spec.flow_inputs):
+            flow = taken[entry]
+            of_clip = entry == FLOW and flow.dim() == 5
+            if of_clip and spec.temporal != "clip":
+                raise ValueError(
+                    f"{where}.type: expected windows with the flows from their centre for {name}, which is not a clip "
+                    f"network, got the flows of a clip. Use {'VideoTrainDataset' if train else 'VideoTestDataset'}."
+                )
+            if of_clip or train or spec.temporal != "clip":
+                continue
+            if entry == FLOW and "frames" not in sample and not flow[len(flow) // 2].any():
+                raise ValueError(
+                    f"{where}.type: expected clips with the flows between their frames for {name}, got windows with "
+                    "the flows from their centre. Use VideoRecurrentTestDataset."
+                )
+            if self.options.val.flip_seq:
+                raise ValueError(
+                    f"val.flip_seq: expected false with the flow '{entry}', got true: an entry for each frame does not "
+                    "say to which frame it leads, so it cannot be reversed. Set it to false, or use dataroot_flow."
+                )
 
     def _state_temporal_by(self, sample: Batch) -> None:
         """Find out what a user's network takes if the trial on the CPU could not: it may need a GPU, or other sizes."""
@@ -141,13 +170,13 @@ class VideoModel(RestorationModel):
         first = next(batches)
         extras = self.extra_inputs_of(first)
         waiting = deque[Batch]()  # for their restored frames
-        queues = {name: deque[Tensor]() for name in extras if has_frames(first[name], first["lq"], batched=True)}
+        queues = {name: deque[Any]() for name in extras if _of_its_frame(first, name) is not None}
 
         def frames() -> Iterator[Tensor]:
             for batch in itertools.chain([first], batches):
                 waiting.append(batch)
                 for name, queue in queues.items():
-                    queue.append(batch[name][0, 0])
+                    queue.append(_of_its_frame(batch, name))
                 yield _bytes_or_floats(batch["lq"][0, 0])
 
         # The runner takes each frame before its extra inputs, so a queue is never empty.
@@ -178,6 +207,8 @@ class VideoModel(RestorationModel):
         if not (self.options.val.flip_seq and spec_of(self.network_g).temporal == "clip"):
             return stacked(self.runner, frames, extras)
         mirrored = {name: _there_and_back(entry) for name, entry in extras.items() if has_frames(entry, frames)}
+        if is_clip_flow(extras.get(FLOW), frames[None]):
+            mirrored[FLOW] = flow_there_and_back(extras[FLOW])
         there, back = stacked(self.runner, _there_and_back(frames), {**extras, **mirrored}).chunk(2)
         return (there + back.flip(0)) / 2
 
@@ -185,6 +216,16 @@ class VideoModel(RestorationModel):
 def _there_and_back(frames: Tensor) -> Tensor:
     frames = _bytes_or_floats(frames)  # torch cannot flip uint16
     return torch.cat((frames, frames.flip(0)))
+
+
+def _of_its_frame(batch: Batch, name: str) -> Tensor | None:
+    """Return what an entry has for the only frame of a batch; None if it is the same for all frames of the clip."""
+    entry: Tensor = batch[name]
+    if has_frames(entry, batch["lq"], batched=True):
+        return entry[0, 0]
+    if name == FLOW and isinstance(entry, Tensor) and entry.dim() == 6 and entry.shape[2] == 1:
+        return entry[0, :, 0]  # see ``VideoRecurrentTestDataset.frame``
+    return None
 
 
 def _popping(queue: deque[Tensor]) -> Iterator[Tensor]:

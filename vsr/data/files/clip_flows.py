@@ -1,5 +1,7 @@
 """Read the flow files of a set of clips, cropped and flipped like its frames."""
 
+import functools
+import itertools
 import os
 from collections.abc import Sequence
 from pathlib import Path
@@ -8,12 +10,14 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from vsr.data.augment import Flips, Region
+from vsr.data.augment import Flips, Flow, Region
 from vsr.data.files.clips import ClipPair, ClipSet
-from vsr.data.files.flow import SUFFIX, flow_name, flow_pairs, read_flow
+from vsr.data.files.flow import SUFFIX, chained, flow_name, flow_pairs, read_flow
 from vsr.data.files.folders import folders_with
 from vsr.data.files.images import Roots, existing, list_roots
 from vsr.data.files.spelling import keyed_as
+
+FLOW_BYTES = 8  # of a pixel: dx and dy in float32
 
 
 class ClipFlows:
@@ -57,20 +61,52 @@ class ClipFlows:
                 )
             self._folders[clip.name] = folder
 
-    def require(self, clips: Sequence[ClipPair], distance: int) -> None:
-        """Check that the flows of all complete windows of 2 * distance + 1 frames exist, by their names."""
+    def require(self, clips: Sequence[ClipPair], distance: int, *, ends: bool = False) -> None:
+        """Check by their names that the flows exist; ``distance`` and ``ends`` are those of ``flow_pairs``."""
         missing = []
         for clip in clips:
             there = set(os.listdir(self._folders[clip.name]))
-            pairs = flow_pairs(len(clip), distance)
+            pairs = flow_pairs(len(clip), distance, ends=ends)
             names = [flow_name(clip.frame(centre), clip.frame(neighbour)) for centre, neighbour in pairs]
             missing += [os.path.join(self._folders[clip.name], name) for name in names if name not in there]
         if missing:
             arguments = f" --distance {distance}" if distance > 1 else ""
+            advice = f"{arguments}: the command continues an interrupted run"
+            if ends:
+                advice = f"{arguments} --ends; into a new folder if these were computed with other arguments"
             raise FileNotFoundError(
-                f"dataroot_flow: expected the flows of all windows, {len(missing)} are missing, such as {missing[0]}. "
-                f"Compute them with vsr data flow{arguments}: the command continues an interrupted run."
+                f"dataroot_flow: expected the flows of all {'frames' if ends else 'windows'}, {len(missing)} are "
+                f"missing, such as {missing[0]}. Compute them with vsr data flow{advice}."
             )
+
+    def of_sequence(
+        self, clip: ClipPair, positions: Sequence[int], region: Region | None = None, flips: Flips | None = None
+    ) -> Tensor:
+        """Return the flows (2, t - 1, 2, h, w) from each of these frames to the next, and from the next to it."""
+        forward = list(itertools.pairwise(positions))
+        backward = [(after, before) for before, after in forward]
+        flows = self.read(clip, forward + backward, region or Region(0, 0, *clip.size), flips or Flips())
+        return flows.unflatten(0, (2, len(forward)))
+
+    def of_test_window(self, clip: ClipPair, centre: int, window: Sequence[int]) -> Tensor:
+        """Return the whole flows (t, 2, h, w) from a window's centre to its frames.
+
+        Padding at the ends of a clip takes frames that are further away than those of any other window. If their
+        flows have no files, the flows between the frames on the way are chained.
+        """
+        whole = Region(0, 0, *clip.size)
+
+        def to_frame(frame: int) -> Flow:
+            is_padding = abs(frame - centre) > len(window) // 2
+            stops = [centre, frame]
+            if is_padding and not os.path.exists(self._file(clip, centre, frame)):
+                step = 1 if frame > centre else -1
+                stops = list(range(centre, frame + step, step))
+            hops = self.read(clip, list(itertools.pairwise(stops)), whole, Flips())
+            flow: Flow = functools.reduce(chained, hops.numpy())
+            return flow
+
+        return torch.from_numpy(np.stack([to_frame(frame) for frame in window]))
 
     def read(self, clip: ClipPair, pairs: Sequence[tuple[int, int]], region: Region, flips: Flips) -> Tensor:
         """Read a region of the flows between frames of a clip, flipped like them: float32 (number of pairs, 2, h, w).
@@ -81,13 +117,15 @@ class ClipFlows:
         frame, part = clip.pair(0).in_whole(region)
         for number, (centre, neighbour) in enumerate(pairs):
             if centre != neighbour:
-                name = flow_name(clip.frame(centre), clip.frame(neighbour))
-                file = os.path.join(self._folders[clip.name], name)
+                file = self._file(clip, centre, neighbour)
                 try:
-                    flows[number] = part.of(read_flow(file, frame.size))  # type: ignore[arg-type]
+                    flows[number] = part.of(read_flow(file, frame.size))
                 except FileNotFoundError as error:
                     raise _missing(file, clip, centre, neighbour) from error
         return torch.from_numpy(np.ascontiguousarray(flips.apply_flow(flows)))
+
+    def _file(self, clip: ClipPair, centre: int, neighbour: int) -> str:
+        return os.path.join(self._folders[clip.name], flow_name(clip.frame(centre), clip.frame(neighbour)))
 
 
 def _missing(file: str, clip: ClipPair, centre: int, neighbour: int) -> FileNotFoundError:

@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 
+import cv2
 import numpy as np
 
 from vsr.data.augment import Flow
@@ -45,6 +46,18 @@ def flow_pairs(count: int, distance: int = 1, *, ends: bool = False) -> list[tup
     steps = [step for step in range(-distance, distance + 1) if step]
     centres = range(count) if ends else range(distance, count - distance)
     return [(centre, centre + step) for centre in centres for step in steps if 0 <= centre + step < count]
+
+
+def chained(first: Flow, second: Flow) -> Flow:
+    """Return the flow from frame a to c, given those from a to b and from b to c, (2, h, w) each.
+
+    It is wrong where a point is hidden in b. Points that leave the frame continue like those at its border.
+    """
+    rows, columns = np.indices(first.shape[1:], np.float32)
+    x, y = columns + first[0], rows + first[1]
+    onward = [cv2.remap(plane, x, y, cv2.INTER_LINEAR, borderMode=cv2.BORDER_REPLICATE) for plane in second]
+    flow: Flow = first + np.stack(onward)
+    return flow
 
 
 def default_flow_root(root: str | Path) -> Path:

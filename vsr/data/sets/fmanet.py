@@ -10,6 +10,7 @@ from torch import Tensor
 
 from vsr.data.augment import Flips, GtSize, Planes, Region, draw_flips
 from vsr.data.files.clips import ClipPair, ClipSet, Deinterlace
+from vsr.data.files.extras import ExtraOption
 from vsr.data.files.flow import dis_flow
 from vsr.data.sample import Sample, prefixed, stacked
 from vsr.data.sets.reds import PARTITIONS, partition
@@ -62,6 +63,7 @@ class FMANetDataset(TrainClips):
         dataroot_lq_sharp: str | list[str] | None = None,
         dataroot_flow: str | list[str] | None = None,
         find_flow: bool = False,
+        extra: ExtraOption | None = None,
         scale: int,
         gt_size: GtSize,
         num_frame: int = 3,
@@ -96,7 +98,7 @@ class FMANetDataset(TrainClips):
             num_frame=num_frame, gt_size=gt_size, use_hflip=use_hflip, use_rot=False, gt_downscale=gt_downscale,
             filename_tmpl=filename_tmpl, meta_info_file=meta_info_file, clips=clips, exclude_clips=exclude_clips,
             frames=frames, cache_data=cache_data, io_backend=io_backend, allow_gaps=allow_gaps,
-            degradations=degradations, seed=seed, deinterlace=deinterlace,
+            extra=extra, degradations=degradations, seed=seed, deinterlace=deinterlace,
         )  # fmt: skip
         self.use_vflip, self.find_flow = use_vflip, find_flow
         self.sharp: ClipSet | None = None
@@ -150,6 +152,7 @@ class FMANetTestDataset(VideoTestDataset):
     Args:
         dataroot_gt: As in VideoTestDataset; None: there is no ground truth.
         dataroot_lq: Root of the blurred clips, as in VideoTestDataset; None: made from GT by ``degradations``.
+        dataroot_flow: Root of optical flows, for a changed network that takes them; see VideoTestDataset.
         scale: GT size / LQ size.
         num_frame: Frames of a window; network_g.num_seq.
         padding: Padding of windows that reach beyond a clip, see VideoTestDataset; drop: exclude these windows.
@@ -165,6 +168,8 @@ class FMANetTestDataset(VideoTestDataset):
         *,
         dataroot_gt: str | list[str] | None = None,
         dataroot_lq: str | list[str] | None = None,
+        dataroot_flow: str | list[str] | None = None,
+        extra: ExtraOption | None = None,
         scale: int,
         num_frame: int = 3,
         padding: str = "drop",
@@ -184,12 +189,13 @@ class FMANetTestDataset(VideoTestDataset):
     ) -> None:
         self._kept = partition(val_partition, take=True)
         drop = padding == "drop"
+        self._has_ends = not drop
         super().__init__(
             dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq, scale=scale, num_frame=num_frame,
             padding="reflection_circle" if drop else padding, gt_downscale=gt_downscale, filename_tmpl=filename_tmpl,
             meta_info_file=meta_info_file, clips=clips, exclude_clips=exclude_clips, frames=frames,
             cache_data=cache_data, io_backend=io_backend, allow_gaps=allow_gaps, degradations=degradations,
-            deinterlace=deinterlace,
+            deinterlace=deinterlace, dataroot_flow=dataroot_flow, extra=extra,
         )  # fmt: skip
         if gt_frames not in ("centre", "all"):
             raise ValueError(f"gt_frames: expected 'centre' or 'all', got {gt_frames!r}.")
@@ -253,5 +259,5 @@ def _found_flows(frames: Sequence[Planes], centre: int, inner: Region, flips: Fl
     pictures = [np.ascontiguousarray(frame.transpose(1, 2, 0)) for frame in frames]
     for number, picture in enumerate(pictures):
         if number != centre:
-            flows[number] = inner.of(dis_flow(pictures[centre], picture))  # type: ignore[arg-type]
+            flows[number] = inner.of(dis_flow(pictures[centre], picture))
     return torch.from_numpy(np.ascontiguousarray(flips.apply_flow(flows)))

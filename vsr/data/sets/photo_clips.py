@@ -1,5 +1,6 @@
 """Training clips made of still photos: a camera moves over a photo, and cut-out layers move in front of it."""
 
+import itertools
 import math
 import os
 from collections.abc import Callable, Mapping, Sequence
@@ -8,12 +9,14 @@ from typing import Any, NamedTuple
 import cv2
 import numpy as np
 import numpy.typing as npt
+import torch
 from torch import Tensor
 from torch.utils.data import Dataset
 
-from vsr.data.augment import Flips, Planes, Region, draw_flips, draw_region
+from vsr.data.augment import Flips, Flow, Planes, Region, draw_flips, draw_region
 from vsr.data.checks import check_prob, check_range
 from vsr.data.degradations.pipeline import Degradations, drawn_maps
+from vsr.data.files.clip_flows import FLOW_BYTES
 from vsr.data.files.extras import DRAWN_BYTES, Extra, ExtraOption, check_one_source
 from vsr.data.files.pairs import Pair
 from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked, with_entries
@@ -23,6 +26,7 @@ from vsr.registry import DATASETS
 
 Rng = np.random.Generator
 Picture = npt.NDArray[Any]  # (h, w, 3), uint8 or uint16
+Points = npt.NDArray[np.complex128]  # see Motion
 BLOCK = 8  # side of a codec's blocks, in LQ pixels
 
 
@@ -50,6 +54,12 @@ class Motion(NamedTuple):
         matrix = np.array([[turn.real, -turn.imag, corner.real], [turn.imag, turn.real, corner.imag]])
         flags = cv2.INTER_CUBIC | cv2.WARP_INVERSE_MAP
         return cv2.warpAffine(picture, matrix, (side, side), flags=flags, borderMode=border)
+
+    def follow(self, points: Points, start: float, end: float) -> Points:
+        """Return where the points of the frame at the time ``start`` are at the time ``end``."""
+        in_picture = self.shift * start + np.exp(self.spin * start) * points
+        moved: Points = (in_picture - self.shift * end) / np.exp(self.spin * end)
+        return moved
 
 
 class Cutout(NamedTuple):
@@ -110,6 +120,22 @@ class Scene(NamedTuple):
 
         return render
 
+    def flow(self, start: float, end: float, region: Region) -> Flow:
+        """Return the true flow (2, h, w) in a region from one time to another, in LQ pixels; zero across a cut."""
+        flow = np.zeros(region[2:], np.complex128)
+        if start != end and (len(self.shots) == 1 or (start < self.cut) == (end < self.cut)):
+            rows, columns = np.indices(region[2:]) + 0.5
+            points = self.scale * (columns + region.left + 1j * (rows + region.top)) - self.side / 2 * (1 + 1j)
+            for _, mask, motion in self.shots[0 if start < self.cut else -1]:
+                of_layer = (motion.follow(points, start, end) - points) / self.scale
+                flow = of_layer if mask is None else np.where(self._covers(mask, motion, start, region), of_layer, flow)
+        return np.stack((flow.real, flow.imag)).astype(np.float32)
+
+    def _covers(self, mask: Picture, motion: Motion, time: float, region: Region) -> Picture:
+        """Return which LQ pixels of a region a layer covers for the most part."""
+        opacity = region.scaled(self.scale).of(motion.view(mask, self.side, time, cv2.BORDER_CONSTANT))
+        return cv2.resize(opacity, (region.width, region.height), interpolation=cv2.INTER_AREA) > 0.5
+
 
 class _Photos(PairedImageDataset):
     other_advice = ""  # clips of photos have no enlarge_small
@@ -127,6 +153,7 @@ class PhotoClipDataset(Dataset[Sample]):
         dataroot_gt: Folder of the photos, or a list of folders.
         extra: Further entries of samples, such as {mask: datasets/masks}: for each a folder or LMDB with a picture or
             an array (.npy) for each photo. Maps are moved and interpolated with their photo.
+        with_flow: Add the true optical flow to samples, as dataroot_flow does in sets of clips; zero across a cut.
         scale: GT size / LQ size.
         num_frame: Frames of a sequence; odd for windows.
         gt_size: Side of the frames, or [height, width], in GT pixels; multiples of scale.
@@ -158,6 +185,7 @@ class PhotoClipDataset(Dataset[Sample]):
         *,
         dataroot_gt: str | list[str],
         extra: ExtraOption | None = None,
+        with_flow: bool = False,
         scale: int,
         num_frame: int,
         gt_size: int | list[int],
@@ -196,9 +224,11 @@ class PhotoClipDataset(Dataset[Sample]):
         self.use_hflip, self.use_rot = use_hflip, use_rot
         self._named = self.photos.named_pairs()
         self.reader, self.stored_files = self.photos.reader, self.photos.stored_files
-        self.extras = self.photos.extras
+        self.extras, self.with_flow = self.photos.extras, with_flow
+        self.extras.refuse_flows("type", "a data set of real clips", "a photo has no motion. Set with_flow instead")
         gt_frames = 1 if self.window else num_frame
         lq_bytes = 3 + self.extras.bytes_per_lq_pixel + DRAWN_BYTES * len(self.degradations.extra_names)
+        lq_bytes += FLOW_BYTES * with_flow * (1 if self.window else 2)
         self.sample_bytes = math.prod(self.crop) * (num_frame * lq_bytes + 3 * gt_frames * scale**2)
 
     def __len__(self) -> int:
@@ -233,7 +263,20 @@ class PhotoClipDataset(Dataset[Sample]):
             extras = {extra.name: self._moved(extra, index, scene, shown, region) for extra in self.extras}
         target = stacked([gt[self.num_frame // 2]])[0] if self.window else stacked(gt)
         sample = Sample(lq=stacked([frame.lq for frame in degraded]), gt=target, key=key)
+        if self.with_flow:
+            sample["flow"] = self._flows(scene, shown, region)
         return with_entries(sample, drawn_maps(degraded), extras)
+
+    def _flows(self, scene: Scene, times: Sequence[float], region: Region) -> Tensor:
+        """Return the flows from a window's centre to each frame, or forward and backward flows of a sequence."""
+        forward = list(itertools.pairwise(times))
+        pairs = forward + [(after, before) for before, after in forward]
+        if self.window:
+            pairs = [(times[len(times) // 2], time) for time in times]
+        flows = torch.zeros(len(pairs), 2, region.height, region.width)
+        for number, (start, end) in enumerate(pairs):
+            flows[number] = torch.from_numpy(scene.flow(start, end, region))
+        return flows if self.window else flows.unflatten(0, (2, len(forward)))
 
     def _read(self, photo: int, region: Region) -> Planes:
         _, pair = self._named[photo]

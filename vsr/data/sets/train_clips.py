@@ -10,7 +10,7 @@ from torch.utils.data import Dataset
 
 from vsr.data.augment import Flips, GtSize, Planes, Region, crop_size, draw_flips, draw_region, holds
 from vsr.data.degradations.pipeline import Degradations, build_degradations, drawn_maps, neighbours_of
-from vsr.data.files.clip_flows import ClipFlows
+from vsr.data.files.clip_flows import FLOW_BYTES, ClipFlows
 from vsr.data.files.clips import ClipPair, ClipSet, Deinterlace, check_seed
 from vsr.data.files.extras import ClipExtras, ExtraOption
 from vsr.data.files.pairs import Pair
@@ -127,13 +127,17 @@ class TrainClips(Dataset[Sample]):
         self.sample_sizes = {self.crop or clip.size: clip.name for clip in self.clips.clips}
         self._drawn_names = self.degradations.extra_names if self.degradations else []
         self.extras = ClipExtras(extra, self.clips, drawn=self._drawn_names, cache_data=cache_data)
+        if random_reverse:
+            self.extras.require_order("random_reverse", "false")
+        if max(interval_list) > 1:
+            self.extras.require_order("interval_list", "[1]")
         self._area = max(height * width for height, width in self.sample_sizes)  # of an LQ frame
         gt_frames = 1 if self.window else num_frame
         lq_bytes = 3 + self.extras.bytes_per_lq_pixel
         self.sample_bytes = self._area * (num_frame * lq_bytes + 3 * gt_frames * scale**2)
         self.flows = ClipFlows(dataroot_flow, self.clips) if dataroot_flow is not None else None
         if self.flows is not None:
-            self.sample_bytes += 8 * self._area * (num_frame if self.window else 2 * (num_frame - 1))
+            self.sample_bytes += FLOW_BYTES * self._area * (num_frame if self.window else 2 * (num_frame - 1))
         if cache_data:
             self.clips.preload(with_gt=self.has_gt)
 
@@ -236,9 +240,7 @@ class TrainClips(Dataset[Sample]):
         """Return the flows from a window's centre to each frame, or forward and backward flows of a sequence."""
         if self.window:
             return flows.read(clip, [(position, frame) for frame in positions], region, flips)
-        forward = list(itertools.pairwise(positions))
-        backward = [(after, before) for before, after in forward]
-        return flows.read(clip, forward + backward, region, flips).unflatten(0, (2, len(forward)))
+        return flows.of_sequence(clip, positions, region, flips)
 
     def _positions(self, rng: np.random.Generator, total: int, position: int, interval: int) -> tuple[list[int], int]:
         """Return the frames of a sequence, and the position of its centre or first frame.

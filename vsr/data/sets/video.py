@@ -8,8 +8,10 @@ from torch.utils.data import Dataset
 
 from vsr.data.augment import Planes
 from vsr.data.degradations.pipeline import Degradations, build_degradations, drawn_maps
+from vsr.data.files.clip_flows import FLOW_BYTES, ClipFlows
 from vsr.data.files.clips import ClipPair, ClipSet, Deinterlace
 from vsr.data.files.extras import ClipExtras, ExtraOption
+from vsr.data.files.images import Roots
 from vsr.data.files.pairs import Pair
 from vsr.data.sample import Sample, naming, stacked, with_entries
 from vsr.data.sets.train_clips import TrainClips as TrainClips
@@ -38,15 +40,23 @@ class TestClips(Dataset[Sample]):
     is_train = False
 
     def __init__(
-        self, clips: ClipSet, degradations: Degradations | None, extra: ExtraOption | None = None, *, cache_data: bool
+        self,
+        clips: ClipSet,
+        degradations: Degradations | None,
+        extra: ExtraOption | None = None,
+        *,
+        cache_data: bool,
+        dataroot_flow: Roots | None = None,
     ) -> None:
         self.clips, self.degradations = clips, degradations
+        self.flows = ClipFlows(dataroot_flow, clips) if dataroot_flow is not None else None
         self.has_gt = clips.clips[0].gt is not None
         drawn = degradations.extra_names if degradations else []
         self.extras = ClipExtras(extra, clips, drawn=drawn, cache_data=cache_data)
         area = max(clip.size[0] * clip.size[1] for clip in clips.clips)
         self._lq_bytes = area * (3 + self.extras.bytes_per_lq_pixel)  # of a frame, with its further entries
         self._gt_bytes = 3 * area * clips.reader.scale**2 * self.has_gt
+        self._flow_bytes = area * FLOW_BYTES if self.flows else 0
         if cache_data:
             clips.preload(with_gt=self.has_gt)
 
@@ -73,6 +83,13 @@ class TestClips(Dataset[Sample]):
             lq = [reader.lq(clip.pair(i)) for i in positions]
         return with_entries(Sample(lq=stacked(lq), key=key), drawn, self.extras.of_frames(clip, positions))
 
+    def _window(self, clip: ClipPair, centre: int, window: Sequence[int], key: str) -> Sample:
+        """Return the inputs of a window, with the flows from its centre."""
+        sample = self._inputs(clip, window, key)
+        if self.flows is not None:
+            sample["flow"] = self.flows.of_test_window(clip, centre, window)
+        return sample
+
     def _gt(self, pair: Pair) -> Planes:
         gt = self.clips.reader.gt(pair)
         return self.degradations.ground_truth(gt) if self.degradations else gt
@@ -85,6 +102,8 @@ class VideoTestDataset(TestClips):
     Args:
         dataroot_gt: As in the training sets; None: there is no ground truth.
         dataroot_lq: As in the training sets. At least one of the two roots is required.
+        dataroot_flow: As in the training sets, with the flows of the first and last frames too: `vsr data flow --ends`.
+            Flows to the more distant frames that pad a window are chained from those of neighbours if they are missing.
         num_frame: Window length, odd.
         padding: Padding of windows at the ends of a clip: replicate, reflection, reflection_circle or circle; see
             ``vsr.utils.frame_indices``.
@@ -94,12 +113,14 @@ class VideoTestDataset(TestClips):
     """
 
     consecutive = True  # consecutive items are consecutive frames of a clip
+    _has_ends = True  # whether the frames at the ends of a clip have windows, too
 
     def __init__(
         self,
         *,
         dataroot_gt: str | list[str] | None = None,
         dataroot_lq: str | list[str] | None = None,
+        dataroot_flow: str | list[str] | None = None,
         extra: ExtraOption | None = None,
         scale: int,
         num_frame: int,
@@ -129,9 +150,11 @@ class VideoTestDataset(TestClips):
         )  # fmt: skip
         found.drop_shots(needed[0])
         found.require(*needed)
-        super().__init__(found, made, extra, cache_data=cache_data)
+        super().__init__(found, made, extra, cache_data=cache_data, dataroot_flow=dataroot_flow)
         self.num_frame, self.padding = num_frame, padding
-        self.sample_bytes = num_frame * self._lq_bytes + self._gt_bytes
+        if self.flows is not None and num_frame > 1:
+            self.flows.require(found.clips, num_frame // 2, ends=self._has_ends)
+        self.sample_bytes = num_frame * (self._lq_bytes + self._flow_bytes) + self._gt_bytes
 
     @staticmethod
     def frames_needed(arguments: Mapping[str, Any]) -> tuple[int, str]:
@@ -156,7 +179,7 @@ class VideoTestDataset(TestClips):
         window = generate_frame_indices(position, len(clip), self.num_frame, self.padding)
         key = clip.key(position)
         with naming(key):
-            sample = self._inputs(clip, window, key)
+            sample = self._window(clip, position, window, key)
             if self.has_gt:
                 sample["gt"] = self._window_gt(clip, position, window)
         return sample
@@ -173,6 +196,7 @@ class VideoRecurrentTestDataset(TestClips):
     """Whole clips with the GT of every frame; ``frame`` reads long ones frame by frame.
 
     Args:
+        dataroot_flow: As in the training sets: the flows between all neighbouring frames, `vsr data flow --ends`.
         num_frame: Frames of each clip, from its first; -1: all.
 
     The other arguments are those of ``VideoTestDataset``.
@@ -183,6 +207,7 @@ class VideoRecurrentTestDataset(TestClips):
         *,
         dataroot_gt: str | list[str] | None = None,
         dataroot_lq: str | list[str] | None = None,
+        dataroot_flow: str | list[str] | None = None,
         extra: ExtraOption | None = None,
         scale: int,
         num_frame: int = -1,
@@ -211,9 +236,11 @@ class VideoRecurrentTestDataset(TestClips):
         )  # fmt: skip
         found.drop_shots(num_frame)
         found.require(*self.frames_needed({"num_frame": num_frame}))
-        super().__init__(found, made, extra, cache_data=cache_data)
+        super().__init__(found, made, extra, cache_data=cache_data, dataroot_flow=dataroot_flow)
+        if self.flows is not None:
+            self.flows.require(found.clips, 1, ends=True)
         longest = max(found.lengths)
-        self.sample_bytes = longest * (self._lq_bytes + self._gt_bytes)
+        self.sample_bytes = longest * (self._lq_bytes + self._gt_bytes + 2 * self._flow_bytes)
 
     @staticmethod
     def frames_needed(arguments: Mapping[str, Any]) -> tuple[int, str]:
@@ -231,13 +258,22 @@ class VideoRecurrentTestDataset(TestClips):
     def __getitem__(self, index: int) -> Sample:
         clip = self.clips.clips[index]
         with naming(clip.name):
-            return self._frames(clip, range(len(clip)))
+            sample = self._frames(clip, range(len(clip)))
+            if self.flows is not None:
+                sample["flow"] = self.flows.of_sequence(clip, range(len(clip)))
+        return sample
 
     def frame(self, index: int, position: int) -> Sample:
-        """Return one frame of the clip ``index``, as a clip of one frame."""
+        """Return one frame of the clip ``index``, as a clip of one frame.
+
+        Its ``flow`` is (2, 1, 2, h, w): that between the frame before and this one, zero for the first.
+        """
         clip = self.clips.clips[index]
         with naming(clip.key(position)):
-            return self._frames(clip, [position])
+            sample = self._frames(clip, [position])
+            if self.flows is not None:
+                sample["flow"] = self.flows.of_sequence(clip, [max(0, position - 1), position])
+        return sample
 
     def _frames(self, clip: ClipPair, positions: Sequence[int]) -> Sample:
         gt: list[Planes] = []

@@ -12,6 +12,7 @@ import torch
 
 from vsr.data.augment import GtSize
 from vsr.data.degradations.pipeline import build_degradations
+from vsr.data.files.clip_flows import FLOW_BYTES
 from vsr.data.files.clips import ClipPair, ClipSet
 from vsr.data.files.extras import ExtraOption
 from vsr.data.files.images import Roots, existing, list_roots
@@ -20,6 +21,7 @@ from vsr.data.sample import Item, Sample, naming, stacked, with_entries
 from vsr.data.sets.train_clips import TrainClips
 from vsr.data.sets.video import TestClips
 from vsr.data.sets.vimeo90k_lr import distances
+from vsr.network_io import flow_there_and_back
 from vsr.registry import DATASETS
 
 log = logging.getLogger(__name__)
@@ -110,6 +112,7 @@ class Vimeo90KRecurrentDataset(_Vimeo90K):
         *,
         dataroot_gt: str | list[str],
         dataroot_lq: str | list[str] | None = None,
+        dataroot_flow: str | list[str] | None = None,
         extra: ExtraOption | None = None,
         scale: int,
         num_frame: int = -1,
@@ -127,7 +130,7 @@ class Vimeo90KRecurrentDataset(_Vimeo90K):
         seed: int = 0,
     ) -> None:
         super().__init__(
-            dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq, scale=scale,
+            dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq, dataroot_flow=dataroot_flow, scale=scale,
             num_frame=FRAMES if num_frame == -1 else len(middle_frames(num_frame)), gt_size=gt_size,
             random_reverse=random_reverse, use_hflip=use_hflip, use_rot=use_rot, meta_info_file=meta_info_file,
             clips=clips, exclude_clips=exclude_clips, cache_data=cache_data, io_backend=io_backend,
@@ -135,12 +138,16 @@ class Vimeo90KRecurrentDataset(_Vimeo90K):
         )  # fmt: skip
         self.flip_sequence = flip_sequence
         if flip_sequence:
+            self.extras.require_order("flip_sequence", "false")
             self.sample_bytes *= 2
+            self.sample_bytes += 2 * FLOW_BYTES * self._area if self.flows else 0  # at the turn
 
     def __getitem__(self, item: Item) -> Sample:
         sample = super().__getitem__(item)
         if not self.flip_sequence:
             return sample
+        if "flow" in sample:
+            sample["flow"] = flow_there_and_back(sample["flow"])
         of_frames = ["lq", "gt", *self._drawn_names, *(extra.name for extra in self.extras if extra.per_frame)]
         return with_entries(
             sample, {name: _there_and_back(value) for name, value in sample.items() if name in of_frames}
@@ -152,6 +159,7 @@ class VideoTestVimeo90KDataset(TestClips):
     """Vimeo-90K's test set: of each septuplet the middle frames, with the GT of im4.
 
     Args:
+        dataroot_flow: As in the training sets: the flows from im4 to the other frames of the window.
         num_frame: As in ``Vimeo90KDataset``.
         meta_info_file: As in ``Vimeo90KDataset``, but with sep_testlist.txt.
 
@@ -163,6 +171,7 @@ class VideoTestVimeo90KDataset(TestClips):
         *,
         dataroot_gt: str | list[str] | None = None,
         dataroot_lq: str | list[str] | None = None,
+        dataroot_flow: str | list[str] | None = None,
         extra: ExtraOption | None = None,
         scale: int,
         num_frame: int = 7,
@@ -182,8 +191,9 @@ class VideoTestVimeo90KDataset(TestClips):
             "frames": None, "io_backend": io_backend, "exact": False,
         }  # fmt: skip
         self.num_frame = len(middle_frames(num_frame))
-        super().__init__(_septuplets(arguments, train=False, single_gt=CENTRE), made, extra, cache_data=cache_data)
-        self.sample_bytes = num_frame * self._lq_bytes + self._gt_bytes
+        found = _septuplets(arguments, train=False, single_gt=CENTRE)
+        super().__init__(found, made, extra, cache_data=cache_data, dataroot_flow=dataroot_flow)
+        self.sample_bytes = num_frame * (self._lq_bytes + self._flow_bytes) + self._gt_bytes
 
     def __len__(self) -> int:
         return len(self.clips.clips)
@@ -202,7 +212,7 @@ class VideoTestVimeo90KDataset(TestClips):
         clip = self.clips.clips[index]
         key = f"{clip.name}/im{CENTRE + 1}"
         with naming(key):
-            sample = self._inputs(clip, middle_frames(self.num_frame), key)
+            sample = self._window(clip, CENTRE, middle_frames(self.num_frame), key)
             if self.has_gt:
                 sample["gt"] = stacked([self._gt(clip.pair(CENTRE))])[0]
         return sample
