@@ -58,7 +58,7 @@ LAYERS = {
 }
 COMMANDS = ("doctor", "info")  # whose main() starts the command of this name: python -m vsr.info is vsr info
 DATA = {  # floors within vsr.data; modules that are not here lie below
-    "build": 6,
+    "build": 6, "sources": 6,
     "fingerprint": 5, "inventory": 5, "overlap": 5, "known_files": 5, "pairing": 5,
     "sets": 4,
     "degradations": 3,

@@ -140,7 +140,7 @@ class AnalogTape(Stage):
         vary: Draw new values for each frame instead of each clip.
     """
 
-    local, of_lines = False, True
+    local, of_lines, needs_rgb = False, True, True
 
     def __init__(
         self,

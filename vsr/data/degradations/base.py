@@ -12,7 +12,7 @@ from vsr.data.checks import check_prob as check_prob
 from vsr.data.checks import check_range as check_range
 from vsr.data.checks import check_shares as check_shares
 
-Image: TypeAlias = npt.NDArray[np.float32]  # (h, w, 3), RGB, 0 to 255
+Image: TypeAlias = npt.NDArray[np.float32]  # (h, w, c), 0 to 255; RGB, or any channels with color: bands
 Size: TypeAlias = tuple[int, int]  # (height, width)
 Rng: TypeAlias = np.random.Generator
 
@@ -30,6 +30,7 @@ class Stage:
         resizes: Size of the output: that of LQ ('lq'), any ('free'), or that of the input ('').
         of_clip: The output for a frame depends on neighbouring frames.
         of_lines: Rows and columns differ, so the result must not be transposed.
+        needs_rgb: The stage is refused with color: bands.
         clip: False: LQ is float32, neither clipped to black and white nor rounded.
         seed: If set, the stage does the same to every frame, which only suits tests.
         extra_name: If set, samples get an entry of this name: a map of LQ's size, filled with ``extra_value``.
@@ -41,6 +42,7 @@ class Stage:
     resizes: str = ""
     of_clip: bool = False
     of_lines: bool = False
+    needs_rgb: bool = False
     clip: bool = True
     seed: int | None = None
     extra_name: str | None = None
@@ -60,7 +62,7 @@ class Stage:
         """Return the degraded image.
 
         Args:
-            image: (h, w, 3); may be overwritten.
+            image: (h, w, c); may be overwritten.
             drawn: Returned by ``draw``.
             rng: For values that are new in each frame.
             size: Size of the final LQ image.

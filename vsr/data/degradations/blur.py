@@ -262,10 +262,13 @@ class FrameAverage(Stage):
         self.num_frame, self.gamma = num_frame, gamma
 
     def average(self, images: Sequence[Planes]) -> Image:
-        """Return the mean of images (..., h, w), uint8 or uint16, as float32 in [0, 255]."""
+        """Return the mean of images (..., h, w), uint8, uint16 or float32 in [0, 1], as float32 in [0, 255]."""
         total = np.zeros(images[0].shape, np.float32)
         for image in images:
-            total += _linear(np.iinfo(image.dtype).max, self.gamma)[image]
+            if image.dtype.kind == "f":  # gt_downscale may leave values a little below 0, which have no power
+                total += image if self.gamma == 1 else image.clip(min=0) ** np.float32(self.gamma)
+            else:
+                total += _linear(np.iinfo(image.dtype).max, self.gamma)[image]
         total /= len(images)
         return 255 * (total ** np.float32(1 / self.gamma) if self.gamma != 1 else total)
 

@@ -8,6 +8,7 @@ import numpy as np
 import numpy.typing as npt
 import PIL.Image
 
+from vsr.data.channels import in_groups
 from vsr.data.degradations.base import Image, Rng, Size
 from vsr.data.degradations.kernels import BlockBlur, Kernel
 from vsr.utils.resize import imresize, taps
@@ -34,7 +35,7 @@ def reduced_blocks(image: Image, scale: int, blur: BlockBlur) -> Image:
     def work(x: Image) -> Any:
         return cv2.sepFilter2D(x, -1, taps, taps, anchor=(middle, middle), borderType=border)
 
-    blurred = _mirrored(image, len(taps), work) if blur.mirrored else work(image)
+    blurred = _mirrored(image, len(taps), work) if blur.mirrored else in_groups(work, image)
     kept = blur.first + middle  # position in each block
     return np.ascontiguousarray(blurred[kept::scale, kept::scale], np.float32)
 
@@ -43,9 +44,9 @@ def _mirrored(image: Image, size: int, work: Callable[[Image], Any]) -> Image:
     """Filter an image that may be smaller than the kernel, for which OpenCV would read out of bounds."""
     reach = size // 2
     if min(image.shape[:2]) > reach:
-        return np.asarray(work(image), np.float32)
+        return np.asarray(in_groups(work, image), np.float32)
     wide = np.pad(image, ((reach, reach), (reach, reach), (0, 0)), "reflect" if min(image.shape[:2]) > 1 else "edge")
-    return np.ascontiguousarray(work(wide)[reach:-reach, reach:-reach], np.float32)
+    return np.ascontiguousarray(in_groups(work, wide)[reach:-reach, reach:-reach], np.float32)
 
 
 def resized(image: Image, size: Size, mode: str) -> Image:
@@ -53,10 +54,11 @@ def resized(image: Image, size: Size, mode: str) -> Image:
     if image.shape[:2] == size:
         return image
     if mode == "lanczos":
-        planes = map(PIL.Image.fromarray, cv2.split(image))  # Pillow has float images only with one channel
+        planes = map(PIL.Image.fromarray, image.transpose(2, 0, 1))  # Pillow's float images have one channel
         return np.dstack([np.asarray(plane.resize(size[::-1], PIL.Image.Resampling.LANCZOS)) for plane in planes])
     if mode != "antialiased":
-        return np.asarray(cv2.resize(image, size[::-1], interpolation=CV2_MODES[mode]), np.float32)
+        result = in_groups(lambda x: cv2.resize(x, size[::-1], interpolation=CV2_MODES[mode]), image)
+        return np.asarray(result, np.float32)
     if image.shape[0] * size[1] == image.shape[1] * size[0]:
         result = imresize(image, size[0] / image.shape[0])
         if result.shape[:2] == size:
@@ -75,18 +77,23 @@ def _rows(image: npt.NDArray[Any], count: int) -> npt.NDArray[np.float64]:
 
 
 def poisson_noise(image: Image, rng: Rng, *, gray: bool) -> Image:
-    """Return the shot noise of an 8-bit image, (h, w, 3), or that of its luminance, (h, w, 1).
+    """Return the shot noise of an 8-bit image, (h, w, c), or that of its luminance, (h, w, 1).
 
     Source: scikit-image's random_noise, as used by Real-ESRGAN: the number of photons at 255 is the power of two above
     the number of different values.
     """
     if gray:
-        image = image @ np.array([0.299, 0.587, 0.114], np.float32)
+        image = image @ np.array(luminance_weights(image.shape[2]), np.float32)
         image = image[..., None]
     levels = np.rint(image.clip(0, 255)).astype(np.uint8)
     photons = 2.0 ** np.ceil(np.log2(np.count_nonzero(np.bincount(levels.ravel(), minlength=256))))
     counted = rng.poisson(levels * (photons / 255))
     return (counted * (255 / photons) - levels).astype(np.float32)
+
+
+def luminance_weights(bands: int) -> list[float]:
+    """Return the share of each band in the luminance: BT.601 for three bands, else equal ones."""
+    return [0.299, 0.587, 0.114] if bands == 3 else [1 / bands] * bands
 
 
 def jpeg(image: Image, quality: int) -> Image:

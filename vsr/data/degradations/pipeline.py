@@ -20,7 +20,7 @@ from vsr.data.augment import Planes, Region
 from vsr.data.degradations.base import Image, Rng, Size, Stage
 from vsr.data.degradations.blur import USM, FrameAverage
 from vsr.data.degradations.filters import resized
-from vsr.data.degradations.stages import SEED_IN_TRAINING, Shuffle, extra_names
+from vsr.data.degradations.stages import SEED_IN_TRAINING, Shuffle, check_colours, extra_names
 from vsr.registry import DEGRADATIONS
 
 Root = TypeVar("Root", str | None, str | list[str] | None)
@@ -33,7 +33,7 @@ _MARGIN = 32
 
 @dataclass(frozen=True)
 class Degraded:
-    """An LQ frame (3, h, w), with the values that stages with ``extra`` drew for it, by the entry's name."""
+    """An LQ frame (c, h, w), with the values that stages with ``extra`` drew for it, by the entry's name."""
 
     lq: Planes
     drawn: Mapping[str, float]
@@ -81,6 +81,7 @@ class Degradations:
         self.sharpen = next((stage for stage in self.stages if isinstance(stage, USM) and stage.gt), None)
         self.average = next((stage for stage in self.stages if isinstance(stage, FrameAverage)), None)
         self._check_order()
+        check_colours(self.stages, "degradations")
         self.of_lines = next((type(stage).__name__ for stage in self.stages if stage.of_lines), "")
         self.neighbours = self.average.num_frame // 2 if self.average else 0
         self.extra_names = extra_names(self.stages)
@@ -137,7 +138,7 @@ class Degradations:
         """Return the LQ crops and the GT crops of a training sample.
 
         Args:
-            read: Returns the GT (3, s*h, s*w) of a frame within a region that is given in LQ pixels.
+            read: Returns the GT (c, s*h, s*w) of a frame within a region that is given in LQ pixels.
             frames: For each frame the frames that affect it, with itself in the middle; see ``neighbours``.
             size: Height and width of a whole LQ frame.
             region: The crop in LQ pixels.
@@ -185,10 +186,14 @@ class Degradations:
         return _planes(self.sharpen.sharpened(_image(gt)), gt.dtype) if self.sharpen else gt
 
     def _lq(self, image: Image, depth: np.dtype[Any]) -> Planes:
-        """Return a degraded image as (3, h, w): with the bit depth of GT, or unclipped as float32 with white at 1."""
-        if all(stage.clip for stage in self.stages):
-            return _planes(image, depth)
-        return cast(Planes, (image / np.float32(255)).transpose(2, 0, 1))
+        """Return a degraded image as (c, h, w): with the type of GT, or unclipped as float32 with white at 1."""
+        return _planes(image, depth if all(stage.clip for stage in self.stages) else np.dtype(np.float32))
+
+    def _first_image(self, sources: Sequence[Planes]) -> Image:
+        """Return the image for the first stage, given the GT of the frames that affect it."""
+        if self.average is None:
+            return _image(_middle(sources))
+        return np.ascontiguousarray(self.average.average(sources).transpose(1, 2, 0), np.float32)
 
     def _read_all(
         self, read: Callable[[Frame, Any], Planes], frames: Sequence[Sequence[Frame]], region: Region | None
@@ -209,7 +214,7 @@ class Degradations:
             noises: For each stage a generator for each frame.
             size: Size of LQ.
         """
-        images = [_image(self.average.average(sources) if self.average else _middle(sources)) for sources in gt]
+        images = [self._first_image(sources) for sources in gt]
         drawn = [dict.fromkeys(self.extra_names, 0.0) for _ in images]
         for stage, stream, rngs in zip(self.stages, streams, noises, strict=True):
             if stage is self.average or stage is self.sharpen:
@@ -276,14 +281,18 @@ def _named(name: str) -> Rng:
     return np.random.default_rng(int.from_bytes(digest[:16], "little"))
 
 
-def _image(planes: Planes | Image) -> Image:
-    """Convert (3, h, w) to a new contiguous float32 (h, w, 3) in [0, 255]."""
+def _image(planes: Planes) -> Image:
+    """Convert (c, h, w) to a new contiguous float32 (h, w, c) in [0, 255]."""
     image = np.ascontiguousarray(planes.transpose(1, 2, 0), np.float32)
+    if planes.dtype.kind == "f":
+        return image * np.float32(255)
     return image / np.float32(257) if planes.dtype == np.uint16 else image
 
 
 def _planes(image: Image, depth: np.dtype[Any]) -> Planes:
-    """Convert (h, w, 3) to (3, h, w) with the bit depth of GT, uint8 or uint16: clipped, rounded half to even."""
+    """Convert (h, w, c) to (c, h, w) of a type. Integers are clipped, and rounded half to even; floats neither."""
+    if depth.kind == "f":
+        return cast(Planes, (image / np.float32(255)).transpose(2, 0, 1))
     if depth == np.uint16:
         image = image * np.float32(257)
     return np.rint(image).clip(0, np.iinfo(depth).max).astype(depth).transpose(2, 0, 1)

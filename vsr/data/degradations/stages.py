@@ -9,6 +9,7 @@ from vsr.data.checks import check_extra_name, check_prob, check_range, check_sha
 from vsr.data.degradations.base import DriftingStage, Image, Rng, Size, Stage
 from vsr.data.degradations.blur import USM, FrameAverage
 from vsr.data.degradations.filters import CV2_MODES, jpeg, poisson_noise, resized
+from vsr.data.files.reading import require_rgb
 from vsr.registry import DEGRADATIONS
 
 SEED_IN_TRAINING = "expected Noise without seed in training, as all samples would get the same noise. Remove the seed."
@@ -109,7 +110,7 @@ class Noise(DriftingStage):
         gaussian_noise_prob: Probability of Gaussian noise; else it is Poisson noise.
         noise_range: [min, max] standard deviation of Gaussian noise, of 255.
         poisson_scale_range: [min, max] factor on Poisson noise.
-        gray_noise_prob: Probability that the three channels have the same noise.
+        gray_noise_prob: Probability that all channels have the same noise.
         prob: Probability of applying the stage.
         vary: Draw type and strength for each frame instead of each clip.
         drift: From frame to frame the deviation changes by up to 0.1 times this, the factor on Poisson noise by 0.005;
@@ -167,7 +168,7 @@ class Noise(DriftingStage):
 
     def apply(self, image: Image, drawn: Any, rng: Rng, size: Size) -> Image:
         gaussian, strength, gray = drawn
-        shape = (*image.shape[:2], 1 if gray else 3)
+        shape = (*image.shape[:2], 1 if gray else image.shape[2])
         if self.seed is not None:
             noise = np.random.RandomState(self.seed).standard_normal(shape).astype(np.float32)
         elif gaussian:
@@ -189,6 +190,8 @@ class JPEG(DriftingStage):
         drift: From frame to frame the quality changes by up to 3 times this; 1 as RealBasicVSR.
         extra: Add an entry of this name to samples: a map of 1 - quality / 100.
     """
+
+    needs_rgb = True
 
     def __init__(
         self,
@@ -273,6 +276,13 @@ def extra_names(stages: Sequence[Stage]) -> list[str]:
     if twice := [name for name in names if names.count(name) > 1]:
         raise ValueError(f"extra: expected another name in each stage, got '{twice[0]}' twice. Rename one.")
     return names
+
+
+def check_colours(stages: Sequence[Stage], option: str) -> None:
+    """Raise ValueError if a stage needs RGB, but the data set that is being built keeps the bands of its files."""
+    for stage in ungrouped(stages):
+        if stage.needs_rgb:
+            require_rgb(option, type(stage).__name__)
 
 
 def ungrouped(stages: Sequence[Stage]) -> list[Stage]:

@@ -43,6 +43,7 @@ class VideoCompression(ClipStage):
     """
 
     vary = False
+    needs_rgb = True
 
     def __init__(
         self,
@@ -96,6 +97,7 @@ class MPEG2(ClipStage):
     """
 
     vary = False
+    needs_rgb = True
 
     def __init__(self, *, quantiser: Sequence[float] = (3, 16), prob: float = 1.0) -> None:
         self.range, self.prob = check_range("quantiser", quantiser, least=1, most=31), check_prob(prob)
@@ -122,6 +124,7 @@ class DV(ClipStage):
     """
 
     vary = False
+    needs_rgb = True
 
     def __init__(self, *, ntsc_prob: float = 0.5, prob: float = 1.0) -> None:
         self.ntsc, self.prob = check_prob(ntsc_prob, "ntsc_prob"), check_prob(prob)
@@ -173,6 +176,7 @@ class WebVideo(ClipStage):
     """
 
     vary = False
+    needs_rgb = True
 
     def __init__(
         self,

@@ -112,7 +112,7 @@ class Skipped:
             )
         if self.kinds[_NPY]:
             lines.append(
-                f"skipped {_of_kinds({_NPY: self.kinds[_NPY]})}. Data sets read arrays from a root without pictures, "
+                f"skipped {_of_kinds({_NPY: self.kinds[_NPY]})}. Arrays are read from a root without pictures, "
                 "or with color: bands; the commands that prepare data, such as `vsr data lmdb`, take only pictures"
             )
         if self.below:

@@ -18,7 +18,7 @@ class Clip:
         name: Path of the folder relative to the root, or the video's without suffix.
         folder: Folder of the images, or the video file or array itself.
         files: Names of the images in natural order; empty for a video.
-        numbered: Whether vsr has numbered the frames of a decoded video or an array; otherwise the names are the user's.
+        numbered: Whether vsr has numbered the frames of a video or an array; otherwise the names are the user's.
     """
 
     name: str

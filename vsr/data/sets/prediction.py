@@ -335,7 +335,7 @@ class _NextFrames(Dataset[Sample]):
         width, height = self.size
         if frame.shape[:2] == (height, width):
             return frame
-        if frame.shape[2] == 3 and frame.strides[1] == 1:  # planes of a raw LMDB: OpenCV would interleave them, but much more slowly
+        if frame.shape[2] == 3 and frame.strides[1] == 1:  # planes of a raw LMDB, which OpenCV interleaves slowly
             frame = cv2.merge([frame[..., channel] for channel in range(3)])  # type: ignore[assignment]
         return in_groups(lambda image: cv2.resize(image, self.size, interpolation=cv2.INTER_AREA), frame)
 
