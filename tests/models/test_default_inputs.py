@@ -65,7 +65,7 @@ def test_pairs_without_maps_train_and_validate_as_with_maps_of_default_noise(roo
 
 
 def test_validation_may_not_omit_an_input_that_training_has(root):
-    with pytest.raises(ValueError, match="datasets.val: expected samples with 'noise_map'"):
+    with pytest.raises(ValueError, match=r"datasets.val: expected samples with 'noise_map'"):
         checked(root, *maps(root, "train"))
 
 

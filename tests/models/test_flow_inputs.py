@@ -5,6 +5,7 @@ import numpy as np
 import pytest
 import torch
 from flow_lab import PLACES, warped
+from kit import history, validations
 
 import vsr
 from vsr.config import load_options
@@ -14,7 +15,7 @@ from vsr.data.files.flow import chained
 from vsr.data.sample import collated
 from vsr.engine.evaluate import EvaluationSet
 from vsr.engine.train import train
-from vsr.media.images import write_image
+from vsr.media.images import read_image, write_image
 from vsr.ops.warp import flow_warp
 from vsr.registry import MODELS
 
@@ -220,7 +221,7 @@ def test_self_ensemble_turns_a_declared_flow(root, tmp_path, network):
 
 
 def test_flip_seq_is_refused_with_a_declared_flow(root, tmp_path):
-    with pytest.raises(ValueError, match="val.flip_seq: expected false with the flow 'motion'"):
+    with pytest.raises(ValueError, match=r"val.flip_seq: expected false with the flow 'motion'"):
         errors_of(file_of(root, tmp_path, "ClipFromStill", CLIPS, "extra"), "val.flip_seq=true")
 
 
@@ -261,11 +262,9 @@ def test_three_flows_are_not_shuffled_as_the_colours_of_two_views():
 @pytest.mark.slow
 @pytest.mark.parametrize(("network", "source"), [("LoopOfFlows", "flow"), ("ClipFromStill", "extra")])
 def test_a_run_trains_and_validates_with_its_flows(root, tmp_path, network, source):
-    from kit import history, validations
-
     flow_lab.write_clip(tmp_path / "val")
     for file in (tmp_path / "val").glob("[fs][rt]*/a/*.png"):  # other pictures than in training
-        write_image(file, 255 - vsr.media.images.read_image(file))
+        write_image(file, 255 - read_image(file))
     val = [f"datasets.val.{key}={value}" for key, value in roots_of(tmp_path / "val", source).items()]
     train(load_options(file_of(root, tmp_path, network, CLIPS, source), [*val, *PARTS]))
     assert max(step["total"] for step in history(tmp_path / "run").values()) < 1e-9

@@ -1,7 +1,7 @@
 """Clips of ramps with their true flow, and networks that restore a frame from its neighbours; ``imports: [flow_lab]``.
 
-A frame is linear in x and y, so frame(p + flow) = frame(p) + gradient . flow holds exactly, also in a tile and after any
-flip. The networks therefore restore without error if, and only if, each vector belongs to its two frames and their axes.
+A frame is linear in x and y, so frame(p + flow) = frame(p) + gradient . flow holds exactly, also in a tile and after
+any flip. So the networks restore without error if, and only if, each vector fits its two frames and their axes.
 """
 
 import numpy as np

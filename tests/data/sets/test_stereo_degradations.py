@@ -1,4 +1,4 @@
-"""Degradations of stereo pairs, in the loader and on the device. Both views are one picture, so they can be compared."""
+"""Degradations of stereo pairs, in the loader and on the device. Both views show the same picture."""
 
 import numpy as np
 import pytest

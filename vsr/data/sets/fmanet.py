@@ -9,6 +9,8 @@ import torch
 from torch import Tensor
 
 from vsr.data.augment import Flips, GtSize, Planes, Region, draw_flips
+from vsr.data.channels import as_rgb8
+from vsr.data.files.clip_flows import FLOW_BYTES
 from vsr.data.files.clips import ClipPair, ClipSet, Deinterlace
 from vsr.data.files.extras import ExtraOption
 from vsr.data.files.flow import dis_flow
@@ -115,8 +117,8 @@ class FMANetDataset(TrainClips):
         self._sharp = {clip.name: clip for clip in self.sharp.clips} if self.sharp else {}
         if self.flows is not None:
             self.flows.require(self.clips.clips, num_frame // 2)
-        self.sample_bytes += 3 * self._area * (num_frame + (num_frame - 1) * scale**2)
-        self.sample_bytes += 8 * num_frame * self._area * find_flow
+        self.sample_bytes += self.clips.reader.gt_bytes * self._area * (num_frame + (num_frame - 1) * scale**2)
+        self.sample_bytes += FLOW_BYTES * num_frame * self._area * find_flow
         if val_partition is not None and not any((meta_info_file, clips, exclude_clips)):
             _warn_of_missing_clips(self.clips, val_partition, take=False)
 
@@ -254,9 +256,9 @@ def _grown(region: Region, size: tuple[int, int]) -> Region:
 
 
 def _found_flows(frames: Sequence[Planes], centre: int, inner: Region, flips: Flips) -> Tensor:
-    """Compute the flows (t, 2, h, w) from a window's centre to its frames (3, h, w) by DIS; zero for the centre."""
+    """Compute the flows (t, 2, h, w) from a window's centre to its frames (c, h, w) by DIS; zero for the centre."""
     flows = np.zeros((len(frames), 2, inner.height, inner.width), np.float32)
-    pictures = [np.ascontiguousarray(frame.transpose(1, 2, 0)) for frame in frames]
+    pictures = [as_rgb8(frame.transpose(1, 2, 0)) for frame in frames]
     for number, picture in enumerate(pictures):
         if number != centre:
             flows[number] = inner.of(dis_flow(pictures[centre], picture))

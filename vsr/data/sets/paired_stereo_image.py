@@ -25,12 +25,13 @@ from vsr.data.files.clips import check_roots, check_seed
 from vsr.data.files.disparity import find_disparities, read_disparity
 from vsr.data.files.extra_roots import ExtraRoot
 from vsr.data.files.extras import Extra, ExtraOption, Extras
-from vsr.data.files.images import Clip, existing, open_storage, stem
+from vsr.data.files.images import Clip, existing, stem
 from vsr.data.files.name_lists import read_image_list
 from vsr.data.files.names import log_left_out, pick, same_names
 from vsr.data.files.pairs import Pair, PairReader
 from vsr.data.files.reading import require_rgb
 from vsr.data.files.stereo_layouts import Views, find_views
+from vsr.data.files.video_images import open_image_storage
 from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked, with_entries
 from vsr.data.sets.paired_image import CHECKED_AT_START
 from vsr.registry import DATASETS
@@ -45,6 +46,7 @@ class PairedStereoImageDataset(Dataset[Sample]):
     0 is the left view, 1 the right one. Both roots may be one folder, as of patches: ``000001/{hr0,hr1,lr0,lr1}.png``.
     Other pairs are read as they lie: in two folders below each root (``left/0001.png`` and ``right/0001.png``, KITTI's
     image_2 and image_3 ...), or side by side (``0001_L.png`` and ``0001_R.png``, ``scene/im0.png`` and ``im1.png``).
+    Two videos, such as ``left.mp4`` and ``right.mp4``, count as two folders of frames.
     An item's ``lq`` is (6, h, w), the left view's red, green, blue, then the right one's; ``gt`` alike.
 
     With a crop size it is a training set of random crops, and an item is ``dataset[index, draw]``: all
@@ -118,7 +120,7 @@ class PairedStereoImageDataset(Dataset[Sample]):
             raise ValueError(f"random_offset: expected a number of LQ pixels >= 0, got {random_offset}.")
         self.crop = _crop(scale, gt_size, gt_size_h, gt_size_w)  # (height, width) in LQ pixels
         self.is_train = self.crop is not None or gt_size == "whole"
-        self.reader = PairReader(storage=open_storage(io_backend), scale=scale, exact=self.is_train)
+        self.reader = PairReader(storage=open_image_storage(io_backend), scale=scale, exact=self.is_train)
         self.scale, self.seed, self.random_offset = scale, check_seed(seed), random_offset
         self.flips = {"use_hflip": use_hflip, "use_vflip": use_vflip, "flip_RGB": flip_RGB}
         self.has_gt = dataroot_gt is not None
@@ -142,7 +144,8 @@ class PairedStereoImageDataset(Dataset[Sample]):
         if self.is_train and random_offset:
             self.extras.refuse_flows("random_offset", "0", "shifting one view would change a flow between the views")
         area = max(height * width for height, width in self.sample_sizes)
-        self.sample_bytes = 2 * area * (3 + 3 * self.has_gt * scale**2 + self.extras.bytes_per_lq_pixel)
+        gt_bytes = self.has_gt * self.reader.gt_bytes * scale**2
+        self.sample_bytes = 2 * area * (self.reader.lq_bytes + gt_bytes + self.extras.bytes_per_lq_pixel)
         if self._disparities:
             self.sample_bytes += 4 * area * scale**2
 

@@ -4,6 +4,7 @@ import itertools
 import math
 import os
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from typing import Any, NamedTuple
 
 import cv2
@@ -14,6 +15,7 @@ from torch import Tensor
 from torch.utils.data import Dataset
 
 from vsr.data.augment import Flips, Flow, Planes, Region, draw_flips, draw_region
+from vsr.data.channels import OPENCV_CHANNELS, in_groups
 from vsr.data.checks import check_prob, check_range
 from vsr.data.degradations.pipeline import Degradations, drawn_maps
 from vsr.data.files.clip_flows import FLOW_BYTES
@@ -25,7 +27,7 @@ from vsr.data.sets.train_clips import check_window
 from vsr.registry import DATASETS
 
 Rng = np.random.Generator
-Picture = npt.NDArray[Any]  # (h, w, 3), uint8 or uint16
+Picture = npt.NDArray[Any]  # (h, w, c), of the type of the files; or a mask (h, w)
 Points = npt.NDArray[np.complex128]  # see Motion
 BLOCK = 8  # side of a codec's blocks, in LQ pixels
 
@@ -53,7 +55,8 @@ class Motion(NamedTuple):
         corner = middle + self.shift * time - turn * (side - 1) / 2 * (1 + 1j)
         matrix = np.array([[turn.real, -turn.imag, corner.real], [turn.imag, turn.real, corner.imag]])
         flags = cv2.INTER_CUBIC | cv2.WARP_INVERSE_MAP
-        return cv2.warpAffine(picture, matrix, (side, side), flags=flags, borderMode=border)
+        warp = partial(cv2.warpAffine, M=matrix, dsize=(side, side), flags=flags, borderMode=border)
+        return warp(picture) if picture.ndim == 2 else in_groups(warp, picture)
 
     def follow(self, points: Points, start: float, end: float) -> Points:
         """Return where the points of the frame at the time ``start`` are at the time ``end``."""
@@ -78,8 +81,9 @@ class Cutout(NamedTuple):
     def picture(self, planes: Planes, scale: int) -> Picture:
         """Return the reduced and flipped picture (h, w, c), given the planes (c, h, w) of the region."""
         height, width = self.size(scale)
-        reduced = cv2.resize(cv2.merge(list(planes)), (width, height), interpolation=cv2.INTER_AREA)
-        flipped = self.flips.apply(reduced.reshape(height, width, -1).transpose(2, 0, 1))
+        interleaved = cv2.merge(list(planes)).reshape(*planes.shape[1:], -1)
+        reduced = in_groups(partial(cv2.resize, dsize=(width, height), interpolation=cv2.INTER_AREA), interleaved)
+        flipped = self.flips.apply(reduced.transpose(2, 0, 1))
         return np.ascontiguousarray(flipped.transpose(1, 2, 0))
 
 
@@ -102,7 +106,7 @@ class Scene(NamedTuple):
     def renderer(self, read: Callable[[int, Region], Planes]) -> Callable[[float, Region], Planes]:
         """Return a function that renders a region of the frame at a time, given one that reads a region of a photo.
 
-        Regions are in LQ pixels, and planes are (3, h, w) or (1, h, w).
+        Regions are in LQ pixels, and planes are (c, h, w).
         """
         cutouts = [layer.cutout for layers in self.shots for layer in layers]
         pictures = {cutout: cutout.picture(read(cutout.photo, cutout.region), self.scale) for cutout in cutouts}
@@ -114,7 +118,7 @@ class Scene(NamedTuple):
                 assert mask is not None
                 opacity = motion.view(mask, self.side, time, cv2.BORDER_CONSTANT).clip(0, 1)
                 near = motion.view(pictures[cutout], self.side, time).astype(np.float32)
-                blended = cv2.blendLinear(near, frame.astype(np.float32), opacity, 1 - opacity)
+                blended = _blended(near, frame.astype(np.float32), opacity)
                 frame = blended if frame.dtype.kind == "f" else np.rint(blended).astype(frame.dtype)
             return region.scaled(self.scale).of(frame.reshape(self.side, self.side, -1).transpose(2, 0, 1))
 
@@ -227,9 +231,10 @@ class PhotoClipDataset(Dataset[Sample]):
         self.extras, self.with_flow = self.photos.extras, with_flow
         self.extras.refuse_flows("type", "a data set of real clips", "a photo has no motion. Set with_flow instead")
         gt_frames = 1 if self.window else num_frame
-        lq_bytes = 3 + self.extras.bytes_per_lq_pixel + DRAWN_BYTES * len(self.degradations.extra_names)
+        pixel_bytes = self.reader.gt_bytes
+        lq_bytes = pixel_bytes + self.extras.bytes_per_lq_pixel + DRAWN_BYTES * len(self.degradations.extra_names)
         lq_bytes += FLOW_BYTES * with_flow * (1 if self.window else 2)
-        self.sample_bytes = math.prod(self.crop) * (num_frame * lq_bytes + 3 * gt_frames * scale**2)
+        self.sample_bytes = math.prod(self.crop) * (num_frame * lq_bytes + pixel_bytes * gt_frames * scale**2)
 
     def __len__(self) -> int:
         return len(self.photos)
@@ -280,7 +285,8 @@ class PhotoClipDataset(Dataset[Sample]):
 
     def _read(self, photo: int, region: Region) -> Planes:
         _, pair = self._named[photo]
-        if os.path.isfile(pair.name):  # the layers read several parts, so decode it once; LMDBs may have tiles
+        # The layers read several parts, so decode a picture once. Arrays may be huge, and LMDBs may have tiles.
+        if os.path.isfile(pair.name) and not self.reader.storage.is_array(pair.name):
             return region.scaled(self.scale).of(self.reader.gt(pair))
         return self.reader.gt(pair, region)
 
@@ -344,6 +350,14 @@ class PhotoClipTestDataset(PhotoClipRecurrentDataset):
 
     def __getitem__(self, item: Item) -> Sample:
         return {**super().__getitem__(item), "frames": [f"{number:08d}" for number in range(self.num_frame)]}
+
+
+def _blended(near: Picture, far: Picture, opacity: Picture) -> Picture:
+    """Return a float32 picture (h, w, c) in front of another."""
+    if near.shape[2] > OPENCV_CHANNELS:
+        blended: Picture = far + opacity[..., None] * (near - far)
+        return blended
+    return cv2.blendLinear(near, far, opacity, 1 - opacity).reshape(near.shape)
 
 
 def _log_uniform(rng: Rng, within: tuple[float, float]) -> float:

@@ -133,8 +133,8 @@ class TrainClips(Dataset[Sample]):
             self.extras.require_order("interval_list", "[1]")
         self._area = max(height * width for height, width in self.sample_sizes)  # of an LQ frame
         gt_frames = 1 if self.window else num_frame
-        lq_bytes = 3 + self.extras.bytes_per_lq_pixel
-        self.sample_bytes = self._area * (num_frame * lq_bytes + 3 * gt_frames * scale**2)
+        lq_bytes = self.clips.reader.lq_bytes + self.extras.bytes_per_lq_pixel
+        self.sample_bytes = self._area * (num_frame * lq_bytes + self.clips.reader.gt_bytes * gt_frames * scale**2)
         self.flows = ClipFlows(dataroot_flow, self.clips) if dataroot_flow is not None else None
         if self.flows is not None:
             self.sample_bytes += FLOW_BYTES * self._area * (num_frame if self.window else 2 * (num_frame - 1))

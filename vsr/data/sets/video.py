@@ -54,8 +54,8 @@ class TestClips(Dataset[Sample]):
         drawn = degradations.extra_names if degradations else []
         self.extras = ClipExtras(extra, clips, drawn=drawn, cache_data=cache_data)
         area = max(clip.size[0] * clip.size[1] for clip in clips.clips)
-        self._lq_bytes = area * (3 + self.extras.bytes_per_lq_pixel)  # of a frame, with its further entries
-        self._gt_bytes = 3 * area * clips.reader.scale**2 * self.has_gt
+        self._lq_bytes = area * (clips.reader.lq_bytes + self.extras.bytes_per_lq_pixel)  # of a frame, with its entries
+        self._gt_bytes = clips.reader.gt_bytes * area * clips.reader.scale**2 * self.has_gt
         self._flow_bytes = area * FLOW_BYTES if self.flows else 0
         if cache_data:
             clips.preload(with_gt=self.has_gt)

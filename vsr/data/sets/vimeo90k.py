@@ -16,6 +16,7 @@ from vsr.data.files.clip_flows import FLOW_BYTES
 from vsr.data.files.clips import ClipPair, ClipSet
 from vsr.data.files.extras import ExtraOption
 from vsr.data.files.images import Roots, existing, list_roots
+from vsr.data.files.reading import current_reading
 from vsr.data.files.short_clips import NAMED
 from vsr.data.sample import Item, Sample, naming, stacked, with_entries
 from vsr.data.sets.train_clips import TrainClips
@@ -249,7 +250,8 @@ def _septuplets(arguments: dict[str, Any], *, train: bool, single_gt: int | None
             f"{len(other)} of {len(found.clips)}: {named}{'; ...' if len(other) > NAMED else ''}. Complete them, "
             f"or use {general} for clips of other lengths."
         )
-    if arguments["dataroot_gt"] and arguments["dataroot_lq"] and "DUF" not in str(arguments["dataroot_lq"]):
+    has_rgb_pairs = arguments["dataroot_gt"] and arguments["dataroot_lq"] and not current_reading().keeps_bands
+    if has_rgb_pairs and "DUF" not in str(arguments["dataroot_lq"]):
         _warn_of_duf(found)
     return found
 

@@ -1,0 +1,67 @@
+"""Let the sets of single images and of stereo pairs read video files: each frame is an image."""
+
+import os
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from vsr.data.augment import Region
+from vsr.data.files.folders import kind_of, walk
+from vsr.data.files.images import DiskStorage, RootStorage, existing, in_order, open_storage
+from vsr.data.files.picture_files import Source
+from vsr.data.files.reading import Reading, current_reading
+from vsr.data.files.video_cache import frames_of_video, reserve_videos
+from vsr.media.images import Frame
+
+
+class VideosAsImages(DiskStorage):
+    """Lists the frames of a root that has videos and no images as if each video were a folder: 'a/00000000.png'."""
+
+    def __init__(self, reading: Reading) -> None:
+        super().__init__(reading)
+        self._decoded: dict[str, Path] = {}  # the folder in the cache, by the folder that a video stands for
+
+    def images(self, root: str, argument: str) -> list[str]:
+        path = existing(root, argument)
+        if not self._has_only_videos(path):
+            return super().images(root, argument)
+        videos = [clip for clip in self.clips(root, argument).values() if clip.is_video]
+        reserve_videos([video.folder for video in videos])
+        found = []
+        for video in videos:
+            folder, frames = frames_of_video(video.folder)
+            self._decoded[str(path / video.name)] = folder
+            found += [f"{video.name}/{frame}" for frame in frames]
+        return list(in_order(found))
+
+    def read(self, path: str, region: Region | None = None) -> Frame:
+        return super().read(self._in_cache(path), region)
+
+    def size(self, path: str) -> tuple[int, int]:
+        return super().size(self._in_cache(path))
+
+    def source(self, path: str) -> Source:
+        return super().source(self._in_cache(path))
+
+    def _has_only_videos(self, root: Path) -> bool:
+        if root.is_file():
+            return kind_of(root) == "video"
+        found = False
+        for folder, images, videos in walk(root, arrays=self.arrays):
+            if images:
+                return False
+            found = found or any(kind_of(folder / name) == "video" for name in videos)  # a clip array is none
+        return found
+
+    def _in_cache(self, path: str) -> str:
+        if not self._decoded:
+            return path
+        folder, name = os.path.split(os.path.normpath(path))
+        return os.path.join(self._decoded[folder], name) if folder in self._decoded else path
+
+
+def open_image_storage(io_backend: Mapping[str, Any] | None) -> RootStorage:
+    """Return the storage of ``open_storage``, which also takes the frames of videos as images."""
+    storage = open_storage(io_backend)
+    storage.disk = VideosAsImages(current_reading())
+    return storage

@@ -1,0 +1,100 @@
+"""The degradations and the further entries of the input frames in sets for prediction."""
+
+from collections.abc import Mapping, Sequence
+from functools import partial
+from typing import Any
+
+import cv2
+import numpy as np
+from torch import Tensor
+
+from vsr.data.augment import Planes, Region
+from vsr.data.channels import in_groups
+from vsr.data.degradations.pipeline import Degradations, drawn_maps
+from vsr.data.files.extra_roots import ExtraRoot
+from vsr.data.files.extras import ExtraOption, Extras
+from vsr.data.files.images import Clip
+from vsr.data.files.pairs import ClipPair, Pair, PairReader
+from vsr.data.sample import Sample, stacked, with_entries
+
+
+class InputFrames:
+    """Completes the samples of a set for prediction. The target is not degraded, and has no further entries.
+
+    Args:
+        degradations, extra, cache_data: The options of the data set.
+        clips: Its clips.
+        reader: Reads their files.
+        size: (height, width) to which the frames are reduced.
+
+    Attributes:
+        extras: The further entries.
+    """
+
+    def __init__(
+        self,
+        degradations: Sequence[Mapping[str, Any]],
+        extra: ExtraOption | None,
+        clips: Sequence[Clip],
+        reader: PairReader,
+        size: tuple[int, int],
+        *,
+        cache_data: bool,
+    ) -> None:
+        self.size = size
+        self.degradations = Degradations(degradations, scale=1, keep=0) if degradations else None
+        if self.degradations and self.degradations.neighbours:
+            raise ValueError("degradations: expected no FrameAverage, which would show later frames. Remove it.")
+        drawn = self.degradations.extra_names if self.degradations else []
+        sized = clips if extra else ()  # reading the headers of ten thousand clips takes time
+        self._clips = [ClipPair(clip.name, clip, None, reader.storage.size(clip.path(0))) for clip in sized]
+        self._items = {clip.name: item for item, clip in enumerate(self._clips)}
+        self.extras = Extras(extra, self._find, self._pair, reader, drawn=drawn, cache_data=cache_data)
+        self.extras.refuse_flows("type", "a data set of clips", "prediction skips and resizes frames. Set with_flow")
+
+    def complete(
+        self, sample: Sample, clip: Clip, positions: Sequence[int], rng: np.random.Generator | None
+    ) -> Sample:
+        """Return a sample with degraded input frames and their further entries.
+
+        Args:
+            positions: Of the input frames in the clip.
+            rng: Generator of a training sample; None in a test, where a frame is degraded alike in all samples.
+        """
+        entries = self._entries(self._items[clip.name], positions) if self._clips else {}
+        if self.degradations is None:
+            return with_entries(sample, entries)
+        frames = dict(zip(positions, sample["lq"].numpy(), strict=True))
+
+        def read(position: int, _: Region | None) -> Planes:
+            whole: Planes = frames[position]
+            return whole
+
+        sources = [[position] for position in positions]
+        if rng is None:
+            keys = [f"{clip.name}/{clip.files[position]}" for position in positions]
+            degraded = self.degradations.degrade_whole(read, sources, self.size, clip.name, keys)
+        else:
+            degraded, _ = self.degradations.degrade_crop(read, sources, self.size, Region(0, 0, *self.size), rng)
+        lq = stacked([frame.lq for frame in degraded])
+        gt = stacked([self.degradations.ground_truth(sample["gt"].numpy())])[0]
+        return with_entries(sample, {"lq": lq, "gt": gt}, drawn_maps(degraded), entries)
+
+    def _entries(self, item: int, positions: Sequence[int]) -> dict[str, Tensor]:
+        """Return the further entries of frames; maps are reduced like the frames."""
+        reduce = partial(cv2.resize, dsize=self.size[::-1], interpolation=cv2.INTER_AREA)
+        entries = {}
+        for extra in self.extras:
+            if extra.factor is None:
+                entries[extra.name] = extra.of_frames(item, positions)
+                continue
+            maps = (np.ascontiguousarray(extra.read(item, position).transpose(1, 2, 0)) for position in positions)
+            entries[extra.name] = extra.stack([in_groups(reduce, each).transpose(2, 0, 1) for each in maps])
+        return entries
+
+    def _pair(self, item: int, position: int) -> Pair:
+        return self._clips[item].pair(position)
+
+    def _find(self, roots: Sequence[ExtraRoot]) -> list[Clip]:
+        [root] = roots
+        return [root.of_clip(clip.name, clip, alone=len(self._clips) == 1) for clip in self._clips]
