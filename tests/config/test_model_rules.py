@@ -9,6 +9,7 @@ import pytest
 from kit import ROOT
 
 import vsr.registry
+from vsr.config.dump import dump_options
 from vsr.registry import Registry
 
 if TYPE_CHECKING:
@@ -97,3 +98,38 @@ def test_importing_the_options_does_not_import_torch() -> None:
 def test_a_model_class_needs_no_check_options(case: "Case") -> None:
     assert not hasattr(vsr.registry.MODELS.get("VideoModel"), "check_options")
     assert case.load().model_type == "VideoModel"
+
+
+class TunedModel:
+    option_sections = ("tuning",)
+
+    @staticmethod
+    def check_options(facts: Any, checker: Any) -> None:
+        if (facts.get("tuning", "weight") or 0) < 0:
+            checker.add(facts.where("tuning", "weight"), "expected 0 or more.")
+
+
+@pytest.fixture
+def tuned(case: "Case") -> str:
+    vsr.registry.MODELS.register(TunedModel)
+    return case.good.replace("VideoModel", "TunedModel") + "tuning: {weight: 1, depth: 2}\n"
+
+
+def test_a_section_of_the_model_class_survives_saving_and_overrides(case: "Case", tuned: str) -> None:
+    options = case.load(tuned, "tuning.weight=3")
+    assert options.extra == {"tuning": {"weight": 3, "depth": 2}}
+    assert case.load(dump_options(options)) == options
+    assert case.load(dump_options(options), "tuning.depth=4").extra == {"tuning": {"weight": 3, "depth": 4}}
+    assert case.load(tuned, "tuning=null").extra == {"tuning": {}}
+
+
+def test_a_section_of_the_model_class_is_merged_with_its_base(case: "Case", tuned: str, tmp_path: Path) -> None:
+    (tmp_path / "below.yml").write_text(tuned, encoding="utf-8")
+    assert case.load("base: below.yml\ntuning: {depth: 5}\n").extra == {"tuning": {"weight": 1, "depth": 5}}
+
+
+def test_the_model_class_checks_its_section_and_others_refuse_it(case: "Case", tuned: str) -> None:
+    assert case.problems(tuned, "tuning.weight=-1") == ["--set tuning.weight=-1: expected 0 or more."]
+    (line,) = case.problems(tuned, "model_type=VideoModel")
+    assert "tuning: expected this section only with model_type TunedModel, got VideoModel." in line
+    assert case.load(tuned, "model_type=VideoModel", "tuning=null") == case.load()

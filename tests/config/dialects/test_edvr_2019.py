@@ -270,3 +270,8 @@ def test_memcached_is_read_as_disk() -> None:
 def test_batch_size_in_a_current_file_is_kept_for_the_check() -> None:
     text = "datasets: {train: {type: X, batch_size: 32}}"
     assert translated(text) == plain(parse(text, "x.yml"))
+
+
+def test_only_the_training_set_of_images_takes_small_ones() -> None:
+    sets = translated("model: sr\ndatasets: {train: {mode: LQGT}, val: {mode: LQGT}}\n")["datasets"]
+    assert (sets["train"].get("enlarge_small"), sets["val"].get("enlarge_small")) == (True, None)

@@ -166,3 +166,13 @@ def test_it_may_be_the_base_of_a_file(write: Write, tmp_path: Path) -> None:
         load_options(tmp_path / "experiment.cfg").train.total_iter,
     )
     assert options.train.losses["flow"].args["loss_weight"] == 0.5
+
+
+def test_one_channel_means_grey_images(write: Write) -> None:
+    assert load_options(write(("in_channels = 3", "in_channels = 1"))).color == "gray"
+
+
+@pytest.mark.parametrize("change", [("seed = 1234", "seed = 1\ncolor = gray"), ("in_channels = 3", "in_channels = 2")])
+def test_errors_say_how_to_give_a_key_of_vsr(write: Write, change: tuple[str, str]) -> None:
+    with pytest.raises(OptionError, match="with --set KEY=VALUE"):
+        load_options(write(change))

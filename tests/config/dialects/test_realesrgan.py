@@ -102,3 +102,10 @@ def test_with_lq_and_degradations_the_data_set_decides_and_the_ignored_key_is_na
         not degrades,
     )
     assert f"{ignored}: ignored" in caplog.text
+
+
+def test_small_photos_are_taken_unless_the_file_refuses_them() -> None:
+    assert translated(GAN)["datasets"]["train"]["enlarge_small"]
+    assert not translated(GAN.replace("Dataset}", "Dataset, enlarge_small: false}"))["datasets"]["train"][
+        "enlarge_small"
+    ]
