@@ -97,7 +97,9 @@ class SteppingModel(PortedModel):
         if not self.validates_itself:  # vsr's validation leaves the network in eval mode
             set_modes(self._modes)
         seeds = (self.options.manual_seed, step, dist.rank(), 0)
-        batch = augment_batch(self.batch_augments, self._on_device(batches[0], "train"), seeds)
+        batch = augment_batch(
+            self.batch_augments, self._on_device(batches[0], "train"), seeds, self.network_spec.flow_inputs
+        )
         self._feed(as_basicsr_batch(batch))
         with self.benchmark.of(batch):
             call(self.own.optimize_parameters, step=step, known=self._known)

@@ -273,5 +273,7 @@ def test_batch_size_in_a_current_file_is_kept_for_the_check() -> None:
 
 
 def test_only_the_training_set_of_images_takes_small_ones() -> None:
-    sets = translated("model: sr\ndatasets: {train: {mode: LQGT}, val: {mode: LQGT}}\n")["datasets"]
+    sets = translated("network_G: {which_model_G: MSRResNet}\ndatasets: {train: {mode: LQGT}, val: {mode: LQGT}}\n")[
+        "datasets"
+    ]
     assert (sets["train"].get("enlarge_small"), sets["val"].get("enlarge_small")) == (True, None)
