@@ -48,6 +48,9 @@ class BatchAugment:
     def apply(self, lq: Tensor, gt: Tensor, rng: Rng) -> tuple[Tensor, Tensor]:
         raise NotImplementedError
 
+    def note_loaded(self, batch: Mapping[str, Any]) -> None:
+        """Look at a batch as it was loaded, before any augmentation changes it."""
+
     def apply_to_batch(self, batch: Mapping[str, Any], rng: Rng) -> dict[str, Any]:
         """Return the changed batch. Further entries are changed by calling ``apply`` again with the same numbers."""
         result = dict(batch)
@@ -258,6 +261,7 @@ def augment_batch(
         if rng.random() >= augment.prob:
             continue
         if isinstance(augment, BatchAugment):
+            augment.note_loaded(batch)
             result = _applied_with_flows(augment, result, rng, flows)
         else:  # a user's class need not inherit
             result["lq"], result["gt"] = augment.apply(result["lq"], result["gt"], rng)

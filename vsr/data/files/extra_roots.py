@@ -4,7 +4,7 @@ import os
 import posixpath
 import sys
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from vsr.data.files.affixes import Affixes, find_affixes, log_pairs
@@ -52,6 +52,10 @@ class ExtraRoot:
     def has(self, name: str) -> bool:
         """Return whether there is a file of this name, without suffix."""
         return spelled_as([name], self._files)[0] in self._files
+
+    def names_by(self, naming: Callable[[str], str]) -> dict[str, str]:
+        """Return the paths of the root's folders and files by the names that a data set would give such clips."""
+        return {naming(path): path for path in (*self._files, *self._folders)}
 
     def of_images(self, *spellings: Sequence[str]) -> list[str]:
         """Return the file of each image, relative to the root.

@@ -1,6 +1,6 @@
 """The degradations and the further entries of the input frames in sets for prediction."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Any
 
@@ -24,6 +24,7 @@ class InputFrames:
     Args:
         degradations, extra, cache_data: The options of the data set.
         clips: Its clips.
+        own_name: Returns the name of a clip, given its path below a root.
         reader: Reads their files.
         size: (height, width) to which the frames are reduced.
 
@@ -36,12 +37,13 @@ class InputFrames:
         degradations: Sequence[Mapping[str, Any]],
         extra: ExtraOption | None,
         clips: Sequence[Clip],
+        own_name: Callable[[str], str],
         reader: PairReader,
         size: tuple[int, int],
         *,
         cache_data: bool,
     ) -> None:
-        self.size = size
+        self.size, self._own_name = size, own_name
         self.degradations = Degradations(degradations, scale=1, keep=0) if degradations else None
         if self.degradations and self.degradations.neighbours:
             raise ValueError("degradations: expected no FrameAverage, which would show later frames. Remove it.")
@@ -52,9 +54,7 @@ class InputFrames:
         self.extras = Extras(extra, self._find, self._pair, reader, drawn=drawn, cache_data=cache_data)
         self.extras.refuse_flows("type", "a data set of clips", "prediction skips and resizes frames. Set with_flow")
 
-    def complete(
-        self, sample: Sample, clip: Clip, positions: Sequence[int], rng: np.random.Generator | None
-    ) -> Sample:
+    def complete(self, sample: Sample, clip: Clip, positions: Sequence[int], rng: np.random.Generator | None) -> Sample:
         """Return a sample with degraded input frames and their further entries.
 
         Args:
@@ -97,4 +97,6 @@ class InputFrames:
 
     def _find(self, roots: Sequence[ExtraRoot]) -> list[Clip]:
         [root] = roots
-        return [root.of_clip(clip.name, clip, alone=len(self._clips) == 1) for clip in self._clips]
+        paths = root.names_by(self._own_name)
+        alone = len(self._clips) == 1
+        return [root.of_clip(paths.get(clip.name, clip.name), clip, alone=alone) for clip in self._clips]
