@@ -1,6 +1,7 @@
 """Shorten or stretch a recipe to train.fraction or train.hours. ``vsr.engine.hours`` turns hours into steps."""
 
 import logging
+import math
 import re
 from collections.abc import Mapping
 from dataclasses import replace
@@ -25,8 +26,12 @@ from vsr.reports.budget import Budget, budget_from, read_budget
 log = logging.getLogger(__name__)
 
 LOG_LINES = 100  # a shortened run logs more often if it would have fewer
+# A fraction shortens the intervals of validations and saves to no fewer steps than these, unless the run would have
+# fewer than so many of them: one validation takes as long as hundreds of steps.
+SHORTEST_INTERVAL = 500
+FEWEST_INTERVALS = 4
 # Keys of train that a class written for BasicSR compares with the step: the first step that trains all parameters.
-_THAWING_KEYS = ("tsa_iter", "fix_flow")
+THAWING_KEYS = ("tsa_iter", "fix_flow")
 _LIKE_STEPS = re.compile(r"(^|_)(iters?|iterations?|steps?|milestones?)(_|$)")
 
 
@@ -80,10 +85,10 @@ def _stretch(recipe: Options, budget: Budget) -> Options:
 
     val = options.val
     if val.val_freq is not None:
-        val = replace(val, val_freq=max(scale_count(val.val_freq, factor), budget.min_val_freq))
+        val = replace(val, val_freq=max(_interval(val.val_freq, factor, budget), budget.min_val_freq))
 
     logger = options.logger
-    save_freq = max(scale_count(logger.save_checkpoint_freq, factor), budget.min_save_freq)
+    save_freq = max(_interval(logger.save_checkpoint_freq, factor, budget), budget.min_save_freq)
     # Each line waits for the GPU, so lines become only as frequent as a curve needs them.
     print_freq = max(scale_count(logger.print_freq, factor), budget.steps // LOG_LINES)
     logger = replace(logger, save_checkpoint_freq=save_freq, print_freq=min(print_freq, logger.print_freq))
@@ -92,6 +97,14 @@ def _stretch(recipe: Options, budget: Budget) -> Options:
     if train.scheduler is None or open_ended(train.scheduler.as_option()):
         return options
     return with_scheduler_arguments(options, {STRETCH: [budget.steps, train.total_iter]})
+
+
+def _interval(steps: int, factor: float, budget: Budget) -> int:
+    """Scale the steps between validations or saves."""
+    scaled: int = scale_count(steps, factor)
+    if budget.hours is not None:  # their measured times set the limit
+        return scaled
+    return max(scaled, min(steps, SHORTEST_INTERVAL, math.ceil(budget.steps / FEWEST_INTERVALS)))
 
 
 def _thawing_step(step: int, factor: float) -> int:
@@ -105,7 +118,7 @@ def _stretch_extra(extra: Mapping[str, Any] | None, factor: float) -> Mapping[st
     if extra is None or not isinstance(extra.get("train"), Mapping):
         return extra
     section = dict(extra["train"])
-    for key in _THAWING_KEYS:
+    for key in THAWING_KEYS:
         if isinstance(section.get(key), int | float):
             section[key] = _thawing_step(section[key], factor)
     return {**extra, "train": section}
@@ -144,7 +157,7 @@ def _unscaled_keys(recipe: Options) -> list[str]:
     keys = []
     for path, _ in flatten(to_data(own)):
         key = path.rpartition(".")[2]
-        follows = key in _THAWING_KEYS or path.startswith("extra.train.scheduler.")
+        follows = key in THAWING_KEYS or path.startswith("extra.train.scheduler.")
         if _LIKE_STEPS.search(key) and not follows:
             keys.append(path)
     return keys

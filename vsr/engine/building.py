@@ -20,6 +20,7 @@ def checked_model(options: Options, data: StepBatches, device: torch.device) -> 
     """Build the model, and check that it accepts the samples of all stages that are left."""
     dist.wait_for_all()  # scanning the data may take one process much longer than another
     model: RestorationModel = MODELS.build({"type": options.model_type}, options=options, device=device)
+    model.take_added_layers()
     for stage, sample in data.left:
         with data.naming(stage):
             if model.frozen_teacher and "lq" in sample:

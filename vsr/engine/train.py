@@ -11,6 +11,7 @@ from typing import Any
 import torch
 
 from vsr.config import Options
+from vsr.config.dialects.forks import warn_of_left_out
 from vsr.config.signatures import arguments
 from vsr.data.inventory import inventories
 from vsr.data.loading.bad_samples import REPORT, BadSamples
@@ -26,6 +27,7 @@ from vsr.engine.guards.hangs import HangWatch
 from vsr.engine.guards.memory import memory_advice
 from vsr.engine.guards.sanity_checks import warn_of_idle_steps, warn_of_random_frozen
 from vsr.engine.guards.stopping import MARKER, StopRequest
+from vsr.engine.guards.unreached import warn_of_early_stop, warn_of_unreached
 from vsr.engine.hours import Unplanned, plan_hours, stored_budget
 from vsr.engine.rescue import EmergencyCheckpoint
 from vsr.engine.resume import find_state, start_from
@@ -95,6 +97,7 @@ def train(
     with closing(RunFolder(options, fresh=fresh)) as folder, deterministic(options.train.deterministic):
         logs.to_file(folder.root / "train.log")
         log.info("run folder: %s", folder.root)
+        warn_of_left_out(options)
         while (outcome := _train(options, folder, device, launch)) is Outcome.RESTART:
             gc.collect()  # free the model before the next one is built
     return outcome
@@ -123,7 +126,7 @@ def _train(given: Options, folder: RunFolder, device: torch.device, launch: Laun
         if stop.asked():  # the next run repeats an interrupted validation
             return _leave(Outcome.STOPPED, stop, folder, start)
         if validation.stopped_at:
-            validation.conclude()
+            validation.conclude(data.dataset)
             return finish(options, folder, validation.stopped_at, validated=True)
         faults = FaultWatch(model, folder, data.read_again)
         if faults.needs_state(start):
@@ -155,7 +158,7 @@ def _train(given: Options, folder: RunFolder, device: torch.device, launch: Laun
                     return _leave(Outcome.RESTART, stop, folder, step)  # the decay begins with the restart
                 break
         hangs.pause()
-        validation.conclude()
+        validation.conclude(data.dataset)
     return finish(options, folder, validation.stopped_at or max(start, total), validated=bool(val_sets))
 
 
@@ -185,6 +188,8 @@ def finish(options: Options, folder: RunFolder, step: int, *, validated: bool) -
         drop_open_request(folder.root)
     if not validated or options.val.weights == "raw":  # otherwise validation has warned
         warn_of_lagging_average(options.train.ema_decay, step, "params_ema, which other commands load, is")
+    if step < options.train.total_iter:
+        warn_of_early_stop(options, step)
     log.info("finished: %d steps. Weights, logs and states: %s", step, folder.root)
     return Outcome.FINISHED
 
@@ -305,8 +310,7 @@ def describe(model: RestorationModel, options: Options, data: StepBatches, folde
         return
     for stage, sample in data.left if len(data.stages) > 1 else ():
         log.info("schedule: %s", stage.describe(sample))
-    if late := [step for step in options.val.val_at if step > options.train.total_iter]:
-        log.warning("val.val_at: ignored %s, after train.total_iter", ", ".join(map(str, late)))
+    warn_of_unreached(options)
     warn_of_idle_steps(model, start)
     if dist.is_main():
         warn_of_random_frozen(model, start)

@@ -14,6 +14,7 @@ from vsr.engine import verdict
 from vsr.engine.best_weights import BestWeights, Remeasured, note_infinite_values
 from vsr.engine.evaluate import EvaluationSet, evaluate
 from vsr.engine.frame_pictures import frame_writer
+from vsr.engine.guards.below_input import warn_if_below_input
 from vsr.engine.guards.stopping import StopRequest
 from vsr.engine.run_folder import RunFolder
 from vsr.models.restoration import OnFrame, RestorationModel
@@ -60,6 +61,7 @@ class Validation:
         self._best = BestWeights(model, sets, folder)
         self._state = ValidationState()  # as it was last read or stored
         self._is_unwritten = False  # True: storing it has failed, so the file is outdated
+        self._last: tuple[EvaluationSet, Results] | None = None  # of the set that selects the best weights
         self._first_frames: dict[str, tuple[str, np.ndarray]] = {}  # key and picture by set, for TensorBoard
 
     def due(self, step: int) -> bool:
@@ -76,6 +78,8 @@ class Validation:
             note_infinite_values(state, measured)
             results = self._best.comparable(state, part, measured)
             found.append(results)
+            if part is self._best.selecting_set:
+                self._last = (part, results)
             log.info("step %d\n%s", step, results.table())
             self._show_first_frame(part, step)
             part.save_outputs(self.model, functools.partial(self._writer, step=step), stop=self.stop)
@@ -132,8 +136,9 @@ class Validation:
         else:
             self._agree_on_stop()
 
-    def conclude(self) -> None:
-        """At the end of a fine-tuning, log the gain over the weights that it started from."""
+    def conclude(self, train_set: Any = None) -> None:
+        """At the end of a run, compare its weights with its input, and with the weights that it started from."""
+        warn_if_below_input(self.model, self._last, train_set, self.stop)
         if self.options.path.pretrain_network_g is None or not self.sets:
             return
         state = self._load_state()

@@ -72,14 +72,15 @@ class RestorationModel(TrainingParts):
         if self.compiled:
             self._run_pass = compiled(self._forward_and_losses, options.compile)
         self._replays = options.compile in CUDA_GRAPHS
-        if self._replays:
-            self.offsets.keep_in_place()
 
     def _start_phase(self, step: int) -> None:
         """Freeze parameters for step ``step``; then rebuild DDP, so that it exchanges only trainable ones."""
+        self.take_added_layers()
         changed = self.freezing.apply(step)
         if self._twin is None:  # only now, because a model class may add layers or hooks in its constructor
             self._twin = accelerated(self.network_g.train())
+            if self._replays:
+                self.offsets.keep_in_place()
             if self._train_options.checkpoint_activations:
                 checkpoint_activations(self._twin)
         if dist.world_size() > 1 and (changed or self.parallel is self.network_g):
@@ -164,12 +165,21 @@ class RestorationModel(TrainingParts):
         self._start_phase(step)
         with self._undoing_statistics(), self._on_twin():
             terms = self.accumulate(batches, step)
+            self._check_layers()
             if not self.gradients_checked:
                 self.gradients_checked = check_gradients(self.network_g, allow_unused=self.allows_unused)
             offsets, drop = self.offsets.read(step)
             terms["grad_norm"] = self._update(drop)
         self._update_average()
         return terms | offsets
+
+    def _check_layers(self) -> None:
+        """Refuse layers that nothing trains. Runs that have begun with them, and forks, only get a warning."""
+        assert self._stray_layers is not None, "_start_phase sets it"
+        if self.gradients_checked and not replaces(self, "__init__", "forward", "losses", "train_step"):
+            return
+        refuses = not self._is_resumed and self.options.basicsr is None
+        self._stray_layers.check(self, saves_itself=replaces(self, "state_dict"), refuses=refuses)
 
     def _set_rates(self, step: int) -> None:
         rate = self.rate(step)

@@ -18,6 +18,7 @@ from vsr.interfaces import Metric, spec_of
 from vsr.losses import build as build_loss
 from vsr.losses.routes import split_route
 from vsr.models import criteria
+from vsr.models.added_layers import BuiltLayers, StrayLayers, parameters_in
 from vsr.models.adversary import take_adversary
 from vsr.models.extra_inputs import check_extra_inputs, take_extra_inputs
 from vsr.models.freezing import Freezing
@@ -95,7 +96,7 @@ class TrainingParts(Restorer):
         load = partial(
             fill, weights=weights, source=source, strict=path.strict_load_g, fold_rgb=True, is_stage=is_stage
         )
-        loaded = load(self.network_g)
+        loaded = load(self.network_g.to(self.device))  # a subclass may have added layers
         if self.network_ema is not None:
             with logs.muted(logging.WARNING):  # the same lines again
                 load(self.network_ema)
@@ -133,11 +134,12 @@ class TrainingParts(Restorer):
         )
         self.frozen_teacher = self._teacher() if options.teacher else None
         self._prepare_optimizer()
-        self.offsets = OffsetWatch(self.network_g, options.offset_watch)
-        self.freezing = Freezing(self.network_g, options.freeze)
+        self._prepare_layers()
+        self._built_d = list(self.adversary.network.parameters()) if self.adversary else []
+        self._stray_layers: StrayLayers | None = None  # set by ``take_added_layers``
+        self._is_resumed = False
         self.gradients = Gradients(options.precision, options.clip_grad, self.device)
         self.gradients_checked = False  # whether a step has given every trainable parameter a gradient
-        self.parallel: nn.Module = self.network_g  # called by the training step; wrapped in DDP at the first step
         self.bad_steps_in_a_row = torch.zeros((), device=self.device)
         self.skipped = torch.zeros((), device=self.device)  # 1 if the last step was skipped
 
@@ -155,10 +157,7 @@ class TrainingParts(Restorer):
     def _prepare_optimizer(self) -> None:
         """Build the optimiser, its schedule, and the network that holds the average of the weights."""
         options = self._train_options
-        if options.channels_last:  # before the optimiser, whose moments copy the memory format of the parameters
-            for parameter in self.network_g.parameters():
-                if parameter.dim() == 4:  # 3-D convolutions, as in FMA-Net, have no such format
-                    parameter.data = parameter.data.contiguous(memory_format=torch.channels_last)
+        self._set_memory_format()
         self.roll_backs: list[dict[str, Any]] = []  # of this run: {"at", "to": steps, "lr_mul": factor, "parts": [...]}
         self.optimizer = self._optimizer()
         self.schedule = build_schedule(
@@ -174,6 +173,47 @@ class TrainingParts(Restorer):
             )
         if averages or options.ema_decay > 0:
             self.network_ema = copy.deepcopy(self.network_g).requires_grad_(False)
+
+    def _set_memory_format(self) -> None:
+        """Apply train.channels_last; before the optimiser, whose moments copy the memory format of the parameters."""
+        if not self._train_options.channels_last:
+            return
+        for parameter in self.network_g.parameters():
+            if parameter.dim() == 4:  # 3-D convolutions, as in FMA-Net, have no such format
+                parameter.data = parameter.data.contiguous(memory_format=torch.channels_last)
+
+    def _prepare_layers(self) -> None:
+        """Build the other parts that refer to the layers of network_g."""
+        options = self._train_options
+        self.offsets = OffsetWatch(self.network_g, options.offset_watch)
+        self.freezing = Freezing(self.network_g, options.freeze)
+        self.parallel: nn.Module = self.network_g  # called by the training step; wrapped in DDP at the first step
+        self._layers = BuiltLayers(self.network_g, self.optimizer)
+
+    def take_added_layers(self) -> None:
+        """Train, average and save the layers that the constructor of a subclass has added to network_g, or replaced.
+
+        Call it after the constructor, before any weights are loaded; further calls do nothing.
+        """
+        if self._stray_layers is not None:
+            return
+        built = self._layers.parameters
+        if self._layers.have_changed(self.network_g):
+            log.warning(
+                "%s has changed the layers of network_g. They are trained and saved, and vsr test loads them; vsr "
+                "restore and vsr export need them in the network's own class",
+                type(self).__name__,
+            )
+            self.network_g.to(self.device)
+            self._set_memory_format()
+            is_complete = parameters_in([self.optimizer]) == set(self.network_g.parameters())
+            if self.optimizer is self._layers.optimizer and not is_complete:  # otherwise the class has seen to it
+                self.optimizer = self._optimizer()
+            if self.network_ema is not None:
+                self.network_ema = copy.deepcopy(self.network_g).requires_grad_(False)
+            self._prepare_layers()
+        trained = parameters_in([self.optimizer]).intersection(self.network_g.parameters())
+        self._stray_layers = StrayLayers([*built, *trained, *self._built_d])
 
     def _teacher(self) -> Teacher:
         if not self.takes_teacher:
@@ -292,6 +332,7 @@ class TrainingParts(Restorer):
 
     def load_state_dict(self, state: Mapping[str, Any], source: str | Path) -> None:
         """Continue from the result of ``state_dict``; ``source`` is its file, for messages."""
+        self._is_resumed = True
         fill(self.network_g, state["network_g"], source=str(source))
         if self.network_ema is not None:
             if state["network_ema"] is None:

@@ -12,6 +12,7 @@ from torch import Tensor, nn
 
 from vsr.config import Options, load_options
 from vsr.interfaces import spec_of
+from vsr.media.array_settings import ArraySettings
 from vsr.registry import NETWORKS, Option
 from vsr.utils.meta import on_meta
 from vsr.utils.text import and_more
@@ -102,13 +103,16 @@ def load_network(
         ValueError: The file is not a checkpoint, or belongs to another network.
     """
     path = local_path(path)
+    options = _found_options(path, options)
     option, weights = _with_option(path, options, param_key, bgr)
     network = build_network(option)
     fill(network, weights, source=str(path), fold_rgb=True)
     if option["type"] not in NETWORKS.table:
         state_size_multiple(network, option)
     channels = spec_of(network).input_channels
-    if channels not in (3, 6):
+    if isinstance(options, Options) and (settings := _array_settings(options)) != ArraySettings():
+        network.array_settings = settings  # type: ignore[assignment]  # for ``vsr.restore``
+    elif channels not in (3, 6):
         log.info("%s: restores images with %d channel%s, not 3", path, channels, "" if channels == 1 else "s")
     return network.to(device).eval()
 
@@ -120,6 +124,30 @@ def find_option(path: str | Path) -> dict[str, Any]:
     return option
 
 
+def _found_options(
+    path: Path, options: Options | Mapping[str, Any] | str | Path | None
+) -> Options | Mapping[str, Any] | None:
+    """Return ``options``, loaded if it is a path; without any, those that belong to the checkpoint."""
+    if options is None and path.exists():  # look in the published folder or run folder
+        places = (path.parent / "options.yml", path.parent.parent / "options.yml")
+        if options := next((place for place in places if place.is_file()), None):
+            refuse_imports(options)
+    if isinstance(options, str | Path):
+        options = load_options(options)
+    return options
+
+
+def _array_settings(options: Options) -> ArraySettings:
+    arrays = options.arrays
+    return ArraySettings(
+        bands=options.color == "bands",
+        range=None if arrays.range is None else tuple(arrays.range),
+        lq_range=None if arrays.lq_range is None else tuple(arrays.lq_range),
+        axes=arrays.axes,
+        show_bands=tuple(options.val.show_bands),
+    )
+
+
 def _with_option(
     path: Path,
     options: Options | Mapping[str, Any] | str | Path | None = None,
@@ -127,12 +155,7 @@ def _with_option(
     bgr: bool | None = None,
 ) -> tuple[dict[str, Any], Mapping[str, Tensor]]:
     """Return the option of a checkpoint's network, see ``load_network``, and its weights."""
-    if options is None and path.exists():  # look in the published folder or run folder
-        places = (path.parent / "options.yml", path.parent.parent / "options.yml")
-        if options := next((place for place in places if place.is_file()), None):
-            refuse_imports(options)
-    if isinstance(options, str | Path):
-        options = load_options(options)
+    options = _found_options(path, options)
     raw = isinstance(options, Options) and options.val.weights == "raw"  # the run's figures are of these weights
     stated = options.path.bgr_g if isinstance(options, Options) else None
     weights: Mapping[str, Tensor] = read_weights(path, param_key, averaged=not raw, bgr=bgr, foreign_bgr=stated)

@@ -55,7 +55,9 @@ class Mismatch:
         loaded_kinds = set(map(_without_numbers, self.fitting))
         if any(_without_numbers(name) in loaded_kinds for name in (*missing, *unexpected)):
             return False
-        return min(_share(missing, self.own), _share(unexpected, self.weights)) < _LARGE_SHARE
+        own = {name: self.own[name] for name in _without_enlarging(self.own)}
+        weights = {name: self.weights[name] for name in _without_enlarging(self.weights)}
+        return min(_share(missing, own), _share(unexpected, weights)) < _LARGE_SHARE
 
     def describe_stage(self) -> str:
         """Return the parts that a stage adds and drops."""

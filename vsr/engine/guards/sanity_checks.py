@@ -37,18 +37,6 @@ def warn_of_idle_steps(model: RestorationModel, start: int) -> None:
             "train.scheduler.periods end at step %d, before train.total_iter (%d); the rate then stays constant at "
             "%.3g. %s", round(periods_end), total, model.rate(total), advice,
         )  # fmt: skip
-    elif periods and round(periods_end) > total and train.fraction is None:
-        log.info(
-            "the run ends at a rate of %.3g, before train.scheduler.periods do (step %d). To shorten both, set "
-            "train.fraction instead of train.total_iter", model.rate(total), periods_end,
-        )  # fmt: skip
-    if train.warmup_iter > total:
-        log.warning(
-            "train.warmup_iter (%d) is above train.total_iter (%d): the learning rate only reaches %.3g",
-            train.warmup_iter, total, model.rate(total),
-        )  # fmt: skip
-    if model.adversary and train.net_d_init_iters >= total:
-        log.warning("train.net_d_init_iters is not below train.total_iter (%d): network_g is never trained", total)
 
 
 def steps_at_rate_zero(rate: Callable[[int], float], first: int, last: int) -> tuple[int, int] | None:

@@ -1,0 +1,99 @@
+"""Warnings of phases that a shortened run does not reach, and of runs that end far below their input."""
+
+import re
+
+import pytest
+import torch
+from idea_lab import OPTIONS
+from kit import validations
+
+from vsr.config import load_options
+from vsr.engine.budget import as_planned
+from vsr.engine.ending import REQUEST
+from vsr.engine.guards.unreached import warn_of_unreached
+from vsr.engine.train import train
+from vsr.registry import MODELS
+
+GAN = [
+    "network_d={type: UNetDiscriminatorSN, num_feat: 4}",
+    "train.optim_d={type: Adam, lr: 1e-4}",
+    "train.losses.gan={type: GANLoss, gan_type: vanilla}",
+]
+
+
+@pytest.mark.parametrize(
+    ("overrides", "text"),
+    [
+        (["train.freeze={parts: [a], until: 8}", "train.warmup_iter=8"], None),  # step 8 is the last one
+        (["train.freeze={parts: [a], until: 9}"], "train.freeze.until is 9"),
+        (["train.freeze={parts: [a], until: 8}", "train.fraction=0.5"], None),
+        (["train.freeze={parts: [a], until: 4}", "train.fraction=0.1"], "ends at step 1: train.freeze.until is 2"),
+        (["datasets.train.schedule.big={from_step: 8, gt_size: 24}"], None),
+        (["datasets.train.schedule.big={from_step: 9, gt_size: 24}"], "datasets.train.schedule from step 9"),
+        (["datasets.train.iters=[10, 5]", "datasets.train.gt_sizes=[8, 16]"], "datasets.train.iters from step 11"),
+        (["train.warmup_iter=9"], "train.warmup_iter is 9"),
+        (["train.total_iter=4"], "train.scheduler.periods reaches to step 8"),
+        (["train.scheduler={type: MultiStepLR, milestones: [4, 20]}"], "milestones reaches to step 20"),
+        ([*GAN, "train.net_d_iters=4", "train.fraction=0.25"], "network_g is never trained"),
+        ([*GAN, "train.r1_reg_weight=1"], "R1 penalty is never applied"),
+    ],
+)
+def test_a_phase_after_the_last_step_causes_a_warning(tiny, caplog, overrides, text):
+    options = as_planned(load_options(tiny, overrides))
+    caplog.clear()
+    warn_of_unreached(options)
+    assert text in caplog.text if text else not caplog.records
+
+
+def frozen_until(tiny, step):
+    options = load_options(tiny)
+    network = MODELS.build({"type": options.model_type}, options=options, device=torch.device("cpu")).network_g
+    return f"train.freeze={{parts: [{next(iter(network.state_dict()))}], until: {step}}}"
+
+
+def test_a_run_that_finish_ends_during_a_freeze_says_so(tiny, tmp_path, caplog):
+    overrides = ["train.total_iter=100", "train.scheduler={type: WarmupStableDecayLR}", frozen_until(tiny, 50)]
+    (tmp_path / "experiments/tiny").mkdir(parents=True)
+    (tmp_path / "experiments/tiny" / REQUEST).write_text("2\n")  # the decay begins after step 2
+    train(load_options(tiny, [*overrides, "datasets.val="]))
+    assert "the run ends at step 3: train.freeze.until is 50" in caplog.text
+
+
+def test_a_run_that_stops_early_during_a_freeze_says_so(tiny, caplog):
+    stop = ["val.val_freq=1", "val.early_stop={patience: 1, min_delta: 99}"]
+    train(load_options(tiny, [*stop, frozen_until(tiny, 6)]))
+    assert "stopped early, at step 2: train.freeze.until is 6" in caplog.text
+
+
+DIVERGES = ["train.total_iter=2", "train.scheduler=null", "train.ema_decay=0", "train.optim_g.lr=1"]
+
+
+def test_a_diverged_run_names_the_baseline_that_nobody_asked_for(tiny, tmp_path, caplog):
+    texts = []
+    for asked in ("true", "false"):
+        caplog.clear()
+        train(load_options(tiny, [*DIVERGES, f"name=run_{asked}", f"val.compare_bicubic={asked}"]))
+        texts.append(re.search(r"far WORSE than the input: (.*) with bicubic", caplog.text)[1])
+    assert texts[0] == texts[1]
+    assert f"PSNR on val is {validations(tmp_path / 'experiments/run_false')[2, 'val']['psnr']:.2f} dB" in texts[1]
+
+
+@pytest.mark.parametrize("without", ["datasets.val=", "val.metrics.psnr=null"])
+def test_a_diverged_run_without_a_psnr_is_compared_on_training_samples(tiny, caplog, without):
+    train(load_options(tiny, [*DIVERGES, without]))
+    assert "far WORSE than the input: PSNR on 4 training samples" in caplog.text
+
+
+@pytest.mark.parametrize("overrides", [["val.metrics={psnr: {type: calculate_psnr}}"], ["datasets.val="]])
+def test_a_run_that_is_only_as_good_as_its_input_gets_no_warning(tmp_path, caplog, overrides):
+    caplog.set_level("INFO")
+    torch.save({"params": {"weight": torch.tensor(0.0)}}, tmp_path / "start.pth")  # the network returns its input
+    (tmp_path / "run.yml").write_text(OPTIONS.format(root=tmp_path))
+    train(load_options(tmp_path / "run.yml", [f"path.pretrain_network_g={tmp_path}/start.pth", *overrides]))
+    assert "WORSE" not in caplog.text
+    assert "could not compare" not in caplog.text
+
+
+def test_a_tiny_fraction_validates_and_saves_four_times():
+    options = as_planned(load_options("train/EDVR/edvr_m_x4_reds", ["train.fraction=0.001"]))
+    assert (options.train.total_iter, options.val.val_freq, options.logger.save_checkpoint_freq) == (600, 150, 150)

@@ -1,0 +1,113 @@
+"""Warn at the end of a run whose results are far worse than its input: it has diverged, or has learned nothing."""
+
+import logging
+import math
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+import torch
+import torch.nn.functional as F
+from torch import Tensor
+
+from vsr.data.sample import collated
+from vsr.engine.evaluate import EvaluationSet
+from vsr.engine.guards.stopping import StopRequest
+from vsr.models.restoration import RestorationModel
+from vsr.reports.results import totals
+from vsr.reports.summary import Results
+
+log = logging.getLogger(__name__)
+
+MARGIN = 3.0  # dB, twice the squared error. GAN losses end up to 2 dB below bicubic on purpose.
+TRAINING_SAMPLES = 4
+_PSNR_TYPES = ("calculate_psnr", "calculate_psnr_left")
+
+
+@dataclass(frozen=True)
+class Comparison:
+    """The PSNR of the restored frames and of the input, enlarged if necessary, on the same data."""
+
+    data: str
+    restored: float
+    input: float
+
+
+def warn_if_below_input(
+    model: RestorationModel, last: tuple[EvaluationSet, Results] | None, train_set: Any, stop: StopRequest
+) -> None:
+    """Compare the last weights with the input, and warn if they are far worse. Every process calls it.
+
+    Args:
+        model: At the end of its run.
+        last: A validation set with the results of these weights. Without a PSNR there, training samples are compared.
+        train_set: The training set; None: it is not used.
+        stop: Ends the comparison.
+    """
+    if model.validates_itself:
+        return
+    try:
+        found = (last and _on_validation_set(model, *last, stop)) or _on_training_samples(model, train_set)
+    except Exception as error:  # whatever a user's classes raise: the run is complete, and must not fail now
+        log.info("could not compare the last weights with the input: %s", error)
+        return
+    if found is None or stop.asked() or not math.isfinite(found.input) or found.restored >= found.input - MARGIN:
+        return
+    log.warning(
+        "the last weights are far WORSE than the input: PSNR on %s is %.2f dB, and %.2f dB with %s. The run has "
+        "diverged, or was too short. Look at the losses%s in the log; lower train.optim_g.lr, or train longer",
+        found.data, found.restored, found.input, "bicubic upsampling" if model.enlarges > 1 else "the input itself",
+        " and offsets" if model.offsets.names else "",
+    )  # fmt: skip
+
+
+def _on_validation_set(
+    model: RestorationModel, part: EvaluationSet, results: Results, stop: StopRequest
+) -> Comparison | None:
+    kinds = {name: entry.metric.type for name, entry in model.options.val.metrics.items()}
+    name = next((name for name in results.totals if kinds.get(name) in _PSNR_TYPES), None)
+    if name is None:
+        return None
+    baseline = results.baseline
+    if baseline is None:
+        metrics = model.metrics
+        model.metrics = {name: metrics[name]}  # others may take minutes
+        try:
+            baseline = part.measure(
+                model, stop=stop, restore=lambda batch: part.bicubic(batch, model.enlarges, of_pairs=model.of_pairs)
+            )
+        finally:
+            model.metrics = metrics
+    return Comparison(part.name, results.totals[name], totals(baseline, [name]).get(name, math.nan))
+
+
+@torch.inference_mode()
+def _on_training_samples(model: RestorationModel, dataset: Any) -> Comparison | None:
+    if dataset is None:
+        return None
+    model.inference_network.eval()
+    errors = []
+    for index in sorted({number * len(dataset) // TRAINING_SAMPLES for number in range(TRAINING_SAMPLES)}):
+        batch = model.prepare(collated([dataset[index, 0]]))
+        enlarged = _enlarged(batch)
+        if enlarged is None:
+            return None
+        with model.uncompiled():
+            restored = model.restore_at_precision(batch)
+        if restored.shape != enlarged.shape:
+            return None
+        errors.append(torch.stack([F.mse_loss(each.clamp(0, 1), batch["gt"]) for each in (restored, enlarged)]))
+    restored_psnr, input_psnr = (-10 * torch.stack(errors).mean(0).log10()).tolist()
+    return Comparison(f"{len(errors)} training samples", restored_psnr, input_psnr)
+
+
+def _enlarged(batch: Mapping[str, Any]) -> Tensor | None:
+    """Return LQ in the shape of GT; None if a batch has no such pair."""
+    if "lq" not in batch or "gt" not in batch:
+        return None
+    lq, gt = batch["lq"], batch["gt"]
+    if lq.dim() > gt.dim():  # a window
+        lq = lq[:, lq.shape[1] // 2]
+    if lq.shape[:-2] != gt.shape[:-2]:
+        return None
+    return F.interpolate(lq.flatten(0, -4), gt.shape[-2:], mode="bicubic").reshape(gt.shape)
