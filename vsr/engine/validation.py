@@ -203,7 +203,7 @@ class Validation:
 
     def _on_frame(self, part: EvaluationSet, *, step: int) -> OnFrame:
         """Return the function to call with each restored frame: it keeps rank 0's first one, and saves all if asked."""
-        save = self._writer(part.name, step=step)
+        save = self._writer(part.name, step=step, part=part)
         self._first_frames.pop(part.name, None)
 
         def on_frame(key: str, restored: np.ndarray) -> None:
@@ -214,9 +214,9 @@ class Validation:
 
         return on_frame
 
-    def _writer(self, name: str, *, step: int) -> OnFrame:
+    def _writer(self, name: str, *, step: int, part: EvaluationSet | None = None) -> OnFrame:
         """Return a function that saves pictures in visualization/NAME/STEP; a failure does not stop the run."""
-        write = frame_writer(self.folder.visualization / name / str(step), self.options.val.suffix)
+        write = frame_writer(self.folder.visualization / name / str(step), self.options.val.suffix, part)
         return lambda key, picture: self.progress.guarded("a picture of validation", write, key, picture, again=True)
 
     def _show_first_frame(self, part: EvaluationSet, step: int) -> None:

@@ -14,6 +14,7 @@ from vsr.models.restoration import RestorationModel
 from vsr.processes import dist
 from vsr.reports.best import StartValue, ValidationState, checkpoint_entries
 from vsr.utils.files import atomic_write
+from vsr.utils.trash import remove
 from vsr.weights.load import fill, read_weights
 from vsr.weights.of_run import trades_metric_for_texture
 
@@ -27,7 +28,7 @@ def keep_starting_weights(model: RestorationModel, root: Path) -> None:
     """Before the first step, save the weights of a run that starts from a checkpoint and has a validation set."""
     if not dist.is_main():
         return
-    (root / STARTING_WEIGHTS).unlink(missing_ok=True)  # of an attempt that saved no state
+    remove(root / STARTING_WEIGHTS)  # of an attempt that saved no state
     options = model.options
     if options.path.pretrain_network_g is None or all(key == "train" for key in options.datasets):
         return

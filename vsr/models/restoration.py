@@ -242,7 +242,7 @@ class RestorationModel(TrainingParts):
         if self.frozen_teacher:
             prepared = self.frozen_teacher.with_gt(prepared)
         seeds = (self.options.manual_seed, step, dist.rank(), index)
-        return augment_batch(self.batch_augments, prepared, seeds)
+        return augment_batch(self.batch_augments, prepared, seeds, self.network_spec.flow_inputs)
 
     def _backward(self, batch: Batch, step: int, count: float, *, is_last: bool) -> dict[str, Tensor]:
         """Add the gradients of one of ``count`` micro-batches, of network_g and then network_d; return the terms."""

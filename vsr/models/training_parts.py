@@ -20,7 +20,7 @@ from vsr.losses.routes import split_route
 from vsr.models import criteria
 from vsr.models.added_layers import BuiltLayers, StrayLayers, parameters_in
 from vsr.models.adversary import take_adversary
-from vsr.models.extra_inputs import check_extra_inputs, take_extra_inputs
+from vsr.models.extra_inputs import DefaultInputs, check_extra_inputs, check_flow_inputs, take_extra_inputs
 from vsr.models.freezing import Freezing
 from vsr.models.gradients import Gradients, TermGradients
 from vsr.models.measures import build_metrics, check_measurable
@@ -59,6 +59,7 @@ class TrainingParts(Restorer):
         self.metrics = self._build_metrics()
         self.applied_methods: set[str] = set()  # the keys of val, such as tile, that restoring has applied
         self._forward_checked = False
+        self._default_inputs = DefaultInputs()
         val = options.val
         self.tiling = Tiling(val.tile, val.tile_overlap, shrink=val.auto_tile, option="val.tile")
         if train:
@@ -131,6 +132,7 @@ class TrainingParts(Restorer):
         self.batch_augments = build_batch_augments(
             [augment.as_option() for augment in options.batch_augment],
             batch_size=train_set.batch_size_per_gpu if train_set else None,
+            color=self.options.color,
         )
         self.frozen_teacher = self._teacher() if options.teacher else None
         self._prepare_optimizer()
@@ -246,8 +248,8 @@ class TrainingParts(Restorer):
         """
         name = self.options.network_g.type
         check_sizes(sample, where, self.network_g, name, self.options.scale, train=train)
-        if not replaces(self, "arranged", "prepare", "forward", "losses", "restore", "feed_data"):  # may add entries
-            self._check_entries(list(sample), where, train=train)
+        self._check_entries(list(sample), where, train=train)
+        self.check_bands(sample, where)
         if not train:
             self.check_frame_size(sample, where, *sample["lq"].shape[-2:])
             if not self._forward_checked:
@@ -265,8 +267,15 @@ class TrainingParts(Restorer):
         """Check that samples with these entries have the extra inputs of the network and the targets of the losses."""
         if train:
             entries = entries + [name for augment in self.batch_augments for name in augment.adds]
+        may_add_entries = replaces(self, "arranged", "prepare", "forward", "losses", "restore", "feed_data")
+        check_flow_inputs(self.network_g)
+        self._default_inputs.see(self.network_g, entries, where, train=train, warn=not may_add_entries)
+        if may_add_entries:
+            return
+        if train:
             criteria.check_targets(self.loss_routes, entries, where)
-        check_extra_inputs(spec_of(self.network_g).extra_inputs, entries, where, self.options.network_g.type)
+        names = extra_inputs_of(self.network_g)
+        check_extra_inputs(names, entries, where, self.options.network_g.type, self._default_inputs.names)
 
     def check_frame_size(self, sample: Batch, where: str, height: int, width: int) -> None:
         """Raise ValueError if a metric cannot measure a sample like this one whose LQ has this size."""
@@ -277,7 +286,8 @@ class TrainingParts(Restorer):
 
     def extra_inputs_of(self, batch: Batch) -> dict[str, Any]:
         # Without ``spec_of``, which torch.compile would have to trace.
-        return take_extra_inputs(batch, extra_inputs_of(self.network_g), self.options.network_g.type)
+        names = extra_inputs_of(self.network_g)
+        return take_extra_inputs(batch, names, self.options.network_g.type, self._default_inputs.names)
 
     @contextlib.contextmanager
     def restoring_output(self, name: str) -> Iterator[None]:

@@ -3,7 +3,6 @@
 import logging
 import re
 import shlex
-import shutil
 from collections.abc import Mapping
 from dataclasses import replace
 from html import escape, unescape
@@ -22,6 +21,7 @@ from vsr.reports.origin import weights_digest
 from vsr.reports.runs import Run
 from vsr.reports.table import make_table
 from vsr.utils.files import atomic_write, temporary_beside
+from vsr.utils.trash import remove_tree
 from vsr.weights.files import read_file
 from vsr.weights.find import find_weights
 from vsr.weights.load import convert
@@ -70,7 +70,7 @@ def publish(run: Run, folder: Path, *, licence: str, weights: Path | None = None
         decay = decay_of_run(run.root, float(run.option("train.ema_decay") or 0))
         warn_of_lagging_average(decay, step or 0, "the published weights are")
     part = temporary_beside(folder)
-    shutil.rmtree(part, ignore_errors=True)  # left by a killed command
+    remove_tree(part, ignore_errors=True)  # left by a killed command
     part.mkdir(parents=True)
     try:
         options = shared(run.options)
@@ -91,7 +91,7 @@ def publish(run: Run, folder: Path, *, licence: str, weights: Path | None = None
             folder.rmdir()
         part.rename(folder)
     finally:
-        shutil.rmtree(part, ignore_errors=True)
+        remove_tree(part, ignore_errors=True)
 
 
 def shared(options: Mapping[str, Any]) -> dict[str, Any]:

@@ -4,6 +4,7 @@ import logging
 import math
 from collections.abc import Mapping
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 import torch
@@ -14,6 +15,7 @@ from vsr.data.sample import collated
 from vsr.engine.evaluate import EvaluationSet
 from vsr.engine.guards.stopping import StopRequest
 from vsr.models.restoration import RestorationModel
+from vsr.models.restorer import Restorer
 from vsr.reports.results import totals
 from vsr.reports.summary import Results
 
@@ -70,12 +72,12 @@ def _on_validation_set(
         return None
     baseline = results.baseline
     if baseline is None:
+        enlarge = partial(part.bicubic, scale=model.enlarges, of_pairs=model.of_pairs)
         metrics = model.metrics
         model.metrics = {name: metrics[name]}  # others may take minutes
         try:
-            baseline = part.measure(
-                model, stop=stop, restore=lambda batch: part.bicubic(batch, model.enlarges, of_pairs=model.of_pairs)
-            )
+            with part.batches(model, stop=stop) as batches:  # not model.validate: a subclass may count validations
+                baseline = Restorer.validate(model, batches, restore=enlarge)
         finally:
             model.metrics = metrics
     return Comparison(part.name, results.totals[name], totals(baseline, [name]).get(name, math.nan))
