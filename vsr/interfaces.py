@@ -8,6 +8,7 @@ Attributes without a default are required unless their comment says otherwise.
 """
 
 import copy
+import functools
 import inspect
 import pkgutil
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -25,6 +26,7 @@ from vsr.network_io import example_extras as example_extras
 from vsr.network_io import has_frames as has_frames
 from vsr.network_io import outputs_of as outputs_of
 from vsr.network_io import size_factor as size_factor
+from vsr.network_spec import FLOW
 from vsr.network_spec import NetworkSpec as NetworkSpec
 from vsr.network_spec import Temporal as Temporal
 from vsr.network_spec import spec_of as spec_of
@@ -32,6 +34,7 @@ from vsr.propagation import Chunk as Chunk
 from vsr.propagation import Features as Features
 
 T = TypeVar("T")
+Extract = TypeVar("Extract", bound=Callable[..., list[Tensor]])
 Array = npt.NDArray[Any]
 
 # The methods that get the extra inputs which they name, each with the number of its usual arguments
@@ -54,6 +57,7 @@ class Network(nn.Module):
     channels_last: bool = False  # True: faster in this memory format on CPUs
     checkpointed: tuple[type[nn.Module], ...] = ()  # modules that train.checkpoint_activations recomputes
     extra_inputs: tuple[str, ...] = ()  # entries of the sample that ``forward`` gets as keyword arguments
+    flow_inputs: tuple[str, ...] = ()  # entries with the channels dx, dy, which turn with the frames, as 'flow' does
 
     # Window networks
     num_frame: int  # length of the window; required
@@ -82,6 +86,7 @@ class WindowNetwork(Network):
     """
 
     temporal = "window"
+    flow_guided: bool = False  # True: it aligns by a flow between the frames; see ``frames_if_guided``
 
     def extract(self, frames: Tensor) -> list[Tensor]:
         """Map frames (n, c, h, w), each by itself, to their features: tensors of n entries each."""
@@ -107,6 +112,20 @@ class WindowNetwork(Network):
         return self.reconstruct(pyramid, center, **extras_for(self.reconstruct, extras, after=2))
 
 
+def frames_if_guided(extract: Extract) -> Extract:
+    """Decorate ``extract``: in a ``flow_guided`` network the frames themselves follow their features.
+
+    Written into the method, this would change the identity of unguided networks, by which restore jobs continue.
+    """
+
+    @functools.wraps(extract)
+    def with_frames(self: WindowNetwork, frames: Tensor) -> list[Tensor]:
+        features = extract(self, frames)
+        return [*features, frames] if self.flow_guided else features
+
+    return cast(Extract, with_frames)
+
+
 def _for_each_frame(entry: Any, x: Tensor) -> Any:
     """Return an extra input of windows x (b, t, c, h, w) for the b*t frames."""
     if has_frames(entry, x, batched=True):
@@ -124,6 +143,7 @@ class RecurrentNetwork(Network):
 
     ``encode``, ``update`` and ``decode`` get the ``extra_inputs`` that they name as further arguments: of those that
     have frames, the entry of their frame. ``decode`` may return further outputs, as ``forward`` of any network.
+    With the extra input 'flow', ``update`` gets the data set's flows instead of those of ``flows``.
     """
 
     temporal = "clip"
@@ -175,7 +195,8 @@ class RecurrentNetwork(Network):
             steps = dict(RECURRENT_STEPS)
             has_own_encode_clip = type(self).encode_clip is not RecurrentNetwork.encode_clip
             del steps["encode" if has_own_encode_clip else "encode_clip"]  # that one decides what ``encode`` gets
-            check_taken(self, chunk.extras, steps)
+            taken_by_loop = {FLOW} if propagation.uses_given_flow(self, x, chunk.extras) else set()
+            check_taken(self, {name: chunk.extras[name] for name in chunk.extras.keys() - taken_by_loop}, steps)
         return propagation.propagate(self, x, chunk)
 
     def encode_clip(self, x: Tensor, frames: range, start: int) -> Iterator[Features]:
@@ -267,7 +288,7 @@ class Metric:
     min_size: int = 1  # smallest side of a frame, in pixels
     of_pairs: bool = False  # True: measures a stereo pair (h, w, 6) as a whole; others may average over its views
     left_only: bool = False  # True: measures only the left view of a stereo pair
-    any_picture: bool = False  # True: also takes grey images (h, w, 1), and floats in [0, 255] for GT of 16 bits
+    any_picture: bool = False  # True: also takes grey images (h, w, 1), and floats in [0, 255] for finer GT
 
     # For metrics of a whole data set, such as FID: returns the value for all frames since the last call, on all
     # processes, which must call it together; None if there were none. The results of ``measure`` are ignored then.
@@ -288,8 +309,8 @@ class Metric:
         """Return the value for one frame.
 
         Args:
-            restored, target: RGB uint8 (h, w, 3), or (h, w, 6) for a stereo pair, left view first. GT of 16 bits per
-                channel is rounded to 8 unless ``any_picture`` is set.
+            restored, target: RGB uint8 (h, w, 3), or (h, w, 6) for a stereo pair, left view first; with
+                ``color: bands`` (h, w, bands). GT of 16 bits or floats is rounded to 8 unless ``any_picture`` is set.
             before: Restored and target image of the previous frame, if ``follows`` is set.
             disparity: True disparity of the left view, float32 (h, w), if ``of_pairs`` is set and it is known.
         """
