@@ -9,7 +9,7 @@ from torch.utils.data import Dataset, Subset, default_collate
 
 from vsr import interfaces
 from vsr.config import DatasetOptions, Options
-from vsr.data.build import build_dataset
+from vsr.data.build import dataset_of
 from vsr.data.files.clips import ClipSet
 from vsr.data.fingerprint import fingerprint
 from vsr.data.grey import GreyDataset
@@ -20,7 +20,7 @@ from vsr.interfaces import with_defaults
 from vsr.models.restoration import RestorationModel
 from vsr.models.rounding import Rounding, rounding_of
 from vsr.processes import dist
-from vsr.reports.saved_frames import reading_of_results
+from vsr.reports.saved_frames import reading_of_results, source_for_result
 from vsr.utils.seeds import seeded
 
 
@@ -39,10 +39,7 @@ class LoadedSet:
         self.options = options
         self.section: DatasetOptions = options.datasets[key]
         self.name = self.section.name or key
-        self.dataset: Any = build_dataset(
-            self.section, scale=options.scale, seed=options.manual_seed, key=key, color=options.color,
-            arrays=options.arrays,
-        )  # fmt: skip
+        self.dataset: Any = dataset_of(options, key)
         self.facts = with_defaults(self.dataset, interfaces.EvaluationSet)
         self.results_reading = reading_of_results(options.color, options.arrays)
         self.compare_bicubic = options.val.compare_bicubic
@@ -131,7 +128,9 @@ class LoadedSet:
     def source(self, key: str) -> Source | None:
         """Return the file in whose form a restored frame is saved: that of its GT, or else of its LQ."""
         sources = self._sources.get(key) or next(iter(self._sources.values()), None)  # some sets name their own keys
-        return None if sources is None else sources.gt or sources.lq
+        if sources is None:
+            return None
+        return sources.gt or (source_for_result(sources.lq, self.results_reading) if sources.lq else None)
 
     @cached_property
     def _sources(self) -> dict[str, Sources]:

@@ -66,8 +66,8 @@ class Subject:
 def test(options: Options, *, named: bool | None = None) -> dict[str, list[Record]]:
     """Test on every section of ``datasets`` except ``train``; option files for training work as well.
 
-    An option file with a section ``train`` tests its run, if that has weights: the best, or else the newest ones. Other
-    files test path.pretrain_network_g.
+    An option file with a section ``train`` tests its run, if that has weights: see ``vsr.weights.of_run``. Other files
+    test path.pretrain_network_g.
 
     Args:
         options: A checked option file.

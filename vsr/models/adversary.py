@@ -16,7 +16,7 @@ from vsr.models.parallel import averaging, parallel
 from vsr.ops import accelerate
 from vsr.optim import build_optimizer, build_schedule, load_by_name, take_step
 from vsr.processes import dist
-from vsr.weights.load import build_network, fill, read_weights
+from vsr.weights.load import build_network, fill, read_discriminator
 
 
 class Adversary:
@@ -68,8 +68,10 @@ class Adversary:
         """Load path.pretrain_network_d, if set; not for a resumed run, which has its own weights."""
         source = self.path.pretrain_network_d
         if source:
-            weights = read_weights(source, self.path.param_key_d)
-            fill(self.network, weights, source=source, strict=self.path.strict_load_d, fold_rgb=True)
+            weights = read_discriminator(source, self.path.param_key_d)
+            fill(
+                self.network, weights, source=source, strict=self.path.strict_load_d, fold_rgb=True, option="network_d"
+            )
 
     def check_sample(self, gt: Tensor, where: str) -> None:
         """Raise ValueError if the discriminator does not accept this ground truth, which has no batch dimension."""
@@ -200,7 +202,7 @@ class Adversary:
         }
 
     def load_state_dict(self, state: Mapping[str, Any], source: str) -> None:
-        fill(self.network, state["network"], source=source)
+        fill(self.network, state["network"], source=source, option="network_d")
         try:
             parameters, weights = self.network.named_parameters(), state["network"]
             load_by_name(self.optimizer, parameters, state["optimizer"], weights=weights, option="train.optim_d")

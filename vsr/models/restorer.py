@@ -16,7 +16,7 @@ from torch import Tensor, nn
 from vsr.config import Options
 from vsr.data.sample import collated, to_device
 from vsr.inference import AnyNetwork, Runner, Settings, Tiling
-from vsr.interfaces import Metric, Model, spec_of, with_defaults
+from vsr.interfaces import Metric, Model, with_defaults
 from vsr.models.bands import check_network_g, check_restored_bands
 from vsr.models.clip_values import ClipValues
 from vsr.models.gradients import autocast
@@ -144,24 +144,8 @@ class Restorer(Model):
         return runners[self.output_name]
 
     def extra_inputs_of(self, batch: Batch) -> dict[str, Any]:
-        """Return the entries of a batch that the network takes as ``extra_inputs``.
-
-        Raises:
-            ValueError: The batch lacks one. A default is not used: the run would measure another task in silence.
-        """
-        extras = {}
-        for name in spec_of(self.network_g).extra_inputs:
-            if name not in batch:
-                where = f"datasets.{self.set_key}" if self.set_key else "datasets"
-                raise ValueError(
-                    f"{where}: expected samples with '{name}', one of the extra_inputs of network_g, got "
-                    f"{', '.join(batch)}. Let the data set return it, or name its folder: extra: {{{name}: FOLDER}}."
-                )
-            entry = batch[name]
-            if isinstance(entry, Tensor) and entry.dtype == torch.float64:  # what a loader makes of Python's floats
-                entry = entry.float()
-            extras[name] = entry
-        return extras
+        """Return the entries of a batch that the network takes as ``extra_inputs``."""
+        raise NotImplementedError
 
     def restore(self, batch: Batch) -> Tensor:
         """Restore a prepared batch with ``inference_network``, using tiles and self-ensemble as configured."""

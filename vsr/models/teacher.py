@@ -12,7 +12,7 @@ from vsr.data.sample import collated, prefixed, to_device
 from vsr.inference import Runner, Settings
 from vsr.inference.inputs import check_restores
 from vsr.interfaces import has_frames, spec_of
-from vsr.models.extra_inputs import is_image, per_view, take_extra_inputs
+from vsr.models.extra_inputs import DefaultInputs, is_image, per_view, take_extra_inputs
 from vsr.utils.frame_indices import generate_frame_indices
 from vsr.weights.load import load_network
 
@@ -47,6 +47,7 @@ class Teacher:
         uses_tf32 = train.precision == "float32" and train.tf32
         self._runner = Runner(self.network, Settings(device=device, precision="tf32" if uses_tf32 else train.precision))
         self._spec = spec_of(self.network)
+        self._default_inputs = DefaultInputs()
         self._splits_pairs = of_pairs and not self._spec.is_stereo
         self._scale = options.scale
         self._window = window
@@ -66,7 +67,8 @@ class Teacher:
     def add_teacher_targets(self, batch: Mapping[str, Any]) -> dict[str, Any]:
         """Return a prepared batch with the teacher's output, in [0, 1], for those frames that have ``gt``."""
         lq = batch["lq"]
-        extras = take_extra_inputs(batch, self._spec.extra_inputs, type(self.network).__name__)
+        name = type(self.network).__name__
+        extras = take_extra_inputs(batch, self._spec.extra_inputs, name, self._default_inputs.names)
         if lq.dim() == 5:
             output = self._restore_clips(lq, extras, centre=batch["gt"].dim() == 4)
         elif self._splits_pairs:
@@ -120,6 +122,7 @@ class Teacher:
                 "train.teacher.losses: expected all losses, as datasets.train has no GT, got only "
                 f"{', '.join(sorted(self.losses))}. Remove this key, or set dataroot_gt."
             )
+        self._default_inputs.see(self.network, sample, "train.teacher", train=True)
         entries = [name for name in ("lq", "gt", *self._spec.extra_inputs) if name in sample]
         batch = to_device(collated([{name: sample[name] for name in entries}]), self._device)
         with prefixed("train.teacher"):

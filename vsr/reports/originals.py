@@ -10,7 +10,7 @@ from typing import Any
 import numpy as np
 
 from vsr.config import Options, load_options
-from vsr.data.build import build_dataset
+from vsr.data.build import dataset_of
 from vsr.data.sample import to_float
 from vsr.media.images import write_image
 from vsr.reports.runs import Run
@@ -80,10 +80,7 @@ def _dataset(options: Options, name: str) -> Any:
     """Return the data set with this name in the run's options; None if it has none."""
     for key, section in options.datasets.items():
         if key != "train" and name == (section.name or key):
-            return build_dataset(
-                section, scale=options.scale, seed=options.manual_seed, key=key, color=options.color,
-                arrays=options.arrays,
-            )  # fmt: skip
+            return dataset_of(options, key)
     return None
 
 

@@ -97,12 +97,8 @@ def _of_set(runs: Sequence[Run], name: str, most: int, made: Path) -> SetOfPictu
         taken = {max((step for step in own if step <= limit), default=None) for limit in steps}
         shown = [(step, folder) for step, folder in found.items() if step is None or step in taken]
         suffix = (run.options.get("val") or {}).get("suffix")
-        files = {
-            key: [
-                (step, _as_png(run, path, made)) for step, root in shown if (path := saved_picture(root, suffix, key))
-            ]
-            for key in frames
-        }
+        saved = {key: [(step, saved_picture(root, suffix, key)) for step, root in shown] for key in frames}
+        files = {key: [(step, _as_png(run, path, made)) for step, path in saved[key] if path] for key in frames}
         part = run.measured.get(name)
         values = {r.key: r.metrics.get(metric) for r in part.records} if part else {}
         texts = {key: f"{metric} {v:.{decimals_of([v])}f}" for key in frames if (v := values.get(key)) is not None}

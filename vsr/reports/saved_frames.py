@@ -11,7 +11,7 @@ from vsr.config.schema import ArrayOptions
 from vsr.data.files.picture_files import PicturesAndArrays, Source
 from vsr.data.files.reading import Reading
 from vsr.interfaces import Array
-from vsr.media.array_writing import from_unit_range, write_array
+from vsr.media.array_writing import from_unit_range, result_type, write_array
 from vsr.media.arrays import ArrayHeader
 from vsr.media.images import checked_header, read_bytes, write_image
 from vsr.reports.file_names import frame_file
@@ -25,6 +25,14 @@ _BANDS_OF_PNG = (1, 3, 4)
 def reading_of_results(color: str, arrays: ArrayOptions) -> Reading:
     """Return how restored frames are stored: like GT, and with the bands last unless arrays.axes says otherwise."""
     return Reading(color, dataclasses.replace(arrays, axes=arrays.axes or "hwc"))
+
+
+def source_for_result(lq: Source, reading: Reading) -> Source | None:
+    """Return the form for the result of an LQ file without GT: its own, unless that is too narrow for arrays.range."""
+    of_lq, of_result = reading.rules(of_lq=True), reading.rules()
+    if lq.header is None:
+        return lq if of_lq.range == of_result.range else None
+    return lq._replace(header=dataclasses.replace(lq.header, dtype=result_type(lq.header.dtype, of_lq, of_result)))
 
 
 def save_frame(path: Path, frame: Array, like: Source | None, reading: Reading) -> None:
