@@ -99,11 +99,14 @@ def example_extras(network: object, x: Tensor) -> dict[str, Any]:
     names = extra_inputs_of(network)
     if not names:
         return {}
-    examples: dict[str, Any] = {name: x[..., :1, :, :].clone() for name in names}
+    channel_axis = 1 if hasattr(network, "frames_first") else -3  # its own layout is (b, c, t, h, w)
+    channel = x.narrow(channel_axis, 0, 1)
+    examples: dict[str, Any] = {name: channel.clone() for name in names}
     for name in {FLOW, *flow_inputs_of(network)}.intersection(names):
-        of_clips = name == FLOW and x.dim() == 5 and spec_of(network).temporal == "clip"
-        leading = (x.shape[0], 2, x.shape[1] - 1) if of_clips else x.shape[:-3]
-        examples[name] = x.new_zeros(*leading, 2, *x.shape[-2:])
+        if name == FLOW and x.dim() == 5 and spec_of(network).temporal == "clip":
+            examples[name] = x.new_zeros(len(x), 2, x.shape[1] - 1, 2, *x.shape[-2:])
+        else:
+            examples[name] = torch.zeros_like(torch.cat((channel, channel), channel_axis))
     if own_examples := getattr(network, "example_inputs", None):
         examples.update(own_examples(x))
     return examples

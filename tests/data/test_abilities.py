@@ -139,7 +139,11 @@ CHECKS = {
     "LMDB": lambda root, name, cell: check_same_as_pictures(root, name, "pictures.lmdb"),
     "video": lambda root, name, cell: check_same_as_pictures(root, name, "video"),
 }
-REFUSALS = {"degradations": "degradations: expected none, .* makes no LQ", "flow": "dataroot_flow"}
+REFUSALS = {
+    "degradations": "degradations: expected none, .* makes no LQ",
+    "flow": "dataroot_flow",
+    "bands": "expected no set of stereo pairs with color: bands.* PairedImageDataset",
+}
 
 
 def test_the_table_has_every_type_and_every_ability():

@@ -10,6 +10,7 @@ from vsr.config import load_options
 from vsr.data import build_dataset
 from vsr.data.sample import collated
 from vsr.engine.evaluate import EvaluationSet
+from vsr.interfaces import example_extras
 from vsr.media.images import read_image, write_image
 from vsr.registry import MODELS, NETWORKS
 
@@ -65,6 +66,7 @@ def model_of(root, stage, *overrides):
     return MODELS.build({"type": options.model_type}, options=options, device=torch.device("cpu"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("stage", [1, 2])
 def test_both_stages_train_and_validate_in_tiles_with_extra_inputs(root, stage):
     model = model_of(root, stage, f"val.self_ensemble={stage == 2}")
@@ -76,6 +78,14 @@ def test_both_stages_train_and_validate_in_tiles_with_extra_inputs(root, stage):
     CheckingFMANet.sizes.clear()
     assert len(EvaluationSet("val", model.options).measure(model)) == 1
     assert CheckingFMANet.sizes == [((16, 16), True)] * (2 if stage == 1 else 16)
+
+
+def test_example_inputs_have_the_layout_of_the_frames(root):
+    network, x = model_of(root, 2).network_g, torch.zeros(1, 3, 3, 8, 8)
+    shapes = [
+        [entry.shape[1:3] for entry in example_extras(form, x).values()] for form in (network, network.frames_first())
+    ]
+    assert shapes == [[(1, 3), (2, 3)], [(3, 1), (3, 2)]]
 
 
 def test_restore_passes_the_extra_inputs_of_each_window_and_knows_which_have_defaults(root):

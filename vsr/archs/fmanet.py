@@ -28,7 +28,7 @@ from vsr.archs.fmanet_blocks import (
     per_frame,
     two_convs,
 )
-from vsr.interfaces import Network, has_frames
+from vsr.interfaces import Network, example_extras, has_frames
 from vsr.network_spec import extra_inputs_of, flow_inputs_of
 from vsr.ops.dynamic_filter import down_filter, image_warp, up_filter
 from vsr.registry import NETWORKS
@@ -397,6 +397,11 @@ class CenterFrame(nn.Module):
 
 
 class _CenterFrameWithExtras(CenterFrame):
+    def example_inputs(self, x: Tensor) -> dict[str, Any]:
+        examples = example_extras(self.network, x.transpose(1, 2))
+        clips = [name for name, entry in examples.items() if isinstance(entry, Tensor) and entry.dim() == 5]
+        return examples | {name: examples[name].transpose(1, 2) for name in clips}
+
     def forward(self, x: Tensor, **extras: Any) -> Tensor:
         outputs: dict[str, Tensor] = self.network(x.transpose(1, 2), **channels_first(extras, x))
         return outputs["output"]

@@ -109,8 +109,7 @@ class PairedStereoImageDataset(Dataset[Sample]):
             degradations, scale=scale, dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq
         )
         check_roots(dataroot_gt, dataroot_lq, scale)
-        if flip_RGB:
-            require_rgb("flip_RGB", "permutation of colours", "Set it to false")
+        require_rgb("type", "set of stereo pairs", "Restore each view by itself, with PairedImageDataset")
         if use_rot:
             raise ValueError(
                 "use_rot: expected false, got true: disparity must stay horizontal, but rotating a pair would make it "
