@@ -21,7 +21,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from vsr.data.augment import Region
+from vsr.data.files.array_parts import strips
 from vsr.data.files.images import Storage
 from vsr.data.files.pairs import Pair, PairReader
 from vsr.data.known_files import known_files, parts_of
@@ -32,7 +32,6 @@ log = logging.getLogger(__name__)
 
 VERSION = "v1"
 SAMPLED = 32
-STRIP_PIXELS = 1 << 20
 
 
 class Image(NamedTuple):
@@ -112,12 +111,11 @@ def fingerprint(dataset: Any) -> str | None:
 def _add_pixels(digest: Any, storage: Storage, path: str) -> str:
     """Add an image to a hash, and return its size as text. An array is read in strips, as it may be large."""
     height, width = storage.size(path)
-    rows = max(1, STRIP_PIXELS // width) if storage.is_array(path) else height
+    parts = strips((height, width), storage.pixel_bytes) if storage.is_array(path) else [None]
     size = f"{height}x{width}"
-    for top in range(0, height, rows):
-        strip = Region(top, 0, min(rows, height - top), width)
-        pixels = storage.read(path) if rows >= height else storage.read(path, strip)
-        if top == 0:
+    for number, part in enumerate(parts):
+        pixels = storage.read(path, part)
+        if number == 0:
             size += f"x{pixels.shape[2]}" if pixels.shape[2] != 3 else ""
             digest.update(f"{size}\n".encode())
         digest.update(np.ascontiguousarray(pixels, pixels.dtype.newbyteorder("<")).data)

@@ -1,5 +1,7 @@
 """Detect overlap between training and validation data."""
 
+import filecmp
+import functools
 import hashlib
 import itertools
 import os
@@ -12,14 +14,17 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
+from vsr.data.files.array_parts import glimpse
 from vsr.data.files.clips import ClipSet
 from vsr.data.files.images import Clip, Storage, stem
+from vsr.data.files.picture_files import RGB_BYTES
 from vsr.data.files.stereo_layouts import FOLDERS, MARKS
 from vsr.data.known_files import KnownFiles, known_files, parts_of
 
 COMPARED = 100  # maximum number of clips or folders with equal names, and of validation pictures, to compare by pixels
 LOOKED_AT = 5000  # maximum number of training pictures to compare with them, whatever their names
-DECODED = 50_000_000  # pixels to decode for this, about a second
+DECODED = 50_000_000  # RGB pixels to decode for this, about a second
+SAMPLED_BYTES = 4096  # of two files of one size, to compare before all others
 # Names that do not distinguish pictures.
 _VIEWS = {mark.strip("_").lower() for marks in (*MARKS, *FOLDERS) for mark in marks}
 
@@ -51,6 +56,7 @@ def shared_frames(train_set: Any, val_set: Any) -> str:
     They share frames if they use the same files, even through links; if clips or folders with the same name have frames
     with the same name and pixels, such as a copy, or a folder and its LMDB; or if pictures are equal under any name and
     in any layout, including a single view of a stereo pair. For the last check only a part of a large set is searched.
+    Of large arrays only the middle is compared.
     """
     train, val = _files_by_folder(train_set), _files_by_folder(val_set)
     shared = [
@@ -140,8 +146,8 @@ def _equal_frame(one: _Frames, other: _Frames) -> tuple[str, str] | None:
         try:
             if one.storage.size(paths[0]) != other.storage.size(paths[1]):
                 return None
-            pixels = other.storage.read(paths[1])
-            if not np.array_equal(one.storage.read(paths[0]), pixels):
+            pixels = glimpse(other.storage, paths[1])
+            if not np.array_equal(glimpse(one.storage, paths[0]), pixels):
                 return None
         except (ValueError, OSError):  # reported when the frame is used
             return None
@@ -191,10 +197,19 @@ def _of_equal_bytes(train: Sequence[_Picture], val: Sequence[_Picture]) -> Itera
     for picture in val:
         by_size[_file_size(picture.path)].append(picture)
     by_size.pop(-1, None)
+    # Arrays of one shape all have the same size, so a few of their bytes have to tell them apart.
+    sample = functools.cache(_middle_bytes)
     for picture in train:
         for other in by_size.get(_file_size(picture.path), ()) if by_size else ():
-            if Path(picture.path).read_bytes() == Path(other.path).read_bytes() and _digest(other) is not None:
+            seem_equal = sample(picture.path) == sample(other.path)
+            if seem_equal and filecmp.cmp(picture.path, other.path, shallow=False) and _digest(other) is not None:
                 yield picture, other
+
+
+def _middle_bytes(path: str) -> bytes:
+    with open(path, "rb") as file:
+        file.seek(file.seek(0, os.SEEK_END) // 2)
+        return file.read(SAMPLED_BYTES)
 
 
 def _file_size(path: str) -> int:
@@ -216,10 +231,11 @@ def _of_equal_pixels(train: Sequence[_Picture], val: Sequence[_Picture]) -> Iter
         size = _size(picture)
         if size not in by_size:
             continue
+        cost = size[0] * size[1] * picture.storage.pixel_bytes // RGB_BYTES
         if size not in digests:
             digests[size] = {_digest(other): other for other in by_size[size]}
-            left -= len(by_size[size]) * size[0] * size[1]
-        left -= size[0] * size[1]
+            left -= len(by_size[size]) * cost
+        left -= cost
         digest = _digest(picture)
         if digest is not None and digest in digests[size]:
             yield picture, digests[size][digest]
@@ -237,7 +253,7 @@ def _size(picture: _Picture) -> tuple[int, int]:
 def _digest(picture: _Picture) -> bytes | None:
     """Return a hash of a picture's pixels; None if it cannot be read, or has a single colour."""
     try:
-        pixels = picture.storage.read(picture.path)
+        pixels = glimpse(picture.storage, picture.path)
     except (ValueError, OSError):
         return None
     if not (pixels != pixels[:1, :1]).any():

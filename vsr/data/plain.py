@@ -4,9 +4,10 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 import numpy as np
+import torch
 from torch.utils.data import Dataset
 
-from vsr.data.sample import Item, as_tensor, index_and_draw
+from vsr.data.sample import Item, as_tensor, index_and_draw, to_float
 from vsr.interfaces import EvaluationSet, with_defaults
 from vsr.utils.seeds import derive_seed, seeded
 
@@ -27,10 +28,11 @@ class Wrapper(Dataset[Any]):
 
 
 class PlainDataset(Wrapper):
-    """Adds ``key`` to samples, turns arrays into tensors, and reads training sets that expect only an index.
+    """Adds ``key`` to samples, turns arrays into tensors, and images of float64 into float32.
 
-    Such a set does not know the number of the draw. So Python's, numpy's and torch's random numbers are seeded for each
-    sample from (seed, draw, index): it has another crop in each epoch, and a resumed run gets the same ones.
+    A training set that expects only an index does not know the number of the draw. So Python's, numpy's and torch's
+    random numbers are seeded for each sample from (seed, draw, index): it has another crop in each epoch, and a resumed
+    run gets the same ones.
 
     Args:
         draws: Whether the set expects (index, draw).
@@ -50,7 +52,13 @@ class PlainDataset(Wrapper):
             with seeded(derive_seed(self._seed, draw, index)):
                 sample = self.dataset[index]
         tensors = {name: as_tensor(value) for name, value in sample.items()}
+        if _is_double(tensors):  # numpy's usual type, which no network takes
+            tensors |= {name: to_float(tensors[name]).float() for name in ("lq", "gt") if name in tensors}
         return {"key": self.keys[index], **tensors}
+
+
+def _is_double(sample: Mapping[str, Any]) -> bool:
+    return getattr(sample.get("lq"), "dtype", None) == torch.float64
 
 
 def completed(dataset: Any, *, seed: int, train: bool) -> Any:
@@ -75,6 +83,6 @@ def completed(dataset: Any, *, seed: int, train: bool) -> Any:
         )
     whole = "key" in sample and not any(isinstance(value, np.ndarray) for value in sample.values())
     named = train or with_defaults(dataset, EvaluationSet, keys=None).keys is not None
-    if whole and named and draws == train:
+    if whole and named and draws == train and not _is_double(sample):
         return dataset
     return PlainDataset(dataset, seed=seed, draws=draws, train=train)

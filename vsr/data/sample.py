@@ -130,6 +130,8 @@ def as_tensor(value: Any) -> Any:
     """Return an array of numbers as a tensor, and any other value as it is."""
     if not isinstance(value, np.ndarray) or value.dtype.kind not in "biufc":
         return value
+    if not value.dtype.isnative:  # as numpy.load returns big-endian files
+        return torch.from_numpy(value.astype(value.dtype.newbyteorder("=")))
     is_shareable = value.flags.writeable and min(value.strides, default=0) >= 0  # a flipped view is not
     return torch.from_numpy(value if is_shareable else value.copy())
 

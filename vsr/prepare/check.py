@@ -13,10 +13,13 @@ import numpy as np
 
 from vsr.config.schema import Component, DatasetOptions, Options
 from vsr.data.augment import crop_size, holds
-from vsr.data.build import build_dataset
+from vsr.data.build import dataset_of
+from vsr.data.channels import in_groups
+from vsr.data.files.array_parts import glimpse
 from vsr.data.files.extras import Extra
 from vsr.data.files.folders import noted
 from vsr.data.files.images import holds_lmdb
+from vsr.data.files.reading import Reading, reading_as
 from vsr.data.fingerprint import Image, differs, fingerprint, images_of, spread
 from vsr.data.known_files import known_files, parts_of
 from vsr.data.pairing.report import compare_pairs, describe
@@ -24,6 +27,7 @@ from vsr.data.sets.video import TestClips, TrainClips
 from vsr.interfaces import DataSet, with_defaults
 from vsr.media.images import Array, Frame
 from vsr.prepare.check_names import roots_of, search, sections_of_parts
+from vsr.prepare.check_values import Values, describe_values, values_of
 from vsr.utils.parallel_map import map_files
 from vsr.utils.progress import Progress
 from vsr.utils.text import some
@@ -120,9 +124,9 @@ def _check_set(
         component = Component(type=section.dataset.type, args={**arguments, "cache_data": False})
         section = replace(section, dataset=component)
     dataset, images = None, None
-    with noted() as skipped:
+    with noted() as skipped, reading_as(options.color, options.arrays):
         try:
-            dataset = build_dataset(section, scale=options.scale, seed=options.manual_seed, key=key)
+            dataset = dataset_of(options, key, section)
             images = images_of(dataset)
         except TypeError as error:
             result.notes.append(f"{error} The set could be built; its images were not checked.")
@@ -130,7 +134,7 @@ def _check_set(
             result.problem(str(error).removeprefix(f"datasets.{key}: "))
             images = search(section, options.scale, train=key == "train", tell=result.problem)
     result.notes += skipped
-    digests = _check_images(images, section, result, scale=options.scale, full=full) if images else {}
+    digests = _check_images(images, section, result, options, full=full) if images else {}
     if dataset is not None and images and result.ok:
         result.fingerprint = fingerprint(dataset)
         if text := differs(result.fingerprint, expected):
@@ -190,13 +194,17 @@ def _storage(section: DatasetOptions) -> str:
 
 
 def _check_images(
-    images: Sequence[Image], section: DatasetOptions, result: SetCheck, *, scale: int, full: bool
+    images: Sequence[Image], section: DatasetOptions, result: SetCheck, options: Options, *, full: bool
 ) -> dict[bytes, str]:
     """Read all headers and decode a sample; return image names by a hash of their pixels."""
-    sizes = _check_sizes(images, section, result, scale)
+    sizes = _check_sizes(images, section, result, options.scale)
     chosen = images if full else list(spread(images, max(1, DECODED // 2)))
     chosen = [image for image in chosen if all(path in sizes for path in image.files)]
-    looks = _in_threads(_look, chosen, f"datasets.{result.key}: decoding")
+    reading = Reading(options.color, options.arrays)
+    looks = list(_in_threads(functools.partial(_look, reading), chosen, f"datasets.{result.key}: decoding"))
+    for side in ("GT", "LQ"):
+        if found := [look.values[side] for look in looks if side in look.values]:
+            result.notes.append(describe_values(side, found, reading.rules(of_lq=side == "LQ")))
     digests: dict[bytes, str] = {}
     twins: list[str] = []
     grey: list[str] = []
@@ -237,6 +245,7 @@ def _check_sizes(
     found: tuple[Counter[str], ...] = Counter(), Counter(), Counter()  # of GT, LQ, sharp LQ
     by_clip: dict[str, dict[str, list[str]]] = defaultdict(lambda: defaultdict(list))
     small = []
+    _headers(images[0])  # before the threads, so that the bands of the others are compared with those of the first
     for image, answers in zip(images, _in_threads(_headers, images, f"datasets.{result.key}: headers"), strict=True):
         for answer in answers:
             if isinstance(answer, str):
@@ -289,6 +298,7 @@ class _Look:
     grey: bool = False
     flat: bool = False
     unlike: bool = False
+    values: dict[str, Values] = field(default_factory=dict)  # of the arrays of 'GT' and 'LQ'
     faults: list[str] = field(default_factory=list)
 
 
@@ -306,21 +316,29 @@ def _headers(image: Image) -> tuple[tuple[int, int] | str | None, ...]:
     return tuple(map(size, (*image.pair[:2], image.sharp)))
 
 
-def _look(image: Image) -> _Look:
+def _look(reading: Reading, image: Image) -> _Look:
     frames: list[Frame] = []
     look = _Look()
+    is_whole = True
     for path in image.files:
+        storage, side = image.storage_of(path), "GT" if path == image.pair.gt else "LQ"
         try:
-            frames.append(image.storage_of(path).read(path))
+            if storage.is_array(path) or reading.keeps_bands:
+                look.values[side] = values_of(storage.source(path), reading.rules(of_lq=side == "LQ"))
+                if fault := look.values[side].fault:
+                    look.faults.append(fault)
+                    continue
+            frames.append(glimpse(storage, path))
+            is_whole = is_whole and (side not in look.values or frames[-1].shape[:2] == storage.size(path))
         except (ValueError, OSError) as error:
             look.faults.append(str(error))
     if look.faults:
         return look
     first = np.ascontiguousarray(frames[0])
     look.digest = hashlib.blake2b(str(first.shape).encode() + first.tobytes(), digest_size=16).digest()
-    look.grey = any(bool((f[..., 0] == f[..., 1]).all() and (f[..., 1] == f[..., 2]).all()) for f in frames)
-    look.flat = any(int(f.min()) == int(f.max()) for f in frames)
-    if len(frames) > 1 and not look.flat:
+    look.grey = not reading.keeps_bands and any(bool((f == f[..., :1]).all()) for f in frames)
+    look.flat = any(f.min() == f.max() for f in frames)
+    if len(frames) > 1 and not look.flat and is_whole and len({f.shape[2] for f in frames}) == 1:
         thumbnails = list(map(_thumbnail, frames))
         look.unlike = any(float((thumbnails[0] * other).mean()) < UNLIKE for other in thumbnails[1:])
     return look
@@ -328,8 +346,9 @@ def _look(image: Image) -> _Look:
 
 def _thumbnail(frame: Frame) -> Array:
     """Return a small grey version with zero mean and unit variance."""
-    small = cv2.resize(np.ascontiguousarray(frame), (THUMBNAIL, THUMBNAIL), interpolation=cv2.INTER_AREA).mean(2)
-    return (small - small.mean()) / max(float(small.std()), 1e-3)
+    reduce = functools.partial(cv2.resize, dsize=(THUMBNAIL, THUMBNAIL), interpolation=cv2.INTER_AREA)
+    small = in_groups(reduce, np.ascontiguousarray(frame)).mean(2)
+    return (small - small.mean()) / max(float(small.std()), 1e-9)  # floats may fill a tiny part of [0, 1]
 
 
 def _in_threads(function: Callable[[Any], Any], images: Sequence[Any], what: str) -> Iterable[Any]:

@@ -50,7 +50,7 @@ def search(section: DatasetOptions, scale: int, *, train: bool, tell: OnProblem)
         # as in REDS's data sets: by the last folder, whatever the nesting of the archives
         of_reds = "test_mode" in parameters_of(entry) or arguments.get("val_partition")
         own = _in_last_folder if of_reds else str
-        if in_clip and any(_has_videos(root) for roots in roots_of(arguments).values() for root in roots):
+        if in_clip and any(_has_videos(root, storage) for roots in roots_of(arguments).values() for root in roots):
             return []  # their frames have no names to compare
         there = {
             argument: [_names(root, argument, storage, own, tell) for root in roots if kind_of(root) != "video"]
@@ -93,8 +93,10 @@ def search(section: DatasetOptions, scale: int, *, train: bool, tell: OnProblem)
             images += [Image(key, Pair(*files, (0, 0)), reader, in_clip) for key, files in pairs]
         gt = []
         lq = []
-    for files in (*gt, *lq, *(files for roots in found.values() for files in roots)):
+    for files in (*gt, *(files for roots in found.values() for files in roots)):
         images += [Image(key, Pair(path, None, (0, 0)), reader, in_clip) for key, path in files.items()]
+    for files in lq:
+        images += [Image(key, Pair(None, path, (0, 0)), reader, in_clip) for key, path in files.items()]
     return [image._replace(sharp=sharp.get(image.pair.gt or "")) for image in images]
 
 
@@ -129,9 +131,12 @@ def _listed_pairs(arguments: Mapping[str, Any], storage: RootStorage) -> list[tu
     return [(one, (str(absolute(gt[0]) / one), str(absolute(lq[0]) / other))) for one, other in pairs]
 
 
-def _has_videos(root: str) -> bool:
+def _has_videos(root: str, storage: RootStorage) -> bool:
+    """Return whether a root is or has a video or a clip array."""
     path = absolute(root)
-    return kind_of(path) == "video" or (os.path.isdir(path) and any(videos for *_, videos in walk(path)))
+    if os.path.isdir(path):
+        return any(videos for *_, videos in walk(path, arrays=storage.disk.arrays))
+    return kind_of(path) == "video" or bool(storage.disk.clip_of("", path).files)
 
 
 def _in_last_folder(name: str) -> str:

@@ -9,6 +9,7 @@ import cv2
 import numpy as np
 
 from vsr.data.augment import Planes, Region
+from vsr.data.channels import as_rgb8
 from vsr.data.degradations.pipeline import Degradations
 from vsr.data.files.clips import ClipSet
 from vsr.data.files.roots import absolute
@@ -24,19 +25,27 @@ _LABEL, _GAP = 24, 6  # pixels on the sheet
 
 
 def contact_sheet(
-    clip: str, rows: Mapping[str, Stages], *, scale: int = 1, first: int = 0, draws: int = 1, seed: int = 0
+    clip: str,
+    rows: Mapping[str, Stages],
+    *,
+    scale: int = 1,
+    first: int = 0,
+    draws: int = 1,
+    seed: int = 0,
+    show_bands: Sequence[int] = (),
 ) -> Frame:
     """Return a sheet, uint8 RGB: for each list of stages a whole frame, and a detail of it and of the next two.
 
     The detail is taken where the motion is largest. The first row shows the original clip in the size of LQ.
 
     Args:
-        clip: A video file, or a folder of frames; if it has several clips, the first is used.
+        clip: A video file, a clip array, or a folder of frames; if it has several clips, the first is used.
         rows: Lists of degradations, as in a data set, by the labels of their rows.
         scale: GT size / LQ size.
         first: Position of the first frame to use.
         draws: Number of rows for each list, with different random values.
         seed: Random seed.
+        show_bands: Within ``reading_as("bands")``: the bands for red, green and blue; empty: the first three.
 
     Raises:
         FileNotFoundError: The clip does not exist.
@@ -66,11 +75,17 @@ def contact_sheet(
             sources = sources_of(degradations, pair, positions)
             rng = np.random.default_rng((seed, draw))
             degraded, _ = degradations.degrade_crop(found.reader.gt, sources, pair.size, whole, rng)
-            lq = [frame.lq for frame in degraded]
-            lq = [np.rint(255 * f.clip(0, 1)).astype(np.uint8) if f.dtype.kind == "f" else f for f in lq]  # clip: false
+            lq = [_shown(frame.lq, show_bands) for frame in degraded]
             detail = detail or _liveliest(lq)
             strips.append(_row(label if draws == 1 or not degradations.stages else f"{label}, {draw + 1}", lq, detail))
     return np.concatenate(strips)
+
+
+def _shown(planes: Planes, bands: Sequence[int]) -> Planes:
+    """Return three of the planes (c, h, w) as uint8."""
+    if max(bands, default=0) >= len(planes):
+        raise ValueError(f"val.show_bands: expected bands from 0 to {len(planes) - 1}, got {list(bands)}.")
+    return as_rgb8(planes.transpose(1, 2, 0), bands).transpose(2, 0, 1)
 
 
 def _liveliest(frames: Sequence[Planes]) -> Region:

@@ -4,7 +4,8 @@
     vsr data check -opt FILE --full --json > report.json
 
 It reads all headers and decodes a sample of the images, or all of them with --full. It lists every problem, and then
-exits with status 1. Two machines with the same fingerprint (docs/datasets.md) have the same data.
+exits with status 1. Two machines with the same fingerprint (docs/datasets.md) have the same data. For arrays and with
+color: bands it prints the bands, the type and the range of the values.
 """
 
 import argparse

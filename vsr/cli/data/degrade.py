@@ -5,7 +5,8 @@
     vsr data degrade clip.mp4 -opt train/RealBasicVSR/realbasicvsr_reds --draws 4
 
 CLIP is a video file or a folder of frames. Each stage gets a row: a whole frame, then a detail of it and of the next
-two frames, enlarged three times. `vsr options degradation` lists the stages.
+two frames, enlarged three times. `vsr options degradation` lists the stages. Arrays are read with color
+and arrays of -opt, and the picture shows the bands of val.show_bands.
 """
 
 import argparse
@@ -29,6 +30,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(given: argparse.Namespace) -> int:
     from vsr.config import load_options
     from vsr.config.reader import parse, plain
+    from vsr.data.files.reading import reading_as
     from vsr.media.images import write_image
     from vsr.prepare.contact_sheet import Stages, check_sheet_file, contact_sheet
 
@@ -39,10 +41,12 @@ def run(given: argparse.Namespace) -> int:
     check_sheet_file(Path(given.output), given.clip)
     rows: dict[str, Stages] = {}
     scale = given.scale or 1
+    reading, show_bands = reading_as(), list[int]()
     if given.opt:
         options = load_options(given.opt, given.overrides)
         train = options.datasets.get("train")
         scale = given.scale or options.scale
+        reading, show_bands = reading_as(options.color, options.arrays), options.val.show_bands
         if train is None or not train.degradations:
             raise ValueError(f"{given.opt}: expected datasets.train.degradations, got none. Use --stages.")
         rows[Path(given.opt).stem] = [stage.as_option() for stage in train.degradations]
@@ -52,7 +56,10 @@ def run(given: argparse.Namespace) -> int:
         rows = {text: [stage] for text, stage in zip(given.stages, stages, strict=True)}
         if given.together:
             rows = {", then ".join(given.stages): stages}
-    sheet = contact_sheet(given.clip, rows, scale=scale, first=given.first, draws=given.draws, seed=given.seed)
+    with reading:
+        sheet = contact_sheet(
+            given.clip, rows, scale=scale, first=given.first, draws=given.draws, seed=given.seed, show_bands=show_bands
+        )
     write_image(given.output, sheet)
     print(f"{given.output}: {len(rows) * given.draws} rows below the original clip")
     return 0

@@ -1,7 +1,7 @@
 """Degradations as a function of images in memory, for one's own data sets and loops."""
 
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, Literal
 
 import numpy as np
 import torch
@@ -9,12 +9,18 @@ from torch import Tensor
 
 from vsr.data.augment import Planes, Region
 from vsr.data.degradations.pipeline import Degradations, drawn_maps, neighbours_of
+from vsr.data.files.reading import reading_as
 from vsr.data.grey import luma, with_grey_noise
 from vsr.data.sample import WHITE, as_tensor, stacked, to_float
 
 
 def degrade(
-    images: Any, stages: Sequence[Mapping[str, Any]] = (), *, scale: int = 1, seed: int | None = None
+    images: Any,
+    stages: Sequence[Mapping[str, Any]] = (),
+    *,
+    scale: int = 1,
+    seed: int | None = None,
+    color: Literal["rgb", "bands"] = "rgb",
 ) -> dict[str, Any]:
     """Make LQ from an image or a clip, as the option ``degradations`` of a data set does.
 
@@ -24,6 +30,7 @@ def degrade(
         stages: Each with ``type`` and its arguments; none: antialiased bicubic downscaling.
         scale: GT size / LQ size.
         seed: The same seed gives the same result; None: one from torch's random generator.
+        color: bands: any number of channels, and floats stay unrounded; stages that need RGB are refused.
 
     Returns:
         'lq' and 'gt' in the layout, type and device of ``images``; GT is cropped to a multiple of the scale, and
@@ -33,10 +40,12 @@ def degrade(
     Raises:
         ValueError: The images or a stage are not as described.
     """
-    frames = _as_frames(images, scale)
-    is_grey = frames.shape[1] == 1
-    degradations = Degradations(with_grey_noise(stages) if is_grey else stages, scale=scale)
-    planes = _rgb_levels(frames)
+    keeps_bands = color == "bands"
+    frames = _as_frames(images, scale, keeps_bands=keeps_bands)
+    is_grey = frames.shape[1] == 1 and not keeps_bands
+    with reading_as(color):
+        degradations = Degradations(with_grey_noise(stages) if is_grey else stages, scale=scale)
+    planes = _as_they_are(frames) if keeps_bands else _rgb_levels(frames)
 
     def read(position: int, region: Region) -> Planes:
         return region.scaled(scale).of(planes[position])
@@ -53,7 +62,7 @@ def degrade(
     return {name: _laid_out_like(images, value) for name, value in (entries | drawn_maps(degraded)).items()}
 
 
-def _as_frames(images: Any, scale: int) -> Tensor:
+def _as_frames(images: Any, scale: int, *, keeps_bands: bool) -> Tensor:
     """Return images as a tensor (t, c, h, w) on the CPU, after checking them."""
     if scale < 1:
         raise ValueError(f"scale: expected 1 or more, got {scale}.")
@@ -63,8 +72,10 @@ def _as_frames(images: Any, scale: int) -> Tensor:
         raise ValueError(f"{expected}, got {type(images).__name__}. Convert it with numpy.asarray.")
     if isinstance(images, np.ndarray) and frames.dim() > 2:
         frames = frames.movedim(-1, -3)
-    if frames.dim() not in (3, 4) or frames.shape[-3] not in (1, 3) or not frames.numel():
+    if frames.dim() not in (3, 4) or not frames.numel():
         raise ValueError(f"{expected}, got the shape {tuple(images.shape)}.")
+    if frames.shape[-3] not in (1, 3) and not keeps_bands:
+        raise ValueError(f"{expected}, got the shape {tuple(images.shape)}. For other channels pass color='bands'.")
     if min(frames.shape[-2:]) < scale:
         raise ValueError(f"images: expected {scale} pixels or more a side, got the shape {tuple(images.shape)}.")
     frames = frames.detach().cpu()
@@ -75,6 +86,10 @@ def _as_frames(images: Any, scale: int) -> Tensor:
     elif frames.dtype not in WHITE:
         raise ValueError(f"images: expected uint8, uint16 or floating point, got {images.dtype}. Convert them.")
     return frames if frames.dim() == 4 else frames[None]
+
+
+def _as_they_are(frames: Tensor) -> Planes:
+    return (frames.float() if frames.is_floating_point() else frames).numpy()
 
 
 def _rgb_levels(frames: Tensor) -> Planes:

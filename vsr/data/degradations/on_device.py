@@ -1,7 +1,7 @@
 """Degradations of batches on the device: the stages of ``vsr.data.degradations.stages`` in PyTorch.
 
-Images are float (n, 3, h, w), RGB, in [0, 255]; n covers the frames of all samples. Kernels, factors and qualities are
-drawn on the host by the stages themselves; noise is drawn on the device.
+Images are float (n, c, h, w), RGB or any bands, in [0, 255]; n covers the frames of all samples. Kernels, factors and
+qualities are drawn on the host by the stages themselves; noise is drawn on the device.
 """
 
 import functools
@@ -14,9 +14,10 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor
 
-from vsr.data.batch_augment import BatchAugment
+from vsr.data.batch_augment import BatchAugment, check_same_channels
 from vsr.data.degradations.base import Rng, Size, Stage, check_prob
 from vsr.data.degradations.blur import USM, BlurDown, GaussianBlur, RandomBlur, SincFilter
+from vsr.data.degradations.filters import luminance_weights
 from vsr.data.degradations.kernels import BlockBlur, Shape, kernel_of, padded
 from vsr.data.degradations.stages import (
     JPEG,
@@ -25,15 +26,18 @@ from vsr.data.degradations.stages import (
     RandomResize,
     Resize,
     Shuffle,
+    check_colours,
     extra_names,
     ungrouped,
 )
+from vsr.data.files.reading import current_reading
 from vsr.data.grey import luma as luma_of
 from vsr.registry import BATCH_AUGMENTS, DEGRADATIONS
 from vsr.utils.devices import uploaded
 from vsr.utils.resize import taps
 
 _SUPPORTED = (USM, BlurDown, GaussianBlur, RandomBlur, SincFilter, JPEG, Noise, RandomResize, Resize)
+_TOLERANCE = 3e-7  # in [0, 1]: a few roundings of float32
 
 
 @BATCH_AUGMENTS.register
@@ -42,8 +46,8 @@ class Degrade(BatchAugment):
 
     For clips, images and stereo pairs; the crop counts as the whole picture. Factors of RandomResize and the order of
     Shuffle are those of the batch, all else that of each sample. FrameAverage, codecs and the stages of archives are
-    left to the loader. LQ is rounded to 8 bits, except after Noise with clip: false. Channels that LQ has beyond
-    those of GT are kept.
+    left to the loader. LQ is rounded to 8 bits, except after Noise with clip: false, for GT of floats, and for
+    bands of 16 bits. Channels that LQ has beyond those of GT are kept.
 
     Args:
         stages: List of degradations, as in ``datasets.train.degradations``.
@@ -62,12 +66,18 @@ class Degrade(BatchAugment):
                 raise ValueError(f"stages: expected stages that support the GPU, got {name}. Use it in the data set.")
             if stage.seed is not None:
                 raise ValueError(f"stages: {SEED_IN_TRAINING}")
+        check_colours(self.stages, "stages")
+        self._keeps_bands = current_reading().keeps_bands
+        self._loaded_gt: Tensor | None = None
         self.prob = check_prob(prob)
         self.adds = tuple(extra_names(self.stages))
         if self.adds and prob < 1:
             raise ValueError(
                 f"prob: expected 1, as every batch needs {self.adds[0]}, got {prob}. Set prob in the stages."
             )
+
+    def note_loaded(self, batch: Mapping[str, Any]) -> None:
+        self._loaded_gt = batch["gt"]
 
     def apply(self, lq: Tensor, gt: Tensor, rng: Rng) -> tuple[Tensor, Tensor]:
         batch = self.apply_to_batch({"lq": lq, "gt": gt}, rng)
@@ -76,19 +86,21 @@ class Degrade(BatchAugment):
     def apply_to_batch(self, batch: Mapping[str, Any], rng: Rng) -> dict[str, Any]:
         """Return the batch with a new LQ, and with the maps of stages that have ``extra``."""
         lq, gt = batch["lq"], batch["gt"]
-        if gt.dim() != lq.dim():
-            raise ValueError(
-                "train.batch_augment: expected a GT frame for each LQ frame for Degrade, got windows with one. "
-                "Use datasets.train.degradations."
-            )
+        _check_layouts(lq, gt)
+        loaded, self._loaded_gt = gt if self._loaded_gt is None else self._loaded_gt, None
+        from_integers = _is_on_grid(loaded, 255 if self._keeps_bands else 65535)  # 8 bits lie on the grid of 16
         channels = gt.shape[-3]
-        is_grey = channels % 3 != 0  # 1, or 2 for a stereo pair
-        images = 255 * gt.reshape(-1, 1 if is_grey else 3, *gt.shape[-2:]).expand(-1, 3, -1, -1)
+        is_grey = not self._keeps_bands and channels % 3 != 0  # 1, or 2 for a stereo pair
+        if self._keeps_bands:
+            images = 255 * gt.flatten(0, -4)
+        else:
+            images = 255 * gt.reshape(-1, 1 if is_grey else 3, *gt.shape[-2:]).expand(-1, 3, -1, -1)
         run = _Run(
             rng=rng,
             generator=torch.Generator(gt.device).manual_seed(int(rng.integers(2**62))),
             size=(lq.shape[-2], lq.shape[-1]),
             frames=len(images) // len(gt),
+            of_views=gt.dim() == 4 and len(images) > len(gt),
             is_grey=is_grey,
             drawn={name: [0.0] * len(images) for name in self.adds},
         )
@@ -98,7 +110,9 @@ class Degrade(BatchAugment):
 
         def in_batch(rgb: Tensor, *, rounded: bool) -> Tensor:
             pixels = luma_of(rgb) if is_grey else rgb
-            return in_layout((pixels.round().clamp(0, 255) if rounded else pixels) / 255)
+            if rounded:
+                pixels = torch.where(from_integers, pixels.round().clamp(0, 255), pixels)
+            return in_layout(pixels / 255)
 
         for stage in self.stages:
             if isinstance(stage, USM):
@@ -112,6 +126,22 @@ class Degrade(BatchAugment):
             made = torch.cat([made, lq[..., channels:, :, :]], -3)
         maps = {name: in_layout(_column(values, lq).repeat(1, 1, *run.size)) for name, values in run.drawn.items()}
         return {**batch, "lq": made, "gt": gt, **maps}
+
+
+def _check_layouts(lq: Tensor, gt: Tensor) -> None:
+    if gt.dim() != lq.dim():
+        raise ValueError(
+            "train.batch_augment: expected a GT frame for each LQ frame for Degrade, got windows with one. "
+            "Use datasets.train.degradations."
+        )
+    if lq.shape[-3] < gt.shape[-3]:
+        check_same_channels(lq, gt, "Degrade")
+
+
+def _is_on_grid(images: Tensor, white: int) -> Tensor:
+    """Return whether images are integers divided by ``white``; as a tensor, so that the host need not wait for it."""
+    levels = white * images
+    return (levels - levels.round()).abs().max() < white * _TOLERANCE
 
 
 @BATCH_AUGMENTS.register
@@ -140,6 +170,7 @@ class _Run:
     Args:
         size: Size of LQ.
         frames: Number of consecutive images of each sample; 2 for a stereo pair.
+        of_views: These images are the views of a pair, which get the same parameters.
         is_grey: The three channels are equal, and get equal noise.
         drawn: The value of each image by the name of an entry; stages with ``extra`` fill it in.
     """
@@ -148,6 +179,7 @@ class _Run:
     generator: torch.Generator
     size: Size
     frames: int
+    of_views: bool
     is_grey: bool
     drawn: dict[str, list[float]]
 
@@ -169,9 +201,11 @@ def _applied(stage: Stage, x: Tensor, run: _Run) -> Tensor:
         acts, (factor, mode) = rng.random() < stage.prob, stage.draw(rng)
         height, width = size if stage.relative_to == "lq" else x.shape[-2:]
         return resized(x, (max(1, round(factor * height)), max(1, round(factor * width))), mode) if acts else x
-    count = len(x) if stage.vary else len(x) // run.frames
+    count = len(x) if stage.vary and not run.of_views else len(x) // run.frames
     drawn = [(rng.random() < stage.prob, stage.draw(rng)) for _ in range(count)]
-    if not stage.vary:
+    if run.of_views:
+        drawn = [each for each in drawn for _ in range(run.frames)]
+    elif not stage.vary:
         drawn = [(acts, value) for acts, first in drawn for value in _of_frames(stage, first, rng, run.frames)]
     if stage.extra_name:
         run.drawn[stage.extra_name] = [stage.extra_value(value) if acts else 0.0 for acts, value in drawn]
@@ -206,7 +240,7 @@ def _changed(stage: Stage, x: Tensor, drawn: Sequence[Any], run: _Run) -> Tensor
 
 
 def filtered(x: Tensor, kernels: Tensor) -> Tensor:
-    """Return each image (n, 3, h, w) convolved with its kernel (n, k, k), borders mirrored."""
+    """Return each image (n, c, h, w) convolved with its kernel (n, k, k), borders mirrored."""
     n, channels, height, width = x.shape
     weight = kernels[:, None].repeat_interleave(channels, 0)
     wide = _mirrored(x, kernels.shape[-1] // 2, kernels.shape[-1] // 2)
@@ -270,7 +304,7 @@ def noisy(
     """Return images with the types and strengths of noise that ``Noise`` drew for each."""
     gaussian, strength, gray = (_column(values, x) for values in zip(*drawn, strict=True))
     normal = torch.randn(x.shape, generator=generator, device=x.device, dtype=x.dtype)
-    luminance = (x * uploaded([0.299, 0.587, 0.114], x)[:, None, None]).sum(1, keepdim=True)
+    luminance = (x * uploaded(luminance_weights(x.shape[1]), x)[:, None, None]).sum(1, keepdim=True)
     levels = torch.where(gray > 0, luminance, x).clamp(0, 255).round()
     flat = levels.flatten(1)
     present = torch.zeros(len(x), 256, device=x.device, dtype=x.dtype).scatter_(1, flat.long(), 1.0)

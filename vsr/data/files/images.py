@@ -43,6 +43,10 @@ class Storage(Protocol):
     def pixel_bytes(self) -> int:
         """The size of a pixel in memory, judged by the files that were opened; 3 for ordinary RGB pictures."""
 
+    @property
+    def keeps_bands(self) -> bool:
+        """Whether images have the channels of their files, and are not RGB."""
+
     def clips(self, root: str, argument: str) -> dict[str, Clip]:
         """Find the clips of a root, in natural order of their names.
 
@@ -109,6 +113,10 @@ class DiskStorage:
     @property
     def pixel_bytes(self) -> int:
         return self._files.pixel_bytes
+
+    @property
+    def keeps_bands(self) -> bool:
+        return self._files.keeps_bands
 
     @property
     def arrays(self) -> ArraySearch | None:
@@ -217,7 +225,7 @@ class RootStorage:
 
     def __init__(self, *, expects_lmdb: bool = False, reading: Reading | None = None) -> None:
         self._expects_lmdb = expects_lmdb
-        self._keeps_bands = reading is not None and reading.keeps_bands
+        self.keeps_bands = reading is not None and reading.keeps_bands
         self.disk = DiskStorage(reading)
         self._lmdbs = _Lmdbs()  # shared with ``for_lq``
 
@@ -274,7 +282,7 @@ class RootStorage:
             if self._expects_lmdb:
                 log.warning("%s: io_backend is lmdb, but '%s' is not one; reading it as files", argument, root)
             return self.disk
-        if self._keeps_bands:
+        if self.keeps_bands:
             raise ValueError(
                 f"{argument}: expected files with color: bands, got the LMDB '{root}', which holds RGB pictures. Name "
                 "the folder of the files: arrays need no LMDB, as a crop reads only its part. Or set color: rgb."

@@ -13,6 +13,7 @@ from vsr.data.files.clips import ClipSet
 from vsr.data.files.pairs import Pair, PairReader
 from vsr.data.known_files import known_files, parts_of
 from vsr.data.pairing.faults import Fault, find_faults
+from vsr.data.pairing.pictures import PairPictures
 from vsr.media.images import Frame
 from vsr.processes import dist
 from vsr.utils.text import some
@@ -45,6 +46,7 @@ FAULTS = {  # what was found, with the values of the fault, and what to do
     "crossed": ("left and right seem to be exchanged: disparities are negative", "Exchange the views in LQ and GT."),
     "unrelated": ("LQ and GT show different pictures", f"Check that the roots belong together. {_ALIGN}"),
 }  # fmt: skip
+OF_ANY_BANDS = ("time", "shift", "scale", "rotation", "views", "crossed", "unrelated")  # the others need RGB
 
 
 class Compared(NamedTuple):
@@ -99,18 +101,23 @@ def _faults(
 ) -> list[Fault] | None:
     pair, *right = views(index)
     factor = reader.scale * reader.gt_downscale
-    if pair.gt is None or pair.lq in (None, pair.gt) or np.prod(pair.size) * (factor**2 + 1 + 2 * reach) > pixels:
+    if pair.gt is None or pair.lq in (None, pair.gt):
+        return None
+    pictures = PairPictures(reader, pair)
+    if pictures.area * (factor**2 + 1 + 2 * reach) > pixels:
         return None
 
-    def read(side: str, offset: int) -> Frame | None:
+    def read(side: Callable[[Pair], Frame], offset: int) -> Frame | None:
         other = views(index + offset)[0] if 0 <= index + offset < length else None
-        if other is None or other.size != pair.size:
-            return None
-        height, width = np.multiply(other.in_whole()[0].size, factor)  # GT of test sets may be a little larger
-        return reader.storage.read(getattr(other, side))[:height, :width]
+        return None if other is None or other.size != pair.size else side(other)
 
-    other_view = reader.storage.read(str(right[0].lq)) if right else None
-    return find_faults(partial(read, "lq"), partial(read, "gt"), other_view, reach=reach)
+    other_view = pictures.lq(right[0]) if right else None
+    faults = find_faults(partial(read, pictures.lq), partial(read, pictures.gt), other_view, reach=reach)
+    if faults is None or not reader.storage.keeps_bands:
+        return faults
+    if len(pictures.bands) > 1 and any(fault.kind == "unrelated" for fault in faults):
+        return None  # other bands, such as radar for a photo, need not look alike
+    return [fault for fault in faults if fault.kind in OF_ANY_BANDS]
 
 
 def describe(compared: Sequence[Compared]) -> tuple[list[str], list[str]]:
