@@ -62,7 +62,7 @@ DATA = {  # floors within vsr.data; modules that are not here lie below
     "fingerprint": 5, "inventory": 5, "overlap": 5, "known_files": 5, "pairing": 5,
     "sets": 4,
     "degradations": 3,
-    "loading": 2,
+    "loading": 2, "batch_augment": 2,
     "files": 1,
 }  # fmt: skip
 LIBRARY = sorted((ROOT / "vsr").rglob("*.py"))

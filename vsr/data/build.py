@@ -52,7 +52,9 @@ def build_dataset(
         stages = [stage.as_option() for stage in options.degradations]
         if stages and "degradations" not in parameters_of(DATASETS.get(options.dataset.type)):
             advice = "Remove them."
-            if key == "train" and "partition" not in parameters_of(DATASETS.get(options.dataset.type)):
+            if "datasets" in options.dataset.args:
+                advice = "Move them into each of its parts."
+            elif key == "train":
                 advice = "Remove them; train.batch_augment has Degrade, which degrades batches on the device."
             raise ValueError(
                 f"degradations: expected none, got {len(stages)}: {options.dataset.type} makes no LQ. {advice}"

@@ -239,6 +239,10 @@ class RootStorage:
     def pixel_bytes(self) -> int:
         return self.disk.pixel_bytes
 
+    @property
+    def _lmdb(self) -> Any:
+        return self._lmdbs.storage
+
     def is_lmdb(self, root: str) -> bool:
         """Return whether a root is an LMDB, or an incomplete one, judged by its name and the option."""
         path = absolute(root)
@@ -255,11 +259,11 @@ class RootStorage:
         storage = self._at(root, argument)
         if storage is self.disk:
             return storage.images(root, argument), []
-        return self._lmdbs.storage.held(root, argument)
+        return self._lmdb.held(root, argument)
 
     def listed(self, name: str, root: str | None = None) -> str:
         in_lmdb = bool(self._lmdbs.roots) if root is None else self.is_lmdb(root)
-        return (self._lmdbs.storage if in_lmdb else self.disk).listed(name)
+        return (self._lmdb if in_lmdb else self.disk).listed(name)
 
     def crops(self, path: str) -> bool:
         return self._of(path).crops(path)
@@ -287,15 +291,15 @@ class RootStorage:
                 f"{argument}: expected files with color: bands, got the LMDB '{root}', which holds RGB pictures. Name "
                 "the folder of the files: arrays need no LMDB, as a crop reads only its part. Or set color: rgb."
             )
-        if self._lmdbs.storage is None:
+        if self._lmdb is None:
             from vsr.data.files.lmdb_reader import LmdbStorage  # the package lmdb is optional
 
             self._lmdbs.storage = LmdbStorage()
         self._lmdbs.roots += (f"{path}{os.sep}",)
-        return self._lmdbs.storage
+        return self._lmdb
 
     def _of(self, path: str) -> Storage:
-        return self._lmdbs.storage if path.startswith(self._lmdbs.roots) else self.disk
+        return self._lmdb if path.startswith(self._lmdbs.roots) else self.disk
 
 
 def open_storage(io_backend: Mapping[str, Any] | None) -> RootStorage:

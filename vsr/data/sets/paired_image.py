@@ -17,10 +17,11 @@ from vsr.data.files.clips import check_roots, check_seed
 from vsr.data.files.extra_roots import ExtraRoot
 from vsr.data.files.extras import Extra, ExtraOption, Extras
 from vsr.data.files.image_pairs import find_pairs
-from vsr.data.files.images import Clip, RootPair, existing, open_storage, pair_roots, stem
+from vsr.data.files.images import Clip, RootPair, existing, pair_roots, stem
 from vsr.data.files.names import check_template
 from vsr.data.files.pairs import Pair, PairReader
 from vsr.data.files.reading import require_rgb
+from vsr.data.files.video_images import open_image_storage
 from vsr.data.grey import studio_luma
 from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked, with_entries
 from vsr.registry import DATASETS
@@ -32,6 +33,8 @@ CHECKED_AT_START = 1000  # evenly spaced images whose sizes are compared before 
 @DATASETS.register
 class PairedImageDataset(Dataset[Sample]):
     """Pairs of GT and LQ images, found by their names at any depth below the two dataroots.
+
+    A root that has videos and no images gives their frames, as ``video/00000000.png`` and so on.
 
     With ``gt_size`` it is a training set of random crops, and an item is ``dataset[index, draw]``:
     all that is random depends on (seed, draw, index) alone. Without, an item is a whole pair.
@@ -102,7 +105,7 @@ class PairedImageDataset(Dataset[Sample]):
             raise ValueError("degradations: expected stages of single images, got FrameAverage. Use a set of clips.")
         check_roots(dataroot_gt, dataroot_lq, scale)
         self.is_train = gt_size is not None
-        storage = open_storage(io_backend)
+        storage = open_image_storage(io_backend)
         self.reader = PairReader(storage=storage, scale=scale, gt_downscale=gt_downscale, exact=self.is_train)
         self.scale, self.seed = scale, check_seed(seed)
         self.crop = crop_size(gt_size, scale) if gt_size is not None else None  # (height, width) in LQ pixels

@@ -15,6 +15,7 @@ from torch.utils.data import Dataset
 
 from vsr.data.channels import as_rgb8, in_groups
 from vsr.data.files.clips import Deinterlace, check_seed, used_range
+from vsr.data.files.extras import ExtraOption
 from vsr.data.files.flow import dis_flow
 from vsr.data.files.images import Clip, existing, open_storage, stem
 from vsr.data.files.names import first_duplicate, gaps, log_left_out
@@ -23,6 +24,7 @@ from vsr.data.files.reading import current_reading
 from vsr.data.files.short_clips import listed, require_used
 from vsr.data.files.video_cache import frames_of_video, list_frames, reserve_videos
 from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked
+from vsr.data.sets.prediction_inputs import InputFrames
 from vsr.data.sets.prediction_lists import (
     PARTITIONS,
     charades_name,
@@ -72,6 +74,8 @@ class _NextFrames(Dataset[Sample]):
         W: Width to which frames are resized (area interpolation), regardless of their aspect ratio.
         H: Height likewise.
         with_flow: Compute the optical flow, the target of PredictionModel with test_type opticalflow.
+        extra: Further entries of the input frames, such as {mask: datasets/masks}: for each a folder or LMDB with a
+            picture or an array (.npy) for each frame, or one for each clip. Maps are resized like the frames.
         frames: [first, last] frame of each clip to use, negative ones counted from its end; None: all.
         samples_per_clip: Samples of each clip, spread evenly over it; None: all. A clip has hundreds of similar ones:
             for validation a few are enough.
@@ -82,6 +86,7 @@ class _NextFrames(Dataset[Sample]):
             <partition>_list.csv in dataroot.
         cache_data: Keep the reduced frames in memory.
         io_backend: Where the frames are: {type: disk} in files, {type: lmdb} in an LMDB.
+        degradations: Degradations of the resized input frames; the target stays clean.
         seed: Random seed of the run.
 
     Raises:
@@ -103,6 +108,7 @@ class _NextFrames(Dataset[Sample]):
         W: int = 64,  # noqa: N803 (the option's name)
         H: int = 64,  # noqa: N803
         with_flow: bool = False,
+        extra: ExtraOption | None = None,
         frames: Sequence[int] | None = None,
         samples_per_clip: int | None = None,
         allow_gaps: bool = False,
@@ -110,6 +116,7 @@ class _NextFrames(Dataset[Sample]):
         meta_info_file: str | None = None,
         cache_data: bool = False,
         io_backend: Mapping[str, Any] | None = None,
+        degradations: Sequence[Mapping[str, Any]] = (),
         seed: int = 0,
     ) -> None:
         require_known("partition", PARTITIONS, partition)
@@ -132,6 +139,11 @@ class _NextFrames(Dataset[Sample]):
         self.clips = self._long_enough(self._chosen(dataroot, meta_info_file, io_backend))
         self._frame_bytes = W * H * self._pixel_bytes()
         self.sample_bytes = (input_size + 1) * self._frame_bytes + 8 * W * H * with_flow
+        self._inputs = InputFrames(
+            degradations, extra, self.clips, self.own_name, self.reader, (H, W), cache_data=cache_data
+        )
+        self.extras = self._inputs.extras
+        self.sample_bytes += input_size * W * H * self.extras.bytes_per_lq_pixel
         self._keep = min((input_size + 1) * frame_interval, RECENT_BYTES // self._frame_bytes)  # d consecutive samples
         self._items = [self._queries(len(clip.files), samples_per_clip) for clip in self.clips]
         self._ends = np.cumsum([len(queries) for queries in self._items])
@@ -173,8 +185,8 @@ class _NextFrames(Dataset[Sample]):
         index, draw = index_and_draw(item, is_train=self.is_train)
         clip, query = self._locate(index)
         interval = self.frame_interval
+        rng = np.random.default_rng((self.seed, draw, index))
         if self.random_interval:
-            rng = np.random.default_rng((self.seed, draw, index))
             interval = int(rng.integers(1, self.frame_interval + 1))
         first, target = query - (self.input_size - 1) * interval, query + interval
         key = self._key(clip, target)
@@ -185,7 +197,8 @@ class _NextFrames(Dataset[Sample]):
         if self.with_flow:
             last, following = (as_rgb8(frame.transpose(1, 2, 0)) for frame in frames[-2:])
             sample["flow"] = torch.from_numpy(dis_flow(last, following))
-        return sample
+        with naming(key):
+            return self._inputs.complete(sample, clip, range(first, target, interval), rng if self.is_train else None)
 
     # --- selecting clips and frames --------------------------------------------------------------
 
