@@ -67,10 +67,10 @@ def test_files_get_the_default_of_an_extra_input_and_tensors_the_given_one(tmp_p
     video = write_video(tmp_path / "in.mp4", counting(2))
     vsr.restore(Dimmed(1.0), video, "out.mp4")
     assert "Dimmed runs with the default of its extra input gain" in caplog.text
-    with pytest.raises(ValueError, match="Needy: expected a default for its extra input gain"):
+    with pytest.raises(ValueError, match=r"Needy: expected its extra input gain, got none\. Add --extra gain=PATH"):
         vsr.restore(Needy(1.0), video, "other.mp4")
-    with pytest.raises(ValueError, match="gain: expected frames in memory"):
-        vsr.restore(Dimmed(1.0), video, "other.mp4", gain=2.0)
+    with pytest.raises(ValueError, match="Tensors go with frames in memory"):
+        vsr.restore(Dimmed(1.0), video, "other.mp4", gain=torch.ones(1))
     frames, gain = torch.rand(2, 3, 8, 8), torch.rand(2, 1, 8, 8)
     torch.testing.assert_close(vsr.restore(Needy(1.0), frames, gain=gain), gain * frames)
 
@@ -163,7 +163,7 @@ def test_the_command_names_the_cpu_and_why_a_gpu_is_not_used(tmp_path, monkeypat
     monkeypatch.setattr(torch.cuda, "is_available", lambda: False)
     monkeypatch.setattr(torch.version, "cuda", None)
     monkeypatch.setattr(nvidia, "DRIVER", tmp_path / "none")  # as on Windows
-    monkeypatch.setattr(nvidia, "_ask_nvidia_smi", lambda: "572.16")
+    monkeypatch.setattr(nvidia, "_ask_nvidia_smi", lambda *_: "572.16")
     for name in ("CUDA_VISIBLE_DEVICES", "VSR_DEVICE"):
         monkeypatch.delenv(name, raising=False)
     words = ["restore", photo(tmp_path / "a.png").name, "-w", "w.pth"]

@@ -89,7 +89,7 @@ def test_a_full_disk_ends_the_job(folder: Path, tmp_path: Path, monkeypatch: pyt
     def full(*_: object, **__: object) -> bytes:
         raise OSError(errno.ENOSPC, "no space left")
 
-    monkeypatch.setattr(photos, "encode_photo", full)
+    monkeypatch.setattr(photos.ResultFolder, "write", full)
     with pytest.raises(OSError, match="no space left"):
         restore_photos(Brighter(10), sorted(folder.rglob("*.png")), tmp_path / "out")
 

@@ -9,6 +9,8 @@ examples:
   vsr restore noisy.mp4 out.mp4 --weights basicvsrpp_denoise --then basicvsr_reds4
   vsr restore photos/ restored/ --weights experiments/my_run --compare
   vsr restore in.mp4 frames/%06d.png
+  vsr restore scene.npy restored.npy --weights experiments/five_bands
+  vsr restore in.mp4 out.mp4 --weights experiments/masked --extra mask=masks/
   ffmpeg -i in.avi -f yuv4mpegpipe - | vsr restore - - | ffmpeg -i - out.mp4
   torchrun --nproc_per_node=4 -m vsr restore videos/ restored/
 """
@@ -19,7 +21,7 @@ import os
 import re
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from vsr.cli.main import STOPPED as STOPPED_STATUS
 from vsr.cli.main import importing
@@ -75,6 +77,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--exact", action="store_true",
         help="recurrent networks: process the whole clip at once, with its features on disk",
     )  # fmt: skip
+    network.add_argument(
+        "--extra", type=named_value, metavar="NAME=PATH", action="append",
+        help="an extra input of the network: a folder, a video, one picture or array, or a number; may be repeated",
+    )  # fmt: skip
     network.add_argument("--compile", action="store_true", help="use torch.compile: a slow start, for long jobs")
 
     video = parser.add_argument_group("videos")
@@ -97,6 +103,21 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     photos = parser.add_argument_group("photos")
     photos.add_argument("--alpha", choices=["network", "bicubic"], default="network", help="how to enlarge alpha")
     photos.add_argument("--quality", type=int, default=95, metavar="Q", help="JPEG and WebP quality, 1 to 100 (95)")
+
+    arrays = parser.add_argument_group("arrays", ".npy and TIFF with any bands; default: as in the run folder")
+    ends: dict[str, Any] = {"type": float, "nargs": 2, "metavar": ("LOW", "HIGH")}
+    arrays.add_argument("--bands", action="store_true", help="take the channels as they are, like color: bands")
+    arrays.add_argument("--range", **ends, help="the values that are 0 and 1 for the network, like arrays.range")
+    arrays.add_argument("--lq-range", **ends, help="the same for the inputs, if it differs from that of the results")
+    arrays.add_argument("--axes", choices=["hwc", "chw"], help="channels last or first, like arrays.axes")
+
+
+def named_value(text: str) -> tuple[str, str]:
+    """Split NAME=VALUE."""
+    name, _, value = text.partition("=")
+    if not name.isidentifier() or not value:
+        raise argparse.ArgumentTypeError(f"expected NAME=PATH, such as mask=masks/ or sigma=0.1, got {text!a}")
+    return name, value
 
 
 def seconds(text: str) -> float:
@@ -173,6 +194,7 @@ def _jobs(given: argparse.Namespace, inputs: "Inputs", device: "torch.device") -
         compile=given.compile,
     )
     options = {name: vars(given)[name] for name in OPTIONS if name != "weights"}
+    options["extra"] = _extra_inputs(given.extra or [])
     names, choice = _choose_weights(given, inputs)
     further = given.then or []
     networks = {name: load_network(find_weights(name), device=device) for name in [*names, *further]}
@@ -184,6 +206,14 @@ def _jobs(given: argparse.Namespace, inputs: "Inputs", device: "torch.device") -
         label: RestoreJob.of(networks[name], settings, then=then, choice=choice, weights=name, **options)
         for label, name in zip(labels, names, strict=True)
     }
+
+
+def _extra_inputs(pairs: list[tuple[str, str]]) -> dict[str, str] | None:
+    extras: dict[str, str] = {}
+    for name, value in pairs:
+        if extras.setdefault(name, value) != value:
+            raise ValueError(f"--extra: expected one value for {name}, got {extras[name]} and {value}. Remove one.")
+    return extras or None
 
 
 def _choose_weights(given: argparse.Namespace, inputs: "Inputs") -> tuple[list[str], "WeightsChoice | None"]:

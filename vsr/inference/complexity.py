@@ -22,6 +22,7 @@ from vsr.interfaces import example_extras, spec_of
 from vsr.ops import accelerated
 from vsr.ops.folding import folded
 from vsr.registry import NETWORKS
+from vsr.utils.meta import on_meta
 
 CLIP = 5  # frames per input of a clip network
 
@@ -84,7 +85,7 @@ def complexity(
         built = network
     else:
         option = {"type": network} if isinstance(network, str) else network
-        with torch.device("meta"):
+        with on_meta():
             built = NETWORKS.build(option)
     shapes = input_shapes(built, size or usual_size(built), num_frame)
 

@@ -54,8 +54,8 @@ class Borders:
     """Stores the states of a network at the borders between a clip's chunks. Passes and chunks count from 0."""
 
     runner: LoopRunner
-    read: Callable[[int, int], Iterable[Tensor]]  # the frames from one number to another, on the network's device
-    like: Tensor  # any of them
+    read: Callable[[int, int], Iterable[Inputs]]  # the frames from one number to another, on the network's device
+    like: Inputs  # any of them
     total: int  # frames of the clip
     length: int  # frames between borders
     folder: Path  # created if necessary; existing states in it are used
@@ -64,7 +64,7 @@ class Borders:
         self.branches = self.runner.loop.branches
         self.chunks = math.ceil(self.total / self.length)
         self.last_pass = len(self.branches) - 1  # the one that restores
-        self.partition = self.runner.planner.partition(self.like)
+        self.partition = self.runner.planner.partition(self.like.lq)
 
     def restore(self, first: int, stop: int, report: OnFrames | None) -> Iterator[Tensor]:
         """Yield the restored frames ``first`` to ``stop - 1``."""
@@ -102,14 +102,14 @@ class Borders:
         first = index * self.length
         stop = min(self.total, first + self.length)
         start = max(0, first - context)
-        x = torch.stack(list(self.read(start, min(self.total, stop + context))))[None]
+        inputs = Inputs.stack(list(self.read(start, min(self.total, stop + context)))).as_batch()
         frames = range(first - start, stop - start)
         # Before the last pass nothing is restored anyway, and a branch that serves no kept frame might be skipped.
         skipped = max(0, wanted - first) if number == self.last_pass else 0
         keep = range(min(frames.start + skipped, frames.stop), frames.stop)
         chunk = Chunk(frames, keep, start=start, depth=number + 1, exact=True)
         self._announce_length(self.total)
-        yield from self.runner.restore(Inputs(x), chunk, _StoredStates(self, number, index), progress)
+        yield from self.runner.restore(inputs, chunk, _StoredStates(self, number, index), progress)
         progress.end()
 
     def _check_space(self) -> None:
@@ -121,12 +121,13 @@ class Borders:
         if not any(missing):
             return
         side = self.partition.spec.valid_side(SIDE)
-        small = trial_frames((1, 3, len(self.like), side, side), self.like)
+        small = trial_frames((1, 3, len(self.like.lq), side, side), self.like.lq)
+        extras = self.like.as_batch().as_batch().fitted_to(small).extras
         pixels = len(self.partition) * math.prod(self.partition.grid.tile_size)
         needed = 0
         self._announce_length(small.shape[1])
         for number, count in enumerate(missing):
-            chunk = Chunk(range(3), range(3), depth=number + 1, exact=True)
+            chunk = Chunk(range(3), range(3), depth=number + 1, exact=True, extras=extras)
             deque(self.runner.propagate(small, chunk), 0)
             needed += count * bytes_of(chunk.final_states[self.branches[number]]) * pixels // side**2
         self.folder.mkdir(parents=True, exist_ok=True)

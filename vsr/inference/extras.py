@@ -133,6 +133,11 @@ def with_extras(frames: Iterable[Tensor], extras: Extras, spec: NetworkSpec, cou
         yield Inputs(frame, constants | own, of_images, frozenset(own))
 
 
+def extras_between(extras: Extras, first: int, stop: int) -> dict[str, Any]:
+    """Return the extra inputs of some frames of a clip: of those that have ``read`` like a clip, these frames."""
+    return {name: entry.read(first, stop) if hasattr(entry, "read") else entry for name, entry in extras.items()}
+
+
 def _checked_clip_flow(flow: Tensor, frame: Tensor, count: int | None) -> Tensor:
     """Return the flow of a clip, which may be a batch of one, as (2, t - 1, 2, h, w)."""
     expected = (2, flow.shape[-4] if count is None else count - 1, 2, *frame.shape[-2:])

@@ -14,7 +14,7 @@ from vsr.inference import exact
 from vsr.inference.chunks import Cut, cut_clip, even_borders, overlapping, separately, windows
 from vsr.inference.descriptor import NetworkDescriptor, RunMode, describe_network
 from vsr.inference.estimate import TrialResult
-from vsr.inference.extras import Inputs, with_extras
+from vsr.inference.extras import Inputs, extras_between, with_extras
 from vsr.inference.features import FeatureCache
 from vsr.inference.inputs import Moved, arguments_of, check_restores, device_of
 from vsr.inference.plan import Planner
@@ -131,18 +131,25 @@ class Runner:
         *,
         states: str | Path | None = None,
         report: OnFrames | None = None,
+        extras: Extras | None = None,
     ) -> Iterator[Tensor]:
-        """Restore frames of a clip as ``restore_segment`` does; ``states`` is the folder for ``settings.exact``."""
+        """Restore frames of a clip as ``restore_segment`` does.
+
+        Args:
+            states: The folder for ``settings.exact``.
+            extras: The network's extra inputs: each is read like the clip, or else it serves all frames.
+        """
+        extras = extras or {}
         total = len(clip)
         settings = self.settings
         if not 0 <= first <= stop <= total:
             raise ValueError(f"first, stop: expected a segment of the clip's {total} frames, got {first} and {stop}.")
         self._planner.verbose = True
         takes_clips = self.temporal == "clip"
-        self._start({}, stabilize=takes_clips and total > SHORT and not settings.exact)
+        self._start(extras, stabilize=takes_clips and total > SHORT and not settings.exact)
         if takes_clips and settings.exact:
             assert states is not None, "exact needs a folder"
-            return self._restore_exactly(clip, first, stop, Path(states), report)
+            return self._restore_exactly(clip, extras, range(first, stop), Path(states), report)
         if min(settings.ahead, settings.behind, settings.chunk) < 0 or 0 < settings.chunk <= self._context:
             raise ValueError(
                 f"chunk: expected more frames than the {self._context} context frames, got chunk {settings.chunk}, "
@@ -152,15 +159,15 @@ class Runner:
             return iter(())
 
         if takes_clips:
-            moved = self._moved(clip.read(max(0, first - settings.behind), min(total, stop + settings.ahead)))
-            cuts = self._planned_cuts(map(Inputs, moved), first, stop, total)
+            moved, inputs = self._read(clip, extras, max(0, first - settings.behind), min(total, stop + settings.ahead))
+            cuts = self._planned_cuts(inputs, first, stop, total)
             return _delivered(self._restore_chunks(cuts, first, report), moved)
 
         half = self.num_frame // 2
         start = max(0, min(first - half, total - self.num_frame))  # windows at the clip's ends need all frames there
         end = min(total, max(stop + half, self.num_frame))
-        moved = self._moved(clip.read(start, end))
-        restored = self._restore_each(map(Inputs, moved), first, start)
+        moved, inputs = self._read(clip, extras, start, end)
+        restored = self._restore_each(inputs, first, start)
         return _delivered(itertools.islice(restored, stop - first), moved, report)
 
     # ---------------------------------------------------------------- calls of the network
@@ -275,26 +282,26 @@ class Runner:
             progress.end()
 
     def _restore_exactly(
-        self, clip: FrameSource, first: int, stop: int, folder: Path, report: OnFrames | None
+        self, clip: FrameSource, extras: Extras, segment: range, folder: Path, report: OnFrames | None
     ) -> Iterator[Tensor]:
         runner = exact.exact_runner(self._loop, self.network)
         if self.settings.chunk < 0:
             raise ValueError(f"chunk: expected a number of frames, or 0, got {self.settings.chunk}.")
-        if first == stop:
+        if not segment:
             return iter(())
-        moved = self._moved(clip.read(0, 1))
-        [frame] = moved
-        x = frame[None, None]
+        moved, [frame] = self._read(clip, extras, 0, 1)
+        as_clip = frame.as_batch().as_batch()
         lengths = [self.settings.chunk] if self.settings.chunk else exact.chunk_lengths(folder)
-        length = self._planner.fit(Inputs(x), lengths, loops=True, exact=True)
+        length = self._planner.fit(as_clip, lengths, loops=True, exact=True)
 
-        def read(start: int, end: int) -> Iterable[Tensor]:
-            return self._moved(clip.read(start, end))
+        def read(start: int, end: int) -> Iterable[Inputs]:
+            return self._read(clip, extras, start, end)[1]
 
         def attempt(done: int) -> Iterator[Tensor]:
-            return exact.Borders(runner, read, frame, len(clip), length, folder).restore(first + done, stop, report)
+            borders = exact.Borders(runner, read, frame, len(clip), length, folder)
+            return borders.restore(segment.start + done, segment.stop, report)
 
-        return _delivered(self._planner.retrying(attempt, x), moved)
+        return _delivered(self._planner.retrying(attempt, as_clip.lq), moved)
 
     # ---------------------------------------------------------------- shared
 
@@ -323,6 +330,11 @@ class Runner:
                     f"unexpected keyword argument '{given}': it is no option, and not among the extra_inputs of "
                     f"{name}, {self.spec.extra_inputs}."
                 )
+
+    def _read(self, clip: FrameSource, extras: Extras, first: int, stop: int) -> tuple[Moved, Iterator[Inputs]]:
+        """Return frames of a clip, and the same with their extra inputs; only one of the two may be iterated."""
+        moved = self._moved(clip.read(first, stop))
+        return moved, with_extras(moved, extras_between(extras, first, stop), self.spec, None)
 
     def _moved(self, frames: Iterable[Tensor]) -> Moved:
         return Moved(frames, self.network, self.device, one_size=self.temporal != "image")

@@ -5,7 +5,7 @@ import functools
 import math
 import time
 from collections import deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
@@ -17,7 +17,8 @@ from torch.nn import functional as F
 
 from vsr.inference import AnyNetwork, FrameSource, NetworkDescriptor, Runner, Settings, Tiling
 from vsr.inference.inputs import upload
-from vsr.interfaces import spec_of
+from vsr.interfaces import Array, spec_of
+from vsr.jobs.feed import Extra, Feed, Trial
 from vsr.jobs.mixing import mix_with_bicubic
 from vsr.media.colour import is_grey
 from vsr.media.pictures import Picture
@@ -26,6 +27,7 @@ from vsr.utils.background import working_ahead
 from vsr.utils.levels import check_finite, extremes_sum, to_levels
 
 AHEAD = 8  # maximum number of frames queued for restoring or writing
+FLOAT_BITS = 32  # of a sink that takes frames with any bands, not rounded
 LUMA = (0.299, 0.587, 0.114)  # of red, green and blue
 
 Item = TypeVar("Item")
@@ -46,9 +48,18 @@ class Chain:
     Args:
         networks: At least one.
         bicubic_share: Of the first network's result; see ``vsr.jobs.mixing``.
+        feed: Of the source; None: RGB without extra inputs.
     """
 
-    def __init__(self, networks: Sequence[NetworkDescriptor], settings: Settings, *, bicubic_share: float = 0) -> None:
+    def __init__(
+        self,
+        networks: Sequence[NetworkDescriptor],
+        settings: Settings,
+        *,
+        bicubic_share: float = 0,
+        feed: Feed | None = None,
+    ) -> None:
+        self.feed = feed or Feed()
         self.networks = list(networks)
         self.settings = settings
         self._bicubic_share = bicubic_share
@@ -64,6 +75,9 @@ class Chain:
 
     @functools.cached_property
     def scale(self) -> int:
+        is_stated = all(network.spec.scale for network in self.networks)
+        if not is_stated and (self.feed.bands or self.feed.extras):
+            return Trial.of(self.networks, self.feed).scale
         return math.prod(network.spec.scale or _measured_scale(network) for network in self.networks)
 
     @property
@@ -88,35 +102,39 @@ class Chain:
         bits: int = 8,
         features: Path | None = None,
         report: OnFrames | None = None,
-    ) -> Iterator[Picture]:
+    ) -> Iterator[Array]:
         """Yield the restored frames of a segment, (h, w, 3) in RGB; the result of a grey frame is grey.
 
         Args:
             size: Height and width.
-            bits: Per channel, 8 or 16.
+            bits: Per channel, 8 or 16; or FLOAT_BITS for all bands of the result, as float32 in [0, 1].
             features: A folder for ``exact``.
 
         Raises:
-            ValueError: A network returns values that are not finite.
+            ValueError: A network returns values that are not finite, or bands that are neither grey nor RGB.
         """
-        tensors = _Tensors(source, self.runners[0].device)
+        tensors = _Tensors(source, self.runners[0].device, is_rgb=self.feed.bands is None)
         clip: FrameSource = tensors
         stages = []
         extremes: list[Tensor] = []  # of each result of any network, until they are checked
         for number, (runner, meter) in enumerate(zip(self.runners, self._meters, strict=True), 1):
-            clip = _Restored(runner, clip, meter, extremes, features and features / f"network{number}")
+            extras = self.feed.extras_of(runner.descriptor)
+            clip = _Restored(runner, clip, extras, meter, extremes, features and features / f"network{number}")
             stages.append(clip)
         stages[0].bicubic_share = self._bicubic_share
         last = stages[-1]
         last.features = features
         last.report = report
 
-        def rounded() -> Iterator[Picture]:
+        def rounded() -> Iterator[Array]:
             for number, frame in zip(segment, last.restore(segment), strict=True):
                 frame = resize(frame[None], *size)[0]
                 if number in tensors.grey:
                     frame = _luma(frame)
-                picture = to_levels(frame, bits)
+                if bits == FLOAT_BITS:
+                    picture = _to_floats(frame[:1] if tensors.has_one_band else frame)
+                else:
+                    picture = to_levels(_as_rgb(frame) if self.feed.bands else frame, bits)
                 # Only now: a GPU has had to finish the picture, so the check does not make it wait.
                 check_finite(torch.stack(extremes), f"frame {number + 1} of the result")
                 extremes.clear()
@@ -173,6 +191,7 @@ class _Restored:
 
     runner: Runner
     clip: FrameSource
+    extras: Mapping[str, Extra]
     meter: _Meter
     extremes: list[Tensor]  # gets the ``extremes_sum`` of each frame
     features: Path | None
@@ -189,7 +208,9 @@ class _Restored:
     def restore(self, segment: range) -> Iterator[Tensor]:
         """Yield frames in float32, not clamped."""
         clip = _Keeping(self.clip, segment if self.bicubic_share else range(0))
-        frames = self.runner.segment(clip, segment.start, segment.stop, states=self.features, report=self._count)
+        frames = self.runner.segment(
+            clip, segment.start, segment.stop, states=self.features, report=self._count, extras=self.extras
+        )
         for frame in frames:
             frame = frame.float()
             self.extremes.append(extremes_sum(frame))
@@ -226,10 +247,15 @@ class _Tensors:
 
     They are on the network's device, so the results stay there until they have been resized and rounded: a GPU sends
     a quarter of the bytes, and does not wait for the CPU to do that.
+
+    Args:
+        is_rgb: The network takes RGB, to which arrays of one band are expanded; False: it takes bands as they are.
     """
 
-    def __init__(self, source: Frames | SomeFrames, device: torch.device | str | None) -> None:
+    def __init__(self, source: Frames | SomeFrames, device: torch.device | str | None, *, is_rgb: bool) -> None:
         self.grey: set[int] = set()
+        self.has_one_band = False  # whether frames were expanded
+        self._is_rgb = is_rgb
         self._source = source
         self._device = torch.device(device or "cpu")
 
@@ -237,16 +263,37 @@ class _Tensors:
         return self._source.frames
 
     def read(self, first: int, stop: int) -> Iterator[Tensor]:
-        tested = ((picture, is_grey(picture)) for picture in self._source.read(first, stop))
+        tested = ((picture, self._is_rgb and _has_no_colour(picture)) for picture in self._source.read(first, stop))
         with working_ahead(tested, AHEAD, "reading") as pictures:
             for number, (picture, grey) in enumerate(pictures, first):
                 if grey:
                     self.grey.add(number)
-                yield upload(to_frame(picture), self._device)
+                frame = upload(to_frame(picture), self._device)
+                if self._is_rgb and len(frame) == 1:
+                    self.has_one_band = True
+                    frame = frame.expand(3, -1, -1)
+                yield frame
 
 
-def to_frame(picture: Picture) -> Tensor:
-    """Convert a picture (h, w, c) to the network's input (c, h, w): uint8, or float32 in [0, 1] for 16 bits."""
+def _has_no_colour(picture: Array) -> bool:
+    return picture.shape[2] == 1 or (picture.dtype.kind != "f" and is_grey(picture))
+
+
+def _to_floats(frame: Tensor) -> Array:
+    return frame.clamp(0, 1).permute(1, 2, 0).contiguous().cpu().numpy()
+
+
+def _as_rgb(frame: Tensor) -> Tensor:
+    if len(frame) not in (1, 3):
+        raise ValueError(
+            f"output: expected a .npy or TIFF file, or a folder, for results with {len(frame)} bands, got one for grey "
+            "or RGB. Name another one; --compare and --preview show three bands."
+        )
+    return frame.expand(3, -1, -1)
+
+
+def to_frame(picture: Array) -> Tensor:
+    """Convert a picture (h, w, c) to the network's input (c, h, w): uint8, or float32 in [0, 1] for other types."""
     if picture.dtype == np.uint16:
         return torch.from_numpy(picture.transpose(2, 0, 1).astype(np.float32) / 65535)
     return torch.from_numpy(np.ascontiguousarray(picture.transpose(2, 0, 1)))

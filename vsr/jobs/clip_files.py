@@ -8,15 +8,18 @@ from pathlib import Path
 
 import torch
 
-from vsr.jobs.chain import AHEAD, Chain
+from vsr.jobs.array_clips import ArrayClip, ArraySegments
+from vsr.jobs.chain import AHEAD, Chain, SomeFrames
 from vsr.jobs.clips import Sink, restore_segments, segments_of
 from vsr.jobs.default_weights import BUILT_IN
 from vsr.jobs.excerpts import Clip, cut_excerpt, find_excerpt
+from vsr.jobs.extra_inputs import check_count
 from vsr.jobs.extras import Extras
+from vsr.jobs.feed import Feed
 from vsr.jobs.forecast import SAMPLE
 from vsr.jobs.frame_files import FrameFolder, FrameSequence, sequence_names
 from vsr.jobs.frame_video import FrameVideo
-from vsr.jobs.inputs import COMPARED
+from vsr.jobs.inputs import COMPARED, Found, is_array_result
 from vsr.jobs.job import RestoreJob
 from vsr.jobs.job_hash import JobHash
 from vsr.jobs.mixing import bicubic_share
@@ -25,9 +28,11 @@ from vsr.jobs.options import RATE as RATE
 from vsr.jobs.options import FileOptions
 from vsr.jobs.origins import file_id
 from vsr.jobs.output_folder import ResultFolder
+from vsr.jobs.picture_files import PictureFiles
 from vsr.jobs.pipes import PipeSink, opened_pipe
 from vsr.jobs.sizes import Size
 from vsr.jobs.video import DamagedSegmentError, Segments, remove_joined_parts
+from vsr.media.arrays import ARRAY_SUFFIXES
 from vsr.media.encoding.encoders import CONTAINERS
 from vsr.media.encoding.pipes import PipeSource, Y4mWriter
 from vsr.media.encoding.writer import plan_output
@@ -45,32 +50,38 @@ log = logging.getLogger(__name__)
 SLOW_WEIGHTS = "basicvsr_reds4"  # on compressed video the built-in weights gain as much; see docs/builtin-weights.md
 
 
-def restore_source(job: RestoreJob, source: Path, target: Path, results: ResultFolder, *, wait: bool = True) -> bool:
-    """Restore a video, a pipe or a folder of frames to a video, a pipe or pictures.
+def restore_source(
+    job: RestoreJob, source: Path, target: Path, results: ResultFolder, *, wait: bool = True, among: Found | None = None
+) -> bool:
+    """Restore a video, a pipe, an array or a folder of frames to a video, a pipe, an array or pictures.
 
     Args:
         results: The target's folder, with the job's ``clip_hash``.
+        among: All inputs of the job; None: it is the only one.
 
     Returns:
         Whether the result is complete. Without ``wait``, other processes may still work on it.
     """
     options = job.options
     to_video = target.suffix.lower() in CONTAINERS and not target.is_dir() and not is_pipe(target)
-    to_pictures = not to_video and not is_pipe(target)
-    is_complete = to_video and _is_restored(source, target, results)
+    to_array = is_array_result(source, target)
+    has_rate = to_video or is_pipe(target)
+    is_complete = (to_video or to_array) and _is_restored(source, target, results)
     if is_complete and not options.compare:
         return True
 
     with contextlib.ExitStack() as pipes:
-        whole = open_clip(source, options, as_video=not to_pictures, pipes=pipes)
+        whole = open_clip(source, options, as_video=has_rate, pipes=pipes, files=job.files)
         clip = cut_excerpt(whole, options)
         if not is_complete:
-            chain = chain_for(job, source)
-            size = result_size(clip, chain, options, step=1 if to_pictures else 2)
+            chain = chain_for(job, source, feed_of(job, whole, among).starting_at(find_excerpt(whole, options).first))
+            size = result_size(clip, chain, options, step=2 if has_rate else 1)
             _check_memory(clip, options.size, *size)
             sink: Sink
-            if to_pictures:
-                sink = _picture_sink(options, clip, target, _picture_hash(job, whole), size, wait)
+            if to_array:
+                sink = ArraySegments(clip, target, job.files, results, wait=wait)
+            elif not has_rate:
+                sink = _picture_sink(job, clip, target, _picture_hash(job, whole), size, wait)
             elif to_video:
                 sink = _video_sink(job, clip, target, results, size, wait)
             else:
@@ -83,7 +94,7 @@ def restore_source(job: RestoreJob, source: Path, target: Path, results: ResultF
                 is_complete = restore_segments(chain, clip, sink, size)
 
     if is_complete and options.compare and dist.is_main():
-        _compare(clip, target, options)
+        _compare(job, clip, target)
     return is_complete
 
 
@@ -100,39 +111,64 @@ def _is_restored(source: Path, target: Path, results: ResultFolder) -> bool:
     return False
 
 
-def open_clip(source: Path, options: FileOptions, *, as_video: bool, pipes: contextlib.ExitStack | None = None) -> Clip:
-    """Open a video, a pipe, or a folder of frames, which has a frame rate if it is opened ``as_video``.
+def open_clip(
+    source: Path,
+    options: FileOptions,
+    *,
+    as_video: bool,
+    pipes: contextlib.ExitStack | None = None,
+    files: PictureFiles | None = None,
+) -> Clip:
+    """Open a video, a pipe, or an array or a folder of frames, which has a frame rate if it is opened ``as_video``.
 
     Args:
         pipes: Closes a pipe; required for one.
+        files: Reads frames that are no video.
     """
+    files = files or PictureFiles()
     if is_pipe(source):
         assert pipes is not None
         stream = pipes.enter_context(opened_pipe(source, "rb"))
         name = "standard input" if str(source) == "-" else str(source)
         return PipeSource(stream, name, hdr=options.hdr, deinterlace=options.deinterlace).but(path=source)
-    if not source.is_dir():
+    if not source.is_dir() and not files.is_clip(source):
         return VideoSource(source, hdr=options.hdr, deinterlace=options.deinterlace)
-    if as_video:
-        return FrameVideo(source, options.rate)
-    return FrameFolder(source)
+    frames = FrameFolder(source, files=files) if source.is_dir() else ArrayClip(source, files)
+    return FrameVideo(frames, options.rate) if as_video else frames
 
 
-def chain_for(job: RestoreJob, source: Path) -> Chain:
+def feed_of(job: RestoreJob, whole: Clip, among: Found | None) -> Feed:
+    """Return the bands and the extra inputs of a whole clip; raise ValueError if they do not fit."""
+    frames = whole.folder if isinstance(whole, FrameVideo) else whole
+    array = frames.array if isinstance(frames, FrameFolder) else None
+    bands = job.bands_for(whole.path, array.bands if array else None)
+    names = frames.names if isinstance(frames, FrameFolder) and whole.path.is_dir() else None
+    root = among.root if among else whole.path.parent
+    values = job.extras.values(whole.path, root, names, alone=among is None or len(among) == 1)
+    if not isinstance(whole, PipeSource):
+        check_count(values, whole.frames, whole.path)
+    size = whole.height, whole.width
+    return job.extras.with_numbers(Feed(size, bands, job.extras.of_files(values, size)))
+
+
+def chain_for(job: RestoreJob, source: Path, feed: Feed | None = None) -> Chain:
     """Return the networks of a job as they run on this source, and warn if other weights suit it better."""
     weights = job.options.weights
+    if source.suffix.lower() in ARRAY_SUFFIXES:
+        return Chain(job.networks, job.settings, feed=feed)
     if weights and len(job.networks) == 1 and source.is_file():
         advice = better_weights(source, weights)
         if advice:
             log.warning("%s", advice)
     share = 0 if job.settings.exact else bicubic_share(source, job.networks[0].network)
-    return Chain(job.networks, job.settings, bicubic_share=share)
+    return Chain(job.networks, job.settings, bicubic_share=share, feed=feed)
 
 
 def _quicker_weights(job: RestoreJob, source: Path) -> str:
     """Return the advice for a long job, if the built-in weights would do as well."""
     is_slow = str(job.options.weights) == SLOW_WEIGHTS and len(job.networks) == 1
-    if not is_slow or not source.is_file() or compression_of(source) is None:
+    is_video = source.is_file() and source.suffix.lower() not in ARRAY_SUFFIXES
+    if not is_slow or not is_video or compression_of(source) is None:
         return ""
     return (
         f"on compressed video like this, --weights {BUILT_IN} comes about as close to the original, and takes about a "
@@ -194,9 +230,18 @@ def _picture_hash(job: RestoreJob, whole: Clip) -> JobHash:
 
 
 def _picture_sink(
-    options: FileOptions, clip: Clip, target: Path, job_hash: JobHash, size: tuple[int, int], wait: bool
+    job: RestoreJob, clip: Clip, target: Path, job_hash: JobHash, size: tuple[int, int], wait: bool
 ) -> Sink:
-    pictures = FrameSequence(target, clip, job_hash, quality=options.quality, overwrite=options.overwrite, wait=wait)
+    pictures = FrameSequence(
+        target,
+        clip,
+        job_hash,
+        quality=job.options.quality,
+        overwrite=job.options.overwrite,
+        wait=wait,
+        files=job.files,
+        suffix=_result_suffix(job, clip),
+    )
     check_room(pictures.names[0], *size)
     in_place = isinstance(clip, FrameFolder) and file_id(target) == file_id(clip.path)
     is_resized = size != (clip.height, clip.width)
@@ -205,16 +250,32 @@ def _picture_sink(
     return pictures
 
 
-def _compare(clip: Clip, target: Path, options: FileOptions) -> None:
-    restored: Clip
+def _result_suffix(job: RestoreJob, clip: Clip) -> str:
+    return job.result_suffix(clip.path / clip.names[0]) if isinstance(clip, FrameFolder) else ""
+
+
+def _open_result(job: RestoreJob, clip: Clip, target: Path) -> Clip:
+    like = clip.array if isinstance(clip, FrameFolder) else None
+    if is_array_result(clip.path, target):
+        return ArrayClip(target, job.files.of_results(target, like))
     if target.is_file():
-        restored = VideoSource(target, deinterlace="off")
-    else:
-        known = clip.names if isinstance(clip, FrameFolder) else None
-        restored = FrameFolder(*sequence_names(target, known, clip.frames), limit=False)
+        return VideoSource(target, deinterlace="off")
+    known = clip.names if isinstance(clip, FrameFolder) else None
+    folder, names = sequence_names(target, known, clip.frames, _result_suffix(job, clip))
+    return FrameFolder(folder, names, limit=False, files=job.files.of_results(names[0], like))
+
+
+def _shown(clip: Clip, files: PictureFiles) -> SomeFrames:
+    """Return three bands of each frame."""
+    return SomeFrames(clip.frames, lambda first, stop: map(files.shown, clip.read(first, stop)))
+
+
+def _compare(job: RestoreJob, clip: Clip, target: Path) -> None:
+    options = job.options
+    before, after = _shown(clip, job.files), _shown(_open_result(job, clip, target), job.files)
     named = target.with_name(clip.path.name) if is_pattern(target) else target
     place = Extras(named, COMPARED, [clip.path], options.overwrite)
-    log.info("comparison: %s", place.write_page(page_of_clips(clip.path.name, clip, restored)))
+    log.info("comparison: %s", place.write_page(page_of_clips(clip.path.name, before, after)))
     if isinstance(clip, VideoSource):
-        frames = compare_frames(clip.read(), restored.read())
+        frames = compare_frames(before.read(0, before.frames), after.read(0, after.frames))
         log.info("comparison: %s", place.write_video(clip, frames, options.size.pixel_aspect))

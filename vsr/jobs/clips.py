@@ -29,7 +29,7 @@ class Sink(Protocol):
     """Receives restored frames, one segment at a time: a video file, numbered pictures, or a pipe."""
 
     name: str  # for the log
-    bits: int  # per channel of the frames that it takes, 8 or 16
+    bits: int  # per channel of the frames that it takes: 8, 16 or FLOAT_BITS
     features: Path | None  # a folder for the features of ``exact``, while it is running
 
     def running(self) -> AbstractContextManager[None]:

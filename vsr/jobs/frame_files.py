@@ -11,27 +11,22 @@ from pathlib import Path
 
 import numpy as np
 
+from vsr.jobs.chain import FLOAT_BITS
 from vsr.jobs.forecast import Space
 from vsr.jobs.job_hash import JobHash
 from vsr.jobs.names import NumberedNames, folded, frame_names, is_pattern, is_pipe, listed
 from vsr.jobs.origins import clip_identity, file_id, short_hash
 from vsr.jobs.output_folder import ResultFolder
+from vsr.jobs.picture_files import PictureFiles
 from vsr.jobs.work_folder import WorkFolder
-from vsr.media.photo_files import (
-    FORMATS,
-    QUALITY,
-    Photo,
-    Pixels,
-    check_quality,
-    encode_photo,
-    format_of,
-    photo_header,
-    read_photo,
-)
+from vsr.media.arrays import ArrayHeader
+from vsr.media.photo_files import FORMATS, QUALITY, Photo, Pixels, check_quality, format_of
 from vsr.media.source import VideoSource
 from vsr.processes.work_queue import claim_segments
 from vsr.utils.files import temporary_beside
 from vsr.utils.parallel_map import map_ahead
+from vsr.utils.text import amount
+from vsr.utils.trash import remove
 
 log = logging.getLogger(__name__)
 
@@ -45,25 +40,34 @@ class FrameFolder:
         path: The folder; subfolders are ignored.
         names: Of the frames; None: all pictures in the folder.
         limit: See ``read_photo``.
+        files: Reads them; None: arrays need no range.
 
     Attributes:
         frames: Number of frames.
         width, height: Of every frame.
         bits: Per channel, 8 or 16; if frames differ, all are read with 16.
         names: Of the files.
-        icc_profile: Of the first frame.
+        icc_profile, array: Of the first frame, see ``Photo``.
 
     Raises:
         ValueError: The folder has no pictures, or they differ in size.
     """
 
-    def __init__(self, path: str | Path, names: Sequence[str] | None = None, *, limit: bool = True) -> None:
+    def __init__(
+        self,
+        path: str | Path,
+        names: Sequence[str] | None = None,
+        *,
+        limit: bool = True,
+        files: PictureFiles | None = None,
+    ) -> None:
+        self._files = files or PictureFiles()
         self.path = Path(path)
         self._limit = limit
         self.names = list(names or frame_names(self.path))
-        files = [self.path / name for name in self.names]
-        headers = list(map_ahead(partial(photo_header, limit=limit), files, threads=THREADS))
-        self.frames = len(files)
+        paths = [self.path / name for name in self.names]
+        headers = list(map_ahead(partial(self._files.header, limit=limit), paths, threads=THREADS))
+        self.frames = len(paths)
         self.height, self.width = headers[0].size
         for name, header in zip(self.names, headers, strict=True):
             if header.size != headers[0].size:
@@ -75,9 +79,10 @@ class FrameFolder:
                 )
         self.bits = 16 if any(header.bits > 8 for header in headers) else 8
         transparent = sum(header.alpha for header in headers)
-        if transparent:
+        first = self._files.read(paths[0], limit=limit)
+        self.icc_profile, self.array = first.icc_profile, first.array
+        if transparent and self.array is None:
             log.warning("%s: the alpha channel of %d frames is ignored", self.path, transparent)
-        self.icc_profile = read_photo(files[0], limit=limit).icc_profile
 
     def __len__(self) -> int:
         return self.frames
@@ -97,18 +102,32 @@ class FrameFolder:
     def read(self, first: int = 0, stop: int | None = None) -> Generator[Pixels]:
         """Yield the frames from number ``first`` up to ``stop``, arrays (h, w, 3) in RGB, uint8 or uint16.
 
+        With ``array`` they have its bands, and are as ``read_array`` returns them.
+
         Raises:
-            ValueError: A file is damaged.
+            ValueError: A file is damaged, or has other bands than the first.
         """
         yield from map_ahead(self._frame, self.names[first:stop], threads=THREADS)
 
     def _frame(self, name: str) -> Pixels:
-        pixels = read_photo(self.path / name, limit=self._limit).pixels
+        photo = self._files.read(self.path / name, limit=self._limit)
+        pixels = photo.pixels
+        if _kind(photo.array) != _kind(self.array):
+            raise ValueError(
+                f"{self.path / name}: expected {_kind(self.array)} like the first frame, got {_kind(photo.array)}. "
+                "The frames of a clip must have one form: move the others away."
+            )
+        if self.array:
+            return pixels
         is_grey = pixels.shape[2] <= 2
         pixels = pixels[..., [0, 0, 0]] if is_grey else pixels[..., :3]
         if 8 * pixels.itemsize < self.bits:
             return pixels.astype(np.uint16) * 257  # 255 becomes 65535
         return pixels
+
+
+def _kind(array: ArrayHeader | None) -> str:
+    return amount(array.bands, "band") if array else "an ordinary picture"
 
 
 class FrameSequence:
@@ -121,9 +140,11 @@ class FrameSequence:
         quality: JPEG and WebP quality, 1 to 100.
         overwrite: See ``ResultFolder``.
         wait: See ``claim_segments``: several processes may share the clip.
+        files: Encodes the frames of a source of arrays.
+        suffix: Of the results in a folder; '': that of each source.
 
     Attributes:
-        bits: Per channel: 16 if the source has more than 8, and the format supports them.
+        bits: Per channel: 16 if the source has more than 8, and the format supports them; FLOAT_BITS for arrays.
         work: For locks and features; removed when all frames are there.
 
     Raises:
@@ -139,6 +160,8 @@ class FrameSequence:
         quality: int = QUALITY,
         overwrite: bool = False,
         wait: bool = True,
+        files: PictureFiles | None = None,
+        suffix: str = "",
     ) -> None:
         check_quality(quality)
         self.name = str(target)
@@ -148,18 +171,22 @@ class FrameSequence:
         self._complete: set[range] = set()
         self._is_finished = False
         self._sources = [] if isinstance(source, int) else [source.path]
-        files = source if isinstance(source, FrameFolder) else None
-        self._profile = files.icc_profile if files else None
+        self._files = files or PictureFiles()
+        frames = source if isinstance(source, FrameFolder) else None
+        self._profile = frames.icc_profile if frames else None
+        self._array = frames.array if frames else None
 
         count = source if isinstance(source, int) else source.frames
-        folder, self.names = sequence_names(self._target, files.names if files else None, count)
-        of_all_formats = self.names if files else self.names[:1]
+        folder, self.names = sequence_names(self._target, frames.names if frames else None, count, suffix)
+        of_all_formats = self.names if frames else self.names[:1]
         is_deep = isinstance(source, int) or source.bits > 8
         self.bits = min(16 if is_deep else 8, *(format_of(name).bits for name in of_all_formats))
+        if self._array:
+            self.bits = FLOAT_BITS
 
         self._results = ResultFolder(folder, JobHash.of(job_hash).extended(quality), overwrite=overwrite)
         self._has_work = self._check_missing()
-        if files and file_id(folder) == file_id(files.path) and list(self.names) != files.names:
+        if frames and file_id(folder) == file_id(frames.path) and list(self.names) != frames.names:
             raise ValueError(f"{target}: expected another folder than that of the frames. Choose another output.")
         self._in_place = any(file_id(folder) == file_id(path) for path in self._sources)
         self._results.create()
@@ -207,14 +234,13 @@ class FrameSequence:
 
     def space(self, sample: Sequence[Pixels], left: int) -> Space:
         """Return the disk space of all frames, by encoding one."""
-        _, data = _encode((self.names[0], sample[-1]), self._profile, self._quality)
+        _, data = self._encode((self.names[0], sample[-1]))
         return Space(self._results.folder, len(data) * len(self.names), len(data) * left)
 
     def write(self, segment: range, frames: Iterable[Pixels]) -> None:
-        """Write the frames of a segment, arrays (h, w, 3) in RGB, uint8 or uint16."""
-        encode = partial(_encode, profile=self._profile, quality=self._quality)
+        """Write the frames of a segment, as ``Chain.pictures`` yields them for ``bits``."""
         named = ((self.names[number], frame) for number, frame in zip(segment, frames, strict=True))
-        for name, data in map_ahead(encode, named, threads=THREADS):
+        for name, data in map_ahead(self._encode, named, threads=THREADS):
             self._results.write(name, data, self._sources)
 
     def finish(self, segments: Sequence[range]) -> bool:
@@ -230,6 +256,10 @@ class FrameSequence:
             log.warning("%s: also holds %s, which this job did not write", self._results.folder, listed(leftovers))
         return True
 
+    def _encode(self, named: tuple[str, Pixels]) -> tuple[str, bytes]:
+        name, frame = named
+        return name, self._files.encode(name, Photo(frame, self._profile, array=self._array), quality=self._quality)
+
     def _remove_surplus(self, count: int) -> list[str]:
         """Remove the frames after the last one, if this job replaces their sequence; return the names of the rest."""
         assert isinstance(self.names, NumberedNames)
@@ -237,7 +267,7 @@ class FrameSequence:
         kept, removed = [], []
         for name in self.names.existing(folder, after=count):
             if self._results.is_replaceable(name, self._sources):
-                (folder / name).unlink(missing_ok=True)
+                remove(folder / name)
                 removed.append(name)
             elif (folder / name).exists():  # unless another process has just removed it
                 kept.append(name)
@@ -251,7 +281,9 @@ class FrameSequence:
         return [name for name in frame_names(self._results.folder) if name not in own and self._results.knows(name)]
 
 
-def sequence_names(target: Path, known: Sequence[str] | None, count: int) -> tuple[Path, Sequence[str]]:
+def sequence_names(
+    target: Path, known: Sequence[str] | None, count: int, suffix: str = ""
+) -> tuple[Path, Sequence[str]]:
     """Return the folder of a sequence and the names of its files; see ``FrameSequence``."""
     if is_pattern(target):
         format_of(target.name)
@@ -259,12 +291,9 @@ def sequence_names(target: Path, known: Sequence[str] | None, count: int) -> tup
     if known is None:
         return target, NumberedNames(Path("frame_%06d.png"), count)
     names = [name if Path(name).suffix.lower() in FORMATS else f"{Path(name).stem}.png" for name in known]
+    if suffix:
+        names = [Path(name).stem + suffix for name in names]
     twice = [name for name, times in Counter(map(folded, names)).items() if times > 1]
     if twice:
         raise ValueError(f"{target}: expected one result for each frame, got {twice[0]} twice. Name a pattern.")
     return target, names
-
-
-def _encode(named: tuple[str, Pixels], profile: bytes | None, quality: int) -> tuple[str, bytes]:
-    name, frame = named
-    return name, encode_photo(name, Photo(frame, profile), quality=quality)

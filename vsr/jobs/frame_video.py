@@ -13,15 +13,15 @@ from vsr.media.source import VideoSource
 class FrameVideo(VideoSource):
     """The properties and frames of a folder of pictures, in sRGB."""
 
-    def __init__(self, path: str | Path, rate: float) -> None:
+    def __init__(self, path: str | Path | FrameFolder, rate: float) -> None:
         if not rate > 0:
             raise ValueError(f"fps: expected a number above 0, got {rate}.")
-        self._folder = FrameFolder(path)
-        self.path = self._folder.path
-        self.frames = self._folder.frames
-        self.bits = self._folder.bits
-        self.width = self._folder.width
-        self.height = self._folder.height
+        self.folder = path if isinstance(path, FrameFolder) else FrameFolder(path)
+        self.path = self.folder.path
+        self.frames = self.folder.frames
+        self.bits = self.folder.bits
+        self.width = self.folder.width
+        self.height = self.folder.height
         self.rate = Fraction(rate).limit_denominator(1001)  # 23.976 is 24000 / 1001
         self.time_base = 1 / self.rate
         self.times = tuple(range(self.frames))
@@ -38,4 +38,4 @@ class FrameVideo(VideoSource):
         self.track_metadata = {}
 
     def read(self, first: int = 0, stop: int | None = None) -> Generator[Picture]:
-        yield from self._folder.read(first, stop)
+        yield from self.folder.read(first, stop)

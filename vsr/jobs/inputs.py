@@ -11,12 +11,14 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
-from vsr.data.files.folders import kind_of, walk
+from vsr.data.files.folders import ArraySearch, kind_of, walk
 from vsr.data.files.stereo_layouts import pairs_in
 from vsr.interfaces import NetworkSpec, spec_of
-from vsr.jobs.names import distinct, is_pattern, is_pipe, lengthened, listed, matching, output_path
+from vsr.jobs.names import absolute, distinct, is_pattern, is_pipe, lengthened, listed, matching, output_path
 from vsr.jobs.output_folder import ResultFolder
+from vsr.jobs.picture_files import NPY, PictureFiles
 from vsr.jobs.work_folder import is_work_folder
+from vsr.media.arrays import ARRAY_SUFFIXES, unread_array_format
 from vsr.media.encoding.encoders import CONTAINERS
 from vsr.media.images import UNREAD_IMAGE_SUFFIXES
 from vsr.media.opening import is_animated
@@ -39,6 +41,7 @@ class Found:
     Args:
         root: Results are named after the sources' paths below this folder.
         named: The user named a single source, not a folder or pattern with several.
+        videos: Also arrays of frames.
         clips: Folders whose pictures are the frames of a clip.
         photos: Pictures, or stereo pairs of them, to restore one by one.
         notes, warnings: Lines for the log about inputs that are skipped or used otherwise.
@@ -68,6 +71,20 @@ class Found:
             files += photo if isinstance(photo, tuple) else [photo]
         return files
 
+    def skip(self, paths: Iterable[Path], reason: str) -> None:
+        """Drop the sources among these files and below these folders, unless no other source would remain."""
+        places = list(map(absolute, paths))
+
+        def is_there(source: Path | tuple[Path, Path]) -> bool:
+            return any(map((source[0] if isinstance(source, tuple) else source).is_relative_to, places))
+
+        skipped = list(filter(is_there, [*self.videos, *self.clips, *self.photos]))
+        if 0 < len(skipped) < len(self):
+            self.videos = list(itertools.filterfalse(is_there, self.videos))
+            self.clips = list(itertools.filterfalse(is_there, self.clips))
+            self.photos = list(itertools.filterfalse(is_there, self.photos))
+            self.notes.append(f"{listed(skipped)}: skipped as input, because {reason}")
+
     def default_output(self) -> Path:
         """Return the default location of results: beside the source."""
         if not self.named or self.clips:
@@ -78,7 +95,7 @@ class Found:
         if is_pipe(source):
             return Path("-")
         if self.videos:
-            suffix = source.suffix if source.suffix.lower() in CONTAINERS else ".mp4"
+            suffix = source.suffix if _keeps_suffix(source) else ".mp4"
         else:
             suffix = source.suffix if source.suffix.lower() in FORMATS else ".png"
         return lengthened(source, f"{ADDED}{suffix}")
@@ -108,7 +125,7 @@ class Found:
             ValueError: The output is one file, but there are several sources.
         """
         suffix = output.suffix.lower()
-        is_file = _is_clip(output) or is_pipe(output)
+        is_file = _is_clip(output) or is_pipe(output) or is_array_result(source, output)
         if is_file and len(self) > 1:
             raise ValueError(f"{output}: expected a folder for {len(self)} results, got the name of one file.")
         if is_file or (self.named and source.is_dir()):
@@ -125,11 +142,11 @@ class Found:
     @functools.cached_property
     def _video_names(self) -> dict[Path, str]:
         """The name of each video's result; that of a.avi is a.avi.mp4, unless another video is called so."""
-        videos = sorted(self.videos, key=lambda video: video.suffix.lower() not in CONTAINERS)
+        videos = sorted(self.videos, key=lambda video: not _keeps_suffix(video))
         names = []
         for video in videos:
             name = video.relative_to(self.root)
-            if name.suffix.lower() not in CONTAINERS:
+            if not _keeps_suffix(name):
                 name = lengthened(name, ".mp4", keep_suffix=True)
             names.append(name.as_posix())
         return dict(zip(videos, distinct(names), strict=True))
@@ -156,6 +173,7 @@ class Inputs:
         self.has_pipe = any(map(is_pipe, [*self.names, self.output or ""]))
         self._listings = functools.cache(_list_folders)
         self._moves = functools.cache(_moves)
+        self._files = PictureFiles()  # of the last ``find``
 
     def has_videos(self) -> bool:
         """Return whether there is a video among the inputs; beside photos, animations do not count."""
@@ -163,7 +181,7 @@ class Inputs:
             return True
         files = [path for path in self._paths if not path.is_dir()]
         for folder in filter(Path.is_dir, self._paths):
-            for listing in self._listings(folder):
+            for listing in self._listings(folder, self._files):
                 files += [*listing.pictures, *listing.videos]
         if any(kind_of(path) == "video" for path in files):
             return True
@@ -175,29 +193,34 @@ class Inputs:
         found.check_output(target)
         return target
 
-    def find(self, spec: NetworkSpec) -> Found:
+    def find(self, spec: NetworkSpec, files: PictureFiles | None = None) -> Found:
         """Return what a network restores of the inputs.
 
         An image network, and one that ``takes_photos``, restores each picture separately. For other video networks, or
         if the output is a video or a pattern, the pictures of a folder are a clip; for a stereo network they are pairs.
         Earlier results in an output among the inputs, and the segments of unfinished videos, are skipped.
 
+        Args:
+            files: Decides which files are arrays.
+
         Raises:
             FileNotFoundError: A file does not exist, or there is nothing to restore.
             ValueError: The network restores stereo pairs, but the pictures are no pairs, or the output is among them.
         """
+        self._files = files or PictureFiles()
         if self.has_pipe:
             return self._find_for_pipe()
         output = _Output(self.output)
         paths = output.without_results(self._paths)
         folders = [path for path in paths if path.is_dir()]
-        files = [path for path in paths if not path.is_dir()]
-        pictures = list(filter(self._is_still, files))
+        named_files = [path for path in paths if not path.is_dir()]
+        pictures = list(filter(self._is_still, named_files))
 
         is_one_folder = len(paths) == len(folders) == 1
         root = folders[0] if is_one_folder else Path(os.path.commonpath([path.parent for path in paths]))
         found = Found(root, named=len(paths) == 1)
-        found.videos += itertools.filterfalse(self._is_still, files)
+        stills = set(pictures)
+        found.videos += [path for path in named_files if path not in stills]
         if spec.is_stereo:
             self._add_pairs(found, pictures, folders)
         else:
@@ -228,7 +251,7 @@ class Inputs:
         return [path for path in paths if not is_work_folder(path.parent)] or paths
 
     def _is_still(self, path: Path) -> bool:
-        return is_picture(path) and not self._moves(path)
+        return is_picture(path) and not self._moves(path) and not self._files.is_clip(path)
 
     def _find_for_pipe(self) -> Found:
         if len(self._paths) != 1:
@@ -240,7 +263,7 @@ class Inputs:
 
     def _add_folder(self, found: Found, folder: Path, output: "_Output", *, as_clips: bool) -> None:
         """Add the videos below a folder, and its pictures as photos or as clips."""
-        for listing in self._listings(folder):
+        for listing in self._listings(folder, self._files):
             if as_clips and not all(map(self._moves, listing.pictures)):
                 found.videos += output.outside(listing.videos, folder)
                 found.clips += output.outside([listing.folder], folder)
@@ -260,7 +283,7 @@ class Inputs:
                 raise ValueError(
                     f"{self.output}: expected a folder outside {folder}: the results would be taken for more views."
                 )
-            videos = [video for listing in self._listings(folder) for video in listing.videos]
+            videos = [video for listing in self._listings(folder, self._files) for video in listing.videos]
             if videos:
                 found.warnings.append(f"{listed(videos)}: skipped, because the network restores stereo pairs")
             found.photos += pairs_in(folder)
@@ -338,10 +361,11 @@ class _Output:
         return self._real(path) if path.is_dir() else self._real(path.parent) / path.name
 
 
-def _list_folders(root: Path) -> list[_Listing]:
+def _list_folders(root: Path, files: PictureFiles) -> list[_Listing]:
     """List a folder and all below it, except those with the segments of unfinished videos."""
     listings = []
-    for folder, images, videos in walk(root, every_kind=True, more_images=more_suffixes()):
+    arrays = ArraySearch(beside_pictures=files.arrays.bands, is_clip=files.is_clip)
+    for folder, images, videos in walk(root, every_kind=True, more_images=more_suffixes(), arrays=arrays):
         if folder == root or not is_work_folder(folder):
             pictures = [folder / name for name in sorted(images)]
             listings.append(_Listing(folder, pictures, sorted(folder / name for name in videos)))
@@ -351,7 +375,18 @@ def _list_folders(root: Path) -> list[_Listing]:
 def is_picture(path: str | Path) -> bool:
     """Return whether a file is a photo by its suffix, including formats that only other programs read."""
     suffix = Path(path).suffix.lower()
-    return kind_of(path) == "image" or (suffix in UNREAD_IMAGE_SUFFIXES and suffix not in _ANIMATED)
+    is_unread = bool(unread_array_format(path)) or (suffix in UNREAD_IMAGE_SUFFIXES and suffix not in _ANIMATED)
+    return kind_of(path) == "image" or is_unread
+
+
+def is_array_result(source: Path, output: Path) -> bool:
+    """Return whether an output names one array for all frames of a clip; a video only becomes .npy."""
+    suffixes = ARRAY_SUFFIXES if source.is_dir() or source.suffix.lower() in ARRAY_SUFFIXES else (NPY,)
+    return output.suffix.lower() in suffixes and not output.is_dir() and not is_pattern(output)
+
+
+def _keeps_suffix(video: Path) -> bool:
+    return video.suffix.lower() in (*CONTAINERS, *ARRAY_SUFFIXES)
 
 
 def _moves(picture: Path) -> bool:
@@ -373,4 +408,6 @@ def is_one_file(output: Path) -> bool:
 def _fill_a_folder(pictures: list[Path]) -> bool:
     """Return whether these are all pictures of one folder."""
     folder = pictures[0].parent
-    return {path.name for path in pictures} == {name for name in os.listdir(folder) if kind_of(name) == "image"}
+    names = os.listdir(folder)
+    frames = {name for name in names if kind_of(name) == "image"} or {name for name in names if name.endswith(NPY)}
+    return {path.name for path in pictures} == frames

@@ -2,18 +2,23 @@
 
 import dataclasses
 import functools
-import logging
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any, Self
 
 from vsr.inference import AnyNetwork, NetworkDescriptor, Settings, describe_network
 from vsr.interfaces import NetworkSpec, name_of
 from vsr.jobs.default_weights import WeightsChoice
+from vsr.jobs.extra_inputs import ExtraInputs
+from vsr.jobs.feed import Feed, Trial
 from vsr.jobs.job_hash import JobHash, earlier_hashes, hash_job
-from vsr.jobs.options import FileOptions
-
-log = logging.getLogger(__name__)
+from vsr.jobs.options import FileOptions, stated_bands
+from vsr.jobs.picture_files import NPY, PictureFiles, holds_bands
+from vsr.media.array_settings import ArraySettings
+from vsr.media.arrays import ARRAY_SUFFIXES
+from vsr.media.photo_files import FORMATS
+from vsr.utils.text import amount
 
 SETTINGS = tuple(field.name for field in dataclasses.fields(Settings))
 OPTIONS = tuple(field.name for field in dataclasses.fields(FileOptions))
@@ -23,6 +28,7 @@ _CLIP_SETTINGS = ("padding", "chunk", "chunk_overlap", "ahead", "behind", "exact
 _PHOTO_SETTINGS = ("self_ensemble", "precision")
 _SIZE = ("outscale", "height", "width")
 _CLIP_OPTIONS = (*_SIZE, "start", "duration", "hdr", "deinterlace", "codec", "crf", "pix_fmt", "lossless", "fps")
+_ARRAY_SETTINGS = ("bands", "range", "lq_range", "axes")
 _PHOTO_OPTIONS = (*_SIZE, "alpha", "quality")
 
 
@@ -35,8 +41,12 @@ class RestoreJob:
         named: The options that the caller has named, also at their default: earlier hashes depend on that.
         choice: How the weights were chosen, if they are default ones or their fall-back.
 
+    Attributes:
+        files: Reads the pictures and arrays, and encodes their results.
+        extras: The extra inputs of the networks.
+
     Raises:
-        ValueError: A network needs an extra input, which files do not have.
+        FileNotFoundError, ValueError: An extra input is missing or unknown, or a range is invalid.
     """
 
     networks: Sequence[NetworkDescriptor]
@@ -44,6 +54,8 @@ class RestoreJob:
     options: FileOptions
     named: Sequence[str] = ()
     choice: WeightsChoice | None = None
+    files: PictureFiles = dataclasses.field(init=False)
+    extras: ExtraInputs = dataclasses.field(init=False)
 
     @classmethod
     def of(
@@ -55,27 +67,57 @@ class RestoreJob:
         choice: WeightsChoice | None = None,
         **keywords: Any,
     ) -> Self:
-        """Return the job for keywords that are fields of ``FileOptions`` or of ``Settings``."""
+        """Return the job for keywords that are fields of ``FileOptions`` or of ``Settings``, or extra inputs."""
         networks = [describe_network(each) for each in (network, *then)]
-        for name in keywords:
-            if name not in SETTINGS and name in networks[0].spec.extra_inputs:
-                raise ValueError(f"{name}: expected frames in memory for an extra input, got files. Pass a tensor.")
+        extra_names = {name for each in networks for name in each.spec.extra_inputs}.difference(SETTINGS, OPTIONS)
+        if extras := {name: keywords.pop(name) for name in sorted(extra_names & keywords.keys())}:
+            keywords["extra"] = {**(keywords.get("extra") or {}), **extras}
         changes = {name: value for name, value in keywords.items() if name in SETTINGS}
         options = {name: value for name, value in keywords.items() if name not in SETTINGS}
         settings = dataclasses.replace(settings or Settings(), **changes)
         return cls(networks, settings, FileOptions(**options), tuple(options), choice)
 
     def __post_init__(self) -> None:
-        for network in self.networks:
-            name = name_of(network.network)
-            if network.required_extras:
-                missing = ", ".join(network.required_extras)
-                raise ValueError(
-                    f"{name}: expected a default for its extra input {missing}, which files do not have. Give it one "
-                    f"in forward, or call vsr.restore(network, frames, {network.required_extras[0]}=...) with tensors."
-                )
-            if network.spec.extra_inputs:
-                log.info("%s runs with the default of its extra input %s", name, ", ".join(network.spec.extra_inputs))
+        networks = [each.network for each in self.networks]
+        object.__setattr__(self, "files", PictureFiles(self.options.array_settings(networks)))
+        object.__setattr__(self, "extras", ExtraInputs(self.options.extra or {}, self.networks))
+
+    def bands_for(self, source: Path, bands: int | None, *, is_photo: bool = False) -> int | None:
+        """Return ``Feed.bands`` for a source with so many bands, or with None for ordinary pictures.
+
+        Unless a network was trained with ``color: bands``, it gets arrays as it gets pictures: one band as grey.
+
+        Raises:
+            ValueError: The first network takes another number of bands.
+        """
+        first = self.networks[0]
+        if self.files.arrays.bands:
+            bands = bands or 3  # of a video
+        else:
+            takes = first.spec.input_channels // (2 if first.spec.is_stereo else 1)
+            restores_each_band = takes == 1 and is_photo
+            if bands is None or (takes == 3 and bands in (1, 3)) or restores_each_band:
+                return None
+        wanted = stated_bands(first.network) or bands
+        if wanted != bands:
+            raise ValueError(
+                f"{source}: expected {amount(wanted, 'band')}, as {name_of(first.network)} takes, got {bands}. "
+                "Use weights for these data."
+            )
+        return bands
+
+    def result_suffix(self, source: Path) -> str:
+        """Return '.npy' if the results of pictures like this one do not fit their format; else ''."""
+        is_picture = source.suffix.lower() in FORMATS and source.suffix.lower() not in ARRAY_SUFFIXES
+        if not is_picture or not self.files.arrays.bands or self.options.extra:
+            return ""
+        try:
+            like = self.files.read(source).array
+            assert like is not None
+            bands = Trial.of(self.networks, Feed(bands=like.bands)).bands
+        except (ValueError, OSError, RuntimeError):  # reported when the picture is restored
+            return ""
+        return "" if holds_bands(source, bands) and self.files.keeps_values(source, like) else NPY
 
     @property
     def leading_spec(self) -> NetworkSpec:
@@ -108,6 +150,10 @@ class RestoreJob:
         )
 
     def _hash(self, changed: dict[str, Any], named: dict[str, Any], perhaps_named: dict[str, Any]) -> JobHash:
+        of_inputs = _changed(self.files.arrays, _ARRAY_SETTINGS)
+        if self.options.extra:
+            of_inputs["extra"] = self.extras.identity
+        changed, named = changed | of_inputs, named | of_inputs
         earlier = earlier_hashes([each.network for each in self.networks], named, perhaps_named)
         is_fallback = self.choice is not None and self.choice.is_fallback
         return JobHash(hash_job(self.networks, changed), earlier, is_fallback)
@@ -118,11 +164,11 @@ def leading_spec(specs: Iterable[NetworkSpec]) -> NetworkSpec:
     return max(specs, key=lambda spec: (spec.is_stereo, spec.temporal != "image"))
 
 
-def _values(record: Settings | FileOptions, names: Iterable[str]) -> dict[str, Any]:
+def _values(record: Settings | FileOptions | ArraySettings, names: Iterable[str]) -> dict[str, Any]:
     return {name: getattr(record, name) for name in names}
 
 
-def _changed(record: Settings | FileOptions, names: Iterable[str]) -> dict[str, Any]:
+def _changed(record: Settings | FileOptions | ArraySettings, names: Iterable[str]) -> dict[str, Any]:
     """Return the fields that are not at their default."""
     defaults = type(record)()
     return {name: value for name, value in _values(record, names).items() if value != getattr(defaults, name)}

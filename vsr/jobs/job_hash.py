@@ -28,6 +28,8 @@ _SKIPPED_IF_UNSET: dict[str, object] = {
     "duration": None,
     "then": [],
     "deinterlace": "auto",
+    "bands": False,
+    **dict.fromkeys(("range", "lq_range", "axes", "extra")),
 }
 
 

@@ -182,7 +182,7 @@ def numbered(pattern: Path, count: int) -> list[str]:
 
 
 def frame_names(folder: Path) -> list[str]:
-    """Return the names of the pictures in a folder, in the order of their numbers.
+    """Return the names of the pictures in a folder, or else of its .npy files, in the order of their numbers.
 
     Raises:
         ValueError: There are none.
@@ -191,6 +191,7 @@ def frame_names(folder: Path) -> list[str]:
         raise ValueError(f"{folder}: expected a folder of frames, got {'a file' if folder.exists() else 'nothing'}.")
     suffixes = {name: os.path.splitext(name)[1].lower() for name in os.listdir(folder) if not name.startswith(".")}
     found = [name for name, suffix in suffixes.items() if suffix in (*IMAGE_SUFFIXES, *MORE_IMAGE_SUFFIXES)]
+    found = found or [name for name, suffix in suffixes.items() if suffix == ".npy"]
     if not found:
         other = next((name for name, suffix in suffixes.items() if suffix in UNREAD_IMAGE_SUFFIXES), None)
         way_out = f" It has {other}. {UNREAD_IMAGE_SUFFIXES[suffixes[other]]}" if other else ""

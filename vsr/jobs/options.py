@@ -1,11 +1,14 @@
 """The options of a job that concern its files; ``vsr.inference.Settings`` has those for running the network."""
 
 import math
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal
 
+from vsr.interfaces import spec_of
 from vsr.jobs.sizes import Size
+from vsr.media.array_settings import ArraySettings, array_settings_of
 from vsr.media.photo_files import QUALITY
 
 ALPHA_MODES = ("network", "bicubic")
@@ -29,6 +32,8 @@ class FileOptions:
         overwrite: See ``ResultFolder``.
         compare: Write a page that compares the results with bicubic enlargement, and of a video a second video.
         weights: The name of the network's weights, for advice.
+        bands, range, lq_range, axes: Replace those of the network's ``ArraySettings``.
+        extra: The extra inputs of the networks by name: each a folder, a video, a picture, an array or a number.
 
     Raises:
         ValueError: A size, a time or ``alpha`` is invalid.
@@ -51,6 +56,11 @@ class FileOptions:
     overwrite: bool = False
     compare: bool = False
     weights: str | Path | None = None
+    bands: bool = False
+    range: Sequence[float] | None = None
+    lq_range: Sequence[float] | None = None
+    axes: Literal["hwc", "chw"] | None = None
+    extra: Mapping[str, str | Path | float] | None = None
 
     def __post_init__(self) -> None:
         Size(self.outscale, self.height, self.width)  # checks them
@@ -76,6 +86,21 @@ class FileOptions:
         """Frames per second of a folder of pictures."""
         return self.fps or RATE
 
+    def array_settings(self, networks: Sequence[object]) -> ArraySettings:
+        """Return how a chain of networks reads and writes arrays: as they were trained, unless the options differ."""
+        known = [settings for settings in map(array_settings_of, networks) if settings != ArraySettings()]
+        first, last = array_settings_of(networks[0]), (known or [ArraySettings()])[-1]
+        lq_range = first.lq_range
+        if lq_range is None and first.range != last.range:
+            lq_range = first.range
+        return ArraySettings(
+            bands=self.bands or first.bands or stated_bands(networks[0]) not in (None, 1, 3),
+            range=_floats(self.range) or _floats(last.range),
+            lq_range=_floats(self.lq_range) or _floats(lq_range),
+            axes=self.axes or first.axes,
+            show_bands=last.show_bands,
+        )
+
     def encoding(self, height: int, width: int) -> dict[str, Any]:
         """Return the arguments of ``plan_output`` for frames of this size."""
         return {
@@ -86,3 +111,16 @@ class FileOptions:
             "pix_fmt": self.pix_fmt,
             "lossless": self.lossless,
         }
+
+
+def stated_bands(network: object) -> int | None:
+    """Return the channels of a picture that a network takes; None if it does not state them reliably."""
+    spec = spec_of(network)
+    follows_interface = isinstance(getattr(network, "kind", None), str)  # else the attribute may mean something else
+    if not spec.channels or not follows_interface or spec.extra_inputs:  # these may count as channels
+        return None
+    return spec.channels // 2 if spec.is_stereo else spec.channels
+
+
+def _floats(ends: Sequence[float] | None) -> tuple[float, ...] | None:
+    return None if ends is None else tuple(map(float, ends))

@@ -17,6 +17,7 @@ from vsr.jobs.job_hash import EXCERPT, JobHash
 from vsr.jobs.origins import PIPE, FileId, Origin, StoredOrigin, file_id
 from vsr.utils.files import atomic_write, sha256, temporary_beside
 from vsr.utils.provenance import current_sha256
+from vsr.utils.trash import remove
 
 log = logging.getLogger(__name__)
 
@@ -275,7 +276,7 @@ class ResultFolder:
         for found in self._temporary[path.parent]:
             with contextlib.suppress(FileNotFoundError):
                 if found.name.startswith(f".{path.name[:40]}.") and found.stat().st_mtime < self._began:
-                    found.unlink()
+                    remove(found)
 
     def _entry(self, name: str, *, trust_date: bool) -> Entry | None:
         """Return the record of a file in its current state; None if it is missing, changed, or not recorded.

@@ -11,8 +11,10 @@ from torch import Tensor
 from torch.nn import functional as F
 
 from vsr.inference import AnyNetwork, Precision, Runner, Tiling, check_restores
+from vsr.inference.extras import extras_between
 from vsr.interfaces import name_of
 from vsr.jobs.chain import Chain, resize
+from vsr.jobs.feed import Feed
 from vsr.jobs.job import RestoreJob
 from vsr.jobs.sizes import Size, SizeOptions
 from vsr.jobs.sizes import check_outscale as check_outscale
@@ -24,7 +26,7 @@ from vsr.utils.progress import size_text
 Alpha = Literal["network", "bicubic"]
 
 COPIES = 4  # of a result's pixels while it is encoded
-_FLOAT_RGB = 3 * 4  # bytes of a pixel
+FLOAT_BYTES = 4
 
 
 class PhotoOptions(SizeOptions, total=False):
@@ -74,11 +76,14 @@ def restore_pair(
 
 
 def _restore_alone(network: AnyNetwork, photos: tuple[Photo, ...], options: PhotoOptions) -> list[Photo]:
-    restorer = PhotoRestorer(RestoreJob.of(network, **options), views=len(photos))
+    job = RestoreJob.of(network, **options)
+    if job.extras.paths:
+        raise ValueError("extra: expected numbers for a photo in memory, got files. Use vsr.restore with its file.")
+    restorer = PhotoRestorer(job, views=len(photos))
     pixels = photos[0].pixels
     height, width, channels = pixels.shape
     restorer.check_memory(restorer.memory(height, width, len(photos), channels * pixels.itemsize))
-    return restorer(photos)
+    return restorer(photos, job.extras.with_numbers(Feed((height, width))))
 
 
 class PhotoRestorer:
@@ -109,11 +114,11 @@ class PhotoRestorer:
         """Return the height and width of a result, as far as the networks state their scale."""
         return self._size.of_result(height, width, self._scale)
 
-    def memory(self, height: int, width: int, views: int, depth: int) -> int:
+    def memory(self, height: int, width: int, views: int, depth: int, bands: int = 3) -> int:
         """Return the bytes that a photo with ``depth`` bytes per pixel needs, besides those of the network's tiles."""
         result = math.prod(self.size(height, width)) * depth
         outputs = 3 if self._self_ensemble else 1  # the sum so far, one view, and that view turned back
-        floats = _FLOAT_RGB * height * width * (1 + outputs * self._scale**2)
+        floats = FLOAT_BYTES * max(3, bands) * height * width * (1 + outputs * self._scale**2)
         return views * max(floats + result, COPIES * result)
 
     def check_memory(self, need: int) -> None:
@@ -130,21 +135,24 @@ class PhotoRestorer:
             advice = f"{self._size.smaller_advice()}. {advice}"
         raise ValueError(f"expected memory for the result, about {size_text(need)}, got {size_text(free)}. {advice}")
 
-    def __call__(self, photos: Sequence[Photo]) -> list[Photo]:
-        """Restore a photo, or the views of a pair."""
+    def __call__(self, photos: Sequence[Photo], feed: Feed | None = None) -> list[Photo]:
+        """Restore a photo, or the views of a pair. The result of an array is float32 in [0, 1]."""
+        feed = feed or Feed()
         if len(photos) > 1 and not any(runner.spec.is_stereo for runner in self._runners):
-            return [self([photo])[0] for photo in photos]
+            return [self([photo], feed)[0] for photo in photos]
         if photos[0].pixels.shape != photos[-1].pixels.shape:
             sizes = " and ".join("x".join(map(str, view.pixels.shape)) for view in photos)
             raise ValueError(f"pair: expected views of one size and with the same channels, got {sizes}. Is it a pair?")
         height, width, channels = photos[0].pixels.shape
         colours = torch.stack([_planes(photo) for photo in photos])
+        if photos[0].array:
+            return self._restore_arrays(photos, colours, feed)
         opacity = None
         if photos[0].has_alpha:
             colours, opacity = colours.split([channels - 1, 1], 1)
             colours = torch.stack([_fill_hidden(*view) for view in zip(colours, opacity, strict=True)])
 
-        colours = self._through_networks(colours)
+        colours = self._through_networks(colours, feed)
         scale = colours.shape[-1] // width
         shape = (*self._size.of_result(height, width, scale), channels)
         results = [np.empty(shape, photo.pixels.dtype) for photo in photos]
@@ -155,31 +163,38 @@ class PhotoRestorer:
             if opacity.min() == 1 or self._alpha == "bicubic":
                 alpha = resize(opacity, scale * height, scale * width)
             else:
-                alpha = self._through_networks(opacity)
+                alpha = self._through_networks(opacity, feed)
             _round_into([result[..., -1:] for result in results], _within_neighbours(alpha, opacity))
         return [Photo(new, old.icc_profile, old.exif, old.dpi) for new, old in zip(results, photos, strict=True)]
 
-    def _through_networks(self, views: Tensor) -> Tensor:
+    def _restore_arrays(self, photos: Sequence[Photo], views: Tensor, feed: Feed) -> list[Photo]:
+        height, width = views.shape[-2:]
+        views = self._through_networks(views, feed)
+        size = self._size.of_result(height, width, views.shape[-1] // width)
+        planes = resize(views, *size).clamp_(0, 1)
+        return [Photo(new.permute(1, 2, 0).numpy(), array=old.array) for new, old in zip(planes, photos, strict=True)]
+
+    def _through_networks(self, views: Tensor, feed: Feed) -> Tensor:
         """Restore views (v, c, h, w) with each network."""
         for number, runner in enumerate(self._runners):
             if number:
                 views = views.clamp(0, 1)
             if len(views) == 1 or runner.spec.is_stereo:
-                views = _restore_views(runner, views)
+                views = _restore_views(runner, views, feed)
             else:
-                views = torch.cat([_restore_views(runner, view) for view in views.split(1)])
+                views = torch.cat([_restore_views(runner, view, feed) for view in views.split(1)])
         return views
 
 
-def _restore_views(runner: Runner, views: Tensor) -> Tensor:
+def _restore_views(runner: Runner, views: Tensor, feed: Feed) -> Tensor:
     """Restore views (v, c, h, w), stacked along the channels, with a network that may take other channels."""
     channels = views.shape[1]
-    wanted = runner.spec.input_channels // len(views)
+    wanted = channels if feed.bands else runner.spec.input_channels // len(views)
     if channels == 1 and wanted > 1:
-        return _restore_views(runner, views.expand(-1, wanted, -1, -1)).mean(1, keepdim=True)
+        return _restore_views(runner, views.expand(-1, wanted, -1, -1), feed).mean(1, keepdim=True)
     if wanted == 1 and channels > 1:
-        return torch.cat([_restore_views(runner, plane) for plane in views.split(1, 1)], 1)
-    [result] = runner.stream([views.flatten(0, 1)])
+        return torch.cat([_restore_views(runner, plane, feed) for plane in views.split(1, 1)], 1)
+    [result] = runner.stream([views.flatten(0, 1)], extras_between(feed.extras_of(runner.descriptor), 0, 1))
     check_finite(result)
     return result.float().unflatten(0, (len(views), -1))
 
@@ -195,7 +210,8 @@ def _within_neighbours(enlarged: Tensor, opacity: Tensor) -> Tensor:
 def _planes(photo: Photo) -> Tensor:
     """Return the pixels as float32 (c, h, w) in [0, 1]."""
     values = np.ascontiguousarray(photo.pixels.transpose(2, 0, 1), np.float32)
-    return torch.from_numpy(values).div_(np.iinfo(photo.pixels.dtype).max)
+    planes = torch.from_numpy(values)
+    return planes if photo.pixels.dtype.kind == "f" else planes.div_(np.iinfo(photo.pixels.dtype).max)
 
 
 def _round_into(results: Sequence[Pixels], views: Tensor) -> None:

@@ -15,27 +15,20 @@ from typing import Unpack
 import torch
 
 from vsr.inference import AnyNetwork
+from vsr.jobs.extra_inputs import PhotoExtras
+from vsr.jobs.feed import Feed
 from vsr.jobs.forecast import Space, log_forecast
 from vsr.jobs.job import RestoreJob
 from vsr.jobs.job_hash import fingerprint as fingerprint
 from vsr.jobs.names import absolute, distinct, folded, lengthened, listed
 from vsr.jobs.origins import file_ids
 from vsr.jobs.output_folder import ResultFolder
-from vsr.jobs.photo_channels import PhotoOptions, PhotoRestorer
+from vsr.jobs.photo_channels import FLOAT_BYTES, PhotoOptions, PhotoRestorer
 from vsr.jobs.photo_channels import restore_pair as restore_pair
 from vsr.jobs.photo_channels import restore_photo as restore_photo
+from vsr.media.arrays import ARRAY_SUFFIXES, ArrayHeader
 from vsr.media.image_headers import Header
-from vsr.media.photo_files import (
-    FORMATS,
-    QUALITY,
-    Photo,
-    check_quality,
-    check_room,
-    encode_photo,
-    losses,
-    photo_header,
-    read_photo,
-)
+from vsr.media.photo_files import FORMATS, QUALITY, Photo, check_quality, check_room, losses
 from vsr.processes import dist
 from vsr.utils.memory import free_memory
 from vsr.utils.parallel_map import map_ahead
@@ -68,7 +61,7 @@ class PhotoTask:
     names: tuple[str, ...]
     photos: Sequence[Photo] = ()
     error: Exception | None = None
-    headers: tuple[Header, ...] = ()
+    headers: tuple[Header | ArrayHeader, ...] = ()
     memory: int = 0
 
     def is_done(self, results: ResultFolder) -> bool:
@@ -139,7 +132,10 @@ def restore_photo_files(
     """Restore photos as a part of a job; see ``restore_photos``."""
     check_quality(job.options.quality)
     sources = list(dict.fromkeys(map(_files_of, files)))
+    if sources and not suffix:
+        suffix = job.result_suffix(sources[0][0])
     folder, names = result_names(sources, target, suffix, root)
+    extras = PhotoExtras(job.extras, list(itertools.chain(*sources)), root)
     restorer = PhotoRestorer(job, views=min(map(len, sources)))
     inputs = file_ids(itertools.chain(*sources))
     results = ResultFolder(folder, job.photo_hash, overwrite=job.options.overwrite, inputs=inputs)
@@ -154,7 +150,7 @@ def restore_photo_files(
         results.create()
     outcome = Outcome()
     progress = Progress(str(target), len(tasks), unit="photo" if len(tasks) == 1 else "photos", done=skipped)
-    for task in _Steps(job, restorer, results, str(target)).run(todo):
+    for task in _Steps(job, restorer, extras, results, str(target)).run(todo):
         if task.error is not None:
             outcome.fail(task.sources[0], task.error)
         progress.step()
@@ -189,11 +185,14 @@ def _missing(tasks: Iterable[PhotoTask], results: ResultFolder) -> list[PhotoTas
 class _Steps:
     """Reads, restores and writes each photo or pair."""
 
-    def __init__(self, job: RestoreJob, restorer: PhotoRestorer, results: ResultFolder, name: str) -> None:
+    def __init__(
+        self, job: RestoreJob, restorer: PhotoRestorer, extras: PhotoExtras, results: ResultFolder, name: str
+    ) -> None:
+        self._extras = extras
         self._job = job
         self._restorer = restorer
         self._results = results
-        self._forecast = _PhotoForecast(name, restorer, results.folder, job.options.quality)
+        self._forecast = _PhotoForecast(name, restorer, results.folder, self._encode)
 
     def run(self, tasks: Sequence[PhotoTask]) -> Iterator[PhotoTask]:
         """Yield the tasks when they are finished or have failed; first those that fail by their headers.
@@ -220,25 +219,34 @@ class _Steps:
             yield task
 
     def inspect(self, task: PhotoTask) -> None:
-        task.headers = tuple(map(photo_header, task.sources))
+        task.headers = tuple(map(self._job.files.header, task.sources))
         header = task.headers[0]
-        bytes_per_pixel = (3 + header.alpha) * math.ceil(header.bits / 8)
-        task.memory = self._restorer.memory(*header.size, len(task.headers), bytes_per_pixel)
+        if isinstance(header, ArrayHeader):
+            self._job.bands_for(task.sources[0], header.bands, is_photo=True)
+            bands, bytes_per_pixel = header.bands, FLOAT_BYTES * header.bands
+        else:
+            bands, bytes_per_pixel = 3, (3 + header.alpha) * math.ceil(header.bits / 8)
+        task.memory = self._restorer.memory(*header.size, len(task.headers), bytes_per_pixel, bands)
         for name, view in zip(task.names, task.headers, strict=True):
             check_room(name, *self._restorer.size(*view.size))
         self._restorer.check_memory(task.memory)
 
     def read(self, task: PhotoTask) -> None:
-        task.photos = tuple(read_photo(path) for path in task.sources)
+        task.photos = tuple(map(self._job.files.read, task.sources))
         for path in task.sources:
             self._results.origin(path).stored()  # now: the file may change while the network runs
 
     def restore(self, task: PhotoTask) -> None:
-        task.photos = self._forecast.restore(task)
+        array = task.photos[0].array
+        bands = self._job.bands_for(task.sources[0], array.bands if array else None, is_photo=True)
+        task.photos = self._forecast.restore(task, self._extras.feed(task.sources, task.headers[0].size, bands))
 
     def write(self, task: PhotoTask) -> None:
         for name, photo in zip(task.names, task.photos, strict=True):
-            self._results.write(name, encode_photo(name, photo, quality=self._job.options.quality), task.sources)
+            self._results.write(name, self._encode(name, photo), task.sources)
+
+    def _encode(self, name: str, photo: Photo) -> bytes:
+        return self._job.files.encode(name, photo, quality=self._job.options.quality)
 
 
 class _PhotoForecast:
@@ -247,11 +255,11 @@ class _PhotoForecast:
     The fastest one counts: any photo may be slowed by warming up, and a tiny one by what each call costs.
     """
 
-    def __init__(self, name: str, restorer: PhotoRestorer, folder: Path, quality: int) -> None:
+    def __init__(self, name: str, restorer: PhotoRestorer, folder: Path, encode: Callable[[str, Photo], bytes]) -> None:
         self._name = name
         self._restorer = restorer
         self._folder = folder
-        self._quality = quality
+        self._encode = encode
         self._tasks: Sequence[PhotoTask] = ()  # all, until the forecast is logged
         self._paces: list[float] = []  # seconds per pixel of each measured photo
         self._seconds = 0.0  # of all of them but the first
@@ -260,18 +268,19 @@ class _PhotoForecast:
     def expect(self, tasks: Sequence[PhotoTask]) -> None:
         self._tasks = tasks
 
-    def restore(self, task: PhotoTask) -> list[Photo]:
+    def restore(self, task: PhotoTask, feed: Feed) -> list[Photo]:
         """Return the restored photo or pair of a task."""
         height, width = task.headers[0].size
         if self._tasks and height * width > 16 * SAMPLE**2:  # too large to wait for
             top = max(0, height - SAMPLE) // 2
             left = max(0, width - SAMPLE) // 2
-            middle = [Photo(photo.pixels[top : top + SAMPLE, left : left + SAMPLE]) for photo in task.photos]
-            self._measure(middle)  # warms up
-            self._log(self._measure(middle)[0], task.names[0])
+            part = slice(top, min(height, top + SAMPLE)), slice(left, min(width, left + SAMPLE))
+            middle = [Photo(photo.pixels[part], array=photo.array) for photo in task.photos]
+            self._measure(middle, feed.cropped(part))  # warms up
+            self._log(self._measure(middle, feed.cropped(part))[0], task.names[0])
         if not self._tasks:
-            return self._restorer(task.photos)
-        restored = self._measure(task.photos)
+            return self._restorer(task.photos, feed)
+        restored = self._measure(task.photos, feed)
         if task is self._tasks[-1] or self._has_measured_enough():
             self._log(restored[0], task.names[0])
         return restored
@@ -282,9 +291,9 @@ class _PhotoForecast:
         mean_pixels = sum(math.prod(task.headers[0].size) for task in self._tasks) / len(self._tasks)
         return self._pixels >= min(SAMPLE**2, mean_pixels / 2)
 
-    def _measure(self, photos: Sequence[Photo]) -> list[Photo]:
+    def _measure(self, photos: Sequence[Photo], feed: Feed) -> list[Photo]:
         start = time.perf_counter()
-        restored = self._restorer(photos)
+        restored = self._restorer(photos, feed)
         seconds = time.perf_counter() - start
         if self._paces:
             self._seconds += seconds
@@ -293,7 +302,7 @@ class _PhotoForecast:
         return restored
 
     def _log(self, restored: Photo, name: str) -> None:
-        bytes_per_pixel = len(encode_photo(name, restored, quality=self._quality)) / _pixels_of(restored)
+        bytes_per_pixel = len(self._encode(name, restored)) / _pixels_of(restored)
         sizes = [header.size for task in self._tasks for header in task.headers]
         results = [self._restorer.size(*size) for size in sizes]
         height, width = max(results, key=math.prod)
@@ -364,6 +373,8 @@ def _report_losses(tasks: Sequence[PhotoTask]) -> None:
     lines: dict[str, list[str]] = {}
     for task in tasks:
         for header, name in zip(task.headers, task.names, strict=False):
+            if isinstance(header, ArrayHeader) and Path(name).suffix.lower() in ARRAY_SUFFIXES:
+                continue
             text = losses(name, bits=header.bits, alpha=header.alpha)
             if text:
                 _, _, loss = text.partition(": ")

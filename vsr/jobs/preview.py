@@ -9,16 +9,16 @@ from pathlib import Path
 from typing import Any
 
 from vsr.inference import AnyNetwork, Settings
-from vsr.jobs.chain import Chain, SomeFrames
-from vsr.jobs.clip_files import chain_for, open_clip, result_size
-from vsr.jobs.excerpts import Clip, cut_excerpt
+from vsr.jobs.chain import FLOAT_BITS, Chain, SomeFrames
+from vsr.jobs.clip_files import chain_for, feed_of, open_clip, result_size
+from vsr.jobs.excerpts import Clip, cut_excerpt, find_excerpt
+from vsr.jobs.extra_inputs import PhotoExtras
 from vsr.jobs.extras import Extras
+from vsr.jobs.feed import Feed
 from vsr.jobs.frame_files import FrameFolder
 from vsr.jobs.inputs import Found, Inputs
 from vsr.jobs.job import RestoreJob, leading_spec
 from vsr.jobs.names import is_pattern
-from vsr.jobs.options import FileOptions
-from vsr.media.photo_files import to_8_bits
 from vsr.media.pictures import Picture
 from vsr.media.source import VideoSource
 from vsr.reports.comparison import Shot, detailed_part, page_of_preview, spread
@@ -64,11 +64,14 @@ def preview_jobs(jobs: Mapping[str, RestoreJob], inputs: Inputs) -> Path:
         raise ValueError(f"--weights: expected 1 to {MOST} for a preview, got {len(jobs)}.")
     if inputs.has_pipe:
         raise ValueError("--preview: expected files, got a pipe. Name files, or use --start and --duration.")
-    found = inputs.find(leading_spec(job.leading_spec for job in jobs.values()))
+    first_job = next(iter(jobs.values()))
+    found = inputs.find(leading_spec(job.leading_spec for job in jobs.values()), first_job.files)
+    found.skip(first_job.extras.paths.values(), "it is an extra input")
     found.report()
     if any(isinstance(photo, tuple) for photo in found.photos):
         raise ValueError("--preview: expected a video or photos, got stereo pairs. Restore one pair with --compare.")
-    first_job = next(iter(jobs.values()))
+    if any(job.files != first_job.files for job in jobs.values()):
+        raise ValueError("--weights: expected weights for the same bands and range in a preview. Show them one by one.")
     options = first_job.options
     ignored = [name for name, is_set in (("exact", first_job.settings.exact), ("compare", options.compare)) if is_set]
     if ignored:
@@ -76,18 +79,15 @@ def preview_jobs(jobs: Mapping[str, RestoreJob], inputs: Inputs) -> Path:
 
     clips = [*found.videos, *found.clips]
     settings = dataclasses.replace(first_job.settings, exact=False)
+    trial = _Trial({label: dataclasses.replace(job, settings=settings) for label, job in jobs.items()}, first_job)
     place = Extras(_named_after(found, inputs.output), PREVIEW, found.files(), options.overwrite)
     if clips:
         if len(found) > 1:
             log.info("%s: previewing this one of %d inputs", clips[0], len(found))
-        whole = open_clip(clips[0], dataclasses.replace(options, hdr="bt709"), as_video=True)
-        chains = {
-            label: chain_for(dataclasses.replace(job, settings=settings), clips[0]) for label, job in jobs.items()
-        }
-        page = _preview_clip(whole, _Trial(chains, options), place)
+        whole = open_clip(clips[0], dataclasses.replace(options, hdr="bt709"), as_video=True, files=first_job.files)
+        page = _preview_clip(whole, found, trial, place)
     else:
-        chains = {label: Chain(job.networks, settings) for label, job in jobs.items()}
-        page = _preview_photos(found, _Trial(chains, options))
+        page = _preview_photos(found, trial)
     log.info("preview: %s", place.write_page(page))
     return place.page
 
@@ -107,20 +107,23 @@ def _named_after(found: Found, target: Path | None) -> Path:
 class _Trial:
     """Restores clips with all networks at once."""
 
-    chains: Mapping[str, Chain]
-    options: FileOptions
+    jobs: Mapping[str, RestoreJob]
+    first_job: RestoreJob
+    chains: dict[str, Chain] = dataclasses.field(default_factory=dict)  # of the last clip
     share: float = 1.0  # of the pixels of a frame, in the last clip
     text: str = ""  # the sizes of the last clip and of its result
 
-    def panels(self, clip: Clip, progress: Progress) -> Iterator[dict[str, Picture]]:
+    def panels(self, clip: Clip, feeds: Mapping[str, Feed], progress: Progress) -> Iterator[dict[str, Picture]]:
         """Yield each frame enlarged with Lanczos and restored by each network, in one size and with square pixels."""
+        self.chains = {label: chain_for(job, clip.path, feeds[label]) for label, job in self.jobs.items()}
+        shown = self.first_job.files.shown
         aspect = clip.pixel_aspect if isinstance(clip, VideoSource) else Fraction(1)
         largest = max(self.chains.values(), key=lambda chain: chain.scale)
-        height, width = result_size(clip, largest, self.options, step=2)
+        height, width = result_size(clip, largest, self.first_job.options, step=2)
         factor = height / clip.height
 
         most_rows, most_columns = largest_panel(1 + len(self.chains))
-        middle = to_8_bits(next(clip.read(clip.frames // 2, clip.frames // 2 + 1)))
+        middle = shown(next(clip.read(clip.frames // 2, clip.frames // 2 + 1)))
         part = detailed_part(middle, factor, (int(most_columns / aspect), most_rows))
         rows, columns = middle[part].shape[:2]
         panel_height = min(max(1, round(rows * factor)), most_rows)
@@ -132,31 +135,39 @@ class _Trial:
             self.text += ", the part with the finest detail"
 
         cropped = SomeFrames(clip.frames, lambda *span: (picture[part] for picture in clip.read(*span)))
-        plain = (lanczos(picture, panel_height, panel_width) for picture in cropped.read(0, clip.frames))
-        restored = [
-            chain.pictures(cropped, range(clip.frames), (panel_height, panel_width), report=progress.step)
-            for chain in self.chains.values()
-        ]
+        plain = (lanczos(shown(picture), panel_height, panel_width) for picture in cropped.read(0, clip.frames))
+        restored = []
+        for chain in self.chains.values():
+            chain.feed = chain.feed.cropped(part)
+            bits = FLOAT_BITS if chain.feed.bands else 8
+            size = panel_height, panel_width
+            restored.append(
+                map(shown, chain.pictures(cropped, range(clip.frames), size, bits=bits, report=progress.step))
+            )
         for pictures in zip(plain, *restored, strict=True):
             yield dict(zip((PLAIN, *self.chains), pictures, strict=True))
 
 
-def _preview_clip(whole: Clip, trial: _Trial, place: Extras) -> bytes:
+def _preview_clip(whole: Clip, found: Found, trial: _Trial, place: Extras) -> bytes:
     """Write the video of a preview, and return its page."""
     assert isinstance(whole, VideoSource)
-    duration = trial.options.duration or SECONDS
-    start = trial.options.start
+    options = trial.first_job.options
+    start = options.start
+    duration = options.duration or SECONDS
     if start is None:
         length = float(whole.frames / whole.rate)
         start = max(0.0, round((length - duration) / 2, 2))
-    clip = cut_excerpt(whole, dataclasses.replace(trial.options, start=start, duration=duration))
+    options = dataclasses.replace(options, start=start, duration=duration)
+    clip = cut_excerpt(whole, options)
+    first = find_excerpt(whole, options).first
+    feeds = {label: feed_of(job, whole, found).starting_at(first) for label, job in trial.jobs.items()}
     assert isinstance(clip, VideoSource)
     shots: list[Shot] = []
     shown = spread(clip.frames, SHOTS)
-    progress = Progress("preview", clip.frames * len(trial.chains), unit="frames")
+    progress = Progress("preview", clip.frames * len(trial.jobs), unit="frames")
 
     def frames() -> Iterator[Picture]:
-        for number, panels in enumerate(trial.panels(clip, progress)):
+        for number, panels in enumerate(trial.panels(clip, feeds, progress)):
             if number in shown:
                 seconds = float(clip.times[number] * clip.time_base - whole.start)
                 shots.append(Shot(f"at {seconds:.2f} s", trial.text, panels))
@@ -174,9 +185,15 @@ def _preview_clip(whole: Clip, trial: _Trial, place: Extras) -> bytes:
 def _preview_photos(found: Found, trial: _Trial) -> bytes:
     files = found.files()
     chosen = [files[number] for number in spread(len(files), SHOTS)]
-    progress = Progress("preview", len(chosen) * len(trial.chains), unit="photos")
+    progress = Progress("preview", len(chosen) * len(trial.jobs), unit="photos")
     shots = []
+    extras = {label: PhotoExtras(job.extras, files, found.root) for label, job in trial.jobs.items()}
     for path in chosen:
-        [panels] = trial.panels(FrameFolder(path.parent, [path.name]), progress)
+        photo = FrameFolder(path.parent, [path.name], files=trial.first_job.files)
+        size, bands = (photo.height, photo.width), photo.array.bands if photo.array else None
+        feeds = {
+            label: extras[label].feed([path], size, job.bands_for(path, bands)) for label, job in trial.jobs.items()
+        }
+        [panels] = trial.panels(photo, feeds, progress)
         shots.append(Shot(path.name, trial.text, panels))
     return page_of_preview(files[0].name if found.named else found.root.name, shots)

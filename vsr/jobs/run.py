@@ -1,6 +1,7 @@
 """Restore videos, frames, photos and stereo pairs from files to files."""
 
 import dataclasses
+import functools
 import logging
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
@@ -15,6 +16,7 @@ from vsr.inference import restore as restore_frames
 from vsr.interfaces import Array
 from vsr.jobs.clip_files import restore_source
 from vsr.jobs.extras import Extras
+from vsr.jobs.file_values import OF_ARRAYS, with_file_values
 from vsr.jobs.inputs import COMPARED, Found, Inputs
 from vsr.jobs.job import RestoreJob
 from vsr.jobs.names import is_pipe
@@ -22,8 +24,10 @@ from vsr.jobs.options import FileOptions
 from vsr.jobs.origins import file_ids
 from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.photos import FATAL, Outcome, restore_photo_files
+from vsr.media.arrays import ARRAY_SUFFIXES
 from vsr.media.encoding.encoders import CONTAINERS
 from vsr.media.photo_files import FORMATS, format_of
+from vsr.network_spec import extra_inputs_of
 from vsr.processes import dist
 from vsr.reports.comparison import page_of_photos
 from vsr.utils.devices import choose_device
@@ -80,7 +84,8 @@ def restore(
         precision: 'float32', 'tf32' (GPUs only), 'bfloat16', 'float16', or 'auto': the fastest with a loss below
             0.01 dB.
         more: For frames in memory, the network's ``extra_inputs``, such as ``mask=...``. For files, the options of
-            ``restore_files``; the networks in ``then`` may be names, too.
+            ``restore_files``, and extra inputs as paths or numbers; the networks in ``then`` may be names, too.
+            NumPy arrays hold the values of files: ``range``, ``lq_range`` and ``axes`` replace those of the run.
 
     Returns:
         (t, 3, s*h, s*w), or an iterator of (3, s*h, s*w): floating point, not clamped, on the frames' device. For
@@ -95,11 +100,13 @@ def restore(
     if not isinstance(frames, str | Path):
         if output is not None:
             raise ValueError(f"output: expected none for frames in memory, got {output}. Name the input's file, too.")
-        return restore_frames(
-            loaded, frames, padding=padding, chunk=chunk, chunk_overlap=chunk_overlap, tile=tile,
+        of_arrays = {name: more.pop(name) for name in OF_ARRAYS if name in more and name not in extra_inputs_of(loaded)}
+        restoring = functools.partial(
+            restore_frames, loaded, padding=padding, chunk=chunk, chunk_overlap=chunk_overlap, tile=tile,
             tile_overlap=tile_overlap, self_ensemble=self_ensemble, tiling=tiling, device=device, precision=precision,
             **more,
         )  # fmt: skip
+        return with_file_values(restoring, frames, FileOptions(**of_arrays).array_settings([loaded]))
     settings = Settings(
         padding=padding,
         chunk=chunk,
@@ -159,7 +166,8 @@ def run_job(job: RestoreJob, inputs: Inputs) -> Outcome:
     """Restore all inputs; see ``restore_files``."""
     if inputs.has_pipe:
         _check_for_pipe(job, inputs)
-    found = inputs.find(job.leading_spec)
+    found = inputs.find(job.leading_spec, job.files)
+    found.skip(job.extras.paths.values(), "it is an extra input")
     found.report()
     target = inputs.target(found)
     report_unused_options(job, found, target)
@@ -169,7 +177,7 @@ def run_job(job: RestoreJob, inputs: Inputs) -> Outcome:
         outcome = restore_photo_files(job, found.photos, target, root=found.root)
         if job.options.compare and outcome.finished and dist.is_main():
             place = Extras(target, COMPARED, found.files(), job.options.overwrite)
-            log.info("comparison: %s", place.write_page(page_of_photos(outcome.finished)))
+            log.info("comparison: %s", place.write_page(page_of_photos(outcome.finished, job.files.shown_pair)))
 
     sources = [*found.videos, *found.clips]
     input_ids = file_ids(found.videos)
@@ -183,7 +191,7 @@ def run_job(job: RestoreJob, inputs: Inputs) -> Outcome:
                 result.parent, job.clip_hash, overwrite=job.options.overwrite, inputs=input_ids
             )
         try:
-            if restore_source(job, source, result, folders[result.parent], wait=wait):
+            if restore_source(job, source, result, folders[result.parent], wait=wait, among=found):
                 outcome.finished.append((source, result))
             elif wait:
                 raise ValueError(f"{result}: was moved or changed during the job. The same command restores it again.")
@@ -215,6 +223,7 @@ def report_unused_options(job: RestoreJob, found: Found, target: Path) -> None:
     writes_lossy = any(path.suffix.lower() in FORMATS and format_of(path).name in ("JPEG", "WEBP") for path in pictures)
     keeps_frame_formats = bool(found.clips) and not writes_video and target.suffix.lower() not in FORMATS
     is_recurrent = any(network.spec.temporal == "clip" for network in job.networks)
+    has_arrays = job.files.arrays.bands or any(path.suffix.lower() in ARRAY_SUFFIXES for path in found.files())
     uses = [  # options, whether they are used, and for what
         (("codec", "crf", "pix_fmt", "lossless"), writes_video, "results that are videos"),
         (("start", "duration"), bool(clip_results), "videos and folders of frames"),
@@ -222,6 +231,7 @@ def report_unused_options(job: RestoreJob, found: Found, target: Path) -> None:
         (("hdr", "deinterlace"), bool(found.videos), "videos"),
         (("alpha",), bool(found.photos), "photos"),
         (("quality",), writes_lossy or keeps_frame_formats, "JPEG and WebP"),
+        (("range", "lq_range", "axes"), bool(found.clips) or has_arrays, "arrays"),
         (("exact",), bool(clip_results) and is_recurrent, "recurrent networks on clips"),
     ]
     given = {**dataclasses.asdict(job.options), "exact": job.settings.exact}

@@ -22,6 +22,7 @@ from vsr.media.pictures import Picture
 from vsr.media.reader import count_frames
 from vsr.processes.work_queue import SECONDS_BETWEEN_LOOKS as SECONDS_BETWEEN_LOOKS
 from vsr.processes.work_queue import claim_segments
+from vsr.utils.trash import remove
 
 log = logging.getLogger(__name__)
 
@@ -166,7 +167,7 @@ class Segments:
                 raise ValueError(f"{error} The restored frames are kept: the same command then joins them.") from error
             damaged = [self._path(segment) for segment in segments if not _holds(self._path(segment), segment)]
             for path in damaged:
-                path.unlink(missing_ok=True)
+                remove(path)
             if damaged:
                 raise DamagedSegmentError(f"{', '.join(map(str, damaged))}: missing or damaged") from error
             raise ValueError(

@@ -4,7 +4,6 @@ import contextlib
 import json
 import logging
 import re
-import shutil
 import uuid
 from collections.abc import Iterator
 from pathlib import Path
@@ -14,6 +13,7 @@ from filelock import FileLock, Timeout
 from vsr.jobs.names import lengthened
 from vsr.jobs.origins import Origin
 from vsr.utils.files import atomic_write
+from vsr.utils.trash import remove_tree
 
 log = logging.getLogger(__name__)
 
@@ -85,13 +85,13 @@ class WorkFolder:
             finished: The result; the work of jobs that are newer than it stays.
             others: False: the work of all other jobs stays.
         """
-        shutil.rmtree(self.path, ignore_errors=True)
+        remove_tree(self.path, ignore_errors=True)
         for folder in self.others() if others else ():
             with contextlib.suppress(OSError):  # another process is removing it
                 dates = [path.stat().st_mtime_ns for path in folder.rglob("*") if path.suffix != ".lock"]
                 later = finished is not None and max(dates, default=0) > finished.stat().st_mtime_ns
                 if not later and self.is_of_this_source(folder) and not _is_running(folder):
-                    shutil.rmtree(folder)
+                    remove_tree(folder)
         with contextlib.suppress(OSError):  # not empty
             for lock in self.root.glob(f"{'[0-9]' * 8}.lock"):  # earlier versions kept those of frames there
                 lock.unlink()

@@ -74,6 +74,15 @@ class ArrayHeader:
         return self.height, self.width
 
     @property
+    def bits(self) -> int:
+        return 8 * self.dtype.itemsize
+
+    @property
+    def alpha(self) -> bool:
+        """As in the header of a picture: no band is alpha."""
+        return False
+
+    @property
     def suffix(self) -> str:
         return ".tif" if self.tiff_axes else ".npy"
 

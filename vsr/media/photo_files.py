@@ -13,6 +13,7 @@ import numpy as np
 import numpy.typing as npt
 from PIL import ExifTags, Image, PngImagePlugin, TiffImagePlugin
 
+from vsr.media.arrays import ArrayHeader
 from vsr.media.image_decoding import decode_pixels
 from vsr.media.image_headers import PNG, Header, is_truncated, png_exif
 from vsr.media.images import RAW_SUFFIXES, check_header, checked_header, quick_header, read_bytes
@@ -61,6 +62,7 @@ FORMATS = {  # for writing photos, by suffix
     ".webp": Format("WEBP", alpha=True, longest=16383),
     ".bmp": _BMP, ".dib": _BMP,
     ".ppm": _PPM, ".pgm": _PPM, ".pnm": _PPM,
+    ".npy": Format("NPY", bits=16, alpha=True, metadata=False),
 }  # fmt: skip
 
 
@@ -73,12 +75,14 @@ class Photo:
         icc_profile: Colour profile; None: sRGB.
         exif: EXIF block without orientation and thumbnail; empty: none.
         dpi: Pixels per inch, horizontally and vertically; None: unknown.
+        array: The form of its file if the channels are bands: then the pixels are as ``read_array`` returns them.
     """
 
     pixels: Pixels
     icc_profile: bytes | None = None
     exif: bytes = b""
     dpi: tuple[float, float] | None = None
+    array: ArrayHeader | None = None
 
     @property
     def bits(self) -> int:
@@ -86,7 +90,7 @@ class Photo:
 
     @property
     def has_alpha(self) -> bool:
-        return self.pixels.shape[2] % 2 == 0
+        return self.array is None and self.pixels.shape[2] % 2 == 0
 
 
 def read_photo(path: str | Path, *, limit: bool = True) -> Photo:
@@ -174,6 +178,10 @@ def encode_photo(path: str | Path, photo: Photo, *, quality: int = QUALITY) -> b
     kind = format_of(path)
     height, width = photo.pixels.shape[:2]
     check_room(path, height, width)
+    if kind.name == "NPY":
+        file = io.BytesIO()
+        np.save(file, np.ascontiguousarray(photo.pixels), allow_pickle=False)
+        return file.getvalue()
     pixels = photo.pixels if kind.alpha or not photo.has_alpha else over_white(photo.pixels)
     pixels = to_8_bits(pixels) if photo.bits > kind.bits else pixels
     exif = _sized(photo.exif, width, height) if kind.metadata else Image.Exif()

@@ -1,7 +1,7 @@
 """The pages of ``vsr restore --compare`` and ``--preview``: results under a slider, against plain enlargement."""
 
 import os
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from html import escape
 from pathlib import Path
 from typing import NamedTuple, Protocol
@@ -39,10 +39,16 @@ def compare_photos(page: str | Path, photos: Sequence[tuple[Path, Path]]) -> Non
     _write(Path(page), page_of_photos(photos))
 
 
-def page_of_photos(photos: Sequence[tuple[Path, Path]]) -> bytes:
-    """Return the page of ``compare_photos``."""
+def _read_both(before: Path, after: Path) -> tuple[Photo, Photo]:
+    return read_photo(before), read_photo(after, limit=False)
+
+
+def page_of_photos(
+    photos: Sequence[tuple[Path, Path]], read: Callable[[Path, Path], tuple[Photo, Photo]] = _read_both
+) -> bytes:
+    """Return the page of ``compare_photos``; ``read`` returns the pictures of a photo and its result."""
     chosen = [photos[number] for number in spread(len(photos))]
-    figures = (_figure(before.name, read_photo(before), read_photo(after, limit=False)) for before, after in chosen)
+    figures = (_figure(before.name, *read(before, after)) for before, after in chosen)
     return _page(figures, len(photos), "photos")
 
 

@@ -24,6 +24,7 @@ from vsr.media.pictures import Picture, Pictures, deinterlacer
 from vsr.media.source import VideoSource, check_options
 from vsr.media.timeline import in_decoding_order
 from vsr.utils.files import temporary_beside
+from vsr.utils.trash import remove
 
 log = logging.getLogger(__name__)
 
@@ -283,5 +284,5 @@ def write_stream(
     except BaseException:
         log.error("%s: the frames are kept in %s", target, segment)
         raise
-    segment.unlink()
+    remove(segment)
     return count

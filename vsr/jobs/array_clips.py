@@ -1,0 +1,143 @@
+"""Read a clip from one array (t, h, w, c), and write a restored one through segments that survive an interruption."""
+
+import contextlib
+import copy
+from collections.abc import Generator, Iterator, Sequence
+from pathlib import Path
+
+import numpy as np
+
+from vsr.interfaces import Array
+from vsr.jobs.chain import FLOAT_BITS
+from vsr.jobs.forecast import Space
+from vsr.jobs.frame_files import FrameFolder
+from vsr.jobs.names import numbered
+from vsr.jobs.origins import short_hash
+from vsr.jobs.output_folder import ResultFolder
+from vsr.jobs.picture_files import PictureFiles
+from vsr.jobs.work_folder import WorkFolder, folder_beside
+from vsr.media.array_writing import write_into, write_stored
+from vsr.media.arrays import ArrayHeader, ArrayRules, array_header, read_array, read_stored
+from vsr.media.source import VideoSource
+from vsr.processes.work_queue import claim_segments
+from vsr.utils.files import replacing
+from vsr.utils.trash import remove
+
+_OF_SEGMENTS = ArrayRules(axes="hwc")
+
+
+class ArrayClip(FrameFolder):
+    """A .npy or TIFF file whose frames are read one at a time. In a folder their results are numbered from 1."""
+
+    array: ArrayHeader
+
+    def __init__(self, path: Path, files: PictureFiles) -> None:
+        self.path = path
+        self._rules = files.arrays.input_rules
+        self._first = 0
+        self.array = array_header(path, self._rules)
+        self.frames = self.array.frames or 1
+        self.height, self.width = self.array.size
+        self.names = numbered(Path(f"frame_%06d{path.suffix}"), self.frames)
+        self.bits = 8 if self.array.dtype == np.uint8 else 16
+        self.icc_profile = None
+
+    def cut(self, first: int, stop: int) -> "ArrayClip":
+        clip = copy.copy(self)
+        clip.names = self.names[first:stop]
+        clip.frames = stop - first
+        clip._first += first
+        return clip
+
+    def read(self, first: int = 0, stop: int | None = None) -> Generator[Array]:
+        """Yield the frames from number ``first`` up to ``stop``, (h, w, c) as from ``read_array``."""
+        for number in range(self.frames)[first:stop]:
+            yield read_array(self.path, self._rules, frame=self._first + number)
+
+
+class ArraySegments:
+    """The ``Sink`` for one array of all frames. Finished segments wait in ``TARGET.parts`` until they are joined.
+
+    Args:
+        results: The target's folder, in which the joined file is recorded.
+        wait: See ``claim_segments``: several processes may share the clip.
+    """
+
+    bits = FLOAT_BITS
+
+    def __init__(
+        self, clip: FrameFolder | VideoSource, target: Path, files: PictureFiles, results: ResultFolder, *, wait: bool
+    ) -> None:
+        self.name = str(target)
+        self._clip = clip
+        self._target = target
+        self._results = results
+        self._wait = wait
+        like = clip.array if isinstance(clip, FrameFolder) else None
+        self._files = files if like else PictureFiles()  # no range was applied to ordinary frames
+        levels = np.dtype(np.uint16 if clip.bits > 8 else np.uint8)
+        self._like = like or ArrayHeader(clip.height, clip.width, 3, clip.frames, levels, "thwc")
+
+        results.create()
+        self._origin = results.origin(clip.path)
+        identity = short_hash((results.job_hash.value, self._origin.stored()["sha256"]))
+        self.work = WorkFolder(folder_beside(target), identity, self._origin)
+        self.features: Path | None = self.work.path / "features"
+
+    @contextlib.contextmanager
+    def running(self) -> Iterator[None]:
+        with self.work.running(self._target):
+            yield
+        if self._is_joined():
+            self.work.remove(others=not self._results.job_hash.is_excerpt)
+
+    def has(self, segment: range) -> bool:
+        return self._is_whole(segment) or self._is_joined()
+
+    def free(self, segments: Sequence[range]) -> Iterator[range]:
+        return claim_segments(segments, self.has, self.work.path, wait=self._wait)
+
+    def write(self, segment: range, frames: Iterator[Array]) -> None:
+        self.work.path.mkdir(parents=True, exist_ok=True)
+        for leftover in self.work.path.glob(f".{self._path(segment).name}.*.tmp"):  # of a killed process
+            remove(leftover)
+        values = (self._files.file_values(frame, self._like) for frame in frames)
+        as_segment = ArrayHeader(0, 0, 0, len(segment), self._like.dtype, "thwc")
+        write_stored(self._path(segment), values, len(segment), as_segment)
+
+    def space(self, sample: Sequence[Array], left: int) -> Space:
+        frame_bytes = self._files.file_values(sample[0], self._like).nbytes
+        size = frame_bytes * self._clip.frames
+        return Space(self._target.parent, size, size + frame_bytes * left)
+
+    def finish(self, segments: Sequence[range]) -> bool:
+        """Join the segments to the target; return whether it is there. Without ``wait``, others may still work."""
+        if self._wait or all(map(self.has, segments)):
+            joining = range(self._clip.frames, self._clip.frames)  # claimed like one more segment
+            for _ in claim_segments([joining], lambda _: self._is_joined(), self.work.path, wait=self._wait):
+                self._join(segments)
+        return self._is_joined()
+
+    def _join(self, segments: Sequence[range]) -> None:
+        self._origin.check_unchanged()
+        frames = (
+            read_stored(self._path(segment), _OF_SEGMENTS, frame=number)
+            for segment in segments
+            for number in range(len(segment))
+        )
+        with replacing(self._target) as temporary:
+            with temporary.open("wb") as file:
+                write_into(file, self._target, frames, self._clip.frames, self._like)
+            self._results.record(self._target.name, [self._clip.path])
+
+    def _is_whole(self, segment: range) -> bool:
+        try:
+            return array_header(self._path(segment), _OF_SEGMENTS).frames == len(segment)
+        except (FileNotFoundError, ValueError):  # a damaged one is restored again
+            return False
+
+    def _is_joined(self) -> bool:
+        return self._results.has(self._target.name, [self._clip.path])
+
+    def _path(self, segment: range) -> Path:
+        return self.work.path / f"{segment.start:08d}.npy"

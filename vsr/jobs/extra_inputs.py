@@ -1,0 +1,269 @@
+"""``vsr restore --extra NAME=PATH``: check the extra inputs of a job, and find those of each source."""
+
+import functools
+import itertools
+import logging
+import math
+import os
+import posixpath
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from numbers import Real
+from pathlib import Path
+
+import torch
+
+from vsr.data.files.affixes import Affixes, find_affixes
+from vsr.data.files.folders import walk
+from vsr.inference import NetworkDescriptor
+from vsr.interfaces import name_of
+from vsr.jobs.extra_values import ExtraValues
+from vsr.jobs.feed import Extra, ExtraFrames, Feed, Trial, of_pair
+from vsr.jobs.names import absolute
+from vsr.jobs.origins import short_hash
+from vsr.jobs.picture_files import NPY
+from vsr.media.images import natural_key
+from vsr.network_spec import FLOW
+from vsr.utils.files import sha256
+from vsr.utils.text import some
+
+log = logging.getLogger(__name__)
+
+
+class ExtraFolder:
+    """The pictures, arrays and videos below a folder, by their relative paths without suffix."""
+
+    def __init__(self, name: str, root: Path) -> None:
+        self.name = f"--extra {name}={root}"
+        self.files: dict[str, Path] = {}
+        self._folders: dict[str, dict[str, Path]] = defaultdict(dict)  # the files of each folder by their stems
+        for folder, images, videos in walk(root, every_kind=True, more_images=[NPY]):
+            below = folder.relative_to(root).as_posix()
+            for file in sorted([*images, *videos], key=natural_key):
+                stem = os.path.splitext(file)[0]
+                if other := self._folders[below].get(stem):
+                    raise ValueError(f"{self.name}: expected one file for each name, got {other} and {file}.")
+                self._folders[below][stem] = self.files[posixpath.normpath(f"{below}/{stem}")] = folder / file
+        if not self.files:
+            raise ValueError(f"{self.name}: expected pictures, arrays or videos, got none. Check the path.")
+
+    def values(self, clip_names: Sequence[str], frames: Sequence[str] | None) -> ExtraValues:
+        """Return the values of a clip: a folder with a file for each frame, or one file of the clip's name.
+
+        Args:
+            clip_names: Under which it may be listed; '.' is the folder itself.
+            frames: The names of its frames, without suffix; None: they have none, and are matched in order.
+        """
+        missing: list[str] = []
+        for clip_name in clip_names:
+            files = self._folders.get(clip_name)
+            if files and frames is None:
+                return ExtraValues.of_files(self.name, list(files.values()))
+            if files and frames is not None:
+                affixes = Affixes() if files.keys() >= set(frames) else find_affixes(frames, files)
+                wanted = [affixes.lq_name(frame) for frame in frames]
+                if files.keys() >= set(wanted):
+                    return ExtraValues.of_files(self.name, [files[stem] for stem in wanted])
+                missing = missing or [stem for stem in wanted if stem not in files]
+            if clip_name in self.files:
+                return ExtraValues.of_file(f"{self.name}: {self.files[clip_name].name}", self.files[clip_name])
+        if missing:
+            raise ValueError(
+                f"{self.name}: expected a file for each picture, got none for {len(missing)}: {some(missing)}. "
+                "Add them, with the names of the pictures."
+            )
+        own_name = next(name for name in clip_names if name != ".")
+        raise ValueError(
+            f"{self.name}: expected a folder '{own_name}' with a file for each frame, or a picture, an array or a "
+            "video of that name, got neither. Add it."
+        )
+
+
+class ExtraInputs:
+    """The extra inputs that a user has given, by name: numbers, files and folders.
+
+    Raises:
+        FileNotFoundError, ValueError: One does not exist or no network takes it, or a required one is missing.
+    """
+
+    def __init__(self, given: Mapping[str, object], networks: Sequence[NetworkDescriptor]) -> None:
+        self._networks = networks
+        _check_names(given, networks)
+        self.numbers: dict[str, float] = {}
+        self.paths: dict[str, Path] = {}
+        for name, value in given.items():
+            if (number := _as_number(name, value)) is not None:
+                self.numbers[name] = number
+            else:
+                self.paths[name] = _as_path(name, value)
+        self._folders = {name: ExtraFolder(name, path) for name, path in self.paths.items() if path.is_dir()}
+        self._as_maps: Sequence[str] | None = None  # the numbers that their networks take as maps, once it is known
+
+    @functools.cached_property
+    def identity(self) -> dict[str, float | str]:
+        """The numbers, and a hash of the content of each file or folder, wherever it is."""
+        identity: dict[str, float | str] = dict(self.numbers)
+        for name, path in self.paths.items():
+            files = self._folders[name].files if name in self._folders else {"": path}
+            identity[name] = short_hash(sorted((stem, sha256(file)) for stem, file in files.items()))
+        return identity
+
+    def values(
+        self, source: Path, root: Path, frames: Sequence[str] | None, *, alone: bool = True
+    ) -> dict[str, ExtraValues]:
+        """Return the values of all inputs that are files, for a video, an array of frames or a folder of pictures.
+
+        Args:
+            root: The folder of all sources.
+            frames: The file names of the pictures; None for a video or an array.
+            alone: It is the only source, so that its files may lie directly in a folder.
+        """
+        below = absolute(source).relative_to(absolute(root))
+        if frames is None:
+            below = below.with_suffix("")
+        clip_names = [(absolute(root).name / below).as_posix(), below.as_posix(), *["."] * alone]
+        if below.parts:  # prefer the name below the root
+            clip_names[:2] = clip_names[1::-1]
+        stems = None if frames is None else [os.path.splitext(frame)[0] for frame in frames]
+        return {
+            name: self._folders[name].values(clip_names, stems)
+            if name in self._folders
+            else ExtraValues.of_file(f"--extra {name}={path}", path)
+            for name, path in self.paths.items()
+        }
+
+    def of_files(self, values: Mapping[str, ExtraValues], size: tuple[int, int], *, first: int = 0) -> dict[str, Extra]:
+        """Return the extra inputs of frames of this size, whose first one has the entry ``first`` of the values."""
+        extras: dict[str, Extra] = {}
+        for name, of_name in values.items():
+            of_clips = any(net.spec.temporal != "image" for net in self._networks if name in net.spec.extra_inputs)
+            extras[name] = of_name.for_frames(size, self._factors(name), first=first, of_clips=of_clips)
+        return extras
+
+    def with_numbers(self, feed: Feed) -> Feed:
+        """Add the numbers: each as a tensor (1,), or as a map if only that runs, as with those of degradations."""
+        if self._as_maps is None:
+            choices = (itertools.combinations(self.numbers, count) for count in range(len(self.numbers) + 1))
+            running = (choice for choice in itertools.chain(*choices) if self._runs(feed, choice))
+            self._as_maps = next(running, ()) if self.numbers else ()
+            for name in self._as_maps:
+                log.info("--extra %s: the network takes a map; it is filled with %g", name, self.numbers[name])
+        return self._with_numbers(feed, self._as_maps)
+
+    def _runs(self, feed: Feed, as_maps: Sequence[str]) -> bool:
+        try:
+            Trial.of(self._networks, self._with_numbers(feed, as_maps), in_tiles=True)
+        except (RuntimeError, ValueError, IndexError, AssertionError):  # if no form runs, the job reports the error
+            return False
+        return True
+
+    def _with_numbers(self, feed: Feed, as_maps: Sequence[str]) -> Feed:
+        extras = dict(feed.extras)
+        for name, number in self.numbers.items():
+            extras[name] = torch.tensor([number])
+            if name in as_maps:
+                factor = self._factors(name)[0]
+                channels = 2 if self._networks[0].spec.is_stereo else 1
+                filled = torch.tensor(number).expand(channels, *(factor * side for side in feed.size))
+                extras[name] = ExtraFrames.repeating(filled, factor)
+        return Feed(feed.size, feed.bands, extras)
+
+    def _factors(self, name: str) -> list[int]:
+        """Return the sizes of LQ and GT of the first network with this input, relative to the source."""
+        number = next(i for i, network in enumerate(self._networks) if name in network.spec.extra_inputs)
+        before = math.prod(network.spec.scale or 1 for network in self._networks[:number])
+        scale = self._networks[number].spec.scale
+        return sorted({before, *(before * own for own in ([scale] if scale else range(2, 9)))})
+
+
+class PhotoExtras:
+    """The extra inputs of photos. The photos of one folder count as frames, in the order of their numbers.
+
+    Args:
+        root: The folder of all photos; None: their common parent.
+
+    Raises:
+        ValueError: A photo has no file.
+    """
+
+    def __init__(self, extras: ExtraInputs, photos: Sequence[Path], root: str | Path | None) -> None:
+        self._extras = extras
+        self._places: dict[Path, tuple[dict[str, ExtraValues], int]] = {}  # the values of a photo's folder, its number
+        folders: dict[Path, list[Path]] = defaultdict(list)
+        for photo in dict.fromkeys(photos if extras.paths else ()):
+            folders[absolute(photo).parent].append(photo)
+        for folder, members in folders.items():
+            members.sort(key=lambda photo: natural_key(photo.name))
+            root = root or os.path.commonpath(list(folders))
+            values = extras.values(folder, Path(root), [photo.name for photo in members], alone=len(folders) == 1)
+            check_count(values, len(members), folder)
+            self._places |= {photo: (values, number) for number, photo in enumerate(members)}
+
+    def feed(self, views: Sequence[Path], size: tuple[int, int], bands: int | None) -> Feed:
+        """Return the feed of a photo, or of the views of a pair, whose maps are stacked along the channels."""
+        of_views = []
+        for view in views:
+            values, number = self._places.get(view, ({}, 0))
+            of_views.append(self._extras.of_files(values, size, first=number))
+        extras = {name: of_pair([of_view[name] for of_view in of_views]) for name in of_views[0]}
+        return self._extras.with_numbers(Feed(size, bands, extras))
+
+
+def check_count(values: Mapping[str, ExtraValues], count: int, source: Path) -> None:
+    """Raise ValueError unless the values have an entry for each of the frames of a source, or one for all."""
+    for of_name in values.values():
+        if of_name.count not in (None, count):
+            raise ValueError(
+                f"{of_name.name}: expected {count} frames like {source}, got {of_name.count}. Give one for each frame, "
+                "also for an excerpt, or one picture for all."
+            )
+
+
+def _check_names(given: Mapping[str, object], networks: Sequence[NetworkDescriptor]) -> None:
+    known = [name for network in networks for name in network.spec.extra_inputs]
+    for name in given:
+        takers = [network for network in networks if name in network.spec.extra_inputs]
+        if not takers:
+            expected = f"one of {', '.join(known)}" if known else f"none, as {name_of(networks[0].network)} has none"
+            raise ValueError(f"--extra: expected {expected}, got '{name}'. See extra_inputs of the network.")
+        if name == FLOW and any(network.spec.temporal != "image" for network in takers):
+            raise ValueError(
+                f"--extra: expected an input with one entry for each frame, got '{FLOW}', which lies between frames. "
+                "Use `vsr test` with dataroot_flow, which saves the restored frames."
+            )
+    for network in networks:
+        network_name = name_of(network.network)
+        if missing := [name for name in network.required_extras if name not in given]:
+            raise ValueError(
+                f"{network_name}: expected its extra input {', '.join(missing)}, got none. Add --extra "
+                f"{missing[0]}=PATH, with a folder, a video, a picture or a number; or give it a default in forward."
+            )
+        if defaults := [name for name in network.spec.extra_inputs if name not in given]:
+            log.info("%s runs with the default of its extra input %s", network_name, ", ".join(defaults))
+
+
+def _as_number(name: str, value: object) -> float | None:
+    """Return a number, also from a text that names no file."""
+    if isinstance(value, str) and not os.path.exists(value):
+        try:
+            value = float(value)
+        except ValueError:
+            return None
+    if not isinstance(value, Real):
+        return None
+    if not math.isfinite(value):
+        raise ValueError(f"--extra {name}: expected a finite number, got {value}.")
+    return float(value)
+
+
+def _as_path(name: str, value: object) -> Path:
+    if not isinstance(value, str | Path):
+        raise ValueError(
+            f"{name}: expected a path or a number, got {type(value).__name__}. Tensors go with frames in memory."
+        )
+    path = Path(value if os.path.exists(value) else os.path.expanduser(value))
+    if not str(value) or not (path.is_dir() or path.is_file()):
+        raise FileNotFoundError(
+            f"--extra {name}={value}: expected a folder, a video, a picture or a number, found nothing there."
+        )
+    return path

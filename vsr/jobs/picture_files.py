@@ -1,0 +1,135 @@
+"""Read and encode the files of a job: photos in grey or RGB, and arrays with any bands."""
+
+import contextlib
+import dataclasses
+import io
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import numpy as np
+
+from vsr.data.files.tiff_kinds import is_tiff_array
+from vsr.interfaces import Array
+from vsr.media.array_settings import ArraySettings
+from vsr.media.array_writing import from_unit_range, result_type, write_into
+from vsr.media.arrays import (
+    ARRAY_SUFFIXES,
+    ArrayHeader,
+    ArrayRules,
+    array_header,
+    read_array,
+    to_unit_range,
+    unread_array_format,
+)
+from vsr.media.image_headers import Header
+from vsr.media.photo_files import QUALITY, Photo, encode_photo, format_of, photo_header, read_photo
+from vsr.utils.levels import three_bands
+
+NPY = ".npy"
+
+
+@dataclass(frozen=True)
+class PictureFiles:
+    """Reads files as the data sets of a run with these options do, and encodes their results in the same form."""
+
+    arrays: ArraySettings = field(default_factory=ArraySettings)
+
+    def is_array(self, path: Path) -> bool:
+        """Return whether a file is read as an array, with the range and the axes."""
+        suffix = path.suffix.lower()
+        if suffix == NPY or suffix not in ARRAY_SUFFIXES:
+            return suffix == NPY
+        return is_tiff_array(str(path), as_stored=self.arrays.bands or self.arrays.input_rules.range is not None)
+
+    def is_clip(self, path: Path) -> bool:
+        """Return whether a file is an array of frames."""
+        with contextlib.suppress(ValueError, OSError):  # reported when the file is read
+            if self.is_array(path):
+                header = array_header(path, ArrayRules(axes="hwc"))  # any order shows whether there are frames
+                is_document = "I" in header.tiff_axes and not self.arrays.bands  # such as scanned pages
+                return header.frames is not None and not is_document
+        return False
+
+    def header(self, path: Path, *, limit: bool = True) -> Header | ArrayHeader:
+        """Describe a file without decoding it; see ``photo_header`` and ``array_header``."""
+        if other := unread_array_format(path):
+            raise ValueError(f"{path}: expected a picture, a .npy or a TIFF file, got {other}")
+        if not self.is_array(path):
+            return photo_header(path, limit=limit)
+        header = array_header(path, self.arrays.input_rules)
+        if header.frames not in (None, 1):
+            raise ValueError(
+                f"{path}: expected one picture, got {header.frames} pages or frames. Save each in its own file, or "
+                "name this file as the only input, with --bands, to restore it as a clip"
+            )
+        return header
+
+    def read(self, path: Path, *, limit: bool = True) -> Photo:
+        """Read a photo; an array, and with ``bands`` any picture, has ``Photo.array``."""
+        rules = self.arrays.input_rules
+        if self.is_array(path):
+            return Photo(read_array(path, rules), array=array_header(path, rules))
+        photo = read_photo(path, limit=limit)
+        if not self.arrays.bands:
+            return photo
+        form = ArrayHeader(*photo.pixels.shape, frames=None, dtype=photo.pixels.dtype, layout="hwc")
+        return Photo(to_unit_range(photo.pixels, path, rules), array=form)
+
+    def encode(self, name: str | Path, photo: Photo, *, quality: int = QUALITY) -> bytes:
+        """Return the content of a result's file. The pixels of an array are floats in [0, 1].
+
+        Raises:
+            ValueError: The format of the name cannot hold so many bands.
+        """
+        suffix = Path(name).suffix.lower()
+        if photo.array is None:
+            return encode_photo(name, photo, quality=quality)
+        if suffix in ARRAY_SUFFIXES:
+            file = io.BytesIO()
+            write_into(file, name, [self.file_values(photo.pixels, photo.array)], None, photo.array)
+            return file.getvalue()
+        bands = photo.pixels.shape[2]
+        if not holds_bands(name, bands):
+            raise ValueError(f"{name}: expected a name that ends in .npy or .tif for {bands} bands, got '{suffix}'.")
+        if self.keeps_values(name, photo.array):
+            levels = self.file_values(photo.pixels, photo.array)
+        else:
+            levels = from_unit_range(photo.pixels, np.dtype(f"uint{format_of(name).bits}"), ArrayRules())
+        return encode_photo(name, Photo(levels), quality=quality)
+
+    def file_values(self, picture: Array, like: ArrayHeader) -> Array:
+        """Map a result in [0, 1] to the range of GT, in the type of its input."""
+        rules = self.arrays.result_rules
+        return from_unit_range(picture, result_type(like.dtype, self.arrays.input_rules, rules), rules)
+
+    def keeps_values(self, name: str | Path, like: ArrayHeader) -> bool:
+        """Return whether a format holds the ``file_values`` of a result; else it shows the range as black to white."""
+        if Path(name).suffix.lower() in ARRAY_SUFFIXES:
+            return True
+        dtype = result_type(like.dtype, self.arrays.input_rules, self.arrays.result_rules)
+        return dtype in (np.uint8, np.uint16) and 8 * dtype.itemsize <= format_of(name).bits
+
+    def of_results(self, name: str | Path, like: ArrayHeader | None) -> "PictureFiles":
+        """Return the reader of results with names like this one, whose input has the form ``like``."""
+        if like is None:
+            return PictureFiles(ArraySettings(axes="hwc"))
+        ends = self.arrays.range if self.keeps_values(name, like) else None
+        axes = "chw" if "chw" in like.layout else "hwc"
+        return PictureFiles(dataclasses.replace(self.arrays, bands=True, range=ends, lq_range=None, axes=axes))
+
+    def shown(self, picture: Array) -> Array:
+        """Return three bands of a picture, uint8 (h, w, 3)."""
+        return three_bands(picture, self.arrays.show_bands)
+
+    def shown_pair(self, source: Path, result: Path) -> tuple[Photo, Photo]:
+        """Read a photo and its result for a comparison."""
+        before = self.read(source)
+        after = self.of_results(result, before.array).read(result, limit=False)
+        if before.array is None:
+            return before, dataclasses.replace(after, array=None)
+        return Photo(self.shown(before.pixels)), Photo(self.shown(after.pixels))
+
+
+def holds_bands(name: str | Path, bands: int) -> bool:
+    """Return whether the format of a file name stores so many bands; the fourth is alpha in a picture."""
+    return Path(name).suffix.lower() in ARRAY_SUFFIXES or bands in (1, 3) or (bands == 4 and format_of(name).alpha)
