@@ -105,23 +105,38 @@ def _values_of(argument: str, nodes: list[ast.AST]) -> Iterator[ast.expr]:
 
 def _of_calls(nodes: list[ast.AST], model: Any, dataset: Any) -> Iterator[Finding]:
     """Yield calls that vsr does not make, or makes with fewer arguments; the classes are those of this run."""
-    statements = {id(node.value) for node in nodes if isinstance(node, ast.Expr)}
+    unused_results = {id(node.value) for node in nodes if isinstance(node, ast.Expr)}
     for call in (node for node in nodes if isinstance(node, ast.Call)):
         name = ast.unparse(call.func)
-        of_model, of_dataset = _MODEL.fullmatch(name), _DATASET.fullmatch(name)
         if name.endswith("autocast"):
             yield call, "autocast"
-        elif of_model and of_model[1] in _STEPPING:
-            arguments = [*call.args, *call.keywords][of_model[1] in _FEEDING :]
-            if others := [_short(each) for each in arguments if not _PASSED.search(ast.unparse(each))]:
-                yield call, f"{', '.join(others)} as an argument of {of_model[1]}"
-        elif found := of_model or of_dataset:
-            method, below = found.groups()
-            is_covered = _COVERED.fullmatch(method) if of_model else _is_of_loop(method)
-            # Of the calls on a part, such as model.net_g, those whose result is used only read it.
-            acts = id(call) in statements if below else hasattr(model if of_model else dataset, method)
-            if acts and (below or not is_covered):
-                yield call, f"the call of {name}"
+        elif name.removeprefix("model.") in _STEPPING:
+            yield from _of_arguments(call, name.removeprefix("model."))
+        elif _is_left_out(name, model, dataset, is_statement=id(call) in unused_results):
+            yield call, f"the call of {name}"
+
+
+def _of_arguments(call: ast.Call, method: str) -> Iterator[Finding]:
+    arguments: list[ast.AST] = [*call.args, *call.keywords]
+    if method in _FEEDING:
+        arguments = arguments[1:]  # the first is the batch
+    others = [_short(argument) for argument in arguments if not _PASSED.search(ast.unparse(argument))]
+    if others:
+        yield call, f"{', '.join(others)} as an argument of {method}"
+
+
+def _is_left_out(name: str, model: Any, dataset: Any, *, is_statement: bool) -> bool:
+    """Return whether a call, such as model.set_stage, would act on the model or the data set of this run."""
+    of_model = _MODEL.fullmatch(name)
+    found = of_model or _DATASET.fullmatch(name)
+    if found is None:
+        return False
+    attribute, rest = found.groups()
+    if rest:  # a call on a part, such as model.net_g: if its result is used, it only reads the part
+        return is_statement
+    if of_model:
+        return hasattr(model, attribute) and not _COVERED.fullmatch(attribute)
+    return hasattr(dataset, attribute) and not _is_of_loop(attribute)
 
 
 def _of_assignments(nodes: list[ast.AST]) -> Iterator[Finding]:
@@ -143,7 +158,8 @@ def _of_batches(nodes: list[ast.AST]) -> Iterator[Finding]:
             continue
         batch = call.args[0]
         if not isinstance(batch, ast.Name):
-            yield from [] if is_progressive else [(call, f"the batch {_short(batch)}")]
+            if not is_progressive:
+                yield call, f"the batch {_short(batch)}"
             continue
         for statement, target in _targets(nodes):
             reads_batch = re.search(rf"\b{batch.id}\b", ast.unparse(statement.value))
