@@ -428,6 +428,7 @@ class Options:
     val: ValOptions = field(default_factory=ValOptions)  # Validation and tests.
     logger: LoggerOptions = field(default_factory=LoggerOptions)  # Logs and checkpoints.
     prediction: PredictionOptions | None = of_models()  # Frame prediction (PredictionModel); null: all defaults.
-    # Further options for a model class written for BasicSR, merged into its self.opt.
+    # Sections that the model class names in option_sections; or further options for a class written for BasicSR, merged
+    # into its self.opt.
     extra: Mapping[str, Any] | None = of_models()
     dist: DistOptions = field(default_factory=DistOptions)  # Distributed training.
