@@ -55,18 +55,28 @@ def miavsr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
 
 
 def lkvsr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
-    del assume  # its tensors determine everything
     num_feat, channels, *_ = shapes["fusion.weight"]
     outputs = shapes["subpixels.weight"][0]
-    num_in_ch = 1 if math.isqrt(outputs) ** 2 == outputs else 3  # three times a square is no square
+    fitting = [
+        channels // frames
+        for frames in range(3, channels + 1, 2)
+        if channels % frames == 0 and _is_square(outputs * frames / channels)
+    ]
+    num_in_ch = fitting[0]
+    if len(fitting) > 1:
+        assume("fewer channels in 27 frames or more give the same tensors", num_in_ch=num_in_ch)
     return {
         "type": "LKVSR",
         "num_feat": num_feat,
         "num_block": count(shapes, r"blocks\.(\d+)\."),
         "num_frame": channels // num_in_ch,
-        "scale": root(outputs // num_in_ch, "subpixels.weight: channels / 3"),
+        "scale": root(outputs // num_in_ch, "subpixels.weight: channels / num_in_ch"),
         **unless_rgb(num_in_ch),
     }
+
+
+def _is_square(number: float) -> bool:
+    return math.isqrt(int(number)) ** 2 == number
 
 
 def nanovsr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
