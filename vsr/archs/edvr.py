@@ -5,6 +5,7 @@ A pyramid is a list of three levels: (h, w), (h/2, w/2), (h/4, w/4).
 """
 
 from collections.abc import Sequence
+from typing import Any
 
 import torch
 import torch.nn.functional as F
@@ -20,8 +21,10 @@ from vsr.archs.blocks import (
 )
 from vsr.archs.head import OutputLayers
 from vsr.archs.head import last_step as last_step
-from vsr.interfaces import WindowNetwork
+from vsr.archs.matching_flow import matching_flow
+from vsr.interfaces import WindowNetwork, frames_if_guided
 from vsr.ops.deform_conv import ModulatedDeformConv2dPack
+from vsr.ops.warp import flow_warp
 from vsr.registry import NETWORKS
 
 
@@ -100,6 +103,56 @@ class PCDAlignment(nn.Module):
                 aligned = lrelu(aligned)
         offset = lrelu(self.cas_offset_conv1(torch.cat((aligned, reference[0]), 1)))
         return lrelu(self.cas_dcnpack(aligned, lrelu(self.cas_offset_conv2(offset))))
+
+
+class GuidedPCDAlignment(PCDAlignment):
+    """PCD that aligns before any training: its offsets are added to an optical flow, and it starts as the identity.
+
+    It is not in the paper. The idea is BasicVSR++'s (arXiv:2104.13371), here with a flow that has no weights.
+
+    Args:
+        reduction: Size of the frames / size of the features at level 1.
+    """
+
+    def __init__(self, *, num_feat: int = 64, deformable_groups: int = 8, reduction: int = 1) -> None:
+        super().__init__(num_feat=num_feat, deformable_groups=deformable_groups)
+        self.reduction = reduction
+        self.register_buffer("flow_guided", torch.ones(1))  # marks checkpoints: all other tensors are those of PCD
+        for layer in (*self.dcn_pack.values(), self.cas_dcnpack):
+            _start_as_identity(layer, gain=2)  # the mask starts at 1/2
+        for layer in self.feat_conv.values():
+            _start_as_identity(layer, gain=1)
+
+    def forward(self, neighbour: Sequence[Tensor], reference: Sequence[Tensor]) -> Tensor:
+        """Return the neighbour's features, aligned: (b, c, h, w) from two pyramids, each followed by its frames."""
+        flow = matching_flow(F.avg_pool2d(reference[3], self.reduction), F.avg_pool2d(neighbour[3], self.reduction))
+        flows = [F.avg_pool2d(flow, 2**i) / 2**i for i in range(3)]
+        # The offsets correct the flow, so they are found in features that it has moved already.
+        pairs = [torch.cat((flow_warp(neighbour[i], flows[i]), reference[i]), 1) for i in range(3)]
+
+        level = "l3"
+        offset = lrelu(self.offset_conv1[level](pairs[2]))
+        offset = lrelu(self.offset_conv2[level](offset))
+        aligned = lrelu(self.dcn_pack[level](neighbour[2], offset, flows[2]))
+        for level, i in (("l2", 1), ("l1", 0)):
+            coarse = upsample(offset) * 2
+            offset = lrelu(self.offset_conv1[level](pairs[i]))
+            offset = lrelu(self.offset_conv2[level](torch.cat((offset, coarse), 1)))
+            offset = lrelu(self.offset_conv3[level](offset))
+            aligned = torch.cat((self.dcn_pack[level](neighbour[i], offset, flows[i]), upsample(aligned)), 1)
+            aligned = self.feat_conv[level](aligned)
+            if level != "l1":
+                aligned = lrelu(aligned)
+        offset = lrelu(self.cas_offset_conv1(torch.cat((aligned, reference[0]), 1)))
+        return lrelu(self.cas_dcnpack(aligned, lrelu(self.cas_offset_conv2(offset))))
+
+
+@torch.no_grad()
+def _start_as_identity(layer: Any, gain: float) -> None:
+    """Let a 3x3 convolution pass on its first input channels, times ``gain``, and only a little of the rest."""
+    layer.weight.mul_(0.1)
+    layer.weight[:, :, 1, 1].diagonal().add_(gain)
+    layer.bias.zero_()
 
 
 class TSAFusion(nn.Module):
@@ -235,6 +288,8 @@ class EDVR(AlignedFeatures, OutputLayers, WindowNetwork):
         with_predeblur: Deblur each frame separately before the alignment.
         with_tsa: Fuse the frames by temporal and spatial attention (TSA); false: by one 1x1 convolution.
         scale: Output size / input size: 2, 3 or 4; None: 4, or 1 with hr_in.
+        flow_guided: Add PCD's offsets to an optical flow that has no weights, so that it aligns from the first step of
+            training. Weights fit only the value with which they were trained.
     """
 
     checkpointed: tuple[type[nn.Module], ...] = (ResidualBlockNoBN, PCDAlignment)
@@ -255,6 +310,7 @@ class EDVR(AlignedFeatures, OutputLayers, WindowNetwork):
         with_predeblur: bool = False,
         with_tsa: bool = True,
         scale: int | None = None,
+        flow_guided: bool = False,
     ) -> None:
         super().__init__()
         center = num_frame // 2 if center_frame_idx is None else center_frame_idx
@@ -274,6 +330,11 @@ class EDVR(AlignedFeatures, OutputLayers, WindowNetwork):
         else:
             self.conv_first = conv(num_in_ch, num_feat)
         self._add_features(num_feat, num_extract_block, deformable_groups)
+        if flow_guided:
+            self.flow_guided = True
+            self.pcd_align = GuidedPCDAlignment(
+                num_feat=num_feat, deformable_groups=deformable_groups, reduction=4 if hr_in else 1
+            )
         self.fusion = (
             TSAFusion(num_feat=num_feat, num_frame=num_frame, center_frame_idx=center)
             if with_tsa
@@ -282,6 +343,7 @@ class EDVR(AlignedFeatures, OutputLayers, WindowNetwork):
         self.reconstruction = residual_blocks(num_reconstruct_block, num_feat)
         self.add_output_layers(num_feat, 4 if hr_in else self.scale, num_out_ch)
 
+    @frames_if_guided
     def extract(self, frames: Tensor) -> list[Tensor]:
         """Map frames (n, num_in_ch, H, W) to their pyramid: [(n, c, h, w), (n, c, h/2, w/2), (n, c, h/4, w/4)]."""
         multiple, size = self.size_multiple, tuple(frames.shape[2:])

@@ -50,9 +50,12 @@ class MemoryEDVR(EDVR):
         with_tsa: bool = True,
         memory: Annotated[str | Mapping[str, Any] | None, "MEMORIES"] = None,
         with_pcd: bool | None = None,
+        flow_guided: bool = False,
     ) -> None:
         num_feat = self.variant["num_feat"] if num_feat is None else num_feat
         with_pcd = self.variant["with_pcd"] if with_pcd is None else with_pcd
+        if flow_guided and not with_pcd:
+            raise ValueError("flow_guided: expected with_pcd: true beside it, as the flow guides PCD, got false.")
         super().__init__(
             num_in_ch=num_in_ch,
             num_out_ch=num_out_ch,
@@ -65,6 +68,7 @@ class MemoryEDVR(EDVR):
             hr_in=hr_in,
             with_predeblur=with_predeblur,
             with_tsa=with_tsa,
+            flow_guided=flow_guided,
         )
         self.with_pcd = with_pcd
         if not with_pcd:

@@ -214,11 +214,15 @@ class ModulatedDeformConv2d(nn.Module):
         bound = 1 / math.sqrt(in_channels * math.prod(self.kernel_size))
         nn.init.uniform_(self.weight, -bound, bound)
 
-    def forward(self, x: Tensor, offset: Tensor, mask: Tensor | None) -> Tensor:
+    def forward(self, x: Tensor, offset: Tensor, mask: Tensor | None, flow: Tensor | None = None) -> Tensor:
+        """Convolve x; a flow (b, 2, y, x), x then y, moves all taps further, and does not count in ``offset_sum``."""
         if self.offset_sum is not None and self.training:
             exact = torch.promote_types(offset.dtype, torch.float32)
             mean = torch.linalg.vector_norm(offset.detach(), 1, dtype=exact) / offset.numel()
             self.offset_sum.add_(torch.stack((mean, torch.ones_like(mean))))
+        if flow is not None:
+            taps = offset.unflatten(1, (-1, 2))  # y then x
+            offset = (taps + flow.flip(1).unsqueeze(1)).flatten(1, 2)
         return modulated_deform_conv2d(
             x,
             offset,
@@ -277,12 +281,15 @@ class ModulatedDeformConv2dPack(ModulatedDeformConv2d):
         if self.conv_offset.bias is not None:
             nn.init.zeros_(self.conv_offset.bias)
 
-    def forward(self, x: Tensor, feature: Tensor | None = None) -> Tensor:  # type: ignore[override]
+    def forward(  # type: ignore[override]
+        self, x: Tensor, feature: Tensor | None = None, flow: Tensor | None = None
+    ) -> Tensor:
         """Map x (b, c, h, w) to (b, o, y, x).
 
         Args:
             feature: Input for the offsets, same shape as x (EDVR compares two frames here); None: x itself.
+            flow: (b, 2, y, x), x then y, in pixels; the offsets of all taps are added to it.
         """
         found = self.conv_offset(x if feature is None else feature)
         offset, mask = found.split([found.shape[1] // 3 * 2, found.shape[1] // 3], dim=1)
-        return super().forward(x, offset, torch.sigmoid(mask))
+        return super().forward(x, offset, torch.sigmoid(mask), flow)

@@ -13,7 +13,8 @@ from vsr.ops.fast_paths import Example, is_plain, replaces
 from vsr.ops.winograd import Conv2d
 
 BATCH_PIXELS = 2**20  # a GPU is busy with so many; their offsets and masks take 0.9 GB a tensor
-LAYERS = edvr.PCDAlignment, nn.ModuleDict, Conv2d, ModulatedDeformConv2dPack  # these treat each frame by itself
+# These treat each frame by itself.
+LAYERS = edvr.PCDAlignment, edvr.GuidedPCDAlignment, nn.ModuleDict, Conv2d, ModulatedDeformConv2dPack
 
 
 def _is_better_by_frames(network: Any, pyramid: Sequence[Tensor]) -> bool:
@@ -25,7 +26,8 @@ def _is_better_by_frames(network: Any, pyramid: Sequence[Tensor]) -> bool:
 
 
 def _small_pyramid(_: Any, pyramid: Sequence[Tensor]) -> tuple[list[Tensor]]:
-    return ([noise(1, *level.shape[1:3], 4 >> i, 4 >> i) for i, level in enumerate(pyramid)],)
+    sides = [4 * level.shape[-1] // pyramid[0].shape[-1] for level in pyramid]  # 4, 2, 1, and that of guiding frames
+    return ([noise(1, *level.shape[1:3], side, side) for level, side in zip(pyramid, sides, strict=True)],)
 
 
 EXAMPLE = Example(_small_pyramid, parts=["pcd_align"], extremes=False)

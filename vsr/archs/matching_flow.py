@@ -1,0 +1,95 @@
+"""Optical flow without weights that holds in noise and in small crops: block matching, refined by Lucas-Kanade.
+
+A pyramid, as in LKVSR, reaches far only if its coarsest level has enough pixels, and a training crop leaves it 4 x 4.
+So every shift is tried instead. Shapes: b batch, h w size of a frame, s shifts. Flows are x then y, in pixels.
+"""
+
+import torch
+import torch.nn.functional as F
+from torch import Tensor
+
+from vsr.ops.warp import flow_warp
+
+REACH = 14  # pixels along each axis; even, as the search runs at half the size
+SHARPNESS = 30  # a shift whose difference is 1/30 larger is e times less likely
+MOTION_COST = 0.01  # a pixel of motion counts as a difference that is 1% larger: flat areas stand still
+UNSEEN = 0.1  # weight of the prior in a window: a shift must not win by the few pixels that it leaves in the frame
+DAMPING = 0.03  # how firmly a pixel keeps its flow, in 1 / pixels^2
+REFINEMENTS = 3
+
+
+def matching_flow(reference: Tensor, other: Tensor) -> Tensor:
+    """Return the flow (b, 2, h, w) that warps ``other`` onto ``reference``, in float32 or float64, without gradients.
+
+    Args:
+        reference, other: (b, c, h, w) with any number of channels, in [0, 1]; h and w are multiples of 4.
+    """
+    exact = torch.promote_types(reference.dtype, torch.float32)  # autocast lowers none of the operations here
+    reference, other = (frame.detach().to(exact).mean(1, keepdim=True) for frame in (reference, other))
+    flow = _search(_halved(reference), _halved(other))
+    for _ in range(REFINEMENTS):
+        flow = _refined(flow, reference, other)
+    return flow
+
+
+def _search(reference: Tensor, other: Tensor) -> Tensor:
+    """Return the flow (b, 2, h, w) within about a pixel, for grey frames at half the size."""
+    radius = REACH // 2
+    inside = _shifted(torch.ones_like(other[:1]), radius)
+    difference = F.avg_pool2d((_shifted(other, radius) - reference).abs() * inside, 2)  # (b, s, h/4, w/4)
+    inside = F.avg_pool2d(inside, 2)
+
+    # The window of 36 pixels overcomes the noise; that of 12 follows objects.
+    wide_difference, wide_inside = _box(difference, 9), _box(inside, 9)
+    typical = wide_difference.sum(1, keepdim=True) / wide_inside.sum(1, keepdim=True)
+    wide = (wide_difference + UNSEEN * typical) / (wide_inside + UNSEEN)
+    narrow = (_box(difference, 3) + UNSEEN * wide) / (_box(inside, 3) + UNSEEN)
+
+    # Ratios of differences need no noise level. A weighted mean, unlike the best shift, does not jump with rounding.
+    steps = 2 * torch.arange(-radius, radius + 1, dtype=other.dtype, device=other.device)
+    x, y = (axis.reshape(-1, 1, 1) for axis in torch.meshgrid(steps, steps, indexing="xy"))
+    cost = torch.log(narrow + wide + 1e-4) + MOTION_COST * (x * x + y * y).sqrt()
+    weight = torch.softmax(-SHARPNESS * cost, 1)
+    flow = torch.stack(((weight * x).sum(1), (weight * y).sum(1)), 1)
+    return F.interpolate(flow, scale_factor=4, mode="bilinear")
+
+
+def _refined(flow: Tensor, reference: Tensor, other: Tensor) -> Tensor:
+    """Take one step of Lucas and Kanade (1981) for grey frames, in windows of 18 pixels.
+
+    It solves for the whole flow instead of a correction, so the window also averages out the earlier errors.
+    """
+    warped = flow_warp(other, flow, "bicubic", "border")
+    mean = F.pad((reference + warped) / 2, (1, 1, 1, 1), mode="replicate")
+    dx = (mean[..., 1:-1, 2:] - mean[..., 1:-1, :-2]) / 2
+    dy = (mean[..., 2:, 1:-1] - mean[..., :-2, 1:-1]) / 2
+    dt = reference - warped
+    u, v = flow.split(1, 1)
+    target = dt + dx * u + dy * v
+
+    # A pixel counts less where the frames differ, by noise or by occlusion, and not at all if it has left the frame.
+    weight = flow_warp(torch.ones_like(other), flow) / (_box(dt * dt, 5) + 1e-5)
+    wx, wy = weight * dx, weight * dy
+    damping = DAMPING + 0.001 * (wx * dx + wy * dy)  # along a clean edge the equations would be singular
+    terms = (wx * dx + damping, wy * dy + damping, wx * dy, wx * target + damping * u, wy * target + damping * v)
+    xx, yy, xy, xt, yt = _box(_box(F.avg_pool2d(torch.cat(terms, 1), 2), 5), 5).split(1, 1)
+    solved = torch.cat((yy * xt - xy * yt, xx * yt - xy * xt), 1) / (xx * yy - xy * xy)
+    return F.interpolate(solved, scale_factor=2, mode="bilinear")
+
+
+def _shifted(image: Tensor, radius: int) -> Tensor:
+    """Map (b, 1, h, w) to its copies (b, s, h, w) for all shifts up to ``radius``, row by row; zeros enter."""
+    copies = F.unfold(image, 2 * radius + 1, padding=radius)
+    return copies.unflatten(2, image.shape[2:])
+
+
+def _halved(image: Tensor) -> Tensor:
+    """Blur by (1, 2, 1), so that odd shifts match too, and halve the size."""
+    padded = F.pad(image, (1, 1, 1, 1), mode="replicate")
+    return F.avg_pool2d(F.avg_pool2d(F.avg_pool2d(padded, 2, 1), 2, 1), 2)
+
+
+def _box(x: Tensor, side: int) -> Tensor:
+    """Return the means in squares of an odd side, with zeros around the image."""
+    rows = F.avg_pool2d(x, (1, side), 1, (0, side // 2))
+    return F.avg_pool2d(rows, (side, 1), 1, (side // 2, 0))
