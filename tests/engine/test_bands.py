@@ -1,7 +1,6 @@
 """color: bands from files to results: training, resume, tests, vsr restore, reports, and errors before the run."""
 
 import itertools
-import json
 from pathlib import Path
 
 import cv2
@@ -15,7 +14,7 @@ from torch import nn
 import vsr
 from vsr.cli.main import main
 from vsr.config import load_options
-from vsr.engine.evaluate import EvaluationSet
+from vsr.engine.evaluate import EvaluationSet, definitions
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.interfaces import Network
@@ -138,8 +137,7 @@ def test_two_or_six_bands_are_no_stereo_pair(bands):
     run_with_random_weights()
     assert [file.name for file in Path("results/run/visualization/val").iterdir()] == ["a.npy"]
     assert measured().baseline["psnr"] == pytest.approx(psnr(lq, np.load("gt/a.npy"), 1), abs=1e-4)
-    definitions = json.loads(Path("results/run/measured.json").read_text(encoding="utf-8"))["definitions"]
-    assert definitions["psnr"] == "PSNR, all bands, crop 0, unrounded"
+    assert measured().origin.definitions["psnr"] == "PSNR, all bands, crop 0, unrounded"
 
 
 @pytest.mark.slow
@@ -151,6 +149,16 @@ def test_pictures_are_saved_as_pictures_in_their_own_range(bands, high):
     saved = load(Path("results/run/visualization/val/a.png"))
     assert saved.dtype == np.uint16
     assert record.metrics["psnr"] == pytest.approx(psnr(saved, load(Path("gt/a.png")), high), abs=1e-2)
+
+
+@pytest.mark.parametrize(("name", "words"), [("a.npy", ", range 0 to 4095, unrounded"), ("a.png", ", unrounded")])
+def test_grey_data_name_the_range_only_where_it_applies(name, words, caplog):
+    write_pairs([name], 1, 1, high=4095, dtype=np.uint16)
+    write_options({**NAFNET, "img_channel": 1}, color="gray", arrays={"range": [0, 4095]})
+    options = load_options("run.yml")
+    model = MODELS.build({"type": "ImageModel"}, options=options, device=torch.device("cpu"), train=False)
+    assert definitions(model, [EvaluationSet("val", options)]) == {"psnr": f"PSNR, grey, crop 0{words}"}
+    assert ("arrays.range: not applied to datasets.val" in caplog.text) == (name == "a.png")
 
 
 @pytest.mark.slow

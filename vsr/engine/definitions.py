@@ -110,17 +110,20 @@ def definitions(model: RestorationModel, sets: Sequence[LoadedSet]) -> Mapping[s
     reference = _disparity_reference(model, sets)
     defined = {}
     for name, metric in model.metrics.items():
-        defined[name] = metric.definition + _rounding(model, metric, sets)
+        defined[name] = metric.definition + _of_data(model, metric, sets)
         if metric.of_pairs and reference:
             defined[name] += f"; {reference}"
     return defined
 
 
-def _rounding(model: RestorationModel, metric: Metric, sets: Sequence[LoadedSet]) -> str:
-    """Return how a metric treats GT that is finer than 8 bits, with the names of the sets if they differ in that."""
+def _of_data(model: RestorationModel, metric: Metric, sets: Sequence[LoadedSet]) -> str:
+    """Return the range and the rounding of GT, if unusual, with the names of the sets if they differ in these."""
     set_names: dict[str, list[str]] = {}  # by the words for them
     for part in sets:
-        set_names.setdefault(part.rounding(model).describe(metric), []).append(part.name)
+        ends = part.applied_range  # its width is the peak of a PSNR
+        of_range = f"range {ends[0]:.9g} to {ends[1]:.9g}" if ends else ""
+        words = ", ".join(filter(None, (of_range, part.rounding(model).describe(metric))))
+        set_names.setdefault(words, []).append(part.name)
     if len(set_names) == 1:
         return "".join(f", {words}" for words in set_names if words)
     return "".join(f"; {words} on {', '.join(names)}" for words, names in set_names.items() if words)

@@ -52,6 +52,7 @@ class EvaluationSet(LoadedSet):
     def __init__(self, key: str, options: Options) -> None:
         super().__init__(key, options)
         self._baseline_records: dict[str, list[Record]] = {}  # they never change
+        self._has_noted_bands = False
 
     # ---------------------------------------------------------------- measuring
 
@@ -73,11 +74,11 @@ class EvaluationSet(LoadedSet):
         if model.validates_itself and restore is None:
             return model.validate_set(self.dataset, self.key, stop=lambda: stop is not None and stop.asked())
         lead = self._lead(model)
-        model.rounding = rounding = self.rounding(model)
         with self.batches(model, stop=stop, lead=lead) as batches:
             records = model.validate(
                 batches, restore=restore, on_frame=on_frame, lead=lead, after_gaps=self.after_gaps()
             )
+        rounding = self.rounding(model)
         rounding.some_rounded = dist.any_process(rounding.some_rounded)  # a set may mix depths
         rounding.some_unrounded = dist.any_process(rounding.some_unrounded)
         if restore is None:
@@ -89,6 +90,9 @@ class EvaluationSet(LoadedSet):
         if model.validates_itself or not (self.compare_bicubic or model.compares_input):
             return None
         if "input" not in self._baseline_records and not self.compares_input(model):
+            if not self._has_noted_bands:
+                self._has_noted_bands = True
+                log.info("%s: val.compare_bicubic is ignored, as there is no GT with the bands of LQ", self.name)
             return None
         return self._measure_once("input", model, lambda batch: self.bicubic(batch, of_pairs=model.of_pairs), stop)
 
@@ -149,6 +153,7 @@ class EvaluationSet(LoadedSet):
         self, model: RestorationModel, *, stop: StopRequest | None = None, lead: int = 0
     ) -> Iterator[Iterator[Batch]]:
         """Load this process's share, and the ``lead`` samples before it, in batches of one; show the progress."""
+        model.rounding = self.rounding(model)
         watch = HangWatch(dist.patience())
         with closing(self.loader(model, lead)) as loader:
             batches = loader if stop is None else stop.until(loader)

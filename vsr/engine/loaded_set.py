@@ -1,6 +1,7 @@
 """The data of a validation or test set, and how it is loaded. ``vsr.engine.evaluate`` measures a model on it."""
 
 import itertools
+import logging
 from collections.abc import Collection, Iterator, Sequence
 from functools import cached_property
 from typing import Any
@@ -17,11 +18,14 @@ from vsr.data.loading.loader import build_val_loader, share_of
 from vsr.data.loading.workers import WatchedLoader
 from vsr.data.sources import Source, Sources, sources_of
 from vsr.interfaces import with_defaults
+from vsr.models.own_code import replaces
 from vsr.models.restoration import RestorationModel
 from vsr.models.rounding import Rounding, rounding_of
 from vsr.processes import dist
 from vsr.reports.saved_frames import reading_of_results, source_for_result
 from vsr.utils.seeds import seeded
+
+log = logging.getLogger(__name__)
 
 
 class LoadedSet:
@@ -45,6 +49,7 @@ class LoadedSet:
         self.compare_bicubic = options.val.compare_bicubic
         self.methods_checked = False  # see ``warn_of_unapplied_methods``
         self._rounding: Rounding | None = None
+        self._warn_of_unused_range()
 
     def first_sample(self, model: RestorationModel) -> Any:
         """Return the first sample as the model gets it; for a clip that is read frame by frame, one frame."""
@@ -60,7 +65,9 @@ class LoadedSet:
         return self._rounding
 
     def _find_rounding(self, model: RestorationModel) -> Rounding:
-        if model.validates_itself or self.section.dataset.args.get("color") == "y":  # BasicSR rounds its luma
+        if model.validates_itself:
+            return Rounding("rounded")
+        if self.section.dataset.args.get("color") == "y" and not self._has_arrays:  # BasicSR rounds this luma
             return Rounding("rounded")
         dataset = self.dataset.dataset if isinstance(self.dataset, GreyDataset) else self.dataset
         samples = (model.arranged(default_collate([sample])) for sample in self._samples(dataset, model))
@@ -73,8 +80,9 @@ class LoadedSet:
         return found if entry == "gt" else Rounding(found.floats)
 
     def _samples(self, dataset: Any, model: RestorationModel) -> Iterator[Any]:
-        """Yield each sample, or each frame if clips are read that way."""
-        if self.reads_by_frame(model):
+        """Yield each sample; of clips each frame, which is quicker, unless the model may need them whole."""
+        has_frames = hasattr(dataset, "frame") and isinstance(getattr(dataset, "clips", None), ClipSet)
+        if has_frames and not self.section.degradations and not replaces(model, "arranged"):
             dataset = ClipFrames(dataset, range(len(dataset)))
         for index in range(len(dataset)):
             yield dataset[index]
@@ -131,6 +139,29 @@ class LoadedSet:
         if sources is None:
             return None
         return sources.gt or (source_for_result(sources.lq, self.results_reading) if sources.lq else None)
+
+    @property
+    def applied_range(self) -> Sequence[float] | None:
+        """arrays.range, if it maps the values of this set's files."""
+        stated = self.options.arrays.range
+        if stated is None or not self._sources:
+            return None
+        return stated if self.options.color == "bands" or self._has_arrays else None
+
+    @cached_property
+    def _has_arrays(self) -> bool:
+        """Whether files of GT, or without GT those of LQ, are read as arrays."""
+        files = (sources.gt or sources.lq for sources in self._sources.values())
+        return any(file is not None and file.header is not None for file in files)
+
+    def _warn_of_unused_range(self) -> None:
+        if self.options.arrays.range is None or self.options.color == "bands" or not self._sources:
+            return
+        if not any(file and file.header for sources in self._sources.values() for file in sources):
+            log.warning(
+                "arrays.range: not applied to datasets.%s, whose files are ordinary pictures. With color: bands it "
+                "applies to these, too", self.key,
+            )  # fmt: skip
 
     @cached_property
     def _sources(self) -> dict[str, Sources]:

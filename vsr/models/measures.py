@@ -12,7 +12,7 @@ from vsr.registry import METRICS
 
 
 def build_metrics(options: Options, *, of_pairs: bool, device: torch.device | str = "cpu") -> dict[str, Metric]:
-    """Build val.metrics, by name; their definitions include the range of arrays and the precision of the network.
+    """Build val.metrics, by name; their definitions include the precision of the network.
 
     Args:
         options: A checked option file.
@@ -37,9 +37,6 @@ def build_metrics(options: Options, *, of_pairs: bool, device: torch.device | st
             metric.definition = re.sub(r"\b(RGB|Y)\b" if metric.any_picture else r"\bRGB\b", "grey", metric.definition)
         elif options.color == "bands":
             metric.definition = re.sub(r"\bRGB\b", "all bands", metric.definition)
-        if options.arrays.range is not None:  # its width is the peak of a PSNR
-            low, high = options.arrays.range
-            metric.definition += f", range {low:.9g} to {high:.9g}"
         if options.val.precision != "float32":
             metric.definition += f", network in {options.val.precision}"
     return metrics

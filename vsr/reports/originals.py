@@ -98,7 +98,8 @@ def _pictures(dataset: Any, key: str, size: tuple[int, int], options: Options) -
         if entry in sample:
             images = sample[entry]
             image = images[len(images) // 2] if images.dim() == 4 else images
-            if options.color != "bands":
-                image = image[: 3 if len(image) >= 3 else 1]
-            found[kind] = enlarge(three_bands(to_levels(to_float(image), 8), options.val.show_bands), *size)
+            levels = to_levels(to_float(image), 8)
+            if options.color == "bands":
+                levels = three_bands(levels, options.val.show_bands)
+            found[kind] = enlarge(levels[..., : 3 if levels.shape[2] >= 3 else 1], *size)
     return found
