@@ -1,11 +1,15 @@
 """Arrays as pictures. NumPy and tifffile write the files, and read the results."""
 
+import io
+
+import cv2
 import numpy as np
 import pytest
 import tifffile
+from PIL import Image
 
-from vsr.media.array_writing import write_array, write_array_clip
-from vsr.media.arrays import ArrayRules, Crop, array_header, read_array
+from vsr.media.array_writing import write_array, write_array_clip, write_into
+from vsr.media.arrays import ArrayRules, Crop, array_header, read_array, read_stored
 
 PICTURE = np.random.default_rng(0).random((40, 52, 5), np.float32)
 CLIP = np.random.default_rng(1).random((6, 20, 24, 2), np.float32)
@@ -155,3 +159,38 @@ def test_a_tiff_volume_is_refused(tmp_path):
     path = save(tmp_path / "a.tif", PLANES, imagej=True, metadata={"axes": "ZYX"})
     with pytest.raises(ValueError, match="got a volume ZYX"):
         array_header(path, CHW)
+
+
+def test_lzw_and_the_predictors_are_read_as_libtiff_writes_them(tmp_path):
+    levels = (PICTURE[..., :3] * 65535).astype(np.uint16)
+    cv2.imwrite(str(tmp_path / "levels.tif"), levels[..., ::-1])  # LZW with horizontal differences
+    assert np.array_equal(read_array(tmp_path / "levels.tif", PLAIN, crop=Crop(30, 1, 10, 9)), levels[30:, 1:10])
+    for compression in ("tiff_lzw", "tiff_adobe_deflate"):
+        Image.fromarray(PLANES[0]).save(tmp_path / "floats.tif", compression=compression, tiffinfo={317: 3})
+        assert np.array_equal(read_array(tmp_path / "floats.tif", PLAIN), PICTURE[..., :1])
+
+
+@pytest.mark.parametrize("name", PICTURES)
+def test_a_truncated_file_is_refused_unless_its_values_are_complete(tmp_path, name):
+    stored, arguments, rules = PICTURES[name]
+    data = save(tmp_path / name, stored, **arguments).read_bytes()
+    for length in (9, 100, len(data) // 3, 2 * len(data) // 3):
+        with pytest.raises(ValueError, match=r"cut: expected .*(truncated|fewer)"):
+            read_stored("cut", rules, data=data[:length])
+
+
+@pytest.mark.parametrize(("raster_type", "position"), [(1, 0), (2, 0.5)])
+def test_an_enlarged_geotiff_covers_the_same_area(tmp_path, raster_type, position):
+    """By the standard, position 0 is the corner of the first pixel for type 1, and its centre for type 2."""
+    tags = [
+        (33550, "d", 3, (10, 10, 0)),
+        (33922, "d", 6, (0, 0, 0, 500, 900, 0)),
+        (34735, "H", 8, (1, 1, 0, 1, 1025, 0, 1, raster_type)),
+    ]
+    header = array_header(save(tmp_path / "a.tif", PICTURE, extratags=tags, **BANDS), PLAIN)
+    file = io.BytesIO()
+    write_into(file, "b.tif", [PICTURE.repeat(2, 0).repeat(2, 1)], None, header, same_area=True)
+    file.seek(0)
+    with tifffile.TiffFile(file) as result:
+        assert result.geotiff_metadata["ModelPixelScale"] == [5, 5, 0]
+        assert result.geotiff_metadata["ModelTiepoint"] == [position, position, 0, 500, 900, 0]

@@ -2,6 +2,8 @@
 
 import contextlib
 import copy
+import dataclasses
+import itertools
 from collections.abc import Generator, Iterator, Sequence
 from pathlib import Path
 
@@ -17,7 +19,7 @@ from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.picture_files import PictureFiles
 from vsr.jobs.work_folder import WorkFolder, folder_beside
 from vsr.media.array_writing import write_into, write_stored
-from vsr.media.arrays import ArrayHeader, ArrayRules, array_header, read_array, read_stored
+from vsr.media.arrays import ArrayHeader, ArrayRules, array_header, stored_frames, to_unit_range
 from vsr.media.source import VideoSource
 from vsr.processes.work_queue import claim_segments
 from vsr.utils.files import replacing
@@ -51,8 +53,9 @@ class ArrayClip(FrameFolder):
 
     def read(self, first: int = 0, stop: int | None = None) -> Generator[Array]:
         """Yield the frames from number ``first`` up to ``stop``, (h, w, c) as from ``read_array``."""
-        for number in range(self.frames)[first:stop]:
-            yield read_array(self.path, self._rules, frame=self._first + number)
+        numbers = range(self._first, self._first + self.frames)[first:stop]
+        for number, values in zip(numbers, stored_frames(self.path, self._rules, numbers), strict=True):
+            yield to_unit_range(values, f"{self.path}, frame {number}", self._rules)
 
 
 class ArraySegments:
@@ -102,7 +105,7 @@ class ArraySegments:
         for leftover in self.work.path.glob(f".{self._path(segment).name}.*.tmp"):  # of a killed process
             remove(leftover)
         values = (self._files.file_values(frame, self._like) for frame in frames)
-        as_segment = ArrayHeader(0, 0, 0, len(segment), self._like.dtype, "thwc")
+        as_segment = dataclasses.replace(self._like, layout="thwc")
         write_stored(self._path(segment), values, len(segment), as_segment)
 
     def space(self, sample: Sequence[Array], left: int) -> Space:
@@ -120,14 +123,11 @@ class ArraySegments:
 
     def _join(self, segments: Sequence[range]) -> None:
         self._origin.check_unchanged()
-        frames = (
-            read_stored(self._path(segment), _OF_SEGMENTS, frame=number)
-            for segment in segments
-            for number in range(len(segment))
-        )
+        parts = (stored_frames(self._path(segment), _OF_SEGMENTS, range(len(segment))) for segment in segments)
+        frames = itertools.chain.from_iterable(parts)
         with replacing(self._target) as temporary:
             with temporary.open("wb") as file:
-                write_into(file, self._target, frames, self._clip.frames, self._like)
+                write_into(file, self._target, frames, self._clip.frames, self._like, same_area=True)
             self._results.record(self._target.name, [self._clip.path])
 
     def _is_whole(self, segment: range) -> bool:

@@ -15,7 +15,7 @@ from vsr.jobs.feed import Extra, ExtraFrames
 from vsr.jobs.inputs import is_picture
 from vsr.jobs.picture_files import NPY, PictureFiles
 from vsr.media.array_files import open_array
-from vsr.media.arrays import ArrayRules, array_header, read_stored
+from vsr.media.arrays import ArrayRules, array_header, stored_frames
 from vsr.media.colour import is_grey
 from vsr.media.images import read_image
 from vsr.media.opening import is_animated
@@ -52,7 +52,7 @@ class ExtraValues:
         """Open a video, an array of frames, or one picture or array."""
         if PictureFiles().is_clip(path):
             frames = array_header(path, _BANDS_LAST).frames
-            return cls(name, frames, lambda *span: (_read_frame(path, number) for number in range(*span)))
+            return cls(name, frames, functools.partial(_read_frames, path))
         if is_picture(path) and not is_animated(path):
             return cls(name, None, lambda *_: iter([_read_file(path)]))
         video = VideoSource(path)
@@ -135,8 +135,8 @@ def _read_file(path: Path) -> Array:
         return _as_floats(file.read([slice(0, length) for length in file.shape]), path)
 
 
-def _read_frame(path: Path, number: int) -> Array:
-    return _as_floats(read_stored(path, _BANDS_LAST, frame=number), path)
+def _read_frames(path: Path, first: int, stop: int) -> Iterator[Array]:
+    return (_as_floats(frame, path) for frame in stored_frames(path, _BANDS_LAST, range(first, stop)))
 
 
 def _as_floats(values: Array, path: Path) -> Array:

@@ -2,6 +2,7 @@
 
 import contextlib
 import copy
+import dataclasses
 import logging
 import os
 from collections import Counter
@@ -80,7 +81,8 @@ class FrameFolder:
         self.bits = 16 if any(header.bits > 8 for header in headers) else 8
         transparent = sum(header.alpha for header in headers)
         first = self._files.read(paths[0], limit=limit)
-        self.icc_profile, self.array = first.icc_profile, first.array
+        self.icc_profile = first.icc_profile
+        self.array = first.array and dataclasses.replace(first.array, geo_tags=())  # others may lie elsewhere
         if transparent and self.array is None:
             log.warning("%s: the alpha channel of %d frames is ignored", self.path, transparent)
 

@@ -86,7 +86,7 @@ class PictureFiles:
             return encode_photo(name, photo, quality=quality)
         if suffix in ARRAY_SUFFIXES:
             file = io.BytesIO()
-            write_into(file, name, [self.file_values(photo.pixels, photo.array)], None, photo.array)
+            write_into(file, name, [self.file_values(photo.pixels, photo.array)], None, photo.array, same_area=True)
             return file.getvalue()
         bands = photo.pixels.shape[2]
         if not holds_bands(name, bands):

@@ -39,4 +39,4 @@ class Content:
         self.check_reaches(offset + count * dtype.itemsize)
         if isinstance(self.file, io.BytesIO):
             return np.frombuffer(self.file.getvalue(), dtype, count, offset).reshape(shape)
-        return np.asarray(np.memmap(self.file, dtype, "r", offset, shape))
+        return np.asarray(np.memmap(self.file, dtype, "r", offset, count)).reshape(shape)

@@ -11,6 +11,7 @@ from typing import Any, Protocol
 import numpy as np
 
 from vsr.media.array_content import Array, Content
+from vsr.media.geo_tags import GeoTag
 
 ARRAY_SUFFIXES = (".npy", ".tif", ".tiff")
 _SLICES = "and save each slice with numpy.save"
@@ -38,6 +39,7 @@ class ArrayFile(Protocol):
     shape: tuple[int, ...]
     dtype: np.dtype[Any]
     axes: str  # what the file states, in tifffile's letters; Q: nothing
+    geo_tags: tuple[GeoTag, ...]
 
     def read(self, box: Sequence[slice]) -> Array:
         """Return a part, which may be a view of the file. ``box`` has a start and a stop for each axis."""
@@ -100,6 +102,7 @@ class NpyFile:
                 f"{content.name}: expected an array of numbers, got Python objects, which vsr does not unpickle. "
                 "Save one array of integers or floats per file"
             )
+        self.geo_tags: tuple[GeoTag, ...] = ()
         self.axes = "Q" * len(self.shape)
         self._offset = content.file.tell()
         content.check_reaches(self._offset + math.prod(self.shape) * self.dtype.itemsize)

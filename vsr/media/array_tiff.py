@@ -10,6 +10,8 @@ import numpy as np
 import tifffile
 
 from vsr.media.array_content import Array, Content
+from vsr.media.geo_tags import geo_tags
+from vsr.media.tiff_codecs import decode_piece, needs_own_decoder
 
 
 class TiffArray:
@@ -30,12 +32,31 @@ class TiffArray:
         self.dtype: np.dtype[Any] = np.dtype(self.page.dtype).newbyteorder(self.file.byteorder)
         ends = map(sum, zip(self.page.dataoffsets, self.page.databytecounts, strict=False))
         content.check_reaches(max(ends, default=0))
+        with self._library_errors():
+            self._offset: int | None = self._series.dataoffset  # of all pages, if they are one uncompressed block
+            self.geo_tags = geo_tags(self.page)
+        self._check_complete()
+
+    def _check_complete(self) -> None:
+        """Raise ValueError for a truncated file, of which tifffile takes the remaining pages for the whole array."""
+        size = math.prod(self.shape)
+        if self._offset is not None:
+            self._content.check_reaches(self._offset + size * self.dtype.itemsize)
+            if size > self.page.size and self._series.kind in ("shaped", "imagej", "ome"):  # these state their pages
+                return
+        with self._library_errors():
+            link = self.file.pages.next_page_offset  # where the last page that was found names the next one
+        if link is None or any(self._content.read(link, self.file.tiff.offsetsize)):
+            raise ValueError(
+                f"{self._content.name}: expected more than {len(self.file.pages)} page(s), but the next one is "
+                "missing. The file is truncated; copy it again"
+            )
+        if (self.file.imagej_metadata or {}).get("images", 1) * self.page.size > size:  # it may link no further pages
+            raise ValueError(f"{self._content.name}: expected all pages of ImageJ, got fewer. Copy the file again")
 
     def read(self, box: Sequence[slice]) -> Array:
-        with self._library_errors():
-            offset = self._series.dataoffset  # of all pages, if they are one uncompressed block
-        if offset is not None:
-            return self._content.mapped(offset, self.shape, self.dtype)[tuple(box)]
+        if self._offset is not None:
+            return self._content.mapped(self._offset, self.shape, self.dtype)[tuple(box)]
 
         # The last axes are those of a page, and the others number the pages. Axes of length 1 may be anywhere.
         planes, _, height, width, samples = self.page.shaped
@@ -69,11 +90,13 @@ class TiffArray:
             range(planes.start, planes.stop), _overlaps(rows, piece_height), _overlaps(columns, piece_width)
         )
         for plane, (row, rows_from, rows_to), (column, columns_from, columns_to) in pieces:
-            piece = self._piece(page, (plane * down + row) * across + column)
+            stored_height = piece_height if form.is_tiled else min(piece_height, height - row * piece_height)
+            index = (plane * down + row) * across + column
+            piece = self._piece(page, index, (stored_height, piece_width, sample_count))
             values = form.nodata if piece is None else piece[rows_from, columns_from, samples]
             target[plane - planes.start, rows_to, columns_to] = values
 
-    def _piece(self, page: Any, index: int) -> Array | None:
+    def _piece(self, page: Any, index: int, shape: tuple[int, int, int]) -> Array | None:
         """Decode a strip or tile as (h, w, samples); None if a sparse file omits it."""
         with self._library_errors():
             offset, count = page.dataoffsets[index], page.databytecounts[index]
@@ -81,6 +104,8 @@ class TiffArray:
             return None
         data = self._content.read(offset, count)
         with self._library_errors():
+            if needs_own_decoder(self.page):
+                return decode_piece(self.page, data, shape, self.dtype)
             piece: Array = self.page.decode(data, index, jpegtables=page.jpegtables)[0][0]
         return piece
 
@@ -91,8 +116,9 @@ class TiffArray:
         except MemoryError:
             raise
         except Exception as error:  # damaged files cause many kinds
-            lacks_codec = "imagecodecs" in str(error)
-            advice = "Run `pip install imagecodecs`" if lacks_codec else "It is truncated or damaged; copy it again"
+            advice = "It is truncated or damaged; copy it again"
+            if "imagecodecs" in str(error):
+                advice = "Run `pip install imagecodecs`, or save the file with Deflate or LZW"
             raise ValueError(
                 f"{self._content.name}: expected a TIFF that tifffile can read, got: {error}. {advice}"
             ) from error

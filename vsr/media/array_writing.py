@@ -10,6 +10,7 @@ import numpy as np
 from vsr.media.array_content import Array
 from vsr.media.array_files import ARRAY_SUFFIXES
 from vsr.media.arrays import ArrayHeader, ArrayRules
+from vsr.media.geo_tags import resized_geo_tags
 from vsr.utils.files import atomic_write
 
 _TIFF_LETTERS = {"t": "T", "h": "Y", "w": "X", "c": "S"}
@@ -67,9 +68,19 @@ def write_stored(path: str | Path, frames: Iterable[Array], count: int | None, l
 
 
 def write_into(
-    file: IO[bytes], name: str | Path, frames: Iterable[Array], count: int | None, like: ArrayHeader
+    file: IO[bytes],
+    name: str | Path,
+    frames: Iterable[Array],
+    count: int | None,
+    like: ArrayHeader,
+    *,
+    same_area: bool = False,
 ) -> None:
-    """Like ``write_stored`` for an open, empty file. The suffix of ``name`` decides the format."""
+    """Like ``write_stored`` for an open, empty file. The suffix of ``name`` decides the format.
+
+    Args:
+        same_area: The frames show exactly what ``like`` shows, so that a GeoTIFF keeps its place.
+    """
     suffix = Path(name).suffix
     if suffix.lower() not in ARRAY_SUFFIXES:
         raise ValueError(f"{name}: expected a suffix among {', '.join(ARRAY_SUFFIXES)}, got '{suffix}'")
@@ -84,7 +95,10 @@ def write_into(
         header = {"descr": np.lib.format.dtype_to_descr(first.dtype), "fortran_order": False, "shape": shape}
         np.lib.format.write_array_header_1_0(file, header)
     else:
-        _start_tiff(file, shape, first.dtype, _tiff_axes(like, layout))
+        tags = (
+            resized_geo_tags(like.geo_tags, lengths["w"] / like.width, lengths["h"] / like.height) if same_area else []
+        )
+        _start_tiff(file, shape, first.dtype, _tiff_axes(like, layout), tags)
     for _, frame in zip(range(lengths["t"]), itertools.chain([first], frames), strict=True):
         assert (frame.shape, frame.dtype) == (first.shape, first.dtype), "frames of a clip have one form"
         file.write(np.ascontiguousarray(frame.transpose(2, 0, 1) if "chw" in layout else frame).data)
@@ -106,7 +120,7 @@ def _tiff_axes(like: ArrayHeader, layout: str) -> str:
     return letters.replace("S", "C") if had_pages else letters
 
 
-def _start_tiff(file: IO[bytes], shape: tuple[int, ...], dtype: np.dtype[Any], axes: str) -> None:
+def _start_tiff(file: IO[bytes], shape: tuple[int, ...], dtype: np.dtype[Any], axes: str, tags: list[Any]) -> None:
     """Write an uncompressed TIFF without its values, and move to where they belong."""
     import tifffile  # takes 0.1 s
 
@@ -120,6 +134,7 @@ def _start_tiff(file: IO[bytes], shape: tuple[int, ...], dtype: np.dtype[Any], a
         planarconfig=planes,
         metadata={"axes": axes},
         bigtiff=bool(np.prod(shape) * dtype.itemsize > _MOST_TIFF_BYTES),
+        extratags=tags,
         returnoffset=True,
     )
     assert place is not None, "the values of an uncompressed file are contiguous"

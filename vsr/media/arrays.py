@@ -5,7 +5,8 @@ In memory a picture is (h, w, c): uint8 or uint16 over the whole range of the ty
 """
 
 import math
-from dataclasses import dataclass
+from collections.abc import Generator, Iterable
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
@@ -15,6 +16,7 @@ from vsr.media.array_content import Array
 from vsr.media.array_files import ARRAY_SUFFIXES as ARRAY_SUFFIXES
 from vsr.media.array_files import ArrayFile, NpyFile, open_array
 from vsr.media.array_files import unread_array_format as unread_array_format
+from vsr.media.geo_tags import GeoTag
 
 _TIFF_LETTERS = {"Y": "h", "X": "w", "S": "c", "C": "c", "E": "c", "T": "t"}  # E: wavelengths
 _LAYOUTS = ("hw", "hwc", "chw", "thw", "thwc", "tchw")
@@ -59,6 +61,7 @@ class ArrayHeader:
         dtype: In native byte order.
         layout: The stored axes: hw, hwc, chw, thw, thwc or tchw.
         tiff_axes: tifffile's letters for them; '' for .npy.
+        geo_tags: The place of a GeoTIFF.
     """
 
     height: int
@@ -68,6 +71,7 @@ class ArrayHeader:
     dtype: np.dtype[Any]
     layout: str
     tiff_axes: str = ""
+    geo_tags: tuple[GeoTag, ...] = field(default=(), compare=False)
 
     @property
     def size(self) -> tuple[int, int]:
@@ -134,9 +138,20 @@ def read_stored(
 ) -> Array:
     """Like ``read_array``, but return the values of the file unchanged and unchecked, in native byte order."""
     with open_array(path, data) as file:
+        return _read(path, file, _header(path, file, rules), frame, crop)
+
+
+def stored_frames(path: str | Path, rules: ArrayRules, frames: Iterable[int]) -> Generator[Array]:
+    """Like ``read_stored`` for several frames. It opens the file once: that takes time for a TIFF of many pages."""
+    with open_array(path) as file:
         header = _header(path, file, rules)
-        parts = _parts(path, header, frame, crop or Crop(0, 0, *header.size))
-        values = file.read([parts[axis] for axis in header.layout])
+        for frame in frames:
+            yield _read(path, file, header, frame, None)
+
+
+def _read(path: str | Path, file: ArrayFile, header: ArrayHeader, frame: int | None, crop: Crop | None) -> Array:
+    parts = _parts(path, header, frame, crop or Crop(0, 0, *header.size))
+    values = file.read([parts[axis] for axis in header.layout])
     order = [header.layout.index(axis) for axis in "thwc" if axis in header.layout]
     values = np.array(values.transpose(order), header.dtype, order="C")  # a copy: the file is not kept mapped
     return values.reshape(parts["h"].stop - parts["h"].start, -1, header.bands)
@@ -217,6 +232,7 @@ def _header(path: str | Path, file: ArrayFile, rules: ArrayRules) -> ArrayHeader
         dtype=file.dtype.newbyteorder("="),
         layout=layout,
         tiff_axes="" if isinstance(file, NpyFile) else file.axes,
+        geo_tags=file.geo_tags,
     )
 
 
