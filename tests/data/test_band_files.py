@@ -210,6 +210,12 @@ def test_a_clip_array_may_be_the_root_and_have_its_channels_first():
             built(section | {"dataroot_lq": root})
 
 
+def test_rgb_frames_saved_with_an_axis_of_one_stay_the_frames_of_one_clip():
+    for number in range(2):
+        tifffile.imwrite(f"gt/{number}.tif", np.zeros((1, 8, 8, 3), np.uint8), photometric="rgb")
+    assert built({"type": "VideoRecurrentTestDataset", "dataroot_lq": "gt"}, color="rgb").keys == ["gt"]
+
+
 def test_frames_of_different_types_are_stacked_as_floats():
     save("gt/0.npy", np.full((8, 8, 2), 51, np.uint8))
     save("gt/1.npy", np.full((8, 8, 2), 0.2))

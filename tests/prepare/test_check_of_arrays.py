@@ -163,3 +163,19 @@ def test_the_contact_sheet_shows_the_chosen_bands():
     ]
     assert main(["data", "degrade", "clip.npy", "-opt", "a.yml", "--set", *changes]) == 0
     assert cv2.imread("degraded.png")[-100, 100, ::-1].tolist() == [204, 51, 153]
+
+
+def test_lists_and_flows_are_made_of_clip_arrays(tmp_path):
+    first = 40 * scene(0) - 3.9
+    (tmp_path / "clips").mkdir()
+    np.save("clips/a.npy", np.stack([np.roll(first, 2 * number, 1) for number in range(3)]))
+    assert main(["data", "lists", "clips"]) == 0
+    assert (tmp_path / "meta_info_clips.txt").read_text() == "a 3 (64,64,5)\n"
+    assert main(["data", "flow", "clips", "--workers", "1"]) == 0
+    flow = np.load("clips_flow/a/00000001_00000002.npy")
+    np.testing.assert_allclose(np.median(flow, (0, 1)), [2, 0], atol=0.2)
+
+
+def test_the_comparison_with_lmdbs_is_refused(capsys):
+    assert main(["data", "speed", "-opt", "a.yml"]) == 1
+    assert "no LMDB to compare with" in capsys.readouterr().err

@@ -16,11 +16,12 @@ images. JPEG files are an exception: decoders may differ in the last bit.
 
 import hashlib
 import logging
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 import numpy as np
 
+from vsr.data.augment import Region
 from vsr.data.files.array_parts import strips
 from vsr.data.files.images import Storage
 from vsr.data.files.pairs import Pair, PairReader
@@ -111,7 +112,9 @@ def fingerprint(dataset: Any) -> str | None:
 def _add_pixels(digest: Any, storage: Storage, path: str) -> str:
     """Add an image to a hash, and return its size as text. An array is read in strips, as it may be large."""
     height, width = storage.size(path)
-    parts = strips((height, width), storage.pixel_bytes) if storage.is_array(path) else [None]
+    parts: Iterable[Region | None] = [None]
+    if storage.is_array(path):
+        parts = strips((height, width), storage.pixel_bytes)
     size = f"{height}x{width}"
     for number, part in enumerate(parts):
         pixels = storage.read(path, part)

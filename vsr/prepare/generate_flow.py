@@ -13,12 +13,14 @@ from typing import Any, NamedTuple
 
 from torch import nn
 
+from vsr.data.channels import as_rgb8
 from vsr.data.files.flow import PRESETS, default_flow_root, dis_flow, flow_name, flow_pairs, read_flow, write_flow
 from vsr.data.files.images import Clip, Storage, existing, holds_lmdb, open_storage, stem
 from vsr.data.files.names import first_duplicate
+from vsr.data.files.reading import reading_as
 from vsr.data.files.video_cache import frames_of_video
 from vsr.data.sample import naming
-from vsr.media.images import Frame, to_8_bits
+from vsr.media.images import Frame
 from vsr.prepare.jobs import run_jobs, target_folder
 from vsr.prepare.raft import ITERATIONS, load_raft_small, pairs_at_a_time, raft_flows
 from vsr.registry import suggest
@@ -105,7 +107,11 @@ def generate_flow(
         network = _network(weights)
         recipe |= {"weights": sha256(Path(str(weights))), "iterations": iterations, "bgr": bgr}
     clips = storage.clips(root, "root")
-    files = [clip.folder / file for clip in clips.values() for file in clip.files or [""]]  # "": the video itself
+    first = next(iter(clips.values()))
+    if first.files and storage.is_array(first.path(0)):
+        with reading_as("bands"):
+            storage = open_storage(None)
+    files = [file for clip in clips.values() for file in _files_of(clip)]
     with target_folder(
         goal, recipe, sources=[path / "data.mdb"] if holds_lmdb(path) else files, dry_run=dry_run
     ) as target:
@@ -130,6 +136,10 @@ def generate_flow(
 
 
 # --- planning ------------------------------------------------------------------------------------
+
+
+def _files_of(clip: Clip) -> list[Path]:
+    return [clip.folder] if clip.folder.is_file() else [clip.folder / file for file in clip.files]
 
 
 def _check_arguments(method: str, preset: str, iterations: int) -> None:
@@ -261,7 +271,13 @@ def _batches(windows: Sequence[Window]) -> Iterator[list[Window]]:
 
 
 def _read(storage: Storage, path: str, size: tuple[int, int]) -> Frame:
-    frame = to_8_bits(storage.read(path))
+    """Return a frame as RGB of 8 bits; of an array its first three bands."""
+    try:
+        frame = as_rgb8(storage.read(path))
+    except ValueError as error:
+        if "arrays.range" not in str(error):
+            raise
+        raise ValueError(f"{error}. `vsr data flow` has no such option: give it arrays in [0, 1]") from error
     if frame.shape[:2] != size:
         raise ValueError(f"{path}: expected the size of the clip's first frame, {size}, got {frame.shape[:2]}.")
     return frame

@@ -6,6 +6,7 @@ CLIP number_of_frames (height,width,3)  for clips: the video data sets
 
 import os
 from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
 
 from vsr.data.files.folders import noted
@@ -53,8 +54,14 @@ def meta_info(root: str, *, kind: str = "auto", first: int = 0, every: int = 1) 
         names = _every(names, first, every)
         if not names:
             raise ValueError(f"first: expected less than the number of images in a folder, got {first}. Lower it.")
-    sizes = list(map_files(storage.size, [os.path.join(path, name) for name in names]))
-    return [f"{name} ({height},{width},3)" for name, (height, width) in zip(names, sizes, strict=True)]
+    shapes = map_files(partial(_shape, storage), [os.path.join(path, name) for name in names])
+    return ["{} ({},{},{})".format(name, *shape) for name, shape in zip(names, shapes, strict=True)]
+
+
+def _shape(storage: Storage, path: str) -> tuple[int, int, int]:
+    """Return (height, width, channels); an ordinary picture counts as RGB."""
+    header = storage.source(path).header if storage.is_array(path) else None
+    return (*storage.size(path), 3) if header is None else (*header.size, header.bands)
 
 
 def _kind(storage: Storage, root: str, path: Path) -> str:
@@ -81,14 +88,15 @@ def _clip_line(clip: Clip, storage: Storage) -> str:
         count, (height, width) = _video(clip.folder)
         return f"{clip.name} {count} ({height},{width},3)"
     paths = [clip.path(index) for index in range(len(clip.files))]
-    sizes = list(map_files(storage.size, paths))
+    shapes = list(map_files(partial(_shape, storage), paths))
+    sizes = [shape[:2] for shape in shapes]
     for path, size in zip(paths, sizes, strict=True):
         if size != sizes[0]:
             raise ValueError(
                 f"{path}: expected {sizes[0][0]}x{sizes[0][1]} like the first frame of its clip, got "
                 f"{size[0]}x{size[1]}. The frames of a clip must have one size."
             )
-    return f"{clip.name} {len(paths)} ({sizes[0][0]},{sizes[0][1]},3)"
+    return "{} {} ({},{},{})".format(clip.name, len(paths), *shapes[0])
 
 
 def _video(path: Path) -> tuple[int, tuple[int, int]]:

@@ -82,6 +82,11 @@ def compare(options: Options, folder: Path, *, images: int = 60, seconds: float 
             f"datasets.train.type: expected a data set of GT and LQ images in two roots, got {section.dataset.type}."
         )
     pairs = source.named_pairs()
+    if options.color == "bands" or source.reader.storage.is_array(pairs[0][1].name):
+        raise ValueError(
+            "datasets.train: expected RGB or grey pictures, got arrays or color: bands, for which there is no LMDB to "
+            "compare with. Crops are read fastest from .npy files, or with cache_data: true."
+        )
     span = int(arguments.get("num_frame", 1)) * max(arguments.get("interval_list") or [1])
     if clips and len(whole) == len(clips.lengths):  # items are whole clips
         span = max(clips.lengths)

@@ -5,7 +5,6 @@ from typing import Any
 from vsr.media.tiff_forms import GREY, RGB, Tag
 
 _UNSIGNED = 1  # a value of Tag.SAMPLE_FORMAT
-_PICTURE_AXES = ("YX", "YXS", "SYX")
 
 
 def is_tiff_array(path: str, *, as_stored: bool) -> bool:
@@ -30,9 +29,10 @@ def is_tiff_array(path: str, *, as_stored: bool) -> bool:
     if page.photometric not in (GREY, RGB) and page.sampleformat == _UNSIGNED and page.bitspersample <= 16:
         return False
     colours = 3 if page.photometric == RGB else 1
-    has_alpha = page.samplesperpixel == colours + 1 and (page.photometric == RGB or any(page.extrasamples))
+    may_be_alpha = page.photometric == RGB or all(page.extrasamples)  # 0 marks a further band
+    has_alpha = page.samplesperpixel == colours + 1 and may_be_alpha
     is_picture = (
-        series.axes in _PICTURE_AXES
+        series.size == page.size  # one page
         and page.sampleformat == _UNSIGNED
         and page.bitspersample <= 16
         and (page.samplesperpixel == colours or has_alpha)

@@ -10,7 +10,7 @@ from typing import Any
 from vsr.data.augment import Region
 from vsr.data.files.affixes import several_lq
 from vsr.data.files.folders import is_litter, kind_of
-from vsr.data.files.images import Clip, Storage, existing, open_storage
+from vsr.data.files.images import Clip, RootStorage, Storage, existing
 from vsr.data.files.name_lists import check_list_names, list_lines
 from vsr.data.files.names import first_duplicate, gaps, paired_names
 from vsr.data.files.roots import holds_lmdb, stem
@@ -146,7 +146,7 @@ def _may_be_data(path: Path) -> bool:
 
 
 def _material(gt: str, lq: str | None, kind: str | None, left_out: LeftOut) -> Material:
-    storage = open_storage(None)
+    storage = RootStorage()  # finds no arrays, as the recipes are made for pictures
     guess = guess_kind(gt, storage, kind)
     if guess.kind == "photos":
         left_out.add(
