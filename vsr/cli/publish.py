@@ -15,7 +15,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("run", metavar="RUN", help="the folder of a training run")
     parser.add_argument("folder", nargs="?", help="output folder; default: published/NAME")
     parser.add_argument("--licence", "--license", required=True, help="of the weights: cc-by-4.0, apache-2.0, mit ...")
-    parser.add_argument("-w", "--weights", metavar="FILE", help="default: the run's best weights, else the newest")
+    parser.add_argument("-w", "--weights", metavar="FILE", help="default: the run's best weights; of a GAN the last")
     parser.add_argument("--push", metavar="OWNER/REPO", help="upload the folder to the Hugging Face Hub")
     parser.add_argument("--private", action="store_true", help="with --push: to a private repository")
 

@@ -11,7 +11,7 @@ from vsr.registry import MODELS
 log = logging.getLogger(__name__)
 
 # Arguments of schedulers that are numbers of steps, alone or in lists.
-_STEPS = ("periods", "milestones", "restarts", "T_max", "total_iter")
+STEP_ARGUMENTS = ("periods", "milestones", "restarts", "T_max", "total_iter")
 
 
 def samples_a_step(options: Options) -> int:
@@ -59,7 +59,7 @@ def scale_iterations(options: Options, samples: int) -> Options:
     scaled = scale_steps(options, factor)
     if train.scheduler is None:
         return scaled
-    counts = {key: scale_count(value, factor) for key, value in train.scheduler.args.items() if key in _STEPS}
+    counts = {key: scale_count(value, factor) for key, value in train.scheduler.args.items() if key in STEP_ARGUMENTS}
     return with_scheduler_arguments(scaled, counts)
 
 

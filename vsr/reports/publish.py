@@ -143,6 +143,8 @@ def model_card(
     does = f"restores {'videos' if options['model_type'] == 'VideoModel' else 'pictures'}"
     does += f" at {scale} times their size" if scale > 1 else ""
     files = "in.mp4 out.mp4" if options["model_type"] == "VideoModel" else "in.png out.png"
+    if options.get("color") == "bands":
+        files = "in.npy out.npy"
     needs = ", ".join(markdown_code(module) for module in options.get("imports") or ())
     length = f" The training was {markdown(run.budget_note)}." if run.budget_note and step is not None else ""
     front = {"license": licence, "library_name": "vsr", "tags": ["image-restoration", network]}

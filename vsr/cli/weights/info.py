@@ -2,7 +2,7 @@
 
 examples:
   vsr weights info experiments/edvr/models/net_g_best.pth
-  vsr weights info experiments/edvr              a run folder: its best weights
+  vsr weights info experiments/edvr              a run folder: the weights that commands take from it
   vsr weights info basicvsr_reds4                published weights: their source, size and licence
 """
 

@@ -72,6 +72,8 @@ def _on_validation_set(
         return None
     baseline = results.baseline
     if baseline is None:
+        if not part.compares_input(model):  # LQ has other bands than GT
+            return None
         enlarge = partial(part.bicubic, scale=model.enlarges, of_pairs=model.of_pairs)
         metrics = model.metrics
         model.metrics = {name: metrics[name]}  # others may take minutes

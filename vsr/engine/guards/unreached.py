@@ -1,12 +1,14 @@
 """Warn of all that the options plan for steps after the end of a run, however the run was shortened."""
 
 import logging
+import math
 import sys
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from vsr.config import Options, TrainOptions
 from vsr.engine.budget import THAWING_KEYS
+from vsr.engine.scaling import STEP_ARGUMENTS
 from vsr.engine.schedule import stages_of
 from vsr.optim.schedules import open_ended
 from vsr.processes import logs
@@ -78,10 +80,10 @@ def _unreached_rates(train: TrainOptions) -> Iterator[str]:
         return
     arguments = train.scheduler.args
     factor = train.fraction or 1  # a budget stretches the schedule, and leaves its arguments
-    ends = {key: arguments.get(key) or 0 for key in ("T_max", "total_iter")}
-    ends["periods"] = sum(arguments.get("periods") or ())
-    for key in ("milestones", "restarts"):
-        ends[key] = max(arguments.get(key) or (0,))
-    for key, end in ends.items():
-        if round(end * factor) > train.total_iter:
-            yield f"train.scheduler.{key} reaches to step {round(end * factor)}, so the rate never completes its curve"
+    for key in STEP_ARGUMENTS:
+        value = arguments.get(key)  # of a user's own schedule it may be anything
+        entries = value if isinstance(value, list | tuple) else [value]
+        steps = [entry for entry in entries if isinstance(entry, int | float) and math.isfinite(entry)]
+        end = round(factor * (sum(steps) if key == "periods" else max(steps, default=0)))
+        if end > train.total_iter:
+            yield f"train.scheduler.{key} reaches to step {end}, so the rate never completes its curve"
