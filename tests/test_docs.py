@@ -26,6 +26,7 @@ PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").g
 SYSTEM = [
     ".",
     ".ci/newest",
+    ".ci/oldest",
     ".ci/run",
     ".ci/windows",
     "apptainer",
