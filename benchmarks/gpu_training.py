@@ -31,7 +31,7 @@ from vsr.config import load_options
 from vsr.models.restoration import RestorationModel
 from vsr.ops import winograd
 from vsr.registry import MODELS
-from vsr.reports.log import TrainLog
+from vsr.reports.tracking.log import TrainLog
 from vsr.utils.precision import half_precision, set_tf32
 
 

@@ -23,7 +23,7 @@ from vsr.data.grey import luma, with_grey_noise
 from vsr.data.sample import collated, stacked, to_float
 from vsr.media.images import read_image
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
-from vsr.reports.originals import originals
+from vsr.reports.pages.originals import originals
 from vsr.reports.runs import read_run
 
 

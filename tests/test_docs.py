@@ -19,8 +19,8 @@ from videos import counting, write_video
 
 from vsr.cli.main import COMMANDS, make_parser
 from vsr.config import OptionError, load_options
-from vsr.engine.sweep import read_sweep
-from vsr.reports.quoted import read_quoted
+from vsr.engine.sweeps.sweep import read_sweep
+from vsr.reports.tables.quoted import read_quoted
 
 PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").glob("*.md"))]
 SYSTEM = [

@@ -10,9 +10,9 @@ from kit import assert_same_run, validations
 from prediction_sets import write_humaneva
 
 from vsr.config import load_options
-from vsr.engine.evaluate import EvaluationSet
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
+from vsr.engine.validating.evaluate import EvaluationSet
 from vsr.media.images import write_image
 from vsr.models.restoration import RestorationModel
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb

@@ -10,7 +10,7 @@ from kit import ROOT, history, validations
 
 from vsr.cli.main import run_command
 from vsr.config import load_options
-from vsr.engine.sweep import read_sweep
+from vsr.engine.sweeps.sweep import read_sweep
 from vsr.engine.train import train
 from vsr.media.images import read_image
 

@@ -15,8 +15,8 @@ from pathlib import Path
 from material import write_material
 from matplotlib.figure import Figure
 
-from vsr.engine.sweep import read_sweep
-from vsr.reports.log import read_log
+from vsr.engine.sweeps.sweep import read_sweep
+from vsr.reports.tracking.log import read_log
 
 HERE = Path(__file__).parent
 

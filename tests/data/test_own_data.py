@@ -15,7 +15,7 @@ from vsr.data import build_dataset
 from vsr.data.files.affixes import find_affixes, several_lq
 from vsr.data.inventory import compare_inventories, inventory
 from vsr.data.loading.verify import every_sample
-from vsr.engine.schedule import stages_of
+from vsr.engine.planning.size_schedule import stages_of
 from vsr.registry import DATASETS, parameters_of
 
 

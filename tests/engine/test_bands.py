@@ -14,12 +14,12 @@ from torch import nn
 import vsr
 from vsr.cli.main import main
 from vsr.config import load_options
-from vsr.engine.evaluate import EvaluationSet, definitions
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
+from vsr.engine.validating.evaluate import EvaluationSet, definitions
 from vsr.interfaces import Network
 from vsr.registry import MODELS, NETWORKS
-from vsr.reports.pictures import shown_picture
+from vsr.reports.pages.pictures import shown_picture
 from vsr.reports.runs import read_run
 
 NAFNET = {"type": "NAFNet", "width": 4, "enc_blk_nums": [1], "dec_blk_nums": [1], "middle_blk_num": 0}

@@ -9,11 +9,11 @@ from kit import ROOT, assert_same_run, history, run, validations
 
 from vsr.cli.launch import train_main
 from vsr.config import load_options
-from vsr.engine import timing
-from vsr.engine.budget import as_planned
-from vsr.engine.hours import fit_steps
-from vsr.engine.schedule import stages_of
-from vsr.engine.timing import Timing
+from vsr.engine.planning import speed_trial as timing
+from vsr.engine.planning.hours_to_steps import fit_steps
+from vsr.engine.planning.shortening import as_planned
+from vsr.engine.planning.size_schedule import stages_of
+from vsr.engine.planning.speed_trial import Timing
 from vsr.engine.train import train
 from vsr.models.restoration import RestorationModel
 from vsr.optim import build_schedule
@@ -125,7 +125,7 @@ def test_the_hours_include_validations_and_saves_and_stages_get_one_fraction():
 def test_hours_become_steps_once_and_a_killed_run_ends_with_the_same_weights(tiny, tmp_path, monkeypatch):
     options = load_options(tiny, [*LONG, "train.hours=1"])
     speeds = [Timing(step=400.0, validation=1.0, save=1.0, start=0.0)]  # a second measurement would fail
-    monkeypatch.setattr("vsr.engine.hours.measure_speed", lambda *_: speeds.pop())
+    monkeypatch.setattr("vsr.engine.planning.hours_to_steps.measure_speed", lambda *_: speeds.pop())
     root, twin = tmp_path / "experiments/tiny", tmp_path / "experiments/twin"
     for step in (1, 7):  # before the first state, and after it
         with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):  # noqa: PT012

@@ -11,7 +11,7 @@ from test_end_to_end import interrupted
 
 from vsr.config import OptionError, dump_options
 from vsr.engine.stages import starting_weights
-from vsr.engine.sweep import SweepRun
+from vsr.engine.sweeps.sweep import SweepRun
 from vsr.engine.train import train
 from vsr.reports.best import since_improvement
 

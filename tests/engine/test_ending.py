@@ -5,7 +5,7 @@ from kit import assert_same_run, history
 
 from vsr.cli.launch import train_main
 from vsr.config import load_options
-from vsr.engine.ending import request_finish
+from vsr.engine.planning.early_finish import request_finish
 from vsr.engine.train import train
 from vsr.models.restoration import RestorationModel
 from vsr.optim.schedules import WarmupStableDecayLR
@@ -45,7 +45,7 @@ def test_the_decay_can_begin_after_any_step(decay):
 def test_a_run_that_is_finished_while_it_trains_equals_one_of_that_length(tiny, tmp_path, monkeypatch):
     train(load_options(tiny, [*OPEN, "train.total_iter=9", "name=planned"]))
     options = load_options(tiny, OPEN)
-    monkeypatch.setattr("vsr.engine.ending.POLL", 0)
+    monkeypatch.setattr("vsr.engine.planning.early_finish.POLL", 0)
     answers = []
     after_step(5, lambda: answers.append(request_finish(options)), monkeypatch)
     train(options)

@@ -9,8 +9,8 @@ from kit import assert_same_run, history, run
 from tiny_networks import WindowNet
 
 from vsr.config import load_options
-from vsr.engine.fitting import batch_candidates
-from vsr.engine.schedule import stages_of
+from vsr.engine.planning.batch_fitting import batch_candidates
+from vsr.engine.planning.size_schedule import stages_of
 from vsr.engine.train import train
 from vsr.registry import LOSSES
 

@@ -8,7 +8,7 @@ import torch
 
 from vsr import interfaces
 from vsr.config import load_options
-from vsr.engine.evaluate import EvaluationSet, evaluate, frame_writer
+from vsr.engine.validating.evaluate import EvaluationSet, evaluate, frame_writer
 from vsr.registry import DATASETS, METRICS, MODELS
 
 SAMPLES = {}  # by the name of a set: its pairs (lq, gt)

@@ -16,8 +16,8 @@ from vsr.archs.head import OutputLayers
 from vsr.archs.spynet import SpyNet
 from vsr.config import load_options
 from vsr.data.sets.video import VideoRecurrentTestDataset
-from vsr.engine import evaluate
-from vsr.engine.evaluate import EvaluationSet
+from vsr.engine.validating import evaluate
+from vsr.engine.validating.evaluate import EvaluationSet
 from vsr.inference import restore_part
 from vsr.inference.complexity import allocated_by
 from vsr.jobs.clips import parts_of

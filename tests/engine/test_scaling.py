@@ -8,7 +8,7 @@ import pytest
 from kit import ROOT
 
 from vsr.config import Options, load_options
-from vsr.engine.scaling import samples_a_step, scale_iterations
+from vsr.engine.planning.scaling import samples_a_step, scale_iterations
 
 RECIPE = [
     "train.total_iter=400",

@@ -14,8 +14,8 @@ from tiny_networks import ClipNet
 from vsr.compat.datasets import adapt_dataset
 from vsr.config import OptionError
 from vsr.data.cropped import CroppedDataset
-from vsr.engine.scaling import scale_iterations
-from vsr.engine.schedule import stages_of
+from vsr.engine.planning.scaling import scale_iterations
+from vsr.engine.planning.size_schedule import stages_of
 from vsr.engine.train import train
 from vsr.models.restoration import RestorationModel
 from vsr.registry import DATASETS
@@ -212,7 +212,7 @@ def test_the_log_has_the_end_of_each_stage_and_counts_later_stages_by_their_size
         return original(self, batches, step)
 
     monkeypatch.setattr(RestorationModel, "train_step", timed)
-    monkeypatch.setattr("vsr.reports.log.time.perf_counter", lambda: clock[0])
+    monkeypatch.setattr("vsr.reports.tracking.log.time.perf_counter", lambda: clock[0])
     with caplog.at_level(logging.INFO):
         train(options_of(tiny, *CLIPS, SCHEDULE, "logger.print_freq=100"))
     assert list(history(tmp_path / "experiments/tiny")) == [3, 6, 8]

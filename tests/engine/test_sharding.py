@@ -9,7 +9,7 @@ from kit import ROOT, run_in_processes, write_frames
 from stereo_pairs import made_pair, write_pair
 
 from vsr.config import load_options
-from vsr.engine.evaluate import EvaluationSet
+from vsr.engine.validating.evaluate import EvaluationSet
 from vsr.registry import MODELS
 
 pytestmark = [pytest.mark.slow, pytest.mark.fault]
@@ -22,7 +22,7 @@ import torch
 torch.set_num_threads(1)
 sys.path.append(TESTS)
 from vsr.config import load_options
-from vsr.engine.evaluate import EvaluationSet
+from vsr.engine.validating.evaluate import EvaluationSet
 from vsr.registry import MODELS
 from vsr.processes import dist
 dist.init(60)

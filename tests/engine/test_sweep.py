@@ -9,7 +9,7 @@ import pytest
 
 from vsr.cli.main import main
 from vsr.config import load_options
-from vsr.engine import sweep
+from vsr.engine.sweeps import sweep
 from vsr.engine.train import train
 
 

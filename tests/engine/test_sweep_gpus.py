@@ -9,8 +9,9 @@ import sys
 import pytest
 from kit import ROOT
 
-from vsr.engine import free_gpus, sweep, sweep_processes
-from vsr.engine.sweep_processes import run_on_gpus
+from vsr.engine.sweeps import free_gpus, sweep
+from vsr.engine.sweeps import processes as sweep_processes
+from vsr.engine.sweeps.processes import run_on_gpus
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs a shell and signals")
 
@@ -116,7 +117,7 @@ def test_a_signal_stops_the_run_and_starts_no_other(use, tmp_path, name):
 
 @pytest.mark.slow
 def test_the_run_of_a_killed_sweep_stops(tmp_path):
-    program = "from vsr.engine.sweep_processes import RunProcesses; runs = RunProcesses()\n"
+    program = "from vsr.engine.sweeps.processes import RunProcesses; runs = RunProcesses()\n"
     program += f"runs.start('a', {signalling_run('KILL')}); runs.wait()"
     environment = {**os.environ, "PYTHONPATH": str(ROOT)}
     done = subprocess.run(

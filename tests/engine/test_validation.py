@@ -13,10 +13,10 @@ from kit import validations, write_frames
 from test_end_to_end import interrupted, options_of
 
 from vsr.config import OptionError
-from vsr.engine import evaluate
-from vsr.engine.evaluate import EvaluationSet
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
+from vsr.engine.validating import evaluate
+from vsr.engine.validating.evaluate import EvaluationSet
 from vsr.media.images import read_image
 from vsr.models.restoration import RestorationModel
 from vsr.models.video import VideoModel

@@ -14,9 +14,10 @@ from kit import assert_same_run, final_state, history
 
 from vsr.cli.launch import train_main
 from vsr.config import Options, load_options
-from vsr.engine import checkpoint, validation
+from vsr.engine import checkpoint
 from vsr.engine.checkpoint import newest_valid
 from vsr.engine.train import train
+from vsr.engine.validating import validation
 
 pytestmark = pytest.mark.fault
 EVERY_2 = "logger.save_checkpoint_freq=2"

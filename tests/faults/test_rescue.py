@@ -16,7 +16,7 @@ from torch import Tensor, nn
 from vsr.config import load_options
 from vsr.data.sets.video import VideoTrainDataset
 from vsr.engine.train import train
-from vsr.engine.validation import Validation
+from vsr.engine.validating.validation import Validation
 from vsr.models.restoration import RestorationModel
 from vsr.registry import NETWORKS
 

@@ -20,7 +20,7 @@ from vsr.jobs import clips
 from vsr.jobs.preview import preview
 from vsr.jobs.run import restore_files
 from vsr.media.source import VideoSource
-from vsr.reports import side_by_side
+from vsr.reports.pages import side_by_side
 
 
 @pytest.fixture(autouse=True)

@@ -10,7 +10,7 @@ import torch
 from kit import run
 
 from vsr import build_network, load_options, metrics
-from vsr.engine.evaluate import EvaluationSet
+from vsr.engine.validating.evaluate import EvaluationSet
 from vsr.media.images import write_image
 from vsr.processes import dist
 from vsr.registry import MODELS, NETWORKS

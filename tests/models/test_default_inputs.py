@@ -8,7 +8,7 @@ from kit import write_frames
 from vsr.config import load_options
 from vsr.data import build_dataset, to_device
 from vsr.data.sample import collated
-from vsr.engine.evaluate import EvaluationSet
+from vsr.engine.validating.evaluate import EvaluationSet
 from vsr.registry import MODELS
 
 OPTIONS = """

@@ -13,8 +13,8 @@ from vsr.data import build_dataset, to_device
 from vsr.data.batch_augment import BatchAugment, RGBShuffle, augment_batch
 from vsr.data.files.flow import chained
 from vsr.data.sample import collated
-from vsr.engine.evaluate import EvaluationSet
 from vsr.engine.train import train
+from vsr.engine.validating.evaluate import EvaluationSet
 from vsr.media.images import read_image, write_image
 from vsr.ops.warp import flow_warp
 from vsr.registry import MODELS

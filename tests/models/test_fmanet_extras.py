@@ -9,7 +9,7 @@ from vsr.archs.fmanet import FMANet
 from vsr.config import load_options
 from vsr.data import build_dataset
 from vsr.data.sample import collated
-from vsr.engine.evaluate import EvaluationSet
+from vsr.engine.validating.evaluate import EvaluationSet
 from vsr.interfaces import example_extras
 from vsr.media.images import read_image, write_image
 from vsr.registry import MODELS, NETWORKS

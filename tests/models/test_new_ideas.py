@@ -15,9 +15,9 @@ from test_end_to_end import interrupted
 from torch.utils.data import default_collate
 
 from vsr.config import OptionError, load_options
-from vsr.engine.evaluate import EvaluationSet
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
+from vsr.engine.validating.evaluate import EvaluationSet
 from vsr.media.images import read_image, write_image
 from vsr.registry import MODELS
 

@@ -15,9 +15,9 @@ from torch import Tensor, nn
 
 from vsr import metrics
 from vsr.config import OptionError, Options, load_options
-from vsr.engine.evaluate import EvaluationSet
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
+from vsr.engine.validating.evaluate import EvaluationSet
 from vsr.inference.tiles import flip_pairs
 from vsr.media.images import read_image
 from vsr.models.restoration import RestorationModel

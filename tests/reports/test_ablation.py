@@ -9,9 +9,9 @@ import pytest
 from run_folders import write_frames, write_run
 
 from vsr.cli.main import main
-from vsr.reports.intervals import Verdict, paired_difference
 from vsr.reports.runs import read_runs
-from vsr.reports.variants import Membership, variants_of, write_membership
+from vsr.reports.tables.intervals import Verdict, paired_difference
+from vsr.reports.tables.variants import Membership, variants_of, write_membership
 
 
 def write_variant(folder, name, values, *, loss="L1Loss", pattern="{name}_seed{seed}"):

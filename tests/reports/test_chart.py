@@ -4,7 +4,7 @@ import xml.etree.ElementTree as ElementTree
 
 import pytest
 
-from vsr.reports.chart import BOTTOM, HEIGHT, LEFT, MOST_POINTS, RIGHT, TOP, WIDTH, chart, nice_ticks
+from vsr.reports.pages.chart import BOTTOM, HEIGHT, LEFT, MOST_POINTS, RIGHT, TOP, WIDTH, chart, nice_ticks
 
 
 def lines(svg: str, name: str) -> list[list[tuple[float, float]]]:

@@ -11,7 +11,7 @@ from PIL import Image
 
 from vsr.jobs.frame_files import FrameFolder
 from vsr.media.photo_files import Photo, write_photo
-from vsr.reports.comparison import compare_clips, compare_photos, detailed_part, spread
+from vsr.reports.pages.comparison import compare_clips, compare_photos, detailed_part, spread
 
 
 @pytest.fixture

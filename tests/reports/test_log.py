@@ -10,7 +10,7 @@ import pytest
 import torch
 
 from vsr.config import LoggerOptions
-from vsr.reports.log import TrainLog
+from vsr.reports.tracking.log import TrainLog
 
 
 @pytest.fixture
@@ -74,7 +74,7 @@ def test_the_time_spent_waiting_for_data_is_logged_with_one_warning(
 ) -> None:
     now = [0.0]
     clock = SimpleNamespace(perf_counter=lambda: now[0], strftime=time.strftime, gmtime=time.gmtime)
-    monkeypatch.setattr("vsr.reports.log.time", clock)
+    monkeypatch.setattr("vsr.reports.tracking.log.time", clock)
     monkeypatch.setattr("logging.Logger.propagate", True, raising=False)
     progress = TrainLog(LoggerOptions(print_freq=2, use_tb_logger=False), tmp_path, start=0, total=10)
     warnings = []

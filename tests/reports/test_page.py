@@ -10,7 +10,7 @@ from browser import chromium_page, needs_chromium
 from run_folders import write_run
 
 from vsr.cli.main import main
-from vsr.reports import page, pictures
+from vsr.reports.pages import page, pictures
 
 
 @pytest.fixture

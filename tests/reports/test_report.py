@@ -10,7 +10,7 @@ import cv2
 import numpy as np
 import pytest
 
-from vsr.reports.report import Example, SetReport, pick_examples, write_report
+from vsr.reports.pages.report import Example, SetReport, pick_examples, write_report
 from vsr.reports.results import Record
 
 VOID = {"meta", "img", "input", "br"}

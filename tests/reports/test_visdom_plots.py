@@ -16,7 +16,7 @@ from prediction_sets import write_humaneva
 
 from vsr.config import VisdomOptions, load_options
 from vsr.engine.train import train
-from vsr.reports.visdom_plots import VisdomPlots
+from vsr.reports.tracking.visdom_plots import VisdomPlots
 
 
 @pytest.fixture

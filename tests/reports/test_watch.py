@@ -9,7 +9,7 @@ import pytest
 from run_folders import write_run
 from servers import serving
 
-from vsr.reports.watch import WatchedPage, make_server
+from vsr.reports.pages.watch import WatchedPage, make_server
 
 
 @pytest.fixture

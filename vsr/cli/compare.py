@@ -60,7 +60,7 @@ def run(given: argparse.Namespace) -> int:
         runs = renamed(runs, given.names, "run")
     show(runs, Path(given.output) if writes_page else None, pictures=given.pictures)
     if given.figure:
-        from vsr.reports.figure import Box, write_figure
+        from vsr.reports.pages.figure import Box, write_figure
 
         box = Box(*given.box) if given.box else None
         print("", *write_figure(given.figure, runs, frame=given.frame, box=box), sep="\n")
@@ -69,9 +69,9 @@ def run(given: argparse.Namespace) -> int:
 
 def show(runs: "Sequence[Run]", page: Path | None, *, pictures: int = PICTURES) -> None:
     """Print the comparison of runs; write it to ``page`` as well, with up to ``pictures`` frames of each set."""
-    from vsr.reports.page import make_room, write_page
-    from vsr.reports.pictures import collect
-    from vsr.reports.text import compare_text
+    from vsr.reports.pages.page import make_room, write_page
+    from vsr.reports.pages.pictures import collect
+    from vsr.reports.tables.text import compare_text
 
     print(compare_text(runs))
     if page is not None:

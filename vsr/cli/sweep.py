@@ -41,9 +41,9 @@ def run(given: argparse.Namespace) -> int:
 
     from vsr.cli.compare import show
     from vsr.cli.main import run_command
-    from vsr.engine.sweep import check_runs, read_sweep, submit, train_all
+    from vsr.engine.sweeps.sweep import check_runs, read_sweep, submit, train_all
     from vsr.processes import logs
-    from vsr.reports.page import earlier_page
+    from vsr.reports.pages.page import earlier_page
     from vsr.reports.runs import read_runs
 
     logs.setup()

@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 if TYPE_CHECKING:  # these import PyTorch
     from vsr.reports.runs import Run
-    from vsr.reports.variants import Variant
+    from vsr.reports.tables.variants import Variant
 
 Named = TypeVar("Named", "Run", "Variant")
 log = logging.getLogger(__name__)
@@ -45,8 +45,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(given: argparse.Namespace) -> int:
     from vsr.processes import logs
     from vsr.reports.runs import read_runs
-    from vsr.reports.table import make_table
-    from vsr.reports.variants import variants_of
+    from vsr.reports.tables.table import make_table
+    from vsr.reports.tables.variants import variants_of
     from vsr.utils.devices import choose_device
 
     logs.setup()
@@ -69,7 +69,7 @@ def _folders(path: Path) -> list[Path]:
     """Return the folders of the runs that a sweep file has started; for anything but a file, the path itself."""
     if not path.is_file():
         return [path]
-    from vsr.engine.sweep import check_runs, read_sweep
+    from vsr.engine.sweeps.sweep import check_runs, read_sweep
 
     runs = read_sweep(path)
     started = [run for run in runs if (run.root / "options.yml").is_file()]

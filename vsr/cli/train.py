@@ -43,7 +43,7 @@ def run(given: argparse.Namespace) -> int:
     with importing():
         from vsr.cli import launch
         from vsr.engine.all_stages import RecipeStage, read_stages, train_all_stages
-        from vsr.engine.ending import request_finish
+        from vsr.engine.planning.early_finish import request_finish
         from vsr.engine.train import train
 
     if given.where:

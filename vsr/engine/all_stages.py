@@ -15,12 +15,12 @@ import torch
 
 from vsr.config import OptionError, Options, StageOptions, load_options
 from vsr.config.dump import to_data
-from vsr.engine.budget import check_same_budget
 from vsr.engine.guards.stopping import MARKER
-from vsr.engine.hours import Unplanned, plan_hours, stored_budget
+from vsr.engine.planning.hours_to_steps import Unplanned, plan_hours, stored_budget
+from vsr.engine.planning.scaling import samples_a_step, scale_iterations
+from vsr.engine.planning.shortening import check_same_budget
 from vsr.engine.resume import find_state
 from vsr.engine.run_folder import RunFolder, run_root
-from vsr.engine.scaling import samples_a_step, scale_iterations
 from vsr.engine.stages import is_finished
 from vsr.engine.train import Outcome, train
 from vsr.models.algorithms import deterministic

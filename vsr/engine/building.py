@@ -6,9 +6,9 @@ from typing import Any
 import torch
 
 from vsr.config import Options
-from vsr.engine.fitting import fit_batches
 from vsr.engine.guards.memory import try_largest
-from vsr.engine.scaling import has_own_step
+from vsr.engine.planning.batch_fitting import fit_batches
+from vsr.engine.planning.scaling import has_own_step
 from vsr.engine.steps import StepBatches
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist

@@ -13,8 +13,8 @@ import torch
 
 from vsr.config import Options, dump_options, hash_options
 from vsr.engine.basicsr_runs import last_step_of_basicsr
+from vsr.engine.planning.scaling import samples_a_step
 from vsr.engine.run_folder import RunFolder
-from vsr.engine.scaling import samples_a_step
 from vsr.engine.states import by_step, has_description
 from vsr.engine.states import load as load
 from vsr.engine.states import newest_valid as newest_valid

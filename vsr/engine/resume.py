@@ -10,8 +10,8 @@ from vsr.config.dump import stored_options, to_data
 from vsr.data.degradations.blur import note_on_earlier_bd
 from vsr.data.inventory import compare_inventories
 from vsr.engine import basicsr_runs, checkpoint
+from vsr.engine.planning.scaling import samples_a_step
 from vsr.engine.run_folder import RunFolder
-from vsr.engine.scaling import samples_a_step
 from vsr.engine.stages import starting_weights
 from vsr.engine.states import choose_state
 from vsr.models.restoration import RestorationModel

@@ -14,10 +14,10 @@ from vsr.data.loading.loader import build_train_loader
 from vsr.data.loading.sampler import TrainSampler
 from vsr.data.sample import prefixed
 from vsr.engine.guards.hangs import HangWatch
-from vsr.engine.schedule import Stage, stages_of, values_of
+from vsr.engine.planning.size_schedule import Stage, stages_of, values_of
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.processes import dist, logs
-from vsr.reports.log import TrainLog
+from vsr.reports.tracking.log import TrainLog
 from vsr.utils.memory import empty_cache
 
 log = logging.getLogger(__name__)

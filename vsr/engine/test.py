@@ -15,10 +15,10 @@ from vsr.config import Options
 from vsr.config.schema import ValOptions
 from vsr.data.pairing.report import warn_of_faulty_pairs
 from vsr.engine.checkpoint import BEST_WEIGHTS
-from vsr.engine.evaluate import EvaluationSet, evaluate, frame_writer
-from vsr.engine.restored_frames import RestoredFrames, find_restored
 from vsr.engine.run_folder import ResultsFolder
 from vsr.engine.stages import for_test, run_options
+from vsr.engine.validating.evaluate import EvaluationSet, evaluate, frame_writer
+from vsr.engine.validating.restored_frames import RestoredFrames, find_restored
 from vsr.models.restoration import OnFrame, RestorationModel
 from vsr.processes import dist, logs
 from vsr.registry import MODELS
@@ -27,7 +27,7 @@ from vsr.reports.costs import Cost, cost_to_store
 from vsr.reports.ema_lag import decay_of_run, warn_of_lagging_average
 from vsr.reports.measured import write_about
 from vsr.reports.origin import digest_of, weights_digest
-from vsr.reports.report import common_baseline, pick_examples, write_report
+from vsr.reports.pages.report import common_baseline, pick_examples, write_report
 from vsr.reports.results import format_sets, write_csv, write_sets_csv
 from vsr.reports.runs import budget_note
 from vsr.reports.saved_frames import read_saved, saved_file

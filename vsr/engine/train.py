@@ -18,26 +18,26 @@ from vsr.data.loading.bad_samples import REPORT, BadSamples
 from vsr.data.overlap import shared_frames
 from vsr.data.pairing.report import warn_of_faulty_pairs
 from vsr.engine import checkpoint
-from vsr.engine.budget import apply_budget, budget_by_fraction, check_same_budget, describe_budget
 from vsr.engine.building import checked_model, plan_memory
-from vsr.engine.ending import REQUEST, FinishRequest, answer_request, drop_open_request, ended_at
-from vsr.engine.evaluate import EvaluationSet
 from vsr.engine.guards.diverged import FaultWatch
 from vsr.engine.guards.hangs import HangWatch
 from vsr.engine.guards.memory import memory_advice
 from vsr.engine.guards.sanity_checks import warn_of_idle_steps, warn_of_random_frozen
 from vsr.engine.guards.stopping import MARKER, StopRequest
 from vsr.engine.guards.unreached import warn_of_early_stop, warn_of_unreached
-from vsr.engine.hours import Unplanned, plan_hours, stored_budget
+from vsr.engine.planning.early_finish import REQUEST, FinishRequest, answer_request, drop_open_request, ended_at
+from vsr.engine.planning.hours_to_steps import Unplanned, plan_hours, stored_budget
+from vsr.engine.planning.scaling import samples_a_step, scale_iterations
+from vsr.engine.planning.shortening import apply_budget, budget_by_fraction, check_same_budget, describe_budget
 from vsr.engine.rescue import EmergencyCheckpoint
 from vsr.engine.resume import find_state, start_from
 from vsr.engine.run_folder import RunFolder, write_options
-from vsr.engine.scaling import samples_a_step, scale_iterations
 from vsr.engine.stages import starting_weights
 from vsr.engine.steps import StepBatches
 from vsr.engine.steps import grouped as grouped  # import path of version 0.1.0
-from vsr.engine.validation import Validation, should_validate
-from vsr.engine.validation_checks import check_validation
+from vsr.engine.validating.checks import check_validation
+from vsr.engine.validating.evaluate import EvaluationSet
+from vsr.engine.validating.validation import Validation, should_validate
 from vsr.models.algorithms import deterministic
 from vsr.models.corrected_recipes import keep_as_begun
 from vsr.models.restoration import RestorationModel
@@ -45,7 +45,7 @@ from vsr.optim.schedules import open_ended
 from vsr.processes import dist, logs
 from vsr.reports.budget import Budget, write_budget
 from vsr.reports.ema_lag import warn_of_lagging_average
-from vsr.reports.log import TrainLog
+from vsr.reports.tracking.log import TrainLog
 from vsr.utils.precision import set_tf32
 
 log = logging.getLogger(__name__)

@@ -28,7 +28,7 @@ from vsr.jobs.video import Segments
 from vsr.media.encoding.writer import plan_output
 from vsr.media.pictures import Picture
 from vsr.media.source import VideoSource
-from vsr.reports.comparison import Frames
+from vsr.reports.pages.comparison import Frames
 
 Keywords = Mapping[str, Any]
 

@@ -22,7 +22,7 @@ from vsr.jobs.feed import Extra, Feed, Trial
 from vsr.jobs.mixing import mix_with_bicubic
 from vsr.media.colour import is_grey
 from vsr.media.pictures import Picture
-from vsr.reports.comparison import Frames
+from vsr.reports.pages.comparison import Frames
 from vsr.utils.background import working_ahead
 from vsr.utils.levels import check_finite, extremes_sum, to_levels
 

@@ -39,8 +39,8 @@ from vsr.media.encoding.writer import plan_output
 from vsr.media.photo_files import check_room
 from vsr.media.source import VideoSource
 from vsr.processes import dist
-from vsr.reports.comparison import page_of_clips
-from vsr.reports.side_by_side import compare_frames
+from vsr.reports.pages.comparison import page_of_clips
+from vsr.reports.pages.side_by_side import compare_frames
 from vsr.utils.memory import free_memory
 from vsr.utils.progress import size_text
 from vsr.weights.suggestion import better_weights, compression_of

@@ -20,7 +20,7 @@ from vsr.media.colour import is_grey
 from vsr.media.images import read_image
 from vsr.media.opening import is_animated
 from vsr.media.source import VideoSource
-from vsr.reports.comparison import spread
+from vsr.reports.pages.comparison import spread
 
 log = logging.getLogger(__name__)
 

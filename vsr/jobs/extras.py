@@ -13,8 +13,8 @@ from vsr.jobs.output_folder import ResultFolder
 from vsr.media.encoding.pipes import write_stream
 from vsr.media.pictures import Picture
 from vsr.media.source import VideoSource
-from vsr.reports.comparison import Frames
-from vsr.reports.side_by_side import compare_frames
+from vsr.reports.pages.comparison import Frames
+from vsr.reports.pages.side_by_side import compare_frames
 
 log = logging.getLogger(__name__)
 

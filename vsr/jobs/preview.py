@@ -21,8 +21,8 @@ from vsr.jobs.job import RestoreJob, leading_spec
 from vsr.jobs.names import is_pattern
 from vsr.media.pictures import Picture
 from vsr.media.source import VideoSource
-from vsr.reports.comparison import Shot, detailed_part, page_of_preview, spread
-from vsr.reports.side_by_side import PLAIN, grid, lanczos, largest_panel
+from vsr.reports.pages.comparison import Shot, detailed_part, page_of_preview, spread
+from vsr.reports.pages.side_by_side import PLAIN, grid, lanczos, largest_panel
 from vsr.utils.progress import Progress, duration_text
 
 log = logging.getLogger(__name__)

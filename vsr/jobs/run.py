@@ -29,7 +29,7 @@ from vsr.media.encoding.encoders import CONTAINERS
 from vsr.media.photo_files import FORMATS, format_of
 from vsr.network_spec import extra_inputs_of
 from vsr.processes import dist
-from vsr.reports.comparison import page_of_photos
+from vsr.reports.pages.comparison import page_of_photos
 from vsr.utils.devices import choose_device
 from vsr.weights.find import find_weights
 from vsr.weights.load import load_network

@@ -13,8 +13,8 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from vsr.reports.log import read_log
 from vsr.reports.origin import read_origin, weights_digest
+from vsr.reports.tracking.log import read_log
 from vsr.weights.of_run import BEST_WEIGHTS, numbered_weights
 from vsr.weights.of_run import STATE_FILE as STATE_FILE
 

@@ -16,10 +16,10 @@ from vsr.config.dump import TextDumper
 from vsr.reports.best import checkpoint_entries, step_of
 from vsr.reports.checks import results_of
 from vsr.reports.ema_lag import decay_of_run, warn_of_lagging_average
-from vsr.reports.markup import markdown, markdown_code
 from vsr.reports.origin import weights_digest
 from vsr.reports.runs import Run
-from vsr.reports.table import make_table
+from vsr.reports.tables.markup import markdown, markdown_code
+from vsr.reports.tables.table import make_table
 from vsr.utils.files import atomic_write, temporary_beside
 from vsr.utils.trash import remove_tree
 from vsr.weights.files import read_file

@@ -15,11 +15,11 @@ from vsr.media.images import natural_key
 from vsr.reports.best import stopped_early
 from vsr.reports.budget import read_budget
 from vsr.reports.costs import Cost, read_cost
-from vsr.reports.log import read_log
 from vsr.reports.measured import Measured, finite, read_about, read_measured
 from vsr.reports.origin import read_origin
 from vsr.reports.results import decimals_of
 from vsr.reports.saved_frames import SUFFIXES
+from vsr.reports.tracking.log import read_log
 
 log = logging.getLogger(__name__)
 

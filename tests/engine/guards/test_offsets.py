@@ -12,7 +12,7 @@ from vsr.cli.launch import train_main
 from vsr.config import Options, load_options
 from vsr.engine.train import train
 from vsr.models.restoration import RestorationModel
-from vsr.reports.log import TrainLog
+from vsr.reports.tracking.log import TrainLog
 from vsr.weights.load import build_network
 
 EDVR = "{type: EDVR, num_feat: 8, num_frame: 3, deformable_groups: 2, num_extract_block: 0, num_reconstruct_block: 0}"

@@ -8,9 +8,9 @@ from idea_lab import OPTIONS
 from kit import validations
 
 from vsr.config import load_options
-from vsr.engine.budget import as_planned
-from vsr.engine.ending import REQUEST
 from vsr.engine.guards.unreached import warn_of_unreached
+from vsr.engine.planning.early_finish import REQUEST
+from vsr.engine.planning.shortening import as_planned
 from vsr.engine.train import train
 from vsr.registry import MODELS
 

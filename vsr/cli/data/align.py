@@ -36,7 +36,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(given: argparse.Namespace) -> list[str]:
     from vsr.data.files.roots import absolute
     from vsr.prepare.align.job import Settings, align, summary
-    from vsr.reports.pairs_page import write_pairs_page
+    from vsr.reports.pages.pairs_page import write_pairs_page
 
     settings = Settings(**{field.name: getattr(given, field.name) for field in fields(Settings)})
     shots = align(given.lq, given.gt, given.output, settings)

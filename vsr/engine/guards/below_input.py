@@ -12,8 +12,8 @@ import torch.nn.functional as F
 from torch import Tensor
 
 from vsr.data.sample import collated
-from vsr.engine.evaluate import EvaluationSet
 from vsr.engine.guards.stopping import StopRequest
+from vsr.engine.validating.evaluate import EvaluationSet
 from vsr.models.restoration import RestorationModel
 from vsr.models.restorer import Restorer
 from vsr.reports.results import totals

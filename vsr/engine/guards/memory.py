@@ -9,8 +9,8 @@ import torch
 from torch import Tensor
 
 from vsr.config import Options
-from vsr.engine.scaling import has_own_step
-from vsr.engine.schedule import Stage
+from vsr.engine.planning.scaling import has_own_step
+from vsr.engine.planning.size_schedule import Stage
 from vsr.interfaces import spec_of
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.processes import dist, logs

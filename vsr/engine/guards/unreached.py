@@ -7,9 +7,9 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from vsr.config import Options, TrainOptions
-from vsr.engine.budget import THAWING_KEYS
-from vsr.engine.scaling import STEP_ARGUMENTS
-from vsr.engine.schedule import stages_of
+from vsr.engine.planning.scaling import STEP_ARGUMENTS
+from vsr.engine.planning.shortening import THAWING_KEYS
+from vsr.engine.planning.size_schedule import stages_of
 from vsr.optim.schedules import open_ended
 from vsr.processes import logs
 

@@ -1,0 +1,294 @@
+"""train.fit_batch: choose the largest batch that fits, and accumulate as many as give the recipe's samples per step."""
+
+import logging
+import math
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+import psutil
+import torch
+from torch import Tensor
+from torch.nn.modules.batchnorm import _BatchNorm
+
+from vsr.engine.guards.memory import memory_advice, trial_step
+from vsr.engine.planning.size_schedule import Stage
+from vsr.engine.steps import StepBatches
+from vsr.models.restoration import Batch, RestorationModel
+from vsr.models.terms import term_name
+from vsr.processes import dist, logs
+from vsr.reports.tracking.log import memory as peak_megabytes
+from vsr.utils.devices import device_name
+from vsr.utils.memory import empty_cache, free_memory, out_of_memory, without_spilling
+
+log = logging.getLogger(__name__)
+
+USABLE = 0.85  # share of the free memory that a step may take; the rest is for fragmentation and validation
+MOST_WAITING = 1.15  # a step may take this much longer than the best one, if the processes get unequal shares
+
+
+def fit_batches(
+    data: StepBatches, build: Callable[[], RestorationModel], before: Mapping[str, Any] | None
+) -> dict[str, Any]:
+    """Set the batch of each stage that is left. All processes call it, and get the same sizes.
+
+    Args:
+        data: Of the run.
+        build: Builds a model, which is discarded after the trials.
+        before: The result of an earlier start. On the same machine its sizes are kept, so that a resume is exact.
+
+    Returns:
+        The machine and the sizes, for the training states.
+
+    Raises:
+        ValueError: The samples of a step cannot be divided among the processes.
+        RuntimeError: A single sample does not fit.
+    """
+    processes = dist.world_size()
+    with dist.alone(), logs.muted(logging.WARNING):  # a process that runs out of memory must not leave others waiting
+        model = build()
+    dist.wait_for_all()
+    machine = dist.broadcast_json(_machine(model.device))
+    known = before["sizes"] if before is not None and before["machine"] == machine else {}
+    per_batch = _parts_that_see_the_batch(model)
+    data.summed_terms, other_terms = _probe_losses(model, data.left[0][1])
+
+    sizes = {}
+    for stage, sample in list(data.left):
+        # A CPU gains little from larger batches, and the system kills a process that takes too much memory.
+        may_grow = model.device.type == "cuda" and not (per_batch or other_terms) and _has_one_size(stage)
+        candidates = batch_candidates(stage, processes, may_grow=may_grow)
+        key = stage.describe_step(sample)
+        if known.get(key) in candidates and not dist.any_process(not _fits(model, stage, sample, known[key])):
+            size = known[key]
+        else:
+            size = _largest_that_fits(model, data, stage, sample, candidates)
+        sizes[key] = size
+        _describe(data.set_batch(stage, size), model, [*per_batch, *other_terms])
+    _discard(model)
+    return {"machine": machine, "sizes": sizes}
+
+
+def batch_candidates(stage: Stage, processes: int, *, may_grow: bool) -> list[int]:
+    """Return the batch sizes into which the samples of a step can be divided, ascending.
+
+    Args:
+        may_grow: Whether sizes above the recipe's are wanted.
+
+    Raises:
+        ValueError: There is none.
+    """
+    largest = stage.samples if may_grow else stage.recipe_batch
+    busiest = {}  # by size: the samples of the process that gets most
+    for size in range(1, largest + 1):
+        batches, rest = divmod(stage.samples, size)
+        # With unequal shares each process needs a batch before its last one. Otherwise they would exchange the
+        # gradients of one network and the buffers of another in different orders.
+        if rest == 0 and (batches % processes == 0 or batches >= 2 * processes):
+            busiest[size] = math.ceil(batches / processes) * size
+    if not busiest:
+        divisors = [count for count in range(1, processes) if stage.samples % count == 0]
+        raise ValueError(
+            f"train.fit_batch: expected processes among which the {stage.samples} samples of a step can be divided, "
+            f"got {processes}. Start {divisors[-1]}."
+        )
+    limit = MOST_WAITING * min(busiest.values())
+    return [size for size, samples in busiest.items() if samples <= limit or size == stage.recipe_batch]
+
+
+def _has_one_size(stage: Stage) -> bool:
+    """Return whether all samples have one size; a recipe with batches of 1 may train on whole pictures of any size."""
+    arguments = stage.section.dataset.args
+    is_cropped = stage.crop is not None or arguments.get("gt_size", arguments.get("gt_size_h")) not in (None, "whole")
+    return is_cropped or stage.recipe_batch > 1
+
+
+def _machine(device: torch.device) -> str:
+    memory = torch.cuda.mem_get_info(device)[1] if device.type == "cuda" else 0
+    return f"{dist.world_size()} x {device_name(device)} ({memory} bytes)"
+
+
+# ---------------------------------------------------------------- memory
+
+
+@dataclass(frozen=True)
+class _Trial:
+    """A batch size, and the most bytes that its step has taken; 0 if the system does not report them."""
+
+    size: int
+    peak: float
+
+
+def _largest_that_fits(
+    model: RestorationModel, data: StepBatches, stage: Stage, sample: Batch, candidates: list[int]
+) -> int:
+    """Return the largest size that fits on all processes. The search runs uncompiled: each size would take minutes."""
+    with model.uncompiled():
+        sizes = _sizes_that_fit(model, data, stage, sample, candidates)
+    assert model.options.train is not None
+    if model.options.train.compile not in (False, True, "default"):  # CUDA graphs and autotuning take more memory
+        while len(sizes) > 1 and not _fits(model, stage, sample, sizes[-1]):
+            sizes.pop()
+    if not sizes:  # the smallest one may still fit when it is compiled
+        sizes = [candidates[0]]
+        with memory_advice(model, [stage.batch_of(sample, sizes[0])], f"{stage.first}, tried in advance"):
+            _try(model, stage, sample, sizes[0])
+    dist.wait_for_all()
+    return int(min(dist.gather_json(sizes[-1])))
+
+
+def _sizes_that_fit(
+    model: RestorationModel, data: StepBatches, stage: Stage, sample: Batch, candidates: list[int]
+) -> list[int]:
+    """Try ascending sizes, and stop before one that would not fit: some systems swap instead of raising an error."""
+    device = model.device
+    parameters = sum(parameter.nbytes for parameter in model.network_g.parameters())
+    buckets = parameters if dist.world_size() > 1 else 0  # DDP's copy of the gradients, which the trial lacks
+    free = free_memory(device) / (dist.local_world_size() if device.type == "cpu" else 1)
+    limit = _in_use(device) + USABLE * free - buckets
+
+    smallest = _try_if_possible(model, stage, sample, candidates[0])
+    if smallest is None:
+        return []
+    trials = [smallest]
+    for size in candidates[1:]:
+        if _forecast(trials, size) > limit or not data.loader_fits(stage, size):
+            break
+        trial = _try_if_possible(model, stage, sample, size)
+        if trial is None or (device.type == "cuda" and trial.peak > limit):
+            break
+        trials.append(trial)
+    return [trial.size for trial in trials]
+
+
+def _forecast(trials: list[_Trial], size: int) -> float:
+    """Return the peak of a batch size, on the line through the last two trials; 0 while there is only one."""
+    if len(trials) < 2:
+        return 0
+    smaller, larger = trials[-2:]
+    per_sample = (larger.peak - smaller.peak) / (larger.size - smaller.size)
+    if per_sample <= 0:  # on a CPU, the peak of earlier work in this process hides that of the trials
+        return 0
+    return larger.peak + per_sample * (size - larger.size)
+
+
+def _in_use(device: torch.device) -> int:
+    if device.type == "cuda":
+        return torch.cuda.memory_allocated(device)
+    return int(psutil.Process().memory_info().rss)
+
+
+def _try(model: RestorationModel, stage: Stage, sample: Batch, size: int) -> _Trial:
+    """Take two steps. Only the second one has the optimiser's state in memory, and no search of cuDNN."""
+    batches = [stage.batch_of(sample, size)] * min(2, stage.samples // size)
+    with dist.alone(), without_spilling(model.device):
+        trial_step(model, stage, batches)
+        if model.device.type == "cuda":
+            torch.cuda.reset_peak_memory_stats(model.device)
+        trial_step(model, stage, batches)
+    return _Trial(size, 1e6 * (peak_megabytes() or 0))
+
+
+def _try_if_possible(model: RestorationModel, stage: Stage, sample: Batch, size: int) -> _Trial | None:
+    try:
+        return _try(model, stage, sample, size)
+    except (RuntimeError, MemoryError) as error:
+        if not out_of_memory(error):
+            raise
+    empty_cache()  # only now: the traceback held the tensors of the failed step
+    return None
+
+
+def _fits(model: RestorationModel, stage: Stage, sample: Batch, size: int) -> bool:
+    return _try_if_possible(model, stage, sample, size) is not None
+
+
+def _discard(model: RestorationModel) -> None:
+    if model.compiled:
+        torch.compiler.reset()  # its graphs hold memory
+
+
+# ---------------------------------------------------------------- what depends on the size of a batch
+
+
+def _probe_losses(model: RestorationModel, sample: Batch) -> tuple[list[str], list[str]]:
+    """Find the loss terms that sum over a batch, by giving each loss a sample once and twice.
+
+    Returns:
+        The names of these terms; and descriptions of those that are neither a sum nor a mean.
+    """
+    declared = [name for name, term in model.loss_terms(2).items() if term.values > 1]
+    if not isinstance(sample.get("gt"), Tensor):
+        return declared, []
+    generator = torch.Generator().manual_seed(0)
+    pair = torch.rand((2, 1, *sample["gt"].shape), generator=generator).to(model.device)
+    summed = set(declared)
+    others = []
+    for name, criterion in model.criteria.items():
+        try:
+            once = _terms_of(name, criterion, pair[0], pair[1])
+            twice = _terms_of(name, criterion, torch.cat([pair[0]] * 2), torch.cat([pair[1]] * 2))
+        except Exception as error:  # it takes other tensors than two images; its attribute reduction decides
+            log.debug("train.losses.%s: could not be probed: %s", name, error)
+            continue
+        for term, value in once.items():
+            if value == 0 or not math.isfinite(value):
+                continue
+            if math.isclose(twice[term], 2 * value, rel_tol=0.02):
+                summed.add(term)
+            elif math.isclose(twice[term], value, rel_tol=0.02):
+                summed.discard(term)
+            else:
+                others.append(f"the loss {term}, which is neither a sum nor a mean over the batch")
+    return sorted(summed), others
+
+
+@torch.no_grad()
+def _terms_of(name: str, criterion: Any, restored: Tensor, target: Tensor) -> dict[str, float]:
+    if getattr(criterion, "parts", None) is None:
+        return {name: float(criterion(restored, target))}
+    return {term_name(name, part): float(value) for part, value in criterion.parts(restored, target).items()}
+
+
+def _parts_that_see_the_batch(model: RestorationModel) -> list[str]:
+    """Describe what makes the result of a sample depend on the other samples of its batch."""
+    assert model.options.train is not None
+    parts = [
+        f"the batch norms of {name}"
+        for name, network in model.trained_networks().items()
+        if any(isinstance(module, _BatchNorm) for module in network.modules())
+    ]
+    parts += [type(augment).__name__ for augment in model.batch_augments if augment.mixes]
+    if model.options.train.relativistic:
+        parts.append("the relativistic GAN loss")
+    return parts
+
+
+def _parts_that_see_the_order(model: RestorationModel) -> list[str]:
+    """Describe what depends on the process that takes a batch, or on the number of batches that a process takes."""
+    parts = ["the random numbers of train.batch_augment"] if model.batch_augments else []
+    for name, network in model.trained_networks().items():
+        if any("Drop" in type(module).__name__ for module in network.modules()):
+            parts.append(f"the random numbers of any dropout in {name}")
+        if any(key.endswith(("weight_u", "._u")) for key, _ in network.named_buffers()):
+            parts.append(f"the spectral norms of {name}")
+        if any(key.endswith("running_mean") for key, _ in network.named_buffers()):
+            parts.append(f"the running statistics of {name}")
+    return parts
+
+
+def _describe(stage: Stage, model: RestorationModel, per_batch: list[str]) -> None:
+    """Log the choice for a stage, and in what its steps differ from the recipe's."""
+    size = stage.section.batch_size_per_gpu
+    log.info(
+        "train.fit_batch: from step %d, a step takes the recipe's %d samples in %d batches of %d",
+        stage.first, stage.samples, stage.batches, size,
+    )  # fmt: skip
+    if size != stage.recipe_batch and per_batch:
+        log.warning(
+            "train.fit_batch: the steps cannot equal the recipe's: batches of %d instead of %d change %s",
+            size, stage.recipe_batch, ", and ".join(per_batch),
+        )  # fmt: skip
+    is_like_the_recipe = size == stage.recipe_batch and stage.batches == dist.world_size()
+    if not is_like_the_recipe and (parts := _parts_that_see_the_order(model)):
+        log.info("train.fit_batch: %s differ from those on the recipe's processes", ", and ".join(parts))

@@ -1,0 +1,144 @@
+"""End a run with WarmupStableDecayLR now: it decays for its share of the steps so far, and finishes.
+
+The request is the file FINISH in the run folder. The run answers by writing into it the step after which it decays. It
+then equals a run that was planned with that length from the start.
+"""
+
+import logging
+import os
+import time
+from dataclasses import replace
+from pathlib import Path
+
+from vsr.config import Options
+from vsr.engine.planning.scaling import with_scheduler_arguments
+from vsr.engine.run_folder import run_root
+from vsr.engine.states import by_step
+from vsr.optim.schedules import WarmupStableDecayLR, open_ended
+from vsr.processes import dist
+from vsr.utils.files import atomic_write
+from vsr.utils.locks import LockedError, NoLocksError, lock_file
+
+log = logging.getLogger(__name__)
+
+REQUEST = "FINISH"
+POLL = 1.0  # seconds between two looks for the request: the folder may be on a network drive
+
+
+def _schedule(options: Options) -> WarmupStableDecayLR | None:
+    assert options.train is not None
+    scheduler = options.train.scheduler
+    return open_ended(scheduler.as_option()) if scheduler else None
+
+
+def end_with_decay(options: Options, last_step: int) -> Options:
+    """Return the options of a run whose WarmupStableDecayLR ends with ``last_step``; other runs stay as they are."""
+    assert options.train is not None
+    if _schedule(options) is None:
+        return options
+    options = replace(options, train=replace(options.train, total_iter=last_step))
+    return with_scheduler_arguments(options, {"total_iter": last_step})
+
+
+def request_finish(options: Options) -> bool:
+    """Ask a run to begin its decay; return whether another process is training it, and so will do that.
+
+    Raises:
+        ValueError: The run has another scheduler, or has not begun.
+    """
+    if options.train is None or _schedule(options) is None:
+        scheduler = options.train.scheduler.type if options.train and options.train.scheduler else "none"
+        raise ValueError(
+            f"--finish: expected train.scheduler of the type WarmupStableDecayLR, got {scheduler}. To end this run "
+            "without a decay, stop it by Ctrl-C: it saves its weights."
+        )
+    root = run_root(options)
+    is_single = os.environ.get("WORLD_SIZE", "1") == "1"  # several processes would find the locks of each other
+    is_training = is_single and _is_locked(root)
+    if not is_training and not by_step(root / "training_states"):
+        raise ValueError(f"--finish: expected a run that has begun, found no state in {root}. Check the name.")
+    if dist.is_main():
+        (root / REQUEST).touch()
+    return is_training
+
+
+def _is_locked(root: Path) -> bool:
+    try:
+        lock_file(root / ".lock").close()
+    except LockedError:
+        return True
+    except (NoLocksError, FileNotFoundError):
+        return False
+    return False
+
+
+def answer_request(options: Options, root: Path, start: int) -> None:
+    """Fix the beginning of the decay, if a request is open; call on rank 0 alone.
+
+    Args:
+        options: With the numbers of steps of this run.
+        root: The run folder.
+        start: Steps done.
+    """
+    assert options.train is not None
+    if not _is_open(root):
+        return
+    schedule = _schedule(options)
+    if schedule is None or not 0 < start < schedule.stable_steps(options.train.total_iter):
+        drop_open_request(root)
+        log.info("--finish: ignored, as the run is not at its constant learning rate")
+        return
+    with atomic_write(root / REQUEST, "w") as file:
+        file.write(f"{max(start, options.train.warmup_iter)}\n")  # the warm-up is completed first
+
+
+def drop_open_request(root: Path) -> None:
+    """Remove a request that came during the decay: it must not cut the run short if that is extended later."""
+    if _is_open(root):
+        (root / REQUEST).unlink()
+
+
+def _is_open(root: Path) -> bool:
+    return (root / REQUEST).is_file() and _stable_steps(root) is None
+
+
+def _stable_steps(root: Path) -> int | None:
+    try:
+        return max(1, int((root / REQUEST).read_text(encoding="utf-8")))
+    except (OSError, ValueError):
+        return None
+
+
+def ended_at(options: Options, root: Path, steps: int) -> int | None:
+    """Return the last step that an answered request gives a run of ``steps`` steps; None if it ends no earlier."""
+    schedule = _schedule(options)
+    stable = _stable_steps(root)
+    if schedule is None or stable is None or stable >= schedule.stable_steps(steps):
+        return None
+    return schedule.total_after(stable)
+
+
+class FinishRequest:
+    """Looks for a new request while a run trains.
+
+    Args:
+        options: With the numbers of steps of this run.
+        root: The run folder.
+    """
+
+    def __init__(self, options: Options, root: Path) -> None:
+        assert options.train is not None
+        schedule = _schedule(options)
+        self._root = root
+        self._stable_steps = schedule.stable_steps(options.train.total_iter) if schedule else 0
+        self._next_look = 0.0
+
+    def asked(self, step: int) -> bool:
+        """Return whether the decay has to begin after ``step``; all processes call it, and get the same answer."""
+        if step >= self._stable_steps:
+            return False
+        found = False
+        if dist.is_main() and time.monotonic() >= self._next_look:
+            self._next_look = time.monotonic() + POLL
+            found = _is_open(self._root)
+        return dist.any_process(found)

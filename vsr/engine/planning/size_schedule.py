@@ -1,0 +1,140 @@
+"""Sizes by step: the stages of ``datasets.train.schedule``, or of Restormer's keys for progressive training."""
+
+import itertools
+import logging
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from typing import Any
+
+from torch import Tensor
+from torch.utils._pytree import tree_leaves
+
+from vsr.config import Component, DatasetOptions, Options
+from vsr.config.schema import ScheduleEntry
+from vsr.data.build import dataset_of
+from vsr.data.cropped import CroppedDataset
+from vsr.data.sample import collated
+from vsr.engine.planning.scaling import samples_a_step
+
+log = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True)
+class Stage:
+    """The steps ``first`` to ``last``, whose batches have one shape.
+
+    Args:
+        section: datasets.train with the sizes of these steps.
+        crop: Height and width of GT, if the schedule sets them.
+        samples: Of a step, over all processes.
+        recipe_batch: batch_size_per_gpu as the options state it. With train.fit_batch ``section`` may have another.
+    """
+
+    first: int
+    last: int
+    section: DatasetOptions
+    crop: tuple[int, int] | None
+    samples: int = 1
+    recipe_batch: int = 1
+
+    @property
+    def batches(self) -> int:
+        """The number of batches in a step, over all processes."""
+        return self.samples // self.section.batch_size_per_gpu
+
+    def with_batch(self, size: int) -> "Stage":
+        """Return the stage with the same samples per step in batches of ``size``."""
+        return replace(self, section=replace(self.section, batch_size_per_gpu=size))
+
+    def batch_of(self, sample: Mapping[str, Any], size: int | None = None) -> Any:
+        """Return a batch of copies of a sample, by default of the stage's size."""
+        return collated([sample] * (size or self.section.batch_size_per_gpu))
+
+    def dataset(self, options: Options, *, cached: bool = True) -> Any:
+        """Build the training set of this stage; unless ``cached``, without cache_data."""
+        section = self.section if cached else _with_arguments(self.section, {"cache_data": False})
+        dataset = dataset_of(options, "train", section)
+        return CroppedDataset(dataset, self.crop, options.scale, options.manual_seed) if self.crop else dataset
+
+    def values(self, sample: Mapping[str, Any]) -> int:
+        """Return the number of LQ values in a batch of such samples: a measure of the memory of a step."""
+        return self.section.batch_size_per_gpu * values_of(sample, "lq")
+
+    def describe_step(self, sample: Mapping[str, Any]) -> str:
+        """Return a text that is equal for stages whose steps take the same memory, whatever their numbers."""
+        return f"{self.samples} samples of {values_of(sample, 'lq')} values"
+
+    def describe(self, sample: Mapping[str, Any]) -> str:
+        """Return the steps and the shape of a batch of such samples, for the log."""
+        shapes = {
+            name: (self.section.batch_size_per_gpu, *sample[name].shape) for name in ("lq", "gt") if name in sample
+        }
+        of = " and ".join(f"{name} {'x'.join(map(str, shape))}" for name, shape in shapes.items())
+        of = of or f"{self.section.batch_size_per_gpu} samples"  # a model class may take other entries
+        return f"steps {self.first} to {self.last}: batches of {of}"
+
+
+def values_of(sample: Mapping[str, Any], name: str) -> int:
+    """Return the number of values in an entry of a sample; without that entry those of its largest tensor."""
+    if isinstance(sample.get(name), Tensor):
+        return int(sample[name].numel())
+    return max((leaf.numel() for leaf in tree_leaves(dict(sample)) if isinstance(leaf, Tensor)), default=1)
+
+
+def stages_of(options: Options) -> list[Stage]:
+    """Return the stages that a run reaches, in order; without a schedule there is one."""
+    assert options.train is not None
+    section, total = options.datasets["train"], options.train.total_iter
+    stages = [Stage(1, total, section, None)]
+    for entry in sorted([*section.schedule.values(), *_progressive(section)], key=lambda entry: entry.from_step):
+        if entry.from_step > total:
+            break
+        size, crop = entry.gt_size, stages[-1].crop
+        if size is not None:
+            crop = (size, size) if isinstance(size, int) else (size[0], size[1])
+        section = _with_arguments(section, {"gt_size": crop, "num_frame": entry.num_frame})
+        section = replace(section, batch_size_per_gpu=entry.batch_size_per_gpu or section.batch_size_per_gpu)
+        stages[-1:] = [replace(stages[-1], last=entry.from_step - 1), Stage(entry.from_step, total, section, crop)]
+    return [_with_samples(stage, options) for stage in stages if stage.first <= stage.last]
+
+
+def _with_samples(stage: Stage, options: Options) -> Stage:
+    """Set the samples of a step: they grow and shrink with the stage's batch."""
+    batch = stage.section.batch_size_per_gpu
+    first_batch = options.datasets["train"].batch_size_per_gpu
+    samples = max(1, samples_a_step(options) * batch // first_batch)
+    return replace(stage, samples=samples, recipe_batch=min(batch, samples))
+
+
+def _progressive(section: DatasetOptions) -> list[ScheduleEntry]:
+    """Translate Restormer's keys. Its loop crops each batch, so gt_size and batch_size_per_gpu are upper limits."""
+
+    def limited(key: str, values: list[int], name: str, limit: int | None) -> list[int | None]:
+        if limit and values and max(values) > limit:
+            log.warning("datasets.train.%s: limited to %s, %d, as in Restormer", key, name, limit)
+        return [min(value, limit or value) for value in values] or [None] * len(section.iters)
+
+    gt_size = section.dataset.args.get("gt_size")
+    largest = min(gt_size) if isinstance(gt_size, list) else gt_size
+    sizes = limited("gt_sizes", section.gt_sizes, "gt_size", None if largest == "whole" else largest)
+    batches = limited("mini_batch_sizes", section.mini_batch_sizes, "batch_size_per_gpu", section.batch_size_per_gpu)
+    return [
+        ScheduleEntry(from_step=first, gt_size=size, batch_size_per_gpu=batch)
+        for first, size, batch in zip(itertools.accumulate(section.iters, initial=1), sizes, batches, strict=False)
+    ]
+
+
+def _with_arguments(section: DatasetOptions, values: Mapping[str, Any]) -> DatasetOptions:
+    """Replace those arguments that a data set, or the parts of a mix, already have; None replaces nothing."""
+
+    def changed(args: Mapping[str, Any]) -> dict[str, Any]:
+        new = {key: value for key, value in values.items() if value is not None and args.get(key) is not None}
+        if "gt_size" in new:
+            # A set with one side gets a square around the crop: users' sets may know no other, and runs resume exactly.
+            new["gt_size"] = max(new["gt_size"]) if isinstance(args["gt_size"], int) else list(new["gt_size"])
+        if args["type"] == "MixedDataset":
+            new["datasets"] = [changed(part) for part in args["datasets"]]
+        return {**args, **new}
+
+    args = changed(section.dataset.as_option())
+    return replace(section, dataset=Component(type=args.pop("type"), args=args))

@@ -1,0 +1,291 @@
+"""Measure how long the steps, a validation and a save of a run take, with a model that is discarded afterwards."""
+
+import contextlib
+import logging
+import math
+import os
+import time
+from collections.abc import Iterable, Iterator, Sized
+from contextlib import closing
+from dataclasses import asdict, dataclass, replace
+from pathlib import Path
+from typing import TypeVar
+
+import numpy as np
+import torch
+
+from vsr.config import Options
+from vsr.engine.building import checked_model, plan_memory
+from vsr.engine.guards.memory import memory_advice
+from vsr.engine.guards.stopping import StopRequest
+from vsr.engine.planning.size_schedule import Stage
+from vsr.engine.steps import StepBatches
+from vsr.engine.validating.evaluate import EvaluationSet
+from vsr.engine.validating.frame_pictures import frame_writer
+from vsr.models.restoration import Batch, OnFrame, RestorationModel
+from vsr.processes import dist, logs
+from vsr.utils.precision import set_tf32
+from vsr.utils.tensorboard import summary_writer_class
+from vsr.utils.trash import remove, remove_tree
+
+Item = TypeVar("Item")
+
+FEWEST = 2  # steps, or items of a validation set, that are timed after the first one
+WARM_UP = 0.25  # share of a trial that is not timed: it empties the queues that the workers have filled in advance
+VALIDATION_SHARE = 0.25  # of the trial's time
+MUCH_WAITING = 0.25  # share of the time spent waiting for data from which the same data are timed once more
+COLD = 1.3  # a step that reads its samples for the first time takes this many times as long, or more, on a cold drive
+
+
+@dataclass(frozen=True, kw_only=True)
+class Timing:
+    """Seconds of the slowest process.
+
+    Args:
+        step: One step, in the mean over the whole run.
+        validation: One validation on all sets.
+        save: Saving one training state.
+        start: Building the run, and what its first steps take longer than the others.
+        cold: What a step takes longer while it reads its samples for the first time, as from a network drive.
+        cold_steps: The number of such steps: until the training set has been read once.
+    """
+
+    step: float
+    validation: float
+    save: float
+    start: float
+    cold: float = 0.0
+    cold_steps: int = 0
+
+
+@dataclass(frozen=True, kw_only=True)
+class _Pace:
+    """The timed steps of a stage, or of one of its phases.
+
+    Args:
+        step: Seconds of one step, including the wait for data.
+        waiting: Seconds of these in which it waits for data.
+        start: Seconds that the first step takes longer.
+        count: The steps that were taken.
+    """
+
+    step: float
+    waiting: float
+    start: float
+    count: int
+
+
+def measure_speed(options: Options, weights: str | None, device: torch.device, root: Path, seconds: float) -> Timing:
+    """Train and validate for about ``seconds``. All processes call it, and get the same result.
+
+    Args:
+        options: With the recipe's numbers of steps.
+        weights: That the run starts from, if they exist yet.
+        device: To train on.
+        root: The run folder, whose disk is timed.
+    """
+    train = options.train
+    assert train is not None
+    set_tf32(train.tf32)
+    if options.logger.use_tb_logger and dist.is_main():
+        with contextlib.suppress(Exception):  # the log reports a broken TensorBoard
+            summary_writer_class()  # takes seconds, which then count as spent
+    began = time.perf_counter()
+    with logs.muted(logging.WARNING):  # the run logs all this again
+        data = StepBatches(options, 0, 0)
+        val_sets = [EvaluationSet(key, options) for key in options.datasets if key != "train"]
+        plan_memory(options, data, device)
+        model = checked_model(options, data, device)
+        for val_set in val_sets:
+            model.check_sample(val_set.first_sample(model), f"datasets.{val_set.key}", train=False)
+        if weights:
+            model.load_pretrained(weights)
+        start = time.perf_counter() - began
+
+        steps = _time_training(model, data, root, (1 - VALIDATION_SHARE) * seconds)
+        start += steps.start
+        validation = 0.0
+        with _scratch_folder(root) as scratch:
+            for val_set in val_sets:
+                first, later = _time_validations(model, val_set, scratch, VALIDATION_SHARE * seconds / len(val_sets))
+                validation += later
+                start += max(first - later, 0)
+            save = _time_save(model, scratch) if dist.is_main() else 0.0
+    if model.compiled:
+        torch.compiler.reset()  # its graphs hold memory
+
+    dist.wait_for_all()
+    of_ranks = dist.gather_json(asdict(replace(steps, validation=validation, save=save, start=start)))
+    return Timing(**{name: max(timing[name] for timing in of_ranks) for name in of_ranks[0]})
+
+
+def _time_training(model: RestorationModel, data: StepBatches, root: Path, seconds: float) -> Timing:
+    """Time the steps of all stages; where they wait for data, once more with the samples that a cache may hold now."""
+    assert model.options.train is not None
+    total = model.options.train.total_iter
+    step = start = cold = 0.0
+    cold_steps = 0
+    for stage, sample in data.left:
+        share = (stage.last - stage.first + 1) / total
+        with closing(data.trial_batches(model, stage, sample, root)) as batches:
+            pace = _time_stage(model, stage, batches, share * seconds)
+        start += min(pace.start, seconds / 3)  # what was compiled is not compiled again
+
+        unread_steps = math.ceil(len(data.dataset) / stage.samples) - pace.count
+        if dist.any_process(pace.waiting > MUCH_WAITING * pace.step):
+            with closing(data.trial_batches(model, stage, sample, root, period=pace.count)) as batches:
+                again = _time_stage(model, stage, batches, share * seconds / 2)
+            if pace.step > COLD * again.step:
+                cold = max(cold, pace.step - again.step)
+                cold_steps = max(cold_steps, unread_steps)
+                pace = again
+        step += share * pace.step
+    return Timing(step=step, validation=0.0, save=0.0, start=start, cold=cold, cold_steps=cold_steps)
+
+
+def _time_stage(model: RestorationModel, stage: Stage, batches: Iterator[list[Batch]], seconds: float) -> _Pace:
+    """Time each phase of a stage, and return the mean over its steps."""
+    step = waiting = start = 0.0
+    count = 0
+    for steps in _phases(model.options, stage):
+        share = len(steps) / (stage.last - stage.first + 1)
+        pace = _time_steps(model, batches, steps, share * seconds)
+        step += share * pace.step
+        waiting += share * pace.waiting
+        start += pace.start
+        count += pace.count
+    return _Pace(step=step, waiting=waiting, start=start, count=count)
+
+
+def _phases(options: Options, stage: Stage) -> list[range]:
+    """Divide the steps of a stage where their cost changes: parameters thaw, or network_g joins network_d."""
+    train = options.train
+    assert train is not None
+    changes = {train.net_d_init_iters + 1}
+    if train.freeze is not None and train.freeze.until is not None:
+        changes.add(train.freeze.until)
+    firsts = [stage.first, *sorted(step for step in changes if stage.first < step <= stage.last)]
+    return [range(first, end) for first, end in zip(firsts, [*firsts[1:], stage.last + 1], strict=True)]
+
+
+def _time_steps(model: RestorationModel, batches: Iterator[list[Batch]], steps: range, seconds: float) -> _Pace:
+    """Take these steps for about ``seconds``."""
+    done = 0
+
+    def mean_times(fewest: int, duration: float) -> tuple[float, float]:
+        """Return the seconds of a step, and of its wait for data."""
+        nonlocal done
+        began = time.perf_counter()
+        count = 0
+        waited = 0.0
+        while count < fewest or dist.any_process(time.perf_counter() - began < duration):
+            step = steps[done % len(steps)]
+            asked = time.perf_counter()
+            group = next(batches)
+            waited += time.perf_counter() - asked
+            with memory_advice(model, group, f"{step}, tried in advance"):
+                model.train_step(group, step)
+            done += 1
+            count += 1
+        model.skipped.item()  # wait for the device
+        return (time.perf_counter() - began) / count, waited / count
+
+    first, _ = mean_times(1, 0)
+    if dist.any_process(first < WARM_UP * seconds):
+        mean_times(1, WARM_UP * seconds)
+    mean, waiting = mean_times(FEWEST, (1 - WARM_UP) * seconds)
+    return _Pace(step=mean, waiting=waiting, start=max(first - mean, 0), count=done)
+
+
+class _Deadline(StopRequest):
+    """Ends each pass over a validation set after some seconds or items, and forecasts the time of the rest.
+
+    Attributes:
+        fewest_items: That a pass has taken.
+        seconds_left: The forecast for the items that all passes have skipped.
+        has_waited: Whether a pass has spent much of its time waiting for data.
+    """
+
+    def __init__(self, seconds: float, most_items: float = math.inf) -> None:  # handles no signals
+        self._seconds = seconds
+        self._most_items = most_items
+        self.fewest_items = math.inf
+        self.seconds_left = 0.0
+        self.has_waited = False
+
+    def here(self) -> bool:
+        return False
+
+    def until(self, items: Iterable[Item]) -> Iterator[Item]:
+        assert isinstance(items, Sized)
+        count = 0
+        first_done = last_done = waited = 0.0
+        for item in items:
+            if count:
+                waited += time.perf_counter() - last_done
+            yield item
+            count += 1
+            last_done = time.perf_counter()
+            if count == 1:  # it has included the start of the workers
+                first_done = last_done
+            if count >= self._most_items or (count > FEWEST and last_done - first_done > self._seconds):
+                break
+        self.fewest_items = min(self.fewest_items, count)
+        if count > 1:
+            self.seconds_left += (len(items) - count) * (last_done - first_done) / (count - 1)
+            self.has_waited |= waited > MUCH_WAITING * (last_done - first_done)
+
+
+def _time_validations(
+    model: RestorationModel, val_set: EvaluationSet, folder: Path, seconds: float
+) -> tuple[float, float]:
+    """Return the seconds of the first validation on a set, and of a later one, which may find its files in a cache."""
+    seconds /= 1 + len(model.options.val.save_outputs)  # each output takes another pass
+    deadline = _Deadline(seconds)
+    first = _time_validation(model, val_set, folder, deadline)
+    if not dist.any_process(deadline.has_waited):
+        return first, first
+    return first, _time_validation(model, val_set, folder, _Deadline(seconds, deadline.fewest_items))
+
+
+def _time_validation(model: RestorationModel, val_set: EvaluationSet, folder: Path, deadline: _Deadline) -> float:
+    """Return the seconds of a whole validation on a set, with the pictures that it saves; these go into ``folder``."""
+
+    def writer_of(name: str) -> OnFrame:
+        write = frame_writer(folder / name, model.options.val.suffix)
+
+        def on_frame(key: str, picture: np.ndarray) -> None:
+            with contextlib.suppress(Exception):  # a validation reports it, and continues
+                write(key, picture)
+
+        return on_frame
+
+    began = time.perf_counter()
+    val_set.measure(model, writer_of(val_set.name) if model.options.val.save_img else None, stop=deadline)
+    val_set.save_outputs(model, writer_of, stop=deadline)
+    return time.perf_counter() - began + deadline.seconds_left
+
+
+def _time_save(model: RestorationModel, folder: Path) -> float:
+    path = folder / "state"
+    began = time.perf_counter()
+    with contextlib.suppress(OSError, RuntimeError), path.open("wb") as file:  # a save reports it
+        torch.save(model.state_dict(), file)
+        file.flush()
+        os.fsync(file.fileno())
+    seconds = time.perf_counter() - began
+    with contextlib.suppress(OSError):
+        remove(path)
+    return 2 * seconds  # a save also writes the weights, and reads the state for its digest
+
+
+@contextlib.contextmanager
+def _scratch_folder(root: Path) -> Iterator[Path]:
+    """Yield a folder on the run's disk. Its name is fixed, so that the next trial removes what a killed one left."""
+    folder = root / f".trial_{dist.rank()}"
+    with contextlib.suppress(OSError):  # the run reports a faulty disk
+        folder.mkdir(exist_ok=True)
+    try:
+        yield folder
+    finally:
+        remove_tree(folder, ignore_errors=True)

@@ -1,0 +1,1 @@
+"""Train the variants and seeds of a sweep file."""

@@ -1,0 +1,150 @@
+"""The processes of a sweep's runs: on which GPU each one starts, and how they stop with the sweep."""
+
+import contextlib
+import logging
+import os
+import re
+import subprocess
+import sys
+import tempfile
+import time
+from collections import deque
+from collections.abc import Generator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import IO
+
+from vsr.engine.guards.stopping import StopRequest
+from vsr.engine.sweeps.free_gpus import VISIBLE, ask_gpus
+from vsr.processes.orphans import stop_with_parent
+
+log = logging.getLogger(__name__)
+
+LAST_LINES = 12  # of the output of a failed run
+POLL = 0.1  # seconds between checks of the processes
+ASK_AGAIN = 30.0  # seconds after which a GPU that was taken is asked again
+# Errors of the GPU itself. A run that is too large for it ends with PyTorch's "CUDA out of memory" instead.
+_FAULT_OF_GPU = re.compile(
+    r"CUDA error: (out of memory|unknown error|initialization error)|busy or unavailable|uncorrectable (ECC|NVLink)"
+)
+
+
+@dataclass(frozen=True)
+class Ended:
+    """A run whose process has exited; ``output`` is empty if it was shown."""
+
+    label: str
+    gpu: str | None
+    status: int
+    output: str
+
+
+@dataclass(frozen=True)
+class _Active:
+    label: str
+    gpu: str | None
+    process: subprocess.Popen[bytes]
+    output: IO[str] | None
+
+
+class RunProcesses:
+    """Starts runs, and passes a signal to stop on to them. Close it: no run outlives that.
+
+    ``start`` and ``wait`` raise KeyboardInterrupt after any signal that would stop a run.
+    """
+
+    def __init__(self) -> None:
+        self.active: list[_Active] = []
+        self._stop = StopRequest()
+        self._files = contextlib.ExitStack()
+
+    def start(self, label: str, command: Sequence[str], gpu: str | None = None, *, quiet: bool = False) -> None:
+        """Start a run that sees only ``gpu``, if one is given; with ``quiet`` its output is kept instead of shown."""
+        self._check_signals()
+        output = self._files.enter_context(tempfile.TemporaryFile("w+", errors="replace")) if quiet else None  # noqa: SIM115
+        environment = None if gpu is None else {**os.environ, VISIBLE: gpu}
+        process = subprocess.Popen(
+            command, env=environment, stdout=output, stderr=output, preexec_fn=stop_with_parent()
+        )
+        self.active.append(_Active(label, gpu, process, output))
+
+    def wait(self, seconds: float = float("inf")) -> list[Ended]:
+        """Return the runs that have ended, as soon as there is one; empty after ``seconds``."""
+        end = time.monotonic() + seconds
+        while True:
+            ended = [run for run in self.active if run.process.poll() is not None]
+            self._check_signals()
+            if ended or time.monotonic() >= end:
+                return [self._collect(run) for run in ended]
+            time.sleep(POLL)
+
+    def _collect(self, run: _Active) -> Ended:
+        self.active.remove(run)
+        last_lines = ""
+        if run.output is not None:
+            with run.output:
+                run.output.seek(0)
+                last_lines = "".join(deque(run.output, maxlen=LAST_LINES)).rstrip()
+        return Ended(run.label, run.gpu, run.process.returncode, last_lines)
+
+    def _check_signals(self) -> None:
+        if self._stop.here():
+            raise KeyboardInterrupt
+
+    def close(self) -> None:
+        """Ask the active runs to stop, and wait while they save their states; a second Ctrl-C kills them."""
+        try:
+            if sys.platform != "win32":  # there it would kill them, and the console sends them its signals anyway
+                for run in self.active:
+                    run.process.terminate()
+            for run in self.active:
+                run.process.wait()
+        finally:
+            for run in self.active:
+                run.process.kill()
+            self._files.close()
+            self._stop.close()
+
+
+def run_on_gpus(commands: Mapping[str, Sequence[str]], gpus: Sequence[str]) -> Generator[Ended, None, None]:
+    """Run commands, by their labels, each on a GPU that has room at that moment; yield them as they end.
+
+    With several GPUs the output of the runs is not shown.
+    """
+    waiting = deque(commands)
+    usable = list(gpus)
+    has_logged_wait = False
+    with contextlib.closing(RunProcesses()) as processes:
+        while waiting or processes.active:
+            chosen = _choose(usable, {run.gpu for run in processes.active}) if waiting else []
+            for gpu in chosen[: len(waiting)]:
+                label = waiting.popleft()
+                log.info("%s, on GPU %s", label, gpu)
+                processes.start(label, commands[label], gpu, quiet=len(gpus) > 1)
+            if not processes.active and not has_logged_wait:
+                log.warning("no GPU has room (%s); the sweep asks again every %g s", ", ".join(usable), ASK_AGAIN)
+            has_logged_wait = not processes.active
+
+            for ended in processes.wait(ASK_AGAIN):
+                if len(usable) > 1 and _gpu_is_faulty(ended):
+                    log.warning("GPU %s: has failed although it is free; it gets no further run", ended.gpu)
+                    usable = [gpu for gpu in usable if gpu != ended.gpu]
+                yield ended
+
+
+def _choose(usable: Sequence[str], ours: set[str | None]) -> list[str]:
+    """Return the GPUs on which a run can start now; ``ours`` have one already."""
+    answers = ask_gpus([name for name in usable if name not in ours])
+    idle = [gpu.name for gpu in answers if gpu.is_idle]
+    if idle or ours:
+        return idle
+    if not answers:  # waiting would not help, and the run reports what is wrong
+        return [usable[0]]
+    with_room = [gpu for gpu in answers if not gpu.is_full]
+    return [max(with_room, key=lambda gpu: gpu.free).name] if with_room else []
+
+
+def _gpu_is_faulty(ended: Ended) -> bool:
+    """Return whether a run has failed because of its GPU, and asking that GPU would not protect the next run."""
+    if not (ended.status and ended.gpu and _FAULT_OF_GPU.search(ended.output)):
+        return False
+    return all(gpu.is_idle for gpu in ask_gpus([ended.gpu]))

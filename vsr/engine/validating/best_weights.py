@@ -1,0 +1,269 @@
+"""Select and keep the best weights of a run, and the best value of each metric."""
+
+import logging
+import math
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import NamedTuple
+
+from torch import Tensor
+
+from vsr.data.inventory import compare_inventories
+from vsr.engine import checkpoint
+from vsr.engine.run_folder import RunFolder
+from vsr.engine.states import abandoned
+from vsr.engine.validating.evaluate import EvaluationSet, evaluate, higher_is_better
+from vsr.models.restoration import RestorationModel
+from vsr.processes import dist
+from vsr.reports.best import (
+    BestCheckpoint,
+    BestValue,
+    ValidationState,
+    beats,
+    checkpoint_digests,
+    checkpoint_entries,
+    step_of,
+    swapped,
+)
+from vsr.reports.origin import Origin, weights_digest
+from vsr.reports.results import Best, format_bests
+from vsr.reports.summary import Results
+from vsr.utils.text import some
+
+log = logging.getLogger(__name__)
+
+
+class Selection(NamedTuple):
+    """The names of the set and the metric that select the best weights."""
+
+    set: str
+    metric: str | None  # None: the run has no metrics
+
+
+@dataclass(frozen=True)
+class Remeasured:
+    """New results of the best weights, which are those of ``step``."""
+
+    results: Results
+    step: int
+
+
+class BestWeights:
+    """Keeps net_g_best.pth, and the best values in a ``ValidationState``.
+
+    A best value is valid for one definition and one file of weights. If either has changed, the best weights are
+    measured again before they compete.
+    """
+
+    def __init__(self, model: RestorationModel, sets: Sequence[EvaluationSet], folder: RunFolder) -> None:
+        self.model = model
+        self.sets = sets
+        self.folder = folder
+        self.file = folder.models / checkpoint.BEST_WEIGHTS
+        self._file_checked = False  # whether this process has compared the file with its stored digest
+
+    @property
+    def selecting_set(self) -> EvaluationSet:
+        key = self.model.options.val.best.set
+        return next(part for part in self.sets if key in (None, part.key))
+
+    @property
+    def first_metric(self) -> str | None:
+        return next(iter(self.model.metrics), None)
+
+    @property
+    def selection(self) -> Selection:
+        return Selection(self.selecting_set.name, self.model.options.val.best.metric or self.first_metric)
+
+    def higher_is_better(self, metric: str) -> bool:
+        return higher_is_better(self.model.options, self.model, metric)
+
+    # ---------------------------------------------------------------- comparable values
+
+    def note_changed_files(self, state: ValidationState) -> None:
+        """Count a revision of each set whose files have changed; its fingerprint only covers some of them."""
+        for part in self.sets:
+            now = self.folder.data.get(part.key)
+            before = state.files.get(part.name)
+            if now and before and compare_inventories(before, now):
+                state.revisions[part.name] = state.revisions.get(part.name, 0) + 1
+                state.uncounted.pop(part.name, None)
+            state.files[part.name] = now
+
+    def comparable(self, state: ValidationState, part: EvaluationSet, results: Results) -> Results:
+        """Return the results with their origin, and without the values of frames that were infinite before.
+
+        So all validations of a run are totals of the same frames: a black frame cannot select the best weights.
+        """
+        uncounted = {metric: set(keys) for metric, keys in state.uncounted.get(part.name, {}).items()}
+        records = []
+        for record in results.records:
+            counted = {
+                metric: value
+                for metric, value in record.metrics.items()
+                if math.isinf(value) or record.key not in uncounted.get(metric, ())
+            }
+            records.append(replace(record, metrics=counted))
+        origin = None
+        if dist.is_main():
+            origin = self._origin(state, part, weights_digest(self.model.inference_network.state_dict()))
+        return replace(results, records=records, origin=origin)
+
+    def _origin(self, state: ValidationState, part: EvaluationSet, weights: str) -> Origin:
+        origin = part.origin(self.model, weights, state.revisions.get(part.name, 0))
+        uncounted = {metric: len(keys) for metric, keys in state.uncounted.get(part.name, {}).items()}
+        return replace(origin, uncounted=uncounted)
+
+    def _definitions(self, origin: Origin) -> dict[str, str]:
+        """Return, by metric, what must stay the same for a best value to remain valid."""
+        directions = {metric: "max" if self.higher_is_better(metric) else "min" for metric in self.model.metrics}
+        return {metric: f"{origin.definition(metric)} {direction}" for metric, direction in directions.items()}
+
+    def is_redefined(self, state: ValidationState) -> bool:
+        """Return whether the last validation had other definitions, or the best weights another selection."""
+        if not state.definitions or not self.sets:  # earlier versions stored none
+            return False
+        if state.best and (state.best.set, state.best.metric) != self.selection:
+            return True
+        return any(
+            state.definitions.get(part.name) != self._definitions(self._origin(state, part, "")) for part in self.sets
+        )
+
+    def measure(self, state: ValidationState, weights: Mapping[str, Tensor]) -> Results | None:
+        """Measure other weights on the selecting set; None if they do not fit the network. Every process calls it."""
+        network = self.model.inference_network
+        if dist.any_process(_shapes(weights) != _shapes(network.state_dict())):
+            return None
+        with swapped(network, weights):
+            ((part, results),) = evaluate(self.model, [self.selecting_set], lambda _: None)
+            return self.comparable(state, part, results)
+
+    # ---------------------------------------------------------------- before new results compete
+
+    def refresh(self, state: ValidationState, found: Sequence[Results]) -> Remeasured | None:
+        """Drop outdated best values, and measure the best weights again if theirs is one. Every process calls it."""
+        is_outdated = False
+        if dist.is_main():
+            self._drop_outdated_values(state, found)
+            is_outdated = self._is_outdated(state)
+        if not dist.any_process(is_outdated):
+            return None
+        return self._measure_again(state)
+
+    def _drop_outdated_values(self, state: ValidationState, found: Sequence[Results]) -> None:
+        for results in found:
+            assert results.origin is not None, "rank 0 knows it"
+            before = state.definitions.get(results.name, {})
+            now = self._definitions(results.origin)
+            state.definitions[results.name] = now
+            bests = state.bests.get(results.name, {})
+            for metric in list(bests):
+                if before.get(metric, "") != now.get(metric):
+                    log.warning(
+                        "%s: the earlier values of %s had another definition, or none was stored", results.name, metric
+                    )
+                    del bests[metric]
+
+    def _is_outdated(self, state: ValidationState) -> bool:
+        """Return whether the stored result no longer describes the file of the best weights."""
+        checks_file = not self._file_checked
+        self._file_checked = True
+        if state.best is None:
+            return self.file.exists()
+        if state.best.set != self.selection.set or state.best.metric != self.selection.metric:
+            return True
+        if state.best.metric not in state.bests.get(self.selection.set, {}):  # dropped for its definition
+            return True
+        return checks_file and state.weights not in checkpoint_digests(self.file)
+
+    def _measure_again(self, state: ValidationState) -> Remeasured | None:
+        """Measure the file of the best weights, and store its value; without a finite value, drop the file."""
+        set_name = self.selection.set
+        metric = str(self.selection.metric)
+        entries = checkpoint_entries(self.file)
+        weights = entries.get("params", {})
+        if self.model.inference_network is self.model.network_ema:
+            weights = entries.get("params_ema") or weights
+        step = dist.broadcast_json(step_of(self.file, state) if dist.is_main() and entries else None)
+        results = None if step is None else self.measure(state, weights)
+
+        bests = state.bests.setdefault(set_name, {})
+        bests.pop(metric, None)
+        if results is None or not math.isfinite(results.totals.get(metric, math.nan)):
+            self.drop(state)
+            return None
+        value = results.totals[metric]
+        log.info("the best weights, of step %d, were measured again: %s is %.4f on %s", step, metric, value, set_name)
+        bests[metric] = BestValue(step, value)
+        state.best = BestCheckpoint(step, set_name, metric, value)
+        state.weights = results.origin.weights if results.origin else None
+        return Remeasured(results, step)
+
+    def drop(self, state: ValidationState) -> None:
+        """Forget the best weights, and move their file aside."""
+        state.best = None
+        if dist.is_main() and self.file.exists():
+            moved = self.file.rename(abandoned(self.folder) / self.file.name)
+            log.warning("%s: has no valid result of this run, and was moved to %s", self.file, moved)
+
+    # ---------------------------------------------------------------- new results
+
+    def update(self, state: ValidationState, found: Sequence[Results], step: int) -> None:
+        """Record what has improved, save the weights if they are the best, and log a table; rank 0 calls it."""
+        table = []
+        for results in found:
+            for metric, value in results.totals.items():
+                selects = (results.name, metric) == self.selection
+                bests = state.bests.setdefault(results.name, {})
+                if selects:
+                    self._update_checkpoint(state, results, metric, step)
+                    if state.best:
+                        bests[metric] = BestValue(state.best.step, state.best.value)
+                elif beats(value, bests.get(metric), higher=self.higher_is_better(metric)):
+                    bests[metric] = BestValue(step, value)
+                row = Best(results.name, metric, value, best=None, step=None, picks=selects)
+                if metric in bests:
+                    row = replace(row, best=bests[metric].value, step=bests[metric].step)
+                table.append(row)
+        self._warn_of_missing_value(next((row.now for row in table if row.picks), None))
+        if table:
+            log.info("step %d\n%s", step, format_bests(table))
+
+    def _update_checkpoint(self, state: ValidationState, results: Results, metric: str, step: int) -> None:
+        value = results.totals[metric]
+        if not beats(value, state.best, higher=self.higher_is_better(metric)):
+            return
+        try:
+            checkpoint.save_weights(self.folder, self.model, checkpoint.BEST_WEIGHTS)
+        except OSError as error:  # not fatal here: logger.on_save_error applies to states
+            log.warning("step %d: could not save the best weights; the earlier ones stay. %s", step, error)
+            return
+        state.best = BestCheckpoint(step, results.name, metric, value)
+        state.weights = results.origin.weights if results.origin else None
+
+    def _warn_of_missing_value(self, value: float | None) -> None:
+        """Warn unless the selecting metric has a finite ``value``."""
+        set_name, metric = self.selection
+        if metric is None:
+            return
+        if value is None:
+            log.warning("no best checkpoint was saved: %s has no value on %s", metric, set_name)
+        elif not math.isfinite(value):
+            log.warning("no best checkpoint was saved: %s is %s on %s", metric, value, set_name)
+
+
+def note_infinite_values(state: ValidationState, results: Results) -> None:
+    """Record the frames with an infinite value, unless no frame would be left to count."""
+    for metric in results.totals:
+        uncounted = set(state.uncounted.get(results.name, {}).get(metric, ()))
+        counted = [record for record in results.records if metric in record.metrics and record.key not in uncounted]
+        infinite = [record.key for record in counted if math.isinf(record.metrics[metric])]
+        if 0 < len(infinite) < len(counted):
+            state.uncounted.setdefault(results.name, {})[metric] = sorted([*uncounted, *infinite])
+            log.warning(
+                "%s: the run no longer counts %s of %s, which was infinite", results.name, metric, some(infinite)
+            )
+
+
+def _shapes(weights: Mapping[str, Tensor]) -> dict[str, tuple[int, ...]]:
+    return {name: tuple(value.shape) for name, value in weights.items()}

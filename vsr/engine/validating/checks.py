@@ -1,0 +1,118 @@
+"""Checks before the first step, so that an error which would stop the first validation stops the start of a run."""
+
+import contextlib
+import logging
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from torch.utils.data import default_collate
+
+from vsr.data.files.clips import ClipSet
+from vsr.data.loading.verify import every_sample
+from vsr.data.sample import prefixed
+from vsr.engine.run_folder import RunFolder
+from vsr.engine.validating.definitions import restores_itself, warn_of_unapplied_methods
+from vsr.engine.validating.frame_pictures import output_pictures
+from vsr.engine.validating.loaded_set import LoadedSet
+from vsr.engine.validating.memory_pictures import memory_pictures
+from vsr.interfaces import spec_of
+from vsr.models import restorer
+from vsr.models.own_code import warning_of_raw_weights
+from vsr.models.restoration import RestorationModel
+from vsr.processes import dist
+from vsr.reports.best import ValidationState, read_state
+from vsr.utils.memory import out_of_memory
+
+log = logging.getLogger(__name__)
+
+
+def check_validation(
+    model: RestorationModel, sets: Sequence[LoadedSet], folder: RunFolder, *, is_finished: bool
+) -> None:
+    """Read and check every sample of the sets, and restore and measure one of each. Every process calls it.
+
+    Args:
+        model: With the weights that the run continues from.
+        sets: The validation sets.
+        folder: Of the run. A set whose files an earlier validation has read is not read again.
+        is_finished: The run has no steps left.
+    """
+    if is_finished:
+        # Only a trial shows which methods a user's ``restore`` applies, and so whether the stored results still hold.
+        if restores_itself(model):
+            for part in sets:
+                try_first_samples(part, model)
+        return
+    try:
+        state = read_state(folder.root)
+    except (ValueError, OSError):  # the validation reports it
+        state = ValidationState()
+    for part in sets:
+        files = folder.data.get(part.key)
+        if not model.validates_itself and (not files or files != state.files.get(part.name)):
+            check_every_sample(part, model)
+        dist.wait_for_all()
+        try_first_samples(part, model)
+
+
+def check_every_sample(part: LoadedSet, model: RestorationModel) -> None:
+    """Raise an error, with its name, for a sample of this process's share that cannot be read or does not fit."""
+    where = f"datasets.{part.key}"
+    log.info("%s: checking its %d samples", where, len(part.dataset))
+    samples = every_sample(part.dataset, rank=dist.rank(), world_size=dist.world_size())
+    while True:
+        with prefixed(where):
+            sample = next(samples, None)
+        if sample is None:
+            return
+        with prefixed(f"sample {sample['key']}"):
+            model.check_sample(sample, where, train=False)
+
+
+def try_first_samples(part: LoadedSet, model: RestorationModel) -> None:
+    """Restore and measure as few samples as run the network, every metric and every option of val."""
+    model.set_key = part.key
+    if model.options.val.draw_memory:
+        next(memory_pictures(part, model))
+    if model.validates_itself:
+        model.validate_set(part.dataset, part.key, stop=lambda: False, trial=True)
+        return
+    batches = [default_collate([sample]) for sample in _trial_samples(part, model)]
+    try:
+        with _without_warnings_of_frames(), warning_of_raw_weights(model, model.network_g, model.inference_network):
+            restorer.Restorer.validate(model, batches)  # not model.validate: a subclass may count validations
+        for name in model.options.val.save_outputs:
+            list(output_pictures(model, batches, name))
+    except (RuntimeError, MemoryError) as error:
+        if not out_of_memory(error):  # the first step reports that, with advice
+            raise
+        log.warning("datasets.%s: restoring a sample ran out of memory. Set val.tile, or val.chunk", part.key)
+        return
+    warn_of_unapplied_methods(model, part)
+
+
+def _trial_samples(part: LoadedSet, model: RestorationModel) -> list[Any]:
+    """Return the first sample, or two if metrics compare frames. Of clips the shortest, which may be too short."""
+    dataset = part.dataset
+    clips = getattr(dataset, "clips", None)
+    if hasattr(dataset, "frame") and isinstance(clips, ClipSet):
+        shortest = min(range(len(dataset)), key=clips.lengths.__getitem__)
+        if not part.reads_by_frame(model):
+            return [dataset[shortest]]
+        needed = max(2, spec_of(model.network_g).num_frame or 0, model.options.val.chunk)
+        return [dataset.frame(shortest, frame) for frame in range(min(needed, clips.lengths[shortest]))]
+    compares_frames = any(metric.follows for metric in model.metrics.values())
+    if compares_frames and part.facts.consecutive and len(dataset) > 1:
+        return [dataset[0], dataset[1]]
+    return [part.first_sample(model)]
+
+
+@contextlib.contextmanager
+def _without_warnings_of_frames() -> Iterator[None]:
+    """Drop the warnings of frames without a value: those of an untrained network mean nothing."""
+    was_disabled = restorer.log.disabled
+    restorer.log.disabled = True
+    try:
+        yield
+    finally:
+        restorer.log.disabled = was_disabled

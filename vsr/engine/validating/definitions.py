@@ -1,0 +1,159 @@
+"""Describe how results were measured: the definitions of the metrics, the methods of inference, and the data."""
+
+import logging
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from vsr.config import Options
+from vsr.config.dump import to_data
+from vsr.engine.validating.loaded_set import LoadedSet
+from vsr.interfaces import Metric, spec_of
+from vsr.models.own_code import replaces
+from vsr.models.restoration import RestorationModel
+from vsr.registry import METRICS
+from vsr.reports.origin import Origin, digest_of, listed
+from vsr.reports.results import REFERENCES
+
+log = logging.getLogger(__name__)
+
+METHOD = ("self_ensemble", "flip_seq", "center_frame_only", "tile", "chunk")  # options of val that change results
+PLACES = ("dataroot", "meta_info", "io_backend", "cache_")  # arguments of data sets that only locate their content
+NEWER_ARGUMENTS = ("extra", "color")  # count only if they are set, so that results of earlier versions stay valid
+
+
+def origin_of(part: LoadedSet, model: RestorationModel, weights: str, revision: int = 0) -> Origin:
+    """Return the origin of results on a set.
+
+    Args:
+        part: The set.
+        model: Which has measured.
+        weights: Digest of the measured weights.
+        revision: Number of times that the set's files have changed during a run.
+    """
+    options = model.options
+    section = part.section
+    arguments = section.dataset.args
+
+    making_of_lq = {"scale": part.scale, "gt_downscale": arguments.get("gt_downscale"), "color": options.color}
+    making_of_lq |= {name: value for name in ("lq_range", "axes") if (value := getattr(options.arrays, name))}
+    for number, stage in enumerate(to_data(section.degradations), start=1):
+        making_of_lq[f"degradation {number}"] = stage
+
+    seed = options.manual_seed if section.degradations else None
+    is_averaged = model.inference_network is model.network_ema
+    return Origin(
+        weights=weights,
+        definitions={name: text + _arguments(options, name) for name, text in definitions(model, [part]).items()},
+        totals=options.val.totals,
+        data=part.fingerprint or "",
+        lq=listed(making_of_lq),
+        method=listed(_method_options(model)),
+        section=digest_of([section.dataset.type, _content(arguments), len(part.dataset), seed, is_averaged, revision]),
+    )
+
+
+def _content(arguments: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the arguments of a data set that determine its samples, wherever its files are."""
+    content = {key: value for key, value in arguments.items() if not key.startswith(PLACES)}
+    for key in NEWER_ARGUMENTS:
+        if content.get(key) is None:
+            content.pop(key, None)
+    if isinstance(content.get("extra"), Mapping):
+        content["extra"] = sorted(content["extra"])
+    return content
+
+
+def _method_options(model: RestorationModel) -> dict[str, Any]:
+    """Return the options in val of those methods of inference that have run."""
+    val = to_data(model.options.val)
+    unapplied = unapplied_methods(model)
+    names = [name for name in METHOD if val[name] and name not in unapplied]
+    return {key: val[key] for name in names for key in (name, f"{name}_overlap") if key in val}
+
+
+def unapplied_methods(model: RestorationModel) -> list[str]:
+    """Return the methods of inference that val asks for, but that had no part in what the model has restored."""
+    asked = [name for name in METHOD if getattr(model.options.val, name)]
+    if restores_itself(model):
+        # It has selected the centre frames itself, or they would not fit GT.
+        return [name for name in asked if name not in model.applied_methods and name != "center_frame_only"]
+    if "chunk" in asked and spec_of(model.network_g).temporal != "clip":
+        return ["chunk"]
+    return []
+
+
+def restores_itself(model: RestorationModel) -> bool:
+    """Return whether the user's model class replaces vsr's way to restore."""
+    return replaces(model, "restore", "restored")
+
+
+def warn_of_unapplied_methods(model: RestorationModel, part: LoadedSet) -> None:
+    """Warn once of ``unapplied_methods``, after the model has restored a sample of this set."""
+    if part.methods_checked:
+        return
+    part.methods_checked = True
+    keys = ", ".join(f"val.{name}" for name in unapplied_methods(model))
+    if keys and restores_itself(model):
+        log.warning(
+            "%s: not applied by vsr on %s, because %s replaces restore; the results do not name it. Call "
+            "super().restore(batch) there, or remove the option",
+            keys,
+            part.name,
+            type(model).__name__,
+        )
+    elif keys:
+        log.info("ignored on %s: %s, as network_g is not a clip network", part.name, keys)
+
+
+def definitions(model: RestorationModel, sets: Sequence[LoadedSet]) -> Mapping[str, str]:
+    """Return each metric's exact definition on these sets, by its name in ``val.metrics``."""
+    reference = _disparity_reference(model, sets)
+    defined = {}
+    for name, metric in model.metrics.items():
+        defined[name] = metric.definition + _of_data(model, metric, sets)
+        if metric.of_pairs and reference:
+            defined[name] += f"; {reference}"
+    return defined
+
+
+def _of_data(model: RestorationModel, metric: Metric, sets: Sequence[LoadedSet]) -> str:
+    """Return the range and the rounding of GT, if unusual, with the names of the sets if they differ in these."""
+    set_names: dict[str, list[str]] = {}  # by the words for them
+    for part in sets:
+        ends = part.applied_range  # its width is the peak of a PSNR
+        of_range = f"range {ends[0]:.9g} to {ends[1]:.9g}" if ends else ""
+        words = ", ".join(filter(None, (of_range, part.rounding(model).describe(metric))))
+        set_names.setdefault(words, []).append(part.name)
+    if len(set_names) == 1:
+        return "".join(f", {words}" for words in set_names if words)
+    return "".join(f"; {words} on {', '.join(names)}" for words, names in set_names.items() if words)
+
+
+def _disparity_reference(model: RestorationModel, sets: Sequence[LoadedSet]) -> str:
+    """Return what disparities are compared with: 'by ...', with the names of the sets if they differ in that."""
+    set_names: dict[str, list[str]] = {}  # by their reference
+    for part in sets:
+        reference = part.reference(model)
+        if reference is not None:
+            set_names.setdefault(REFERENCES[reference], []).append(part.name)
+    if len(set_names) == 1:
+        return f"by {next(iter(set_names))}"
+    return "; ".join(f"by {reference} on {', '.join(names)}" for reference, names in set_names.items())
+
+
+def _arguments(options: Options, name: str) -> str:
+    """Return the arguments of a user's own metric, whose definition may not mention them."""
+    if name not in options.val.metrics:
+        return ""
+    metric = options.val.metrics[name].metric
+    if metric.type in METRICS.table or not metric.args:
+        return ""
+    return f" ({listed(metric.args)})"
+
+
+def higher_is_better(options: Options, model: RestorationModel, name: str) -> bool:
+    """Return whether a higher value is better, from ``val.metrics.<name>.better`` or else from the metric."""
+    option = options.val.metrics.get(name)
+    if option is not None and option.better is not None:
+        return option.better == "higher"
+    return bool(model.metrics[name].higher_is_better)

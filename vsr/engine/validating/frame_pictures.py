@@ -1,0 +1,179 @@
+"""Pictures of validations and tests: restored frames, further outputs, and a frame beside its input and its GT."""
+
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import torch
+from torch import Tensor
+from torch.utils.data import default_collate
+
+from vsr.config import Options
+from vsr.data.sample import prefixed
+from vsr.engine.validating.loaded_set import LoadedSet
+from vsr.inference import AHEAD, BEHIND
+from vsr.media.images import write_image
+from vsr.models.restoration import Batch, OnFrame, RestorationModel
+from vsr.models.samples import frame_keys
+from vsr.reports.file_names import frame_file
+from vsr.reports.saved_frames import save_frame
+from vsr.utils.levels import three_bands, to_levels
+from vsr.utils.resize import imresize
+
+PAIR_CHANNELS = (2, 6)  # of a picture with two grey or two RGB views
+
+
+def frame_writer(root: Path, suffix: str | None, part: LoadedSet | None = None) -> OnFrame:
+    """Return a function that writes a frame below ``root`` under its key; of a stereo pair KEY_L and KEY_R.
+
+    Args:
+        part: The set whose restored frames they are: they get the format of its files. None: pictures of 8 bits.
+    """
+    of_bands = part is not None and part.options.color == "bands"
+
+    def write(key: str, image: np.ndarray) -> None:
+        views = {key: image}
+        if not of_bands and image.shape[2] in PAIR_CHANNELS:
+            left, right = np.split(image, 2, axis=2)
+            views = {f"{key}_L": left, f"{key}_R": right}
+        for name, view in views.items():
+            path = frame_file(root, suffix, name)
+            path.parent.mkdir(parents=True, exist_ok=True)
+            if part is None:
+                write_image(path, view)
+            else:
+                save_frame(path, view, part.source(key), part.results_reading)
+
+    return write
+
+
+def output_pictures(model: RestorationModel, batches: Iterable[Batch], name: str) -> Iterator[tuple[str, np.ndarray]]:
+    """Yield the key of each frame of these batches, and the picture of the network's output ``name`` for it."""
+    views = 2 if model.of_pairs else 1
+    with model.restoring_output(name), prefixed("val.save_outputs"):
+        for batch, output in model.restored(batches):
+            frames = output.reshape(-1, *output.shape[-3:])
+            for key, frame in zip(frame_keys(batch), frames, strict=True):
+                yield key, output_picture(frame, views)
+
+
+def output_picture(output: Tensor, views: int = 1) -> np.ndarray:
+    """Return an output (c, h, w) as a uint8 picture (h, w, c), grey or RGB for each view.
+
+    Other numbers of channels are averaged. An output with values outside [0, 1] is stretched to that range.
+    """
+    output = output.float().nan_to_num(0, 0, 0)
+    if len(output) % views:
+        views = 1
+    if len(output) // views not in (1, 3):
+        output = output.unflatten(0, (views, -1)).mean(1)
+    lowest, highest = output.aminmax()
+    if lowest < 0 or highest > 1:
+        output = (output - lowest) / (highest - lowest).clamp(min=1e-12)
+    return to_levels(output, 8)
+
+
+def enlarged_input(part: LoadedSet, batch: Batch, scale: int, *, of_pairs: bool) -> Tensor:
+    """Upsample the LQ of a prepared batch of a set by antialiased bicubic, to the shape of its restored frames."""
+    lq = batch["lq"]
+    if lq.dim() == 5 and "frames" not in batch:  # a window
+        shown = part.facts.baseline_frame  # set if the next frame is predicted
+        lq = lq[:, lq.shape[1] // 2 if shown is None else shown]
+    views = 2 if of_pairs else 1
+    colours = batch["gt"].shape[-3] // views if "gt" in batch else part.colours
+    if part.options.color != "bands":
+        lq = _colour_channels(lq, views, colours)
+    frames = lq.flatten(0, -4).cpu()
+    if scale > 1:
+        frames = torch.stack([imresize(frame, scale) for frame in frames])
+    return frames.unflatten(0, lq.shape[:-3])
+
+
+def _colour_channels(lq: Tensor, views: int, colours: int) -> Tensor:
+    """Return the first channels of each view, without further ones such as a mask; of too few, the first as grey."""
+    of_views = lq.unflatten(-3, (views, -1))
+    if of_views.shape[-3] < colours:
+        of_views = of_views[..., :1, :, :].repeat_interleave(colours, -3)
+    return of_views[..., :colours, :, :].flatten(-4, -3)
+
+
+@torch.inference_mode()
+def pictures_of(
+    part: LoadedSet, model: RestorationModel, key: str, restored: np.ndarray | None = None
+) -> tuple[np.ndarray, np.ndarray, np.ndarray | None]:
+    """Return the bicubically upsampled input, the restored frame and the ground truth of one record.
+
+    Args:
+        part: The set.
+        model: What restores.
+        key: The record's, of a sample or of a frame within a clip.
+        restored: The restored frame, if it is already there; None restores it again.
+
+    Returns:
+        Three pictures from ``to_show``; the last is None without ground truth.
+    """
+    model.set_key = part.key
+    samples = _samples_of(part, model, key, with_neighbours=restored is None)
+    batches = (default_collate([sample]) for sample in samples)
+    if restored is None:
+        model.inference_network.eval()
+        batch, frames = next(pair for pair in model.restored(batches) if _frame_index(pair[0], key) is not None)
+        restored = _picture(frames, _frame_index(batch, key) or 0)
+    else:
+        batch = next(batches)
+
+    index = _frame_index(batch, key) or 0
+    prepared = model.prepare(batch)
+    target = to_show(_picture(prepared["gt"], index), part.options) if "gt" in prepared else None
+    if "frames" in prepared:  # upsample only the displayed frame of a clip
+        prepared["lq"] = prepared["lq"][:, index : index + 1]
+    enlarged = enlarged_input(part, prepared, model.enlarges, of_pairs=model.of_pairs)
+    return to_show(_picture(enlarged, 0), part.options), to_show(restored, part.options), target
+
+
+def _samples_of(part: LoadedSet, model: RestorationModel, key: str, *, with_neighbours: bool) -> Iterator[Any]:
+    """Yield the sample of a record; for a clip that is read frame by frame, the frame, and perhaps its neighbours."""
+    dataset = part.dataset
+    if key in dataset.keys:
+        yield dataset[dataset.keys.index(key)]
+        return
+    clip_name, _, frame_name = key.rpartition("/")
+    clip_index = dataset.keys.index(clip_name)
+    if not part.reads_by_frame(model):
+        yield dataset[clip_index]
+        return
+    clip = dataset.clips.clips[clip_index]
+    position = next(i for i in range(len(clip)) if clip.frame(i) == frame_name)
+    frames = range(position, position + 1)
+    if with_neighbours:
+        frames = range(max(0, position - BEHIND), min(len(clip), position + AHEAD + 1))
+    for frame in frames:
+        yield dataset.frame(clip_index, frame)
+
+
+def _frame_index(batch: Batch, key: str) -> int | None:
+    """Return which frame of a batch of one has the key of a record; None if it is a part of a clip without it."""
+    if "frames" not in batch:
+        return 0
+    names = [frame[0] for frame in batch["frames"]]
+    name = key.rpartition("/")[2]
+    return names.index(name) if name in names else None
+
+
+def _picture(images: Tensor, index: int) -> np.ndarray:
+    return to_levels(images.reshape(-1, *images.shape[-3:])[index], 8)
+
+
+def to_show(frame: np.ndarray, options: Options) -> np.ndarray:
+    """Return a frame (h, w, c) as uint8 RGB: three of its bands, or the views of a stereo pair side by side."""
+    if options.color == "bands":
+        return three_bands(frame, options.val.show_bands)
+    return side_by_side(frame)
+
+
+def side_by_side(image: np.ndarray) -> np.ndarray:
+    """Return a picture as uint8 (h, w, 3); the views of a stereo pair (h, w, 6) as one (h, 2w, 3), left one first."""
+    if image.shape[2] in PAIR_CHANNELS:
+        image = np.concatenate(np.split(image, 2, axis=2), axis=1)
+    return three_bands(image)

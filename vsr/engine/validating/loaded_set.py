@@ -1,0 +1,197 @@
+"""The data of a validation or test set, and how it is loaded. ``evaluate`` measures a model on it."""
+
+import itertools
+import logging
+from collections.abc import Collection, Iterator, Sequence
+from functools import cached_property
+from typing import Any
+
+from torch.utils.data import Dataset, Subset, default_collate
+
+from vsr import interfaces
+from vsr.config import DatasetOptions, Options
+from vsr.data.build import dataset_of
+from vsr.data.files.clips import ClipSet
+from vsr.data.fingerprint import fingerprint
+from vsr.data.grey import GreyDataset
+from vsr.data.loading.loader import build_val_loader, share_of
+from vsr.data.loading.workers import WatchedLoader
+from vsr.data.sources import Source, Sources, sources_of
+from vsr.interfaces import with_defaults
+from vsr.models.own_code import replaces
+from vsr.models.restoration import RestorationModel
+from vsr.models.rounding import Rounding, rounding_of
+from vsr.processes import dist
+from vsr.reports.saved_frames import reading_of_results, source_for_result
+from vsr.utils.seeds import seeded
+
+log = logging.getLogger(__name__)
+
+
+class LoadedSet:
+    """The data set of one section of ``datasets``.
+
+    Args:
+        key: Of the section, 'val' or 'test_2'.
+        options: Of the run.
+    """
+
+    def __init__(self, key: str, options: Options) -> None:
+        self.key = key
+        self.scale = options.scale
+        self.colours = 1 if options.color == "gray" else 3
+        self.options = options
+        self.section: DatasetOptions = options.datasets[key]
+        self.name = self.section.name or key
+        self.dataset: Any = dataset_of(options, key)
+        self.facts = with_defaults(self.dataset, interfaces.EvaluationSet)
+        self.results_reading = reading_of_results(options.color, options.arrays)
+        self.compare_bicubic = options.val.compare_bicubic
+        self.methods_checked = False  # see ``warn_of_unapplied_methods``
+        self._rounding: Rounding | None = None
+        self._warn_of_unused_range()
+
+    def first_sample(self, model: RestorationModel) -> Any:
+        """Return the first sample as the model gets it; for a clip that is read frame by frame, one frame."""
+        if self.reads_by_frame(model):
+            return self.dataset.frame(0, 0)
+        return self.dataset[0]
+
+    def rounding(self, model: RestorationModel) -> Rounding:
+        """Return whether the frames are measured in 8 bits, which the depth of GT decides."""
+        if self._rounding is None:
+            with seeded(0):  # a user's data set may draw from the global random numbers
+                self._rounding = self._find_rounding(model)
+        return self._rounding
+
+    def _find_rounding(self, model: RestorationModel) -> Rounding:
+        if model.validates_itself:
+            return Rounding("rounded")
+        if self.section.dataset.args.get("color") == "y" and not self._has_arrays:  # BasicSR rounds this luma
+            return Rounding("rounded")
+        dataset = self.dataset.dataset if isinstance(self.dataset, GreyDataset) else self.dataset
+        samples = (model.arranged(default_collate([sample])) for sample in self._samples(dataset, model))
+        first = next(samples)
+        entry = "gt" if "gt" in first else "lq"  # without GT, it only decides how frames are saved
+        found = rounding_of(batch[entry] for batch in itertools.chain([first], samples))
+        becomes_grey = dataset is not self.dataset and first[entry].shape[-3] in (3, 6)
+        if becomes_grey and first[entry].is_floating_point() and found.floats != "unrounded":
+            return Rounding("rounded")  # the luma of 8-bit colours lies between the levels; that of files is rounded
+        return found if entry == "gt" else Rounding(found.floats)
+
+    def _samples(self, dataset: Any, model: RestorationModel) -> Iterator[Any]:
+        """Yield each sample; of clips each frame, which is quicker, unless the model may need them whole."""
+        has_frames = hasattr(dataset, "frame") and isinstance(getattr(dataset, "clips", None), ClipSet)
+        if has_frames and not self.section.degradations and not replaces(model, "arranged"):
+            dataset = ClipFrames(dataset, range(len(dataset)))
+        for index in range(len(dataset)):
+            yield dataset[index]
+
+    def compares_input(self, model: RestorationModel) -> bool:
+        """Return whether LQ can be measured against GT: bands of LQ correspond only to as many bands of GT."""
+        if not model.of_bands:
+            return True
+        sample = self.first_sample(model)
+        return "gt" in sample and sample["gt"].shape[-3] == sample["lq"].shape[-3]
+
+    def reads_by_frame(self, model: RestorationModel) -> bool:
+        """Return whether whole clips are read frame by frame, for a model that restores them that way."""
+        return model.streams and hasattr(self.dataset, "frame") and not self.section.degradations
+
+    def loader(self, model: RestorationModel, lead: int) -> WatchedLoader:
+        """Return the loader of this process's share, and of the ``lead`` samples before it."""
+        dataset = self.dataset
+        rank = dist.rank()
+        world_size = dist.world_size()
+        if self.reads_by_frame(model):  # the processes share out clips, and each loads all frames of its own
+            dataset = ClipFrames(dataset, share_of(len(dataset), rank, world_size))
+            rank, world_size = 0, 1
+        return build_val_loader(
+            dataset,
+            self.section,
+            key=self.key,
+            rank=rank,
+            world_size=world_size,
+            pin_memory=model.device.type == "cuda",
+            lead=lead,
+        )
+
+    def after_gaps(self) -> Collection[str]:
+        """Return the keys of the frames whose predecessors are missing."""
+        clips = getattr(self.dataset, "clips", None)
+        return clips.after_gaps() if isinstance(clips, ClipSet) else ()
+
+    def count_frames(self, loader: WatchedLoader) -> int:
+        """Return the number of frames in all samples of a loader."""
+        samples = loader.items
+        if isinstance(samples, Subset) and hasattr(samples.dataset, "frame"):
+            return sum(self.dataset.clips.lengths[index] for index in samples.indices)
+        return len(loader)
+
+    @cached_property
+    def fingerprint(self) -> str | None:
+        """The fingerprint of the set's files, which takes minutes for large sets."""
+        return fingerprint(self.dataset)
+
+    def source(self, key: str) -> Source | None:
+        """Return the file in whose form a restored frame is saved: that of its GT, or else of its LQ."""
+        sources = self._sources.get(key) or next(iter(self._sources.values()), None)  # some sets name their own keys
+        if sources is None:
+            return None
+        return sources.gt or (source_for_result(sources.lq, self.results_reading) if sources.lq else None)
+
+    @property
+    def applied_range(self) -> Sequence[float] | None:
+        """arrays.range, if it maps the values of this set's files."""
+        stated = self.options.arrays.range
+        if stated is None or not self._sources:
+            return None
+        return stated if self.options.color == "bands" or self._has_arrays else None
+
+    @cached_property
+    def _has_arrays(self) -> bool:
+        """Whether files of GT, or without GT those of LQ, are read as arrays."""
+        files = (sources.gt or sources.lq for sources in self._sources.values())
+        return any(file is not None and file.header is not None for file in files)
+
+    def _warn_of_unused_range(self) -> None:
+        if self.options.arrays.range is None or self.options.color == "bands" or not self._sources:
+            return
+        if not any(file and file.header for sources in self._sources.values() for file in sources):
+            log.warning(
+                "arrays.range: not applied to datasets.%s, whose files are ordinary pictures. With color: bands it "
+                "applies to these, too", self.key,
+            )  # fmt: skip
+
+    @cached_property
+    def _sources(self) -> dict[str, Sources]:
+        return sources_of(self.dataset)
+
+    def reference(self, model: RestorationModel) -> str | None:
+        """Return the reference of disparity metrics, a key of ``results.REFERENCES``; None without such metrics."""
+        measures_disparity = any(metric.of_pairs for metric in model.metrics.values())
+        if not measures_disparity or not self.facts.has_gt:
+            return None
+        return "truth" if self.facts.has_disparity else "SGBM"
+
+    @property
+    def beside(self) -> str:
+        """Return the kind of ``baseline``, a key of ``vsr.reports.results.BESIDE``."""
+        if self.facts.baseline_frame is not None:
+            return "copy"
+        return "bicubic" if self.scale > 1 else "input"
+
+
+class ClipFrames(Dataset[Any]):
+    """The frames of several whole clips, in order, each as a clip of one frame."""
+
+    def __init__(self, dataset: Any, clips: Sequence[int]) -> None:
+        self.dataset = dataset
+        self.places = [(clip, frame) for clip in clips for frame in range(dataset.clips.lengths[clip])]
+        self.sample_bytes = dataset.sample_bytes // max(dataset.clips.lengths)
+
+    def __len__(self) -> int:
+        return len(self.places)
+
+    def __getitem__(self, index: int) -> Any:
+        return self.dataset.frame(*self.places[index])

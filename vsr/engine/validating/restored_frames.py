@@ -1,0 +1,261 @@
+"""Find and read the frames that another program has restored, for ``vsr test --restored``."""
+
+import logging
+from collections.abc import Generator, Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import torch
+from torch import Tensor
+
+from vsr.data.files.folders import is_litter, kind_of
+from vsr.data.files.picture_files import PicturesAndArrays, frame_names
+from vsr.data.grey import luma, studio_luma
+from vsr.data.sample import to_float
+from vsr.engine.validating.evaluate import EvaluationSet
+from vsr.media.arrays import ARRAY_SUFFIXES, ArrayRules, array_header
+from vsr.media.images import Frame, natural_key, quick_header
+from vsr.media.reader import count_frames, read_pictures
+from vsr.models.restoration import Batch
+from vsr.utils.text import amount, and_more
+
+log = logging.getLogger(__name__)
+
+VIEWS = ("_L", "_R")  # as vsr saves a stereo pair
+
+
+class Video:
+    """Reads frames by their number; consecutive ones are decoded in one pass."""
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+        self._frames: Generator[Any] | None = None
+        self._next = 0
+
+    def read(self, number: int) -> Frame:
+        """Return a frame as RGB (h, w, 3)."""
+        if self._frames is None or number != self._next:
+            self.close()
+            self._frames = read_pictures(self.path, number, deep=True)
+        self._next = number + 1
+        frame: Frame | None = next(self._frames, None)
+        if frame is None:
+            raise ValueError(f"{self.path}: expected frame {number}, but the video ends before. Write it again.")
+        return frame[..., ::-1]
+
+    def close(self) -> None:
+        if self._frames is not None:
+            self._frames.close()
+
+
+class RestoredFrames:
+    """Takes the place of the network for one set: maps a batch to the other program's frames.
+
+    Args:
+        root: A folder with the set's images, or with a folder, video or array for each clip; or its only clip.
+        test_set: Whose frames they are.
+        stereo: Each sample is a pair.
+
+    Raises:
+        ValueError, FileNotFoundError: A frame is missing, or the names are ambiguous.
+    """
+
+    def __init__(self, root: Path, test_set: EvaluationSet, *, stereo: bool) -> None:
+        self.scale = test_set.scale
+        self.views = VIEWS if stereo else ("",)
+        self.to_grey = studio_luma if test_set.section.dataset.args.get("color") == "y" else luma
+        self.places: dict[str, tuple[Path, int | None]] = {}  # by key: the file, and the number of a video's frame
+        self._video: Video | None = None
+        self._files = PicturesAndArrays(test_set.results_reading)
+
+        clips = _names_by_clip(test_set.dataset)
+        for clip, frames in clips.items():
+            source = _source_of(root, clip, is_only_clip=len(clips) == 1)
+            names = [frame + view for frame in frames for view in self.views]
+            if source.is_dir():
+                in_order = bool(clip) and not stereo
+                places = [(file, None) for file in _matching_files(source, names, in_order=in_order)]
+            elif _is_array(source):
+                places = self._array_frames(source, len(names))
+            elif self._files.keeps_bands:
+                raise ValueError(
+                    f"{source}: expected pictures or arrays for color: bands, got a video. Save the frames in a folder."
+                )
+            else:
+                places = _video_frames(source, len(names))  # type: ignore[assignment]
+            self.places |= {f"{clip}/{name}".lstrip("/"): place for name, place in zip(names, places, strict=True)}
+
+    def _array_frames(self, file: Path, count: int) -> list[tuple[Path, None]]:
+        found = self._files.frame_count(file) or 1
+        if found != count:
+            raise ValueError(
+                f"{file}: expected the {count} frames that are measured, got {found}. Restore exactly these."
+            )
+        return [(file / name, None) for name in frame_names(count)]
+
+    def __call__(self, batch: Batch) -> Tensor:
+        """Return the frames (1, t, c, h, w) of a prepared batch of one sample, in [0, 1]."""
+        key = batch["key"][0]
+        keys = [f"{key}/{name[0]}" for name in batch["frames"]] if "frames" in batch else [key]
+        pictures = batch["gt"] if "gt" in batch else batch["lq"]
+        is_grey = pictures.shape[-3] == len(self.views) and not self._files.keeps_bands
+        height, width = (self.scale * side for side in batch["lq"].shape[-2:])
+        frames = []
+        for key in keys:
+            views = [self._read(key + view, height, width, grey=is_grey) for view in self.views]
+            frames.append(torch.cat(views))
+            if self._files.keeps_bands and "gt" in batch and len(frames[-1]) != pictures.shape[-3]:
+                expected = amount(pictures.shape[-3], "band")
+                raise ValueError(f"{self.places[key][0]}: expected {expected} like GT, got {len(frames[-1])}.")
+        return torch.stack(frames)[None]
+
+    def _read(self, key: str, height: int, width: int, *, grey: bool) -> Tensor:
+        path, number = self.places[key]
+        picture = self._picture(path, number)
+        # vsr cuts GT to a multiple of the scale, at the bottom and on the right.
+        if not (0 <= picture.shape[0] - height < self.scale and 0 <= picture.shape[1] - width < self.scale):
+            got = f"{picture.shape[1]}x{picture.shape[0]}"
+            raise ValueError(f"{path}: expected {width}x{height}, the size of GT for {key}, got {got}.")
+        planes = torch.from_numpy(np.ascontiguousarray(picture[:height, :width].transpose(2, 0, 1)))
+        if not grey:
+            return to_float(planes)
+        if number is None and self._is_grey(path):  # it is the luma already
+            return to_float(planes[:1])
+        return to_float(self.to_grey(planes))
+
+    def _is_grey(self, path: Path) -> bool:
+        array = self._files.source(str(path)).header
+        if array is not None:
+            return array.bands == 1
+        header = quick_header(path)
+        return header is not None and header.grey
+
+    def _picture(self, path: Path, number: int | None) -> Frame:
+        if number is None:
+            return self._files.read(str(path), None)
+        if self._video is None or self._video.path != path:
+            self.close()
+            self._video = Video(path)
+        return self._video.read(number)
+
+    def close(self) -> None:
+        if self._video is not None:
+            self._video.close()
+
+
+def find_restored(root: Path, test_sets: Sequence[EvaluationSet], *, stereo: bool) -> dict[str, RestoredFrames]:
+    """Return the frames of each set that ``root`` has, by the key of its section.
+
+    Raises:
+        ValueError, FileNotFoundError: It has none of the sets, or only a part of one.
+    """
+    if not root.exists():
+        raise FileNotFoundError(f"--restored: expected a folder or a video, found no {root}.")
+    if (root / "visualization").is_dir():  # the results of vsr or BasicSR
+        root = root / "visualization"
+    sources = {part.key: source for part in test_sets if (source := _named(root, part.name))}
+    if not sources and len(test_sets) > 1:
+        names = and_more([part.name for part in test_sets], 8)
+        raise ValueError(f"{root}: expected a folder for at least one of the sets {names}, found none. Name it so.")
+    sources = sources or {test_sets[0].key: root}
+    if skipped := [part.name for part in test_sets if part.key not in sources]:
+        log.warning("%s: has no folder for %s; these sets are skipped", root, and_more(skipped, 8))
+    found = [part for part in test_sets if part.key in sources]
+    return {part.key: RestoredFrames(sources[part.key], part, stereo=stereo) for part in found}
+
+
+def _names_by_clip(dataset: Any) -> dict[str, list[str]]:
+    """Return the names of the measured frames in their order, by clip or subfolder; '' is the set's root."""
+    if hasattr(dataset, "frame"):  # its samples are whole clips
+        clips = zip(dataset.keys, dataset.clips.clips, strict=True)
+        return {key: [clip.frame(number) for number in range(len(clip))] for key, clip in clips}
+    names: dict[str, list[str]] = {}
+    for key in dataset.keys:
+        clip, _, name = key.rpartition("/")
+        names.setdefault(clip, []).append(name)
+    return names
+
+
+def _named(folder: Path, name: str) -> Path | None:
+    """Return the subfolder, the video or the array with this name."""
+    path = folder / name
+    if path.is_dir():
+        return path
+    if not path.parent.is_dir():
+        return None
+    named = [file for file in sorted(path.parent.iterdir()) if file.stem == path.name]
+    videos = [file for file in named if kind_of(file) == "video"] or [file for file in named if _is_clip_array(file)]
+    if len(videos) > 1:
+        found = and_more([file.name for file in videos])
+        raise ValueError(f"{path.parent}: expected one video for {name}, got {found}. Move the others away.")
+    return videos[0] if videos else None
+
+
+def _is_array(file: Path) -> bool:
+    return file.suffix.lower() in ARRAY_SUFFIXES
+
+
+def _is_clip_array(file: Path) -> bool:
+    try:
+        return _is_array(file) and array_header(file, ArrayRules(axes="hwc")).frames is not None
+    except ValueError:  # such as a picture that only looks like an array by its suffix
+        return False
+
+
+def _source_of(root: Path, clip: str, *, is_only_clip: bool) -> Path:
+    source = _named(root, clip) if clip else root
+    if source is None and is_only_clip:
+        return root
+    if source is None:
+        raise FileNotFoundError(f"{root}: expected a folder or a video for the clip {clip}, found none.")
+    return source
+
+
+def _video_frames(video: Path, count: int) -> list[tuple[Path, int | None]]:
+    found = count_frames(video)
+    if found != count:
+        raise ValueError(f"{video}: expected the {count} frames that are measured, got {found}. Restore exactly these.")
+    return [(video, number) for number in range(count)]
+
+
+def _matching_files(folder: Path, names: Sequence[str], *, in_order: bool) -> list[Path]:
+    """Return the picture for each name; the file names may all have the same prefix and suffix.
+
+    Args:
+        in_order: Pictures with other names are accepted if their number fits.
+    """
+    there = [file for file in folder.iterdir() if not is_litter(file.name)]
+    pictures = [file for file in there if kind_of(file) == "image"]
+    if len(pictures) < len(names):  # else .npy files beside the pictures are something else, such as flows
+        pictures = [file for file in there if kind_of(file) == "image" or _is_array(file)]
+    files = {file.stem: file for file in pictures}
+    if len(files) < len(pictures):
+        twice = next(file for file in pictures if files[file.stem] != file)
+        raise ValueError(f"{folder}: expected one picture {twice.stem}, got {twice.name} and {files[twice.stem].name}.")
+
+    affixes = [("", "")] if all(name in files for name in names) else _common_affixes(names, files)
+    if len(affixes) > 1:
+        examples = and_more([prefix + names[0] + suffix for prefix, suffix in affixes])
+        raise ValueError(f"{folder}: expected the pictures of one method, got {examples}. Move the others away.")
+    if affixes:
+        prefix, suffix = affixes[0]
+        return [files[prefix + name + suffix] for name in names]
+    if in_order and len(files) == len(names):
+        ordered = [files[stem] for stem in sorted(files, key=natural_key)]
+        log.info("%s: has other names than GT, so their order counts: %s is %s", folder, ordered[0].name, names[0])
+        return ordered
+    missing = [name for name in names if not any(name in stem for stem in files)] or names
+    raise FileNotFoundError(
+        f"{folder}: expected {len(names)} pictures named as GT, found none for {and_more(missing)}."
+    )
+
+
+def _common_affixes(names: Sequence[str], files: Mapping[str, Path]) -> list[tuple[str, str]]:
+    """Return each prefix and suffix with which all names are those of files."""
+    affixes = []
+    for stem in sorted(files):
+        prefix, found, suffix = stem.partition(names[0])
+        if found and all(prefix + name + suffix in files for name in names):
+            affixes.append((prefix, suffix))
+    return affixes

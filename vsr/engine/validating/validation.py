@@ -1,0 +1,294 @@
+"""Validation during training: when it runs, what it logs and stores, and when it stops a run early."""
+
+import functools
+import json
+import logging
+from collections.abc import Sequence
+from dataclasses import asdict
+from typing import Any
+
+import numpy as np
+
+from vsr.config import Options
+from vsr.engine.guards.below_input import warn_if_below_input
+from vsr.engine.guards.stopping import StopRequest
+from vsr.engine.run_folder import RunFolder
+from vsr.engine.validating import verdict
+from vsr.engine.validating.best_weights import BestWeights, Remeasured, note_infinite_values
+from vsr.engine.validating.evaluate import EvaluationSet, evaluate
+from vsr.engine.validating.frame_pictures import frame_writer
+from vsr.models.restoration import OnFrame, RestorationModel
+from vsr.processes import dist
+from vsr.reports.best import STATE_FILE, BestValue, ValidationState, read_state, since_improvement
+from vsr.reports.costs import Cost, cost_to_store
+from vsr.reports.ema_lag import warn_of_lagging_average
+from vsr.reports.measured import finite, write_newest
+from vsr.reports.summary import Results
+from vsr.reports.tracking.log import TrainLog
+from vsr.utils.devices import device_name
+from vsr.utils.files import atomic_write
+
+log = logging.getLogger(__name__)
+
+
+class Validation:
+    """Validates at the configured steps, keeps the best weights, and stores its state for a resume. Start at ``run``.
+
+    Every process constructs it and calls its methods; rank 0 writes.
+
+    Attributes:
+        stopped_at: The step at which val.early_stop finishes the run; the same on all processes.
+    """
+
+    def __init__(
+        self,
+        options: Options,
+        model: RestorationModel,
+        sets: Sequence[EvaluationSet],
+        folder: RunFolder,
+        progress: TrainLog,
+        stop: StopRequest,
+    ) -> None:
+        assert options.train is not None
+        self.options = options
+        self.model = model
+        self.sets = sets
+        self.folder = folder
+        self.progress = progress
+        self.stop = stop
+        self.stopped_at: int | None = None
+        self._train = options.train
+        self._best = BestWeights(model, sets, folder)
+        self._state = ValidationState()  # as it was last read or stored
+        self._is_unwritten = False  # True: storing it has failed, so the file is outdated
+        self._last: tuple[EvaluationSet, Results] | None = None  # of the set that selects the best weights
+        self._first_frames: dict[str, tuple[str, np.ndarray]] = {}  # key and picture by set, for TensorBoard
+
+    def due(self, step: int) -> bool:
+        """Return whether the run validates after ``step``."""
+        return should_validate(self.options, step)
+
+    def run(self, step: int) -> None:
+        """Validate on every set; log, show and save the results. If the run is asked to stop, discard them."""
+        state = self._load_state()
+        self._best.note_changed_files(state)
+        on_frame = functools.partial(self._on_frame, step=step)
+        found = []
+        for part, measured in evaluate(self.model, self.sets, on_frame, stop=self.stop):
+            note_infinite_values(state, measured)
+            results = self._best.comparable(state, part, measured)
+            found.append(results)
+            if part is self._best.selecting_set:
+                self._last = (part, results)
+            log.info("step %d\n%s", step, results.table())
+            self._show_first_frame(part, step)
+            part.save_outputs(self.model, functools.partial(self._writer, step=step), stop=self.stop)
+            dist.wait_for_all()  # rank 0 needs minutes for the fingerprint of large sets
+        if self.model.inference_network is self.model.network_ema:
+            warn_of_lagging_average(self._train.ema_decay, step, "validation has measured")
+        if len(found) == len(self.sets):
+            self._record(state, found, step)
+
+    def _record(self, state: ValidationState, found: Sequence[Results], step: int) -> None:
+        """Write the results of a complete validation, keep the best weights, and decide whether to stop early."""
+        remeasured = self._best.refresh(state, found)
+        for results in found:
+            self._log_totals(results, step, remeasured)
+        if dist.is_main():
+            self.progress.guarded("the values of each frame", self._write_frame_values, found, step, again=True)
+            self._best.update(state, found, step)
+            self._extend_history(state, found, step)
+            state.step = step
+            state.stopped_at = self._early_stop(state, step)
+            self._store_state(state)
+            best = self._best_of_first_metric()
+            if best and best.step == step:
+                self.write_more(f"best_{self._best.first_metric}", step)
+        self._agree_on_stop()
+
+    # ---------------------------------------------------------------- start and end of a run
+
+    def catch_up(self, start: int) -> None:
+        """Validate now if the validation of ``start`` was interrupted, or a finished run is measured in another way."""
+        state = self._load_state()
+        stored = state.to_json()
+        if start == 0 and not self.model.roll_backs:  # what is there comes from an attempt that saved no state
+            self._best.drop(state)
+            state = ValidationState()
+            self.progress.guarded("the starting weights", verdict.keep_starting_weights, self.model, self.folder.root)
+        elif not self.sets and self._best.file.exists() and start < self._train.total_iter:
+            log.warning("%s: is not updated without a validation set, but other commands prefer it", self._best.file)
+
+        was_interrupted = state.step is None or state.step < start
+        if state.step is not None and state.step > start:  # the run was rolled back, or resumes from an earlier state
+            state.step = start
+            state.history = [(step, value) for step, value in state.history if step <= start]
+        state.stopped_at = self._early_stop(state, start)
+        if dist.is_main() and state.to_json() != stored:
+            self._store_state(state)
+
+        is_redefined = False
+        if start == self._train.total_iter or state.stopped_at is not None:
+            is_redefined = dist.is_main() and self._best.is_redefined(state)
+            dist.wait_for_all()  # for the fingerprints
+        if self.due(start) and dist.any_process(was_interrupted or is_redefined):
+            self.run(start)
+        else:
+            self._agree_on_stop()
+
+    def conclude(self, train_set: Any = None) -> None:
+        """At the end of a run, compare its weights with its input, and with the weights that it started from."""
+        warn_if_below_input(self.model, self._last, train_set, self.stop)
+        if self.options.path.pretrain_network_g is None or not self.sets:
+            return
+        state = self._load_state()
+        if verdict.measure_start(self._best, state) and dist.is_main():
+            self._store_state(state)
+            verdict.log_verdict(self._best, state)
+
+    # ---------------------------------------------------------------- early stopping
+
+    def _extend_history(self, state: ValidationState, found: Sequence[Results], step: int) -> None:
+        """Record the value that selects the best weights; values of another definition are dropped."""
+        set_name, metric = self._best.selection
+        history_of = [set_name, metric, state.definitions[set_name].get(str(metric))]
+        if state.history_of != history_of:
+            state.history = []
+        state.history_of = history_of
+        state.history = [(earlier, value) for earlier, value in state.history if earlier < step]
+        totals = next(results.totals for results in found if results.name == set_name)
+        if metric in totals:
+            state.history.append((step, finite(totals[metric])))
+
+    def _early_stop(self, state: ValidationState, step: int) -> int | None:
+        """Return ``step`` if val.early_stop finishes the run after it, and else None."""
+        rule = self.options.val.early_stop
+        if rule is None or not self.sets or not 0 < step < self._train.total_iter:
+            return None
+        metric = self._best.selection.metric
+        if metric is None or not state.history or state.history[-1][0] != step:
+            return None
+        idle = since_improvement(state.history, rule.min_delta, higher=self._best.higher_is_better(metric))
+        return step if idle >= rule.patience else None
+
+    def _agree_on_stop(self) -> None:
+        self.stopped_at = dist.broadcast_json(self._state.stopped_at)
+        rule = self.options.val.early_stop
+        if self.stopped_at and rule:
+            set_name, metric = self._best.selection
+            log.info(
+                "stopped early at step %d: %s on %s has not improved by more than %g in %d validations. To continue, "
+                "raise val.early_stop.patience, or set val.early_stop=null",
+                self.stopped_at, metric, set_name, rule.min_delta, rule.patience,
+            )  # fmt: skip
+
+    # ---------------------------------------------------------------- logs and pictures
+
+    def _log_totals(self, results: Results, step: int, remeasured: Remeasured | None) -> None:
+        """Write the totals of a set to log.jsonl and the trackers."""
+        values = {**results.totals, **self.model.compare(results.name, results.totals, results.baselines)}
+        self.progress.scalars({f"val/{results.name}/{name}": value for name, value in values.items()}, step)
+        entry = {**_log_entry(results, step), **values}
+        if remeasured and remeasured.results.name == results.name:
+            entry["best_again"] = _log_entry(remeasured.results, remeasured.step)
+        self.progress.write(entry)
+
+    def _write_frame_values(self, found: Sequence[Results], step: int) -> None:
+        device = device_name(self.model.device)
+        write_newest(self.folder.root / "validation", found, device=device, step=step, cost=self._cost)
+
+    @functools.cached_property
+    def _cost(self) -> Cost:
+        return cost_to_store(self.options.network_g.as_option(), self.model.network_g)
+
+    def _on_frame(self, part: EvaluationSet, *, step: int) -> OnFrame:
+        """Return the function to call with each restored frame: it keeps rank 0's first one, and saves all if asked."""
+        save = self._writer(part.name, step=step, part=part)
+        self._first_frames.pop(part.name, None)
+
+        def on_frame(key: str, restored: np.ndarray) -> None:
+            if self.progress.shows_pictures:
+                self._first_frames.setdefault(part.name, (key, restored))
+            if self.options.val.save_img:
+                save(key, restored)
+
+        return on_frame
+
+    def _writer(self, name: str, *, step: int, part: EvaluationSet | None = None) -> OnFrame:
+        """Return a function that saves pictures in visualization/NAME/STEP; a failure does not stop the run."""
+        write = frame_writer(self.folder.visualization / name / str(step), self.options.val.suffix, part)
+        return lambda key, picture: self.progress.guarded("a picture of validation", write, key, picture, again=True)
+
+    def _show_first_frame(self, part: EvaluationSet, step: int) -> None:
+        """Show a frame in TensorBoard and trackers: input upsampled, restored, ground truth, side by side."""
+        if part.name not in self._first_frames:
+            return
+        key, restored = self._first_frames.pop(part.name)
+        pictures = [picture for picture in part.pictures(self.model, key, restored) if picture is not None]
+        tag = f"val/{part.name}/{key} (input, restored, ground truth)"
+        self.progress.image(tag, np.concatenate(pictures, axis=1), step)
+
+    # ---------------------------------------------------------------- further results of the model class
+
+    def with_state(self, step: int) -> None:
+        """Write the model's results that belong to a training state."""
+        self.write_more("last", step)
+
+    def write_more(self, name: str, step: int) -> None:
+        """Let the model class write additional files beside the state or the weights of this step."""
+        if self.sets and dist.is_main():
+            self.progress.guarded("Results", self._write_more, name, step, again=True)
+
+    def _write_more(self, name: str, step: int) -> None:
+        dataset = self._best.selecting_set.dataset
+        best = self._best_of_first_metric()
+        pictures = self.model.write_results(
+            self.folder.root, name, dataset, step=step, best=best.value if best else None
+        )
+        for tag, picture in pictures.items():
+            self.progress.image(tag, picture, step)
+
+    def _best_of_first_metric(self) -> BestValue | None:
+        """Return the best value of the first metric, on the set that selects the best weights."""
+        bests = self._state.bests.get(self._best.selecting_set.name, {})
+        return bests.get(str(self._best.first_metric))
+
+    # ---------------------------------------------------------------- the stored state
+
+    def _store_state(self, state: ValidationState) -> None:
+        self._state = state
+        self._is_unwritten = False
+        try:
+            with atomic_write(self.folder.root / STATE_FILE, "w") as file:
+                json.dump(state.to_json(), file)
+        except OSError as error:
+            self._is_unwritten = True
+            log.warning("could not store the validation results; validation will rerun after a restart: %s", error)
+
+    def _load_state(self) -> ValidationState:
+        """Return the results of this run's earlier validations; rank 0's on every process."""
+        if dist.is_main() and not self._is_unwritten:
+            try:
+                self._state = read_state(self.folder.root)
+            except (ValueError, OSError) as error:
+                log.warning("%s: ignored, as it could not be read: %s", self.folder.root / STATE_FILE, error)
+                self._state = ValidationState()
+        self._state = ValidationState.from_json(dist.broadcast_json(self._state.to_json()))
+        return self._state
+
+
+def should_validate(options: Options, step: int) -> bool:
+    """Return whether a run validates after ``step``; step 0 is before the first one."""
+    assert options.train is not None
+    if all(key == "train" for key in options.datasets):
+        return False
+    val = options.val
+    is_regular = step > 0 and val.val_freq is not None and step % val.val_freq == 0
+    return is_regular or step in val.val_at or step == options.train.total_iter
+
+
+def _log_entry(results: Results, step: int) -> dict[str, Any]:
+    """Return the line of log.jsonl for the results of a set."""
+    totals = {name: finite(value) for name, value in results.totals.items()}
+    origin = asdict(results.origin) if results.origin else None
+    return {"step": step, "val": results.name, **totals, "origin": origin}

@@ -1,0 +1,120 @@
+"""The verdict at the end of a fine-tuning: its gain over the weights that it started from."""
+
+import copy
+import logging
+import math
+from pathlib import Path
+
+import torch
+from torch import Tensor
+
+from vsr.config.dump import to_data
+from vsr.engine.validating.best_weights import BestWeights
+from vsr.models.restoration import RestorationModel
+from vsr.processes import dist
+from vsr.reports.best import StartValue, ValidationState, checkpoint_entries
+from vsr.utils.files import atomic_write
+from vsr.utils.trash import remove
+from vsr.weights.load import fill, read_weights
+from vsr.weights.of_run import trades_metric_for_texture
+
+log = logging.getLogger(__name__)
+
+# The run keeps a copy, since path.pretrain_network_g may be replaced or deleted before the run ends.
+STARTING_WEIGHTS = "starting_weights.pth"
+
+
+def keep_starting_weights(model: RestorationModel, root: Path) -> None:
+    """Before the first step, save the weights of a run that starts from a checkpoint and has a validation set."""
+    if not dist.is_main():
+        return
+    remove(root / STARTING_WEIGHTS)  # of an attempt that saved no state
+    options = model.options
+    if options.path.pretrain_network_g is None or all(key == "train" for key in options.datasets):
+        return
+    weights = {name: value.cpu() for name, value in model.inference_network.state_dict().items()}
+    with atomic_write(root / STARTING_WEIGHTS, "wb") as file:
+        torch.save({"params": weights}, file)
+
+
+def measure_start(best: BestWeights, state: ValidationState) -> bool:
+    """Set ``state.start`` by the present definition of the selecting metric; return whether it has a value.
+
+    Every process calls it.
+    """
+    set_name, metric = best.selection
+    if metric is None or not state.history:
+        return False
+    definition = " ".join(map(str, state.history_of or ()))
+    if state.start is not None and state.start.definition == definition:
+        return True
+    log.info("measuring the weights that the run started from, on %s", set_name)
+    results = best.measure(state, _starting_weights(best.model, best.folder.root))
+    if results is None:
+        log.info("no verdict: the run has no %s, and path.pretrain_network_g cannot replace it", STARTING_WEIGHTS)
+        return False
+    value = results.totals.get(metric, math.nan)
+    if not math.isfinite(value):
+        log.info("no verdict: %s of the weights that the run started from is %s", metric, value)
+        return False
+    state.start = StartValue(definition, value)
+    return True
+
+
+def _starting_weights(model: RestorationModel, root: Path) -> dict[str, Tensor]:
+    """Return the run's copy; for a run that an earlier version began, the checkpoint if it has all tensors; or {}."""
+    if (root / STARTING_WEIGHTS).exists():
+        return checkpoint_entries(root / STARTING_WEIGHTS).get("params", {})
+    path = model.options.path
+    if not isinstance(path.pretrain_network_g, str):
+        return {}
+    network = copy.deepcopy(model.inference_network)
+    try:
+        weights = read_weights(path.pretrain_network_g, path.param_key_g, foreign_bgr=path.bgr_g)
+        fill(network, weights, source=path.pretrain_network_g)
+    except (OSError, ValueError) as error:
+        log.debug("%s", error)
+        return {}
+    return network.state_dict()
+
+
+def log_verdict(best: BestWeights, state: ValidationState) -> None:
+    """Log how the best and the last weights compare with ``state.start``; warn if the best ones are no better."""
+    assert state.start is not None
+    set_name, metric = best.selection
+    higher_is_better = best.higher_is_better(str(metric))
+    start = state.start.value
+    last_step, last_value = state.history[-1]
+
+    parts = [f"{start:.4f} with the starting weights"]
+    if state.best:
+        parts.append(f"{_with_gain(state.best.value, start)} with the best weights, of step {state.best.step}")
+    if state.best is None or state.best.step != last_step:
+        parts.append(f"{_with_gain(last_value, start)} with the last weights, of step {last_step}")
+    direction = "higher" if higher_is_better else "lower"
+    text = f"verdict: {metric} on {set_name} ({direction} is better) is {'; '.join(parts)}"
+    if not best.model.options.path.strict_load_g:
+        text += ". Tensors that the checkpoint lacked were untrained at the start"
+
+    sign = 1 if higher_is_better else -1
+    if trades_metric_for_texture(to_data(best.model.options), metric):
+        log.info(
+            "%s. A GAN or perceptual loss trades such metrics for texture: compare the pictures. Other commands use "
+            "the last weights",
+            text,
+        )
+    elif state.best and state.best.step > 0 and sign * (state.best.value - start) > 0:
+        log.info("%s", text)
+    else:
+        log.warning(
+            "%s. Fine-tuning has gained nothing: keep the starting weights, or try a lower train.optim_g.lr, or "
+            "training data that is more like %s",
+            text,
+            set_name,
+        )
+
+
+def _with_gain(value: float | None, start: float) -> str:
+    if value is None:
+        return "not finite"
+    return f"{value:.4f} ({value - start:+.4f})"

@@ -1,0 +1,1 @@
+"""Tables of results: one row for each run or variant, as text, Markdown, LaTeX or CSV."""

@@ -1,0 +1,193 @@
+"""Result tables as in papers: one row per run, or per variant of an ablation, with its cost."""
+
+import logging
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Any
+
+import torch
+from torch.utils.benchmark import Timer
+
+from vsr.inference.complexity import complexity
+from vsr.ops import accelerate
+from vsr.reports.checks import caveats, differences, own_test, sources
+from vsr.reports.results import BESIDE
+from vsr.reports.runs import Run, definitions_of, higher_is_better, metrics_of
+from vsr.reports.tables.ablation import Ablation, Column, compare_variants
+from vsr.reports.tables.quoted import read_quoted
+from vsr.reports.tables.row_costs import row_cost
+from vsr.reports.tables.table_text import MACS as MACS
+from vsr.reports.tables.table_text import PARAMETERS as PARAMETERS
+from vsr.reports.tables.table_text import SPEED as SPEED
+from vsr.reports.tables.table_text import Format as Format
+from vsr.reports.tables.table_text import Row as Row
+from vsr.reports.tables.table_text import Table as Table
+from vsr.reports.tables.table_text import ablation_table
+from vsr.reports.tables.variants import Variant, variants_of
+from vsr.utils.devices import device_name
+from vsr.weights.load import build_network, for_inference
+
+log = logging.getLogger(__name__)
+
+SECONDS = 1.0  # for timing a network
+
+
+def make_table(
+    runs: Sequence[Run],
+    *,
+    size: Sequence[int] | None = None,
+    device: torch.device | None = None,
+    variants: Sequence[Variant] | None = None,
+    quoted: Path | None = None,
+) -> Table:
+    """Make the table of several runs, with the unprocessed input if it was measured.
+
+    Args:
+        runs: Tests or training runs. For a training run the test of its weights is used, or else the newest validation.
+        size: Height and width of the input for multiply-adds and time; None: the default of ``vsr info``.
+        device: For measuring the time per frame; None: do not measure it.
+        variants: Of these runs, the baseline first; empty: a row for each run. None: runs that differ only in their
+            seed share a row.
+        quoted: A file with rows from papers, see ``read_quoted``.
+
+    Raises:
+        ValueError: No run has results.
+    """
+    if variants is None:
+        variants = variants_of(runs)
+    costs = _Costs(size, device)
+    if variants:
+        ablation = compare_variants(variants)
+        shown = [run for variant in ablation.variants for run in variant.runs]
+        rows = _variant_rows(ablation, costs)
+        notes = [*ablation.method, *ablation.verdicts()]
+        doubts = list(ablation.doubts)
+    else:
+        shown = [replace(tested(run), validation={}, course={}) for run in runs]
+        rows = [_run_row(run, costs) for run in shown]
+        notes = sources(shown)
+        doubts = [f"{run.name}: no results" for run in shown if not run.measured]
+
+    metrics = _by_set(metrics_of(shown))
+    if not metrics and variants:
+        raise ValueError(f"{runs[0].root}: expected finished runs with results, found none. Let them finish first.")
+    if not metrics:
+        raise ValueError(f"{runs[0].root}: expected measured sets (SET.csv), found none. Run `vsr test` first.")
+    unranked = [column for column in metrics if differences(shown, *column)]
+    doubts = [*caveats(shown, metrics), *doubts, *costs.remarks]
+    for line in doubts:  # CSV has no caption
+        log.warning("%s", line)
+
+    caption = definitions_of(shown, (metric for _, metric in metrics))
+    if quoted is not None:
+        from_papers = read_quoted(quoted, metrics)
+        rows = [*from_papers, *rows]
+        notes += [f"{row.name}: quoted from {row.source}, not measured here" for row in from_papers]
+    if unprocessed := _input_row(shown, unranked):
+        rows.insert(0, unprocessed)
+        caption.append(f"{unprocessed.name}: {BESIDE[unprocessed.name]}")
+    return Table(
+        rows=rows,
+        costs=[column for column in (PARAMETERS, MACS, SPEED) if any(column in row.costs for row in rows)],
+        metrics=metrics,
+        higher={metric: higher_is_better(shown, metric) for _, metric in metrics},
+        caption=[*caption, *costs.caption(), *notes, *doubts],
+        unranked=unranked,
+    )
+
+
+def tested(run: Run) -> Run:
+    """Return the test of a training run if there is one, else the run itself."""
+    if not run.training:
+        return run
+    if test := own_test(run):
+        return test
+    step = next((part.step for part in run.measured.values()), None)
+    if step is not None:
+        log.warning("%s: no test found; the table shows its validation at step %d", run.root, step)
+    return run
+
+
+@dataclass
+class _Costs:
+    """Collects the costs of all rows. The first row that is counted sets the input size of the others."""
+
+    size: Sequence[int] | None
+    device: torch.device | None
+    remarks: list[str] = field(default_factory=list)
+    counted: bool = False
+    timed: bool = False
+
+    def of(self, run: Run) -> dict[str, float]:
+        found = row_cost(run, self.size)
+        if found.remark:
+            self.remarks.append(found.remark)
+        if found.cost is None:
+            return {}
+        costs = {PARAMETERS: found.cost.parameters / 1e6}
+        if found.cost.macs is not None:
+            costs[MACS] = found.cost.macs / 1e9
+            self.size = found.cost.size
+            self.counted = True
+        if self.device is not None and found.option is not None:
+            try:
+                costs[SPEED] = 1000 * _seconds_per_frame(found.option, self.size, self.device)
+                self.timed = True
+            except (ValueError, RuntimeError) as error:  # such as too little memory
+                log.warning("%s: could not measure the time: %s", run.root, error)
+        return costs
+
+    def caption(self) -> list[str]:
+        if not self.counted or self.size is None:
+            return []
+        per_frame = f"per frame, input {self.size[0]}x{self.size[1]}"
+        if not self.timed or self.device is None:
+            return [f"MACs: {per_frame}"]
+        return [
+            f"MACs and time: {per_frame}",
+            f"Time: median, batch 1, float32, {device_name(self.device)}, PyTorch {torch.__version__}",
+        ]
+
+
+def _run_row(run: Run, costs: _Costs) -> Row:
+    values = {(name, metric): total for name, part in run.measured.items() for metric, total in part.totals.items()}
+    return Row(name=run.name, costs=costs.of(run), values=values)
+
+
+def _variant_rows(ablation: Ablation, costs: _Costs) -> list[Row]:
+    rows = []
+    for variant, row in zip(ablation.variants, ablation_table(ablation).rows, strict=True):
+        rows.append(replace(row, costs=costs.of(variant.runs[0])) if variant.runs else row)
+    return rows
+
+
+def _input_row(runs: Sequence[Run], unranked: Collection[Column]) -> Row | None:
+    """Return the values of the unprocessed input, from the first run that has each; None if no run measured it."""
+    measured = [(name, part) for run in runs for name, part in run.measured.items() if part.baseline]
+    if not measured:
+        return None
+    beside = measured[0][1].beside
+    values: dict[Column, float] = {}
+    for name, part in measured:
+        for metric, value in part.baseline.items():
+            if part.beside == beside and (name, metric) not in unranked:
+                values.setdefault((name, metric), value)
+    return Row(name=beside, values=values)
+
+
+def _by_set(columns: Sequence[Column]) -> list[Column]:
+    """Put the columns of each set side by side, as they share a heading."""
+    sets = [set_name for set_name, _ in columns]
+    return sorted(columns, key=lambda column: sets.index(column[0]))
+
+
+def _seconds_per_frame(option: Mapping[str, Any], size: Sequence[int] | None, device: torch.device) -> float:
+    """Return the median time of a forward pass on random input."""
+    counted = complexity(option, size)
+    network = accelerate(for_inference(build_network(option).to(device)))
+    inputs = [torch.rand(shape, device=device) for shape in counted.inputs]
+    with torch.inference_mode():
+        timer = Timer("network(*inputs)", globals={"network": network, "inputs": inputs})
+        timer.timeit(1)
+        return float(timer.blocked_autorange(min_run_time=SECONDS).median) / counted.frames
