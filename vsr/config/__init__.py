@@ -1,6 +1,7 @@
 """Read, check and write option files."""
 
 from vsr.config.dump import dump_options, hash_options
+from vsr.config.fields import Trait
 from vsr.config.load import load_options
 from vsr.config.reader import OptionError
 from vsr.config.schema import (
@@ -44,6 +45,7 @@ __all__ = [
     "StageOptions",
     "TrackioOptions",
     "TrainOptions",
+    "Trait",
     "ValOptions",
     "VisdomOptions",
     "WandbOptions",

@@ -84,7 +84,7 @@ def fit(hint: Any, value: Any) -> Any:
 
 def section_of(hint: Any) -> Any:
     """Return the section class of an argument ``Annotated[list[...], Section]``, a list of sections; else None."""
-    return next((note for note in _notes(hint) if dataclasses.is_dataclass(note)), None)
+    return next((note for note in _notes(hint) if inspect.isclass(note) and dataclasses.is_dataclass(note)), None)
 
 
 def hints_of(entry: Any) -> dict[str, Any]:

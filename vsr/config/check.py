@@ -46,7 +46,12 @@ def table_named(name: str) -> Registry:
 
 def never_in_file(table: str) -> frozenset[str]:
     """Return the arguments of a table's components that an option file cannot set."""
-    return _NEVER_IN_FILE & _CONTEXT.get(table, frozenset())
+    return _NEVER_IN_FILE & supplied_arguments(table)
+
+
+def supplied_arguments(table: str) -> frozenset[str]:
+    """Return the arguments that vsr passes to a table's components, unless the option file sets them."""
+    return _CONTEXT.get(table, frozenset())
 
 
 class _Invalid:
@@ -212,7 +217,7 @@ class Checker:
         self, entry: Any, table: Registry, table_name: str, node: Node, mark: Mark, skip: set[str]
     ) -> dict[str, Any]:
         """Return the checked arguments of ``entry`` with all defaults, in the order of its signature."""
-        name, context = node["type"], _CONTEXT.get(table_name, frozenset())
+        name, context = node["type"], supplied_arguments(table_name)
         hints, own = annotations.hints_of(entry), inspect.signature(entry).parameters
         as_written = self.of_fork and name not in table.table and table_name != "OPTIMIZERS"
         hints, hidden = {} if as_written else hints, set(never_in_file(table_name))

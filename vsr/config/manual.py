@@ -43,7 +43,7 @@ def options_page() -> str:
     ]
     classes = [value for value in vars(schema).values() if dataclasses.is_dataclass(value) and inspect.isclass(value)]
     for cls in reversed(classes):  # the module ends with the top level
-        if cls is not schema.Component:
+        if cls not in (schema.Component, schema.Trait):
             rows = section_rows(cls)
             lines += ["", f"## {cls.__name__}", "", first_paragraph(cls), "", *_table(["key", *_COLUMNS], rows)]
     for table in TABLES:

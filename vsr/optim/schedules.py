@@ -11,13 +11,10 @@ from dataclasses import dataclass, field
 from itertools import accumulate
 from typing import Any
 
+from vsr.config.steps import STRETCH as STRETCH
 from vsr.registry import SCHEDULERS
 
 Schedule = Callable[[int], float]
-
-# A key that a budget adds to a scheduler's option: [steps of the run, steps of the recipe]. It is no identifier, and so
-# cannot be the argument of any schedule.
-STRETCH = "train.budget"
 
 
 def build_schedule(option: Mapping[str, Any] | None, base_lr: float, warmup_iter: int = -1) -> Schedule:

@@ -1,0 +1,96 @@
+"""Compare options by what their differences affect. Stored options of any version serve as well as ``Options``."""
+
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from vsr.config.dump import to_data
+from vsr.config.fields import EFFECTS, REQUIRED, Effect
+from vsr.config.schema import Options
+from vsr.config.traits import Setting, top_level, trait_at
+
+AnyOptions = Options | Mapping[str, Any]  # checked options, or plain data as ``to_data`` and options.yml have them
+
+
+@dataclass(frozen=True, kw_only=True)
+class Difference:
+    """An option with two values, as plain data; None: not set. A section that only one side has is one difference."""
+
+    key: str
+    before: Any
+    now: Any
+    affects: Effect
+
+
+def effect_of(key: str, options: AnyOptions | None = None) -> Effect:
+    """Return what a change of any key path affects; ``options`` name the classes, which may say it of an argument."""
+    return trait_at(key, options).affects or "result"
+
+
+def differences(before: AnyOptions, now: AnyOptions, effects: Collection[Effect] = EFFECTS) -> list[Difference]:
+    """Return the options that differ and have one of these effects.
+
+    A key that one side lacks, because an earlier version wrote it, has its default there. Empty options are unknown,
+    and differ from none.
+    """
+    if not before or not now:
+        return []
+    found = _differences(top_level(to_data(before)), top_level(to_data(now)))
+    return [difference for difference in found if difference.affects in effects]
+
+
+def chosen_values(options: AnyOptions, effects: Collection[Effect] = EFFECTS) -> dict[str, Any]:
+    """Return the values with these effects that are not the defaults, by sorted key path.
+
+    A new option at its default does not change the result, so it serves for digests and for grouping runs.
+    """
+    found = _chosen(top_level(to_data(options)))
+    values = {setting.key: _plain(setting.value) for setting in found if setting.trait.affects in effects}
+    return dict(sorted(values.items()))
+
+
+def _differences(before: Setting, now: Setting) -> Iterator[Difference]:
+    old, new = _plain(before.value), _plain(now.value)
+    if old == new:
+        return
+    if isinstance(old, dict) and isinstance(new, dict):
+        names = list({**old, **new})
+    elif _has_sections(old) and _has_sections(new) and len(old) == len(new):
+        names = [str(index) for index in range(len(new))]
+    else:
+        yield Difference(key=now.key, before=old, now=new, affects=_effect(before, now))
+        return
+    for name in names:
+        yield from _differences(before.child(name), now.child(name))
+
+
+def _effect(before: Setting, now: Setting) -> Effect:
+    """Return the weightier effect of the two: their classes may differ."""
+    return next(effect for effect in EFFECTS if effect in (before.trait.affects, now.trait.affects))
+
+
+def _chosen(setting: Setting) -> Iterator[Setting]:
+    default = None if setting.declared.default is REQUIRED else _plain(setting.declared.default)
+    value = _plain(setting.value)
+    if value == default:
+        return
+    if not (isinstance(value, dict) or _has_sections(value)):
+        yield setting
+        return
+    below = [each for child in setting.children() for each in _chosen(child)]
+    if not below and default is None:  # a section that is switched on, with all its defaults
+        yield Setting(path=setting.path, value={}, trait=setting.trait, declared=setting.declared)
+    yield from below
+
+
+def _has_sections(value: Any) -> bool:
+    return isinstance(value, list) and any(isinstance(entry, dict) for entry in value)
+
+
+def _plain(value: Any) -> Any:
+    """Return a value as plain data in which tuples are lists, as they are after a round trip through a file."""
+    if isinstance(value, list | tuple):
+        return [_plain(entry) for entry in value]
+    if isinstance(value, Mapping):
+        return {key: _plain(entry) for key, entry in value.items()}
+    return to_data(value)

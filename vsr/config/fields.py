@@ -1,0 +1,157 @@
+"""What an option says about itself: ``Trait``, and the functions that make the fields of ``schema.py``."""
+
+import dataclasses
+import typing
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any, Literal
+
+Effect = Literal[
+    "rates",  # the learning rates, and so the weights
+    "result",  # the weights, in any other way
+    "length",  # only where the run ends: the steps that two such runs share are equal
+    "seed",  # the weights, but not the experiment
+    "measurement",  # only the measured numbers
+    "speed",  # only time and memory, apart from rounding
+    "logs",  # only what is written: logs, pictures, checkpoints
+    "place",  # nothing: names and folders
+]
+EFFECTS: tuple[Effect, ...] = typing.get_args(Effect)
+
+# How a number of steps follows a run that is shortened or stretched. None, 0 and -1 stay: they mean 'never' or 'off'.
+Steps = Literal[
+    "count",  # so many steps, or the step after which something happens: multiplied, and at least 1
+    "first",  # the first step of a phase: multiplied, but a step stays before it
+    "next",  # the step after a count, such as 100001: that count is multiplied
+    "interval",  # steps between logs, saves or validations: follows only train.fraction and train.hours
+    "fixed",  # part of the method, such as 'every second step': never multiplied
+]
+
+REQUIRED: Any = dataclasses.MISSING  # in place of a default
+
+
+@dataclass(frozen=True, kw_only=True)
+class Trait:
+    """What an option is. A component says it of an argument by ``Annotated[int, Trait(least=1, steps="count")]``.
+
+    The range and ``steps`` apply to a number, or to each number in a list or mapping.
+
+    Args:
+        affects: What a change of the option affects. None: the same as a change of the component around it.
+        least, most: The smallest and the largest valid value.
+        above, below: Bounds that are not valid themselves.
+        advice: What to do about a value out of range, if 'Raise it.' or 'Lower it.' says too little.
+        steps: How the option counts training steps. None: it does not.
+        needs_d: Only a run with network_d may set it.
+        per_stage: ``vsr train --all-stages`` does not pass an override of it on to earlier stages.
+        basicsr: BasicSR has this key too, with the same meaning.
+        keys: The traits of keys below it, by name or pattern ('cache_*'), unless their class states others.
+
+    Raises:
+        ValueError: ``affects`` or ``steps`` is unknown.
+    """
+
+    affects: Effect | None = None
+    least: float | None = None
+    most: float | None = None
+    above: float | None = None
+    below: float | None = None
+    advice: str = ""
+    steps: Steps | None = None
+    needs_d: bool = False
+    per_stage: bool = False
+    basicsr: bool = False
+    keys: Mapping[str, "Trait"] = field(default_factory=dict, hash=False)
+
+    def __post_init__(self) -> None:
+        for name, known in (("affects", EFFECTS), ("steps", typing.get_args(Steps))):
+            if (value := getattr(self, name)) not in (*known, None):
+                raise ValueError(f"Trait({name}=...): expected one of {', '.join(known)}, got {value!r}.")
+
+    def fault(self, value: float) -> str | None:
+        """Return the error message for a number out of range; None for a valid one."""
+        if self.least is not None and value < self.least:
+            expected, advice = f"{self.least} or more", "Raise it."
+        elif self.above is not None and value <= self.above:
+            expected, advice = f"more than {self.above}", "Raise it."
+        elif self.most is not None and value > self.most:
+            expected, advice = f"{self.most} or less", "Lower it."
+        elif self.below is not None and value >= self.below:
+            expected, advice = f"less than {self.below}", "Lower it."
+        else:
+            return None
+        return f"expected {expected}, got {value}. {self.advice or advice}"
+
+
+@dataclass(frozen=True, kw_only=True)
+class Component:
+    """A registered class or function (YAML ``type``) and its arguments (all other keys)."""
+
+    type: str
+    args: Mapping[str, Any] = field(default_factory=dict)
+
+    def as_option(self) -> dict[str, Any]:
+        """Return the form that ``Registry.build`` takes: ``{"type": ..., **arguments}``."""
+        return {"type": self.type, **self.args}
+
+
+def option(default: Any, affects: Effect, **trait: Any) -> Any:
+    """Return the field of an option.
+
+    Args:
+        default: Value if the key is absent, or REQUIRED. A class (list, dict, a section) stands for its empty value.
+        affects, trait: See ``Trait``.
+    """
+    return _field(default, trait=Trait(affects=affects, **trait))
+
+
+def component(
+    registry: str, affects: Effect | None = None, *, rest: bool = False, default: Any = REQUIRED, **trait: Any
+) -> Any:
+    """Return a field for a component from a table of vsr.registry, or for a dict or list of them.
+
+    Args:
+        registry: Name of the table, 'NETWORKS'.
+        rest: The component's keys are in the section itself, not in a mapping below it.
+        default, affects, trait: As for ``option``.
+    """
+    return _field(default, registry=registry, rest=rest, trait=Trait(affects=affects, **trait))
+
+
+def named(registry: str, affects: Effect | None = None, *, default: Any = REQUIRED, **trait: Any) -> Any:
+    """Return a field for the name of an entry of a table of vsr.registry."""
+    return _field(default, names=registry, trait=Trait(affects=affects, **trait))
+
+
+def of_models(affects: Effect | None = None, **trait: Any) -> Any:
+    """Return a field for an optional section that is read only by model classes with it in ``option_sections``."""
+    return _field(None, of_models=True, trait=Trait(affects=affects, **trait))
+
+
+def _field(default: Any, **metadata: Any) -> Any:
+    if isinstance(default, type):
+        return field(default_factory=default, metadata=metadata)
+    return field(default=default, metadata=metadata)
+
+
+def key_of(entry: "dataclasses.Field[Any]") -> str:
+    """Return the YAML key of a field: its name without the trailing underscore of Python keywords (``except_``)."""
+    return entry.name.rstrip("_")
+
+
+def default_of(entry: "dataclasses.Field[Any]") -> Any:
+    """Return the value of a field whose key is absent, or REQUIRED."""
+    return entry.default if entry.default_factory is dataclasses.MISSING else entry.default_factory()
+
+
+def trait_of(entry: "dataclasses.Field[Any]") -> Trait:
+    """Return what a field says about itself."""
+    trait: Trait = entry.metadata.get("trait", Trait())
+    return trait
+
+
+def trait_in(hint: Any) -> Trait | None:
+    """Return the trait in the annotation of an argument, also within ``X | None`` or ``list[X]``."""
+    if isinstance(hint, Trait):
+        return hint
+    return next(filter(None, map(trait_in, typing.get_args(hint))), None)

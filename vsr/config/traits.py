@@ -1,0 +1,202 @@
+"""Walk options, and give each key its trait: from its field in the schema, or from the annotation of an argument.
+
+The walk takes ``Options``, or plain data such as the options that an earlier version has stored. A key that nothing
+declares, because it is unknown or its class is not imported, has the effect of the key around it.
+``steps.py`` scales options by their traits, and ``effects.py`` compares them.
+"""
+
+import contextlib
+import dataclasses
+import functools
+import inspect
+import typing
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, replace
+from fnmatch import fnmatchcase
+from types import UnionType
+from typing import Any
+
+from vsr.config.annotations import hints_of, section_of, table_of
+from vsr.config.check import supplied_arguments, table_named
+from vsr.config.facts import entries
+from vsr.config.fields import REQUIRED, Component, Trait, default_of, key_of, trait_in, trait_of
+from vsr.config.schema import Options
+from vsr.registry import parameters_of
+
+
+@dataclass(frozen=True, kw_only=True)
+class _Declared:
+    """A field of a section, or an argument of a component.
+
+    Args:
+        trait: None: it says nothing.
+        table: Of vsr.registry, if it holds components.
+    """
+
+    hint: Any = Any
+    default: Any = dataclasses.field(default_factory=lambda: REQUIRED)
+    trait: Trait | None = None
+    table: str | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class Setting:
+    """A key of the options, with its value and its trait.
+
+    Args:
+        path: Its keys from the top level on; the entries of a list have their index as text.
+        value: None if it is absent.
+        trait: Complete: ``affects`` is never None.
+        declared: Its field or argument.
+    """
+
+    path: tuple[str, ...]
+    value: Any
+    trait: Trait
+    declared: _Declared
+
+    @property
+    def key(self) -> str:
+        """The key path: 'train.freeze.until'."""
+        return ".".join(self.path)
+
+    @property
+    def is_number(self) -> bool:
+        """Whether the value is a number; true and false are none."""
+        return type(self.value) in (int, float)
+
+    def children(self) -> list["Setting"]:
+        """Return the settings one level below, as far as the value has them."""
+        return [self.child(name) for name in self._entries]
+
+    def child(self, name: str) -> "Setting":
+        """Return the setting of a key one level below. If the value lacks that key, it has its default, or None."""
+        declared = self.declared_keys.get(name) or self._entry()
+        default = None if declared.default is REQUIRED else declared.default
+        path = (*self.path, str(name))
+        trait = self._inherit(declared.trait or self._trait_for(str(name)), path)
+        return Setting(path=path, value=self._entries.get(name, default), trait=trait, declared=declared)
+
+    @functools.cached_property
+    def declared_keys(self) -> Mapping[str, _Declared]:
+        """The keys one level below that a section or a component declares."""
+        fields = _fields_of(self._section) if self._section else {}
+        return {**_arguments_of(self._class), **fields} if self._class else fields
+
+    @functools.cached_property
+    def _entries(self) -> Mapping[str, Any]:
+        found = entries(list(self.value) if isinstance(self.value, tuple) else self.value)
+        rest = self._rest
+        if rest is not None and dataclasses.is_dataclass(self.value):  # its arguments are among the keys already
+            return {name: value for name, value in found.items() if name != rest.name}
+        return found
+
+    @functools.cached_property
+    def _section(self) -> Any:
+        """The dataclass, if this key is a section."""
+        kinds = _members(self.declared.hint)
+        return next((kind for kind in kinds if dataclasses.is_dataclass(kind) and kind is not Component), None)
+
+    @functools.cached_property
+    def _rest(self) -> "dataclasses.Field[Any] | None":
+        """The field of the component whose keys are in this section itself."""
+        fields = dataclasses.fields(self._section) if self._section else ()
+        return next((field for field in fields if field.metadata.get("rest")), None)
+
+    @functools.cached_property
+    def _class(self) -> tuple[str, Callable[..., Any]] | None:
+        """The table and the class or function, if this key is a component whose class is known."""
+        table = self._rest.metadata["registry"] if self._rest else self.declared.table
+        value = getattr(self.value, self._rest.name, self.value) if self._rest else self.value
+        name = value.type if isinstance(value, Component) else entries(value).get("type")
+        if table is None or not isinstance(name, str):
+            return None
+        with contextlib.suppress(ValueError, ImportError):  # stored options may name any class
+            return table, table_named(table).get(name)
+        return None
+
+    def _entry(self) -> _Declared:
+        """Return the declaration of an entry of a list or mapping, or of an unknown key."""
+        if section := section_of(self.declared.hint):
+            return _Declared(hint=section)
+        for kind in _members(self.declared.hint):
+            if typing.get_origin(kind) in (list, Mapping) and typing.get_args(kind):
+                return _Declared(hint=typing.get_args(kind)[-1], table=self.declared.table)
+        return _Declared()
+
+    def _trait_for(self, name: str) -> Trait:
+        """Return the trait of a key below that says nothing itself."""
+        patterns = trait_of(self._rest).keys if self._rest else self.trait.keys
+        for pattern, trait in patterns.items():
+            if fnmatchcase(name, pattern):
+                return trait
+        prefix = f"{name}."
+        deeper = {key.removeprefix(prefix): trait for key, trait in patterns.items() if key.startswith(prefix)}
+        if self._section or self._class:
+            return Trait(keys=deeper)
+        return replace(self.trait, keys=deeper)  # the entries of a list or mapping share its range
+
+    def _inherit(self, trait: Trait, path: tuple[str, ...]) -> Trait:
+        affects = trait.affects or self.trait.affects
+        if affects == "result" and path[0] == "datasets" and path[1:2] not in ((), ("train",)):
+            affects = "measurement"  # no training reads the other sets
+        return replace(trait, affects=affects, per_stage=trait.per_stage or trait.needs_d or self.trait.per_stage)
+
+
+def top_level(options: Options | Mapping[str, Any]) -> Setting:
+    """Return the setting that holds all options."""
+    return Setting(path=(), value=options, trait=Trait(affects="result"), declared=_Declared(hint=Options))
+
+
+def walk(setting: Setting) -> Iterator[Setting]:
+    """Yield all settings below one: each section, list or mapping, and then its entries."""
+    for child in setting.children():
+        yield child
+        yield from walk(child)
+
+
+def trait_at(key: str, options: Options | Mapping[str, Any] | None = None) -> Trait:
+    """Return the trait of any key path. ``options`` name the classes, whose arguments may have traits of their own."""
+    setting = top_level(options or {})
+    for name in key.split("."):
+        setting = setting.child(name)
+    return setting.trait
+
+
+def out_of_range(options: Options) -> Iterator[tuple[tuple[str, ...], str]]:
+    """Yield the path and the error message of each number that is out of its range."""
+    for setting in walk(top_level(options)):
+        if setting.is_number and (fault := setting.trait.fault(setting.value)):
+            yield setting.path, fault
+
+
+def _members(hint: Any) -> tuple[Any, ...]:
+    """Return the types of a union, or else the one type."""
+    return typing.get_args(hint) if typing.get_origin(hint) in (typing.Union, UnionType) else (hint,)
+
+
+@functools.cache
+def _fields_of(section: Any) -> Mapping[str, _Declared]:
+    hints = typing.get_type_hints(section)
+    found = {}
+    for field in dataclasses.fields(section):
+        if not field.metadata.get("rest"):
+            table = field.metadata.get("registry")
+            declared = _Declared(hint=hints[field.name], default=default_of(field), trait=trait_of(field), table=table)
+            found[key_of(field)] = declared
+    return found
+
+
+@functools.lru_cache(maxsize=256)
+def _arguments_of(component: tuple[str, Callable[..., Any]]) -> Mapping[str, _Declared]:
+    table, entry = component
+    hints = hints_of(entry)
+    own = inspect.signature(entry).parameters
+    found = {}
+    for name, parameter in parameters_of(entry).items():
+        hint = hints.get(name, Any)
+        # As in a dump of the options: the default of a base class, or one that vsr overrules, may not be what applies.
+        has_default = name in own and name not in supplied_arguments(table) and parameter.default is not parameter.empty
+        default = parameter.default if has_default else REQUIRED
+        found[name] = _Declared(hint=hint, default=default, trait=trait_in(hint), table=table_of(hint))
+    return found
