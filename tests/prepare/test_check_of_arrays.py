@@ -110,6 +110,7 @@ def test_a_copy_of_a_training_array_is_found_under_any_name(order):
     )
 
 
+@pytest.mark.slow
 def test_neither_the_start_nor_a_crop_holds_a_large_array(monkeypatch, caplog):
     monkeypatch.setattr(array_parts, "PART_BYTES", 100_000)
     large = scene(0, 1024)
@@ -123,6 +124,8 @@ def test_neither_the_start_nor_a_crop_holds_a_large_array(monkeypatch, caplog):
     assert not shared_frames(train, val)
     assert fingerprint(train)
     assert train[0, 0]["gt"].shape == (5, 16, 16)
+    made = dataset_of(options("datasets.train.dataroot_lq=null", "datasets.train.gt_downscale=2"), "train")
+    assert made[0, 0]["lq"].shape == (5, 8, 8)
     _, peak = tracemalloc.get_traced_memory()
     tracemalloc.stop()
     assert peak < large.nbytes / 5
@@ -150,8 +153,8 @@ def test_a_resumed_run_notices_a_changed_clip_array():
 def test_big_endian_float64_of_an_own_set_becomes_float32():
     image = scene(0).transpose(2, 0, 1)
     sample = completed([{"lq": image.astype(">f8"), "gt": image.astype(">f8")}], seed=0, train=False)[0]
-    torch.testing.assert_close(sample["lq"], torch.from_numpy(image), rtol=0, atol=0)
-    assert sample["gt"].dtype == torch.float32
+    np.testing.assert_array_equal(sample["lq"], image)
+    assert sample["lq"].dtype == sample["gt"].dtype == torch.float32
 
 
 def test_the_contact_sheet_shows_the_chosen_bands():

@@ -6,7 +6,7 @@ by up to 28 grey levels at 1/4.
 
 import functools
 import math
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 import numpy as np
 import numpy.typing as npt
@@ -20,7 +20,22 @@ Region = tuple[int, int, int, int]
 _BLOCK_BYTES = 1 << 22  # of output rows computed together, which limits the copy of the input in float64
 
 
-def imresize(image: Image, scale: float, antialiasing: bool = True, region: Region | None = None) -> Image:
+class Placement(NamedTuple):
+    """Where a part lies in a larger image of (height, width)."""
+
+    top: int
+    left: int
+    size: tuple[int, int]
+
+
+def imresize(
+    image: Image,
+    scale: float,
+    antialiasing: bool = True,
+    region: Region | None = None,
+    *,
+    part_of: Placement | None = None,
+) -> Image:
     """Resize by ``scale`` with the bicubic kernel (a = -0.5) and mirrored borders.
 
     Sums use float64 in a fixed order, so a region equals the same part of the whole image exactly.
@@ -31,6 +46,7 @@ def imresize(image: Image, scale: float, antialiasing: bool = True, region: Regi
         scale: Output size / input size; the output is (ceil(scale * h), ceil(scale * w)).
         antialiasing: Widen the kernel by 1 / scale when shrinking.
         region: (top, left, height, width) in output pixels: compute and return only this part.
+        part_of: Resize this larger image, of which ``image`` holds all that ``region`` depends on.
 
     Returns:
         Same kind and dtype as ``image``; integers are rounded half to even and clipped.
@@ -41,23 +57,25 @@ def imresize(image: Image, scale: float, antialiasing: bool = True, region: Regi
         values = image.detach().cpu()
         values = values if values.dtype in (torch.uint8, torch.uint16, torch.float64) else values.float()
         planes = values.reshape(-1, *image.shape[-2:]).permute(1, 2, 0).numpy()
-        resized = torch.from_numpy(imresize(planes, scale, antialiasing, region)).permute(2, 0, 1)
+        resized = torch.from_numpy(imresize(planes, scale, antialiasing, region, part_of=part_of)).permute(2, 0, 1)
         return resized.reshape(*image.shape[:-2], *resized.shape[1:]).to(image)
     whole = image.dtype in (np.uint8, np.uint16)
     if image.ndim not in (2, 3) or 0 in image.shape or not (whole or image.dtype.kind == "f"):
         raise ValueError(f"image: expected uint8, uint16 or float (h, w) or (h, w, c), got {image.dtype} {image.shape}")
-    height, width = (output_length(n, scale) for n in image.shape[:2])
+    place = part_of or Placement(0, 0, (image.shape[0], image.shape[1]))
+    height, width = (output_length(n, scale) for n in place.size)
     top, left, rows, columns = region or (0, 0, height, width)
     if min(top, left) < 0 or min(rows, columns) < 1 or top + rows > height or left + columns > width:
         raise ValueError(
             f"region: expected (top, left, height, width) inside the output of {height} x {width}, got {region}"
         )
-    vertical = taps(image.shape[0], scale, antialiasing)
-    horizontal = taps(image.shape[1], scale, antialiasing)
+    vertical = taps(place.size[0], scale, antialiasing)
+    horizontal = taps(place.size[1], scale, antialiasing)
     # Rows first, restricted to the input columns that the second pass needs.
-    sources = horizontal[0][left : left + columns]
+    sources = horizontal[0][left : left + columns] - place.left
     first, last = int(sources.min()), int(sources.max()) + 1
-    result = _resample_rows(image[:, first:last], vertical[0][top : top + rows], vertical[1][top : top + rows])
+    source_rows = vertical[0][top : top + rows] - place.top
+    result = _resample_rows(image[:, first:last], source_rows, vertical[1][top : top + rows])
     turned = np.ascontiguousarray(result.swapaxes(0, 1))  # so that both passes read contiguous rows
     result = _resample_rows(turned, sources - first, horizontal[1][left : left + columns]).swapaxes(0, 1)
     if whole:

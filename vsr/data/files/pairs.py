@@ -16,7 +16,7 @@ from vsr.media.images import Frame
 from vsr.processes import dist
 from vsr.utils import memory
 from vsr.utils.parallel_map import map_files
-from vsr.utils.resize import imresize, output_length, taps
+from vsr.utils.resize import Placement, imresize, output_length, taps
 
 log = logging.getLogger(__name__)
 
@@ -211,7 +211,7 @@ class PairReader:
             return (region or whole).of(self._remembered("lq", path, lambda: self._read_lq(pair)))
         if region is None:
             return self._remembered("lq", path, lambda: self._shrunk(self.gt(pair), whole))
-        return self._shrunk(self._gt_around(pair, region), region)
+        return self._lq_part(pair, region)
 
     def gt(self, pair: Pair, region: Region | None = None) -> Planes:
         """Return the GT frame (c, s*h, s*w), or its part in ``region`` (in LQ pixels)."""
@@ -288,7 +288,7 @@ class PairReader:
         """Return a part, in GT pixels, of the GT frame, reading only that part if it is faster."""
         assert pair.gt is not None
         if self.gt_downscale > 1:
-            return _planes(imresize(self._raw_around(pair, part), 1 / self.gt_downscale, region=part))
+            return self._reduced_part(pair, part)
         if not self.storage.crops(pair.gt):
             return self._gt_whole(pair, part)
         return self._gt_read(pair, part)
@@ -306,30 +306,23 @@ class PairReader:
         self._part = (pair.gt, part, pixels)
         return pixels
 
-    def _gt_around(self, pair: Pair, region: Region) -> Planes:
-        """Return the GT frame (c, s*h, s*w), valid only where the LQ pixels of ``region`` depend on it."""
+    def _lq_part(self, pair: Pair, region: Region) -> Planes:
+        """Make a part of the LQ frame from GT, reading only what it depends on if that is faster."""
         assert pair.gt is not None
         if self.gt_downscale == 1 and not self.storage.crops(pair.gt):
-            return self.gt(pair)
-        height, width = (self.scale * side for side in pair.size)
-        part = _source((height, width), self.scale, region)
-        pixels = self._gt_part(pair, part)
-        # An array of the whole frame's shape, so that the resizing weights are the same; the rest is never read.
-        frame = np.zeros((len(pixels), height, width), pixels.dtype)
-        part.of(frame)[...] = pixels
-        return frame
+            return self._shrunk(self.gt(pair), region)
+        size = self.scale * pair.size[0], self.scale * pair.size[1]
+        part = _source(size, self.scale, region)
+        return _downscaled(self._gt_part(pair, part), part, size, self.scale, region)
 
-    def _raw_around(self, pair: Pair, region: Region) -> Frame:
-        """Return the GT file's pixels (h, w, c), valid only where ``region`` of the reduced image depends on them."""
+    def _reduced_part(self, pair: Pair, region: Region) -> Planes:
+        """Return a part, in GT pixels, of the GT file after gt_downscale."""
         assert pair.gt is not None
         if not self.storage.crops(pair.gt):
-            return self._remembered_raw(pair)
+            return _planes(imresize(self._remembered_raw(pair), 1 / self.gt_downscale, region=region))
         size = self.storage.size(pair.gt)
         part = _source(size, self.gt_downscale, region)
-        pixels = self._gt_read(pair, part)
-        frame = np.zeros((len(pixels), *size), pixels.dtype)
-        part.of(frame)[...] = pixels
-        return frame.transpose(1, 2, 0)
+        return _downscaled(self._gt_read(pair, part), part, size, self.gt_downscale, region)
 
     def _shrunk(self, gt: Planes, region: Region) -> Planes:
         """Return a part of the LQ frame made from a GT frame (c, s*h, s*w)."""
@@ -395,6 +388,12 @@ def _source(size: tuple[int, int], factor: int, region: Region) -> Region:
         bounds.append((int(positions.min()), int(positions.max()) + 1))
     (top, bottom), (left, right) = bounds
     return Region(top, left, bottom - top, right - left)
+
+
+def _downscaled(pixels: Planes, part: Region, size: tuple[int, int], factor: int, region: Region) -> Planes:
+    """Return ``region`` of a downscaled image of ``size``, given the ``pixels`` of its ``part`` from ``_source``."""
+    place = Placement(part.top, part.left, size)
+    return _planes(imresize(pixels.transpose(1, 2, 0), 1 / factor, region=region, part_of=place))
 
 
 def _by(size: tuple[int, ...]) -> str:
