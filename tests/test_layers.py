@@ -1,9 +1,11 @@
 """Allowed imports between modules, and forbidden calls: read from the source, nothing is run.
 
+vsr._legacy
 vsr.cli
 vsr.jobs
 vsr.engine      vsr.prepare   vsr.compat
 vsr.reports
+vsr.runs
 vsr.models
 vsr.weights
 vsr.archs       vsr.data      vsr.losses  vsr.metrics  vsr.optim  vsr.inference   (never each other)
@@ -25,7 +27,6 @@ import pytest
 
 ROOT = Path(__file__).parents[1]
 LAYERS = {
-    "_moved": 0,
     "network_spec": -3,
     "network_io": -2,
     "propagation": -1,  # the loop of RecurrentNetwork
@@ -44,17 +45,18 @@ LAYERS = {
     "inference": 4,
     "weights": 5,
     "models": 6,
-    "reports": 7,
-    "compat": 8,
-    "engine": 8,
-    "_old_functions": 9,
-    "prepare": 8,
-    "jobs": 9,
-    "doctor": 10,
-    "info": 10,
-    "recipes": 9,
-    "cli": 11,
-    "__main__": 12,
+    "runs": 7,
+    "reports": 8,
+    "compat": 9,
+    "engine": 9,
+    "prepare": 9,
+    "jobs": 10,
+    "recipes": 10,
+    "doctor": 11,
+    "info": 11,
+    "cli": 12,
+    "__main__": 13,
+    "_legacy": 14,  # old names lead to today's code, and today's code does not use them
 }
 COMMANDS = ("doctor", "info")  # whose main() starts the command of this name: python -m vsr.info is vsr info
 DATA = {  # floors within vsr.data; modules that are not here lie below

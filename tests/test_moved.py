@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from vsr._moved import MOVED, RENAMED
+from vsr._legacy.modules import MOVED
+from vsr._legacy.names import RENAMED
 from vsr.jobs.output_folder import ResultFolder
 
 

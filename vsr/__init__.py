@@ -5,7 +5,7 @@ import os
 import sys
 from typing import TYPE_CHECKING, Any
 
-from vsr import _moved
+from vsr._legacy import finder as _finder
 
 __version__ = "0.2.0.dev0"
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 if sys.platform == "darwin":  # read when torch is imported: operators that Apple's GPUs lack then run on the CPU
     os.environ.setdefault("PYTORCH_ENABLE_MPS_FALLBACK", "1")
-_moved.install()
+_finder.install()
 # Imported at first use, so that `import vsr` is fast.
 _LAZY = {
     "load_options": "vsr.config",

@@ -4,7 +4,7 @@ import torch
 import torch.nn.functional as F
 
 import vsr
-from vsr import _old_functions as old
+from vsr._legacy import functions as old
 from vsr.inference import infer
 
 

@@ -7,7 +7,7 @@ from test_mixing import Black, video
 from videos import counting, numbers, write_video
 
 import vsr
-from vsr.jobs import _old_functions as old
+from vsr._legacy import jobs as old
 from vsr.jobs import mixing
 from vsr.jobs.frame_files import FrameSequence
 from vsr.jobs.job_hash import fingerprint

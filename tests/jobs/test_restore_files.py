@@ -13,8 +13,8 @@ from films import write_film
 from videos import counting, numbers, write_video
 
 import vsr
+from vsr._legacy.jobs import VideoJob
 from vsr.jobs import chain, clips
-from vsr.jobs._old_functions import VideoJob
 from vsr.jobs.inputs import has_videos
 from vsr.jobs.run import restore_files
 from vsr.media.photo_files import Photo, read_photo, write_photo

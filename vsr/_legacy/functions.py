@@ -1,4 +1,4 @@
-"""Functions of earlier versions that vsr itself no longer calls. ``_moved`` serves them under their old names."""
+"""Functions of earlier versions that vsr itself no longer calls. ``names`` lists their old places."""
 
 import itertools
 from collections.abc import Callable, Iterable, Iterator

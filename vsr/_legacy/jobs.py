@@ -1,4 +1,4 @@
-"""The entry points that earlier versions had in this package, as calls of today's. vsr itself uses none of them."""
+"""The entry points that earlier versions had in ``vsr.jobs``, as calls of today's. vsr uses none of them."""
 
 import contextlib
 import copy
