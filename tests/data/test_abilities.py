@@ -160,3 +160,13 @@ def test_a_type_does_what_the_table_says_or_refuses_it(root, name, ability):
     else:
         assert cell in ("yes", "in its parts", "dataroot_flow", "with_flow")
         CHECKS[ability](root, name, cell)
+
+
+@pytest.mark.parametrize("below", ["", "patches.npy"])
+def test_a_stack_of_pictures_in_one_array_is_a_set_of_images(tmp_path, below):
+    stack = np.random.default_rng(0).random((3, 8, 10, 5), np.float32)
+    np.save(tmp_path / "patches.npy", stack)
+    section = {"type": "PairedImageDataset", "dataroot_gt": str(tmp_path / below)}
+    dataset = build_dataset(section, scale=2, seed=0, key="val", color="bands")
+    assert dataset.keys == [f"patches/{number:08d}" for number in range(3)]
+    np.testing.assert_array_equal(dataset[2]["gt"].permute(1, 2, 0), stack[2])

@@ -28,8 +28,7 @@ from vsr.archs.fmanet_blocks import (
     per_frame,
     two_convs,
 )
-from vsr.interfaces import Network, example_extras, has_frames
-from vsr.network_spec import extra_inputs_of, flow_inputs_of
+from vsr.interfaces import Network, example_extras, has_frames, spec_of
 from vsr.ops.dynamic_filter import down_filter, image_warp, up_filter
 from vsr.registry import NETWORKS
 
@@ -376,7 +375,7 @@ class CenterFrame(nn.Module):
 
     def __new__(cls, network: FMANet | None = None) -> "CenterFrame":
         # Not in ``forward``: its code is part of FMA-Net's identity, by which stopped jobs of `vsr restore` continue.
-        return super().__new__(_CenterFrameWithExtras if extra_inputs_of(network) else cls)
+        return super().__new__(_CenterFrameWithExtras if spec_of(network).extra_inputs else cls)
 
     def __init__(self, network: FMANet) -> None:
         super().__init__()
@@ -386,7 +385,8 @@ class CenterFrame(nn.Module):
         self.kind, self.temporal, self.checkpointed = network.kind, network.temporal, network.checkpointed
         self.size_multiple, self.min_size, self.scale = network.size_multiple, network.min_size, network.scale
         self.num_in_ch, self.num_frame, self.channels_last = network.in_channels, network.num_seq, network.channels_last
-        self.extra_inputs, self.flow_inputs = extra_inputs_of(network), flow_inputs_of(network)
+        spec = spec_of(network)
+        self.extra_inputs, self.flow_inputs = spec.extra_inputs, spec.flow_inputs
         self.train(network.training)
 
     def forward(self, x: Tensor) -> Tensor:

@@ -1,4 +1,4 @@
-"""Let the sets of single images and of stereo pairs read video files: each frame is an image."""
+"""Let the sets of single images and of stereo pairs read video files and clip arrays: each frame is an image."""
 
 import os
 from collections.abc import Mapping
@@ -19,41 +19,44 @@ class VideosAsImages(DiskStorage):
 
     def __init__(self, reading: Reading) -> None:
         super().__init__(reading)
-        self._decoded: dict[str, Path] = {}  # the folder in the cache, by the folder that a video stands for
+        self._decoded: dict[str, Path] = {}  # where the frames are, by the folder that a video stands for
 
     def images(self, root: str, argument: str) -> list[str]:
         path = existing(root, argument)
         if not self._has_only_videos(path):
             return super().images(root, argument)
-        videos = [clip for clip in self.clips(root, argument).values() if clip.is_video]
-        reserve_videos([video.folder for video in videos])
+        clips = self.clips(root, argument).values()
+        reserve_videos([clip.folder for clip in clips if clip.is_video])
         found = []
-        for video in videos:
-            folder, frames = frames_of_video(video.folder)
-            self._decoded[str(path / video.name)] = folder
-            found += [f"{video.name}/{frame}" for frame in frames]
+        for clip in clips:
+            folder, frames = frames_of_video(clip.folder) if clip.is_video else (clip.folder, clip.files)
+            self._decoded[str(path / clip.name)] = folder
+            found += [f"{clip.name}/{frame}" for frame in frames]
         return list(in_order(found))
 
     def read(self, path: str, region: Region | None = None) -> Frame:
-        return super().read(self._in_cache(path), region)
+        return super().read(self._stored(path), region)
 
     def size(self, path: str) -> tuple[int, int]:
-        return super().size(self._in_cache(path))
+        return super().size(self._stored(path))
+
+    def crops(self, path: str) -> bool:
+        return super().crops(self._stored(path))
 
     def source(self, path: str) -> Source:
-        return super().source(self._in_cache(path))
+        return super().source(self._stored(path))
 
     def _has_only_videos(self, root: Path) -> bool:
         if root.is_file():
-            return kind_of(root) == "video"
+            return kind_of(root) == "video" or bool(self.clip_of("", root).files)
         found = False
-        for folder, images, videos in walk(root, arrays=self.arrays):
+        for _, images, videos in walk(root, arrays=self.arrays):
             if images:
                 return False
-            found = found or any(kind_of(folder / name) == "video" for name in videos)  # a clip array is none
+            found = found or bool(videos)
         return found
 
-    def _in_cache(self, path: str) -> str:
+    def _stored(self, path: str) -> str:
         if not self._decoded:
             return path
         folder, name = os.path.split(os.path.normpath(path))
