@@ -19,6 +19,7 @@ Within vsr.data: build, sets, degradations, loading, files, and below them what 
 import ast
 import subprocess
 import sys
+from collections import Counter
 from collections.abc import Iterator
 from graphlib import TopologicalSorter
 from pathlib import Path
@@ -33,6 +34,7 @@ LAYERS = {
     "interfaces": 0,
     "registry": 0,  # imports nothing of vsr; its `suggest` serves every error message
     "utils": 1,
+    "_legacy.chunk_methods": 1,  # vsr.inference runs users' old networks with it
     "processes": 2,
     "ops": 3,
     "config": 3,
@@ -56,8 +58,9 @@ LAYERS = {
     "info": 11,
     "cli": 12,
     "__main__": 13,
-    "_legacy": 14,  # old names lead to today's code, and today's code does not use them
+    "_legacy": 14,  # old names lead to today's code, which does not use them
 }
+MOST_FLAT_MODULES = 15
 COMMANDS = ("doctor", "info")  # whose main() starts the command of this name: python -m vsr.info is vsr info
 DATA = {  # floors within vsr.data; modules that are not here lie below
     "build": 6, "sources": 6,
@@ -91,13 +94,20 @@ def room(path: str) -> str:
     return Path(path).with_suffix("").parts[1].replace("__init__", "")
 
 
+def layer_name(module: str) -> str:
+    """Return the key of LAYERS for a name below vsr: 'ops' for 'ops.warp.warp'."""
+    parts = module.split(".")
+    with_own_layer = ".".join(parts[:2])
+    return with_own_layer if with_own_layer in LAYERS else parts[0]
+
+
 def broken_rules(source: str, path: str) -> list[str]:
     """Return what a library file ('archs/edvr.py') imports against the rules above, and why it may not."""
-    own = Path(path).with_suffix("").parts[0]
+    own = layer_name(".".join(Path(path).with_suffix("").parts))
     found = []
     for name in imports(ast.parse(source), ".".join(["vsr", *Path(path).parent.parts])):
         if name.startswith("vsr."):
-            other = name.split(".")[1]
+            other = layer_name(name.removeprefix("vsr."))
             if other == "__version__":
                 continue
             if name.startswith("vsr.cli.main") and own in COMMANDS:
@@ -188,6 +198,15 @@ def test_imports_go_downwards_only(path: Path) -> None:
     assert broken_rules(path.read_text(encoding="utf-8"), inside) == []
 
 
+@pytest.mark.parametrize("package", ["engine", "reports"])
+def test_few_modules_lie_flat_in_a_package_and_in_each_of_its_rooms(package: str) -> None:
+    modules = [path for path in (ROOT / "vsr" / package).rglob("*.py") if path.stem != "__init__"]
+    counts = Counter(path.parent.relative_to(ROOT).as_posix() for path in modules)
+    assert f"vsr/{package}" in counts
+    crowded = {folder: count for folder, count in counts.items() if count > MOST_FLAT_MODULES}
+    assert crowded == {}, "move modules that belong together into a room"
+
+
 def test_no_modules_import_each_other_in_a_circle() -> None:
     files = {
         ".".join(path.relative_to(ROOT).with_suffix("").parts): path for path in LIBRARY if path.stem != "__init__"
@@ -219,6 +238,9 @@ def test_nothing_runs_what_a_file_contains(path: Path) -> None:
         ("engine/train.py", "from vsr import load_options"),
         ("media/reader.py", "from vsr.data.files.images import stem"),
         ("models/video.py", "from vsr.reports.results import Record"),
+        ("runs/folder.py", "from vsr.reports.results import Record"),
+        ("inference/tiles.py", "from vsr._legacy.functions import tiled"),
+        ("_legacy/chunk_methods.py", "from vsr.inference.chunks import separately"),
     ],
 )
 def test_an_import_upwards_or_sideways_is_found(path: str, line: str) -> None:

@@ -49,6 +49,7 @@ _ROOMS = {  # new package: {old name: new name in that package}
     "vsr._legacy": {
         "vsr._moved": "finder",
         "vsr._old_functions": "functions",
+        "vsr.inference.old_methods": "chunk_methods",
         "vsr.jobs._old_functions": "jobs",
     },
     "vsr.cli": {
@@ -114,7 +115,7 @@ _ROOMS = {  # new package: {old name: new name in that package}
         "vsr.engine.experiments.sweep": "sweep",
     },
     "vsr.engine.planning": {
-        "vsr.engine.budget": "shortening",
+        "vsr.engine.budget": "scaling",
         "vsr.engine.hours": "hours_to_steps",
         "vsr.engine.timing": "speed_trial",
         "vsr.engine.scaling": "scaling",

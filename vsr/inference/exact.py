@@ -17,9 +17,9 @@ from typing import Any
 import torch
 from torch import Tensor
 
+from vsr._legacy.chunk_methods import OldMethods
 from vsr.inference.extras import Inputs
 from vsr.inference.inputs import trial_frames
-from vsr.inference.old_methods import OldMethods
 from vsr.inference.recurrent import ChunkProgress, LoopRunner, OnFrames, bytes_of
 from vsr.interfaces import Chunk
 from vsr.propagation import is_backward

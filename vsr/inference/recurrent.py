@@ -10,8 +10,8 @@ import torch
 from torch import Tensor
 from torch.utils._pytree import tree_leaves, tree_map_only
 
+from vsr._legacy.chunk_methods import OldMethods
 from vsr.inference.extras import Inputs
-from vsr.inference.old_methods import OldMethods
 from vsr.inference.plan import Planner
 from vsr.inference.prepared import PreparedNetwork
 from vsr.inference.settings import AnyNetwork

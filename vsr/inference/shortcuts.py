@@ -12,9 +12,9 @@ from typing import Any, TypeGuard
 import torch
 from torch import Tensor, nn
 
+from vsr._legacy.chunk_methods import OldMethods
 from vsr.inference.features import FeatureCache
 from vsr.inference.inputs import evaluating, trial_frames
-from vsr.inference.old_methods import OldMethods
 from vsr.inference.recurrent import loop_for
 from vsr.interfaces import (
     RECURRENT_STEPS,

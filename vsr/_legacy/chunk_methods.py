@@ -5,7 +5,6 @@ from typing import Any
 
 from torch import Tensor
 
-from vsr.inference.chunks import separately
 from vsr.interfaces import Chunk
 from vsr.propagation import is_backward
 
@@ -54,7 +53,8 @@ class OldMethods:
         else:
             restored = self._in_passes(x, chunk)
         if restored is not None:
-            yield from separately(restored[:, chunk.keep.start - first :].transpose(0, 1))
+            for i in range(chunk.keep.start - first, restored.shape[1]):
+                yield restored[:, i].clone()  # a view would keep the whole chunk in memory
 
     def _in_passes(self, x: Tensor, chunk: Chunk) -> Tensor | None:
         """Each backward pass first runs through the frames after the kept ones; the clip seems to end with x."""
