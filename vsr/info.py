@@ -18,7 +18,7 @@ from vsr.interfaces import spec_of
 from vsr.recipes import header, load
 from vsr.registry import NETWORKS
 from vsr.utils.meta import on_meta
-from vsr.utils.text import aligned
+from vsr.utils.text import markdown_table
 from vsr.weights.catalog import CATALOG, COMPARED_WITH, Entry, File
 from vsr.weights.published import TABLE
 
@@ -68,12 +68,10 @@ def row(option: Mapping[str, Any]) -> dict[str, str]:
     return {"network": option["type"], **facts(network), **costs(complexity(network))}
 
 
-def table(columns: Sequence[str], rows: Sequence[Mapping[str, str]], *, markdown: bool) -> list[str]:
-    """Return the lines of a table, in Markdown or aligned for a terminal."""
-    cells = [list(columns), *([row[column] for column in columns] for row in rows)]
-    if markdown:
-        return [f"| {' | '.join(line)} |" for line in (cells[0], ["---"] * len(columns), *cells[1:])]
-    return aligned(cells)
+def cells(columns: Sequence[str], rows: Sequence[Mapping[str, str]]) -> list[Sequence[str]]:
+    """Return the head and the rows of a table with these columns."""
+    body = [[row[column] for column in columns] for row in rows]
+    return [columns, *body]
 
 
 def page(cost_of: Callable[[Mapping[str, Any]], Mapping[str, str]] = row) -> str:
@@ -100,7 +98,7 @@ def page(cost_of: Callable[[Mapping[str, Any]], Mapping[str, str]] = row) -> str
                     "checked by vsr": _checked(entry),
                 }
             )
-    lines = [BEGIN, "", *table(COLUMNS, rows, markdown=True), "", END]
+    lines = [BEGIN, "", *markdown_table(cells(COLUMNS, rows)), "", END]
     return before + "\n".join(lines) + after
 
 

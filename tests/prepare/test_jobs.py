@@ -1,6 +1,7 @@
 import errno
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -63,7 +64,7 @@ def test_progress_is_logged(caplog: pytest.LogCaptureFixture, monkeypatch: pytes
     lines = [record.getMessage() for record in caplog.records]
     assert lines[0].startswith("squares: 1 of 2 numbers, ")
     assert lines[0].endswith(" s left")
-    assert lines[-1].startswith("squares: 2 numbers in 0 s (")
+    assert re.match(r"squares: 2 numbers in [\d.]+ s \(", lines[-1])
 
 
 @pytest.mark.slow

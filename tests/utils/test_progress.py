@@ -20,7 +20,19 @@ def test_progress_lines_have_count_speed_and_remaining_time(
     ]
 
 
-@pytest.mark.parametrize(("seconds", "text"), [(89, "89 s"), (600, "10 min"), (9000, "2.5 h")])
+@pytest.mark.parametrize(
+    ("seconds", "text"),
+    [
+        (0, "0 s"),
+        (0.42, "0.4 s"),
+        (89, "89 s"),
+        (100, "1.7 min"),
+        (600, "10 min"),
+        (9000, "2.5 h"),
+        (72 * 3600, "72 h"),
+        (300 * 3600, "12.5 days"),
+    ],
+)
 def test_format_of_durations(seconds: float, text: str) -> None:
     assert duration_text(seconds) == text
 

@@ -1,6 +1,6 @@
 """Names and tables in messages."""
 
-from vsr.utils.text import aligned, and_more, some
+from vsr.utils.text import aligned, and_more, markdown_table, some
 
 
 def test_long_lists_of_names_are_cut() -> None:
@@ -10,3 +10,10 @@ def test_long_lists_of_names_are_cut() -> None:
 
 def test_columns_start_below_each_other() -> None:
     assert aligned([("set", "ok"), ("train", ""), ("a", "b")]) == ["set    ok", "train", "a      b"]
+
+
+def test_numbers_align_to_the_right_in_a_terminal_and_in_markdown() -> None:
+    rows = [("set", "psnr"), ("Vid4", "9.5")]
+    assert aligned(rows, numbers=True) == ["set   psnr", "Vid4   9.5"]
+    assert markdown_table(rows, numbers=True) == ["| set | psnr |", "| --- | ---: |", "| Vid4 | 9.5 |"]
+    assert markdown_table(rows)[1] == "| --- | --- |"

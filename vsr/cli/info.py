@@ -30,6 +30,7 @@ def run(given: argparse.Namespace) -> int:
     from vsr.config.packaged import docs_page
     from vsr.registry import NETWORKS
     from vsr.utils.files import atomic_write
+    from vsr.utils.text import aligned
 
     if given.write:
         with atomic_write(docs_page("networks.md"), "w") as file:
@@ -39,7 +40,7 @@ def run(given: argparse.Namespace) -> int:
         print(*info.describe(option, given.size, given.frames, memory=given.memory), sep="\n")
     else:
         rows = [info.row({"type": name}) for name in NETWORKS.names()]
-        print(*info.table(info.HEAD, rows, markdown=False), sep="\n")
+        print(*aligned(info.cells(info.HEAD, rows)), sep="\n")
         from vsr.archs.from_spandrel import listing
 
         print(f"\nThrough the package spandrel (docs/weights.md), with the licence of their code: {listing()}")

@@ -9,7 +9,7 @@ from pathlib import Path
 from vsr.utils.csv_names import to_cell
 from vsr.utils.files import atomic_write
 from vsr.utils.records import Record as Record
-from vsr.utils.text import amount, and_more
+from vsr.utils.text import aligned, amount, and_more
 
 WIDTH = 100  # columns of the screen
 BESIDE = {  # baselines: the input, resized to the output
@@ -282,7 +282,7 @@ def _explained(
     table: list[list[str]] = []
     for metric in names:
         columns = _columns(metric, shown, beside)
-        if table and _width([*table, *columns]) > WIDTH:
+        if table and max(map(len, lay_out([*table, *columns]))) > WIDTH:
             lines += [*lay_out(table), ""]
             table = []
         table = [*(table or [labels]), *columns]
@@ -305,14 +305,6 @@ def _columns(metric: str, shown: Sequence[Row], beside: str | None) -> list[list
     return columns
 
 
-def _width(table: Sequence[Sequence[str]]) -> int:
-    return sum(max(map(len, column)) for column in table) + 2 * (len(table) - 1)
-
-
-def lay_out(table: Sequence[Sequence[str]]) -> list[str]:
-    """Align columns side by side: the first to the left, numbers to the right."""
-    widths = [max(map(len, column)) for column in table]
-    return [
-        "  ".join([cells[0].ljust(widths[0]), *map(str.rjust, cells[1:], widths[1:])]).rstrip()
-        for cells in zip(*table, strict=True)
-    ]
+def lay_out(columns: Sequence[Sequence[str]]) -> list[str]:
+    """Return the lines of a table of results, given by column: names first, then numbers."""
+    return aligned(list(zip(*columns, strict=True)), numbers=True)

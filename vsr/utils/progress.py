@@ -60,7 +60,18 @@ def size_text(count: int) -> str:
 
 
 def duration_text(seconds: float) -> str:
-    """Format a duration."""
+    """Format a duration in a unit that suits it: '0.4 s', '45 s', '1.7 min', '25 min', '7.8 h', '12.5 days'."""
+    minutes = seconds / 60
+    hours = minutes / 60
     if seconds < 90:
-        return f"{seconds:.0f} s"
-    return f"{seconds / 60:.0f} min" if seconds < 5400 else f"{seconds / 3600:.1f} h"
+        return f"{_rounded(seconds):g} s"
+    if minutes < 90:
+        return f"{_rounded(minutes):g} min"
+    if hours < 100:  # users give their budgets in hours
+        return f"{round(hours, 1):g} h"
+    return f"{round(hours / 24, 1):g} days"
+
+
+def _rounded(number: float) -> float:
+    """Round to a whole number, or below 10 to tenths: 100 s and 140 s must not both read '2 min'."""
+    return round(number, 1 if number < 10 else 0)

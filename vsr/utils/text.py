@@ -13,13 +13,26 @@ def some(names: Collection[object], count: int = 3) -> str:
 
 def and_more(names: Collection[object], count: int = 10) -> str:
     """Return the first names, and how many there are besides: 'a, b, c and 4 more'."""
-    return ", ".join(map(str, islice(names, count))) + (f" and {len(names) - count} more" if len(names) > count else "")
+    first = ", ".join(map(str, islice(names, count)))
+    return f"{first} and {len(names) - count} more" if len(names) > count else first
 
 
-def aligned(rows: Sequence[Sequence[str]]) -> list[str]:
-    """Return the lines of a table, each column aligned to the left."""
+def aligned(rows: Sequence[Sequence[str]], *, numbers: bool = False) -> list[str]:
+    """Return the lines of a table for a terminal; with ``numbers``, all columns but the first align to the right."""
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    return ["  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
+    pad = str.rjust if numbers else str.ljust
+    lines = []
+    for first, *others in rows:
+        cells = [first.ljust(widths[0]), *map(pad, others, widths[1:])]
+        lines.append("  ".join(cells).rstrip())
+    return lines
+
+
+def markdown_table(rows: Sequence[Sequence[str]], *, numbers: bool = False) -> list[str]:
+    """Return the table of ``aligned`` in Markdown. The first row is the head; the cells are Markdown already."""
+    head, *body = rows
+    rule = ["---"] + ["---:" if numbers else "---"] * (len(head) - 1)
+    return [f"| {' | '.join(row)} |" for row in (head, rule, *body)]
 
 
 def amount(number: int, noun: str) -> str:

@@ -12,6 +12,7 @@ from vsr.reports.tables.ablation import Ablation, Column, Score
 from vsr.reports.tables.intervals import Verdict
 from vsr.reports.tables.markup import latex, markdown
 from vsr.utils.csv_names import to_cell
+from vsr.utils.text import markdown_table
 
 Format = Literal["latex", "markdown", "csv"]
 PARAMETERS = "Params (M)"
@@ -221,9 +222,8 @@ def _latex(table: Table) -> str:
 def _markdown(table: Table) -> str:
     columns = shown_columns(table)
     titles = ["method", *(markdown(f"{column.set_name} {column.title}") for column in columns)]
-    alignment = ["---", *["---:"] * len(columns)]
     rows = _lines(table, columns, markdown, ("{}", "**{}**", "{}"))
-    lines = [f"| {' | '.join(row)} |" for row in (titles, alignment, *rows)]
+    lines = markdown_table([titles, *rows], numbers=True)
     caption = [f"{markdown(text)}.  " for text in table.caption]
     return "\n".join([*lines, "", *caption])
 

@@ -8,6 +8,7 @@ from vsr.reports.runs import Run, definitions_of, different_options, metrics_of
 from vsr.reports.tables.ablation import compare_variants
 from vsr.reports.tables.table_text import ablation_table, shown_columns
 from vsr.reports.tables.variants import Variant, variants_of
+from vsr.utils.text import aligned
 
 NONE = "-"
 
@@ -58,6 +59,6 @@ def _options(runs: Sequence[Run]) -> list[str]:
     lines = []
     for key, values in rows:
         lines.append(key)
-        width = max(len(run.name) for run in runs)
-        lines += [f"  {run.name:<{width}}  {value or NONE}" for run, value in zip(runs, values, strict=True)]
+        table = aligned([(run.name, value or NONE) for run, value in zip(runs, values, strict=True)])
+        lines += [f"  {line}" for line in table]
     return ["options that differ", *lines]
