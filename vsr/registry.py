@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Any, Protocol, TypeVar, overload
 
 C = TypeVar("C", bound=Callable[..., Any])
-# Users had these names first: their classes replace ours.
+# Built-in names that came after the first release. Users may have classes of these names, which then replace ours.
 _YIELDING = (
     "DnCNN",
     "FastDVDnet",
@@ -116,7 +116,8 @@ class Registry:
         """
         if entry is None:
             return self.register
-        name, module = entry.__name__, entry.__module__
+        name = entry.__name__
+        module = entry.__module__
         if name in _YIELDING and self.table.get(name, module) != module:
             del self.table[name]
             self._entries.pop(name, None)

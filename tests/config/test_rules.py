@@ -1,30 +1,11 @@
-import dataclasses
-import typing
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import pytest
 
-from vsr.config import Options
-from vsr.config.rules import _ABOVE_ZERO, _BOUNDS, plain_name
+from vsr.config.rules import plain_name
 
 if TYPE_CHECKING:
     from conftest import Case
-
-
-@pytest.mark.parametrize("pattern", [*_BOUNDS, *_ABOVE_ZERO])
-def test_every_bound_is_for_a_key_of_the_schema(pattern: str) -> None:
-    hint: Any = Options
-    for part in pattern.split("."):
-        hint = typing.get_args(hint)[-1] if part == "*" else typing.get_type_hints(hint)[part]
-        hint = next(
-            (
-                arg
-                for arg in typing.get_args(hint)
-                if dataclasses.is_dataclass(arg) and type(None) in typing.get_args(hint)
-            ),
-            hint,
-        )
-    assert hint in (int, float, int | None, float | None)
 
 
 @pytest.mark.parametrize(

@@ -34,14 +34,20 @@ class MismatchError(Exception):
         self.path = path
 
 
+def origin_and_arguments(hint: Any) -> tuple[Any, tuple[Any, ...]]:
+    """Return (list, (int,)) for ``list[int]``, and (int, ()) for ``int``."""
+    return typing.get_origin(hint) or hint, typing.get_args(hint)
+
+
 def describe(hint: Any) -> str:
     """Return a type annotation in words: 'a list of int'."""
     hint = _plain_hint(hint)
     if isinstance(hint, typing.TypeVar | str) or hint is Any:
         return "a value"
-    origin, args = typing.get_origin(hint) or hint, typing.get_args(hint)
+    origin, args = origin_and_arguments(hint)
     if origin is typing.Literal:
-        return f"{'one of ' if len(args) > 1 else ''}{', '.join(map(show, args))}"
+        choices = ", ".join(map(show, args))
+        return f"one of {choices}" if len(args) > 1 else choices
     if origin in (typing.Union, types.UnionType):
         return " or ".join(dict.fromkeys(map(describe, args)))
     if origin is tuple and args and args[-1] is not Ellipsis:
@@ -52,7 +58,9 @@ def describe(hint: Any) -> str:
         return f"a mapping of names to {describe(args[1])}" if args and args[1] is not Any else "a mapping"
     if dataclasses.is_dataclass(origin):
         return f"a mapping with {', '.join(field.name for field in dataclasses.fields(origin))}"
-    return _NAMES.get(origin) or (origin.__name__ if inspect.isclass(origin) else str(origin))
+    if inspect.isclass(origin):
+        return _NAMES.get(origin, origin.__name__)
+    return str(origin)
 
 
 def fit(hint: Any, value: Any) -> Any:
@@ -62,7 +70,7 @@ def fit(hint: Any, value: Any) -> Any:
     becomes a tuple if the annotation is one. Types that YAML does not have, such as callables, are not checked.
     """
     hint = _plain_hint(hint)
-    origin, args = typing.get_origin(hint) or hint, typing.get_args(hint)
+    origin, args = origin_and_arguments(hint)
     if origin in (typing.Union, types.UnionType):
         return _fit_union(hint, args, value)
     if origin is typing.Literal:
@@ -74,7 +82,8 @@ def fit(hint: Any, value: Any) -> Any:
     if origin in _MAPPINGS:
         if not isinstance(value, dict):
             raise MismatchError(hint, value)
-        return {key: _inner(args[1] if args else Any, entry, key) for key, entry in value.items()}
+        of_entries = args[1] if args else Any
+        return {key: _inner(of_entries, entry, key) for key, entry in value.items()}
     if origin in _NAMES:
         return _fit_scalar(origin, value)
     if dataclasses.is_dataclass(origin):  # sections are checked elsewhere, before this
@@ -144,10 +153,11 @@ def _fit_scalar(kind: Any, value: Any) -> Any:
 def _fit_list(hint: Any, origin: Any, args: tuple[Any, ...], value: Any) -> Any:
     if not isinstance(value, list | tuple):
         raise MismatchError(hint, value)
+    of_entries = args[0] if args else Any
     if origin is not tuple:
-        return [_inner(args[0] if args else Any, entry, i) for i, entry in enumerate(value)]
+        return [_inner(of_entries, entry, i) for i, entry in enumerate(value)]
     if not args or args[-1] is Ellipsis:
-        return tuple(_inner(args[0] if args else Any, entry, i) for i, entry in enumerate(value))
+        return tuple(_inner(of_entries, entry, i) for i, entry in enumerate(value))
     if len(args) != len(value):
         raise MismatchError(hint, value)
     return tuple(_inner(arg, entry, i) for i, (arg, entry) in enumerate(zip(args, value, strict=True)))
@@ -155,12 +165,14 @@ def _fit_list(hint: Any, origin: Any, args: tuple[Any, ...], value: Any) -> Any:
 
 def _fit_union(hint: Any, args: tuple[Any, ...], value: Any) -> Any:
     """Return the value as the first member type that accepts it unchanged, or else converted."""
-    results, deeper = [], []
+    results = []
+    deeper = []
     for arg in args:
         try:
             results.append(fit(arg, value))
         except MismatchError as mismatch:
-            deeper += [mismatch] if mismatch.path else []
+            if mismatch.path:
+                deeper.append(mismatch)
     for result in results:
         if type(result) is type(value):
             return result

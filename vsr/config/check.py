@@ -235,7 +235,7 @@ class Checker:
                 if key not in context:
                     expected = annotations.describe(hints.get(key, Any))
                     self.add(node.where(key), f"expected {expected} for {name}, got nothing. Add this key.")
-            elif key not in context and _is_plain(default) and not as_written:
+            elif key not in context and is_plain(default) and not as_written:
                 args[key] = _fit_default(hints.get(key, Any), default)
         common = COMMON_KEYS.get(table_name, {})
         for key in [key for key in node if key not in known and key not in skip]:
@@ -367,12 +367,12 @@ def _home(key: str, found_in: Any) -> str:
     return ""
 
 
-def _is_plain(value: Any) -> bool:
+def is_plain(value: Any) -> bool:
     """Return whether YAML can represent ``value``."""
     if isinstance(value, dict):
-        return all(isinstance(key, str) and _is_plain(entry) for key, entry in value.items())
+        return all(isinstance(key, str) and is_plain(entry) for key, entry in value.items())
     if isinstance(value, list | tuple):
-        return all(map(_is_plain, value))
+        return all(map(is_plain, value))
     return value is None or type(value) in (bool, int, float, str)
 
 

@@ -7,6 +7,7 @@ are essential.
 
 import collections.abc
 import dataclasses
+import functools
 import inspect
 import json
 import types
@@ -14,9 +15,11 @@ import typing
 from typing import Any
 
 from vsr.config import schema
-from vsr.config.annotations import section_of, table_of
+from vsr.config.annotations import origin_and_arguments, section_of, table_of
 from vsr.config.check import COMMON_KEYS, table_named
-from vsr.config.signatures import arguments, comments, documented_arguments
+from vsr.config.fields import Trait, trait_in, trait_of
+from vsr.config.signatures import arguments, comments, documented_arguments, with_trait
+from vsr.config.traits import sections
 
 Schema = dict[str, Any]
 
@@ -34,14 +37,21 @@ def json_schema() -> Schema:
 def dump(value: Any, indent: int = 0) -> str:
     """Return JSON in which values that are short or not nested are on one line."""
     line = json.dumps(value)
-    entries = list(value.values()) if isinstance(value, dict) else value if isinstance(value, list) else []
+    if isinstance(value, dict):
+        keys = [f"{json.dumps(key)}: " for key in value]
+        entries = list(value.values())
+    elif isinstance(value, list):
+        keys = [""] * len(value)
+        entries = value
+    else:
+        return line
     if len(line) + indent <= _WIDTH or not any(isinstance(entry, dict | list) for entry in entries):
         return line
-    keys = [f"{json.dumps(key)}: " for key in value] if isinstance(value, dict) else [""] * len(entries)
     margin = " " * indent
     inner = ",\n".join(f"{margin} {key}{dump(entry, indent + 1)}" for key, entry in zip(keys, entries, strict=True))
-    start, end = "{}" if isinstance(value, dict) else "[]"
-    return f"{start}\n{inner}\n{margin}{end}"
+    opening = line[0]
+    closing = line[-1]
+    return f"{opening}\n{inner}\n{margin}{closing}"
 
 
 class _Writer:
@@ -87,7 +97,8 @@ class _Writer:
         return _ref(cls.__name__)
 
     def _properties(self, cls: Any) -> Schema:
-        hints, meanings = typing.get_type_hints(cls), comments(cls)
+        hints = typing.get_type_hints(cls)
+        meanings = comments(cls)
         found = {}
         for field in dataclasses.fields(cls):
             if not field.metadata.get("rest"):
@@ -95,12 +106,15 @@ class _Writer:
                 if table := field.metadata.get("names"):
                     optional = [None] if field.default is None else []
                     value = {"enum": [*sorted(table_named(table).table), *optional]}
-                found[schema.key_of(field)] = _explained(value, field.default, meanings.get(field.name, ""))
+                found[schema.key_of(field)] = _explained(
+                    value, field.default, meanings.get(field.name, ""), trait_of(field)
+                )
         return found
 
     def component(self, table: str) -> Schema:
         """Return a reference to 'a component of this table', whose allowed keys depend on its type."""
-        kind, section_keys = _name(table), _section_keys(table)
+        kind = _name(table)
+        section_keys = _section_keys(table)
         if kind not in self.entries:
             names = sorted(table_named(table).table)
             known = dict.fromkeys(["type", *section_keys])  # the base of the file may have the type
@@ -121,7 +135,7 @@ class _Writer:
         meanings = documented_arguments(table_named(table).get(name))
         section_keys = _section_keys(table)
         found = {
-            argument: _explained(self.value(hint), default, meanings.get(argument, ""))
+            argument: _explained(self.value(hint), default, meanings.get(argument, ""), trait_in(hint))
             for argument, hint, default in arguments(table, name)
             if argument not in section_keys  # a key of the section, which passes it on
         }
@@ -139,8 +153,13 @@ class _Writer:
         if table := table_of(hint):
             names = {"enum": sorted(table_named(table).table)}
             optional = type(None) in typing.get_args(typing.get_args(hint)[0])
-            return {"anyOf": [names, self.component(table) if optional else self.whole(self.component(table), None)]}
-        origin, inner = typing.get_origin(hint) or hint, typing.get_args(hint)
+            component = self.component(table)
+            if not optional:
+                component = self.whole(component, None)
+            return {"anyOf": [names, component]}
+        origin, inner = origin_and_arguments(hint)
+        if origin is typing.Annotated:
+            return self.value(inner[0], registry)
         if hint is schema.Component:
             assert registry is not None, "a field that holds a component names its table"
             return self.component(registry)
@@ -157,7 +176,9 @@ class _Writer:
             return {"type": "array", "prefixItems": items, "minItems": len(items), "maxItems": len(items)}
         if origin in (list, tuple, collections.abc.Sequence):
             item = self.value(inner[0], registry) if inner else {}
-            return {"type": "array", **({"items": self.whole(item, registry)} if item else {})}
+            if not item:
+                return {"type": "array"}
+            return {"type": "array", "items": self.whole(item, registry)}
         if origin in (dict, collections.abc.Mapping):
             entry = self.value(inner[1], registry) if len(inner) > 1 else {}
             return {"type": "object", "additionalProperties": entry}
@@ -165,7 +186,7 @@ class _Writer:
 
     def _union(self, parts: list[Schema]) -> Schema:
         """Return the schema of a union, as a list of types if possible."""
-        parts = [inner for part in parts for inner in (part["anyOf"] if set(part) == {"anyOf"} else [part])]
+        parts = [inner for part in parts for inner in _alternatives(part)]
         if any("$ref" in part for part in parts):  # sections and components may be null themselves
             parts = [part for part in parts if part != _NULL]
         if len(parts) == 1:
@@ -182,12 +203,18 @@ class _Writer:
         """Return the schema of a list entry with its required keys: lists are not merged with those of a base."""
         if "$ref" not in item:
             return item
-        needs = self.complete_component(kind) if isinstance(kind, str) else self.complete(kind) if kind else None
-        return {"allOf": [item, _OBJECT, *([needs] if needs else [])]}
+        parts = [item, _OBJECT]
+        if isinstance(kind, str):
+            parts.append(self.complete_component(kind))
+        elif kind and self.complete(kind):
+            parts.append(self.complete(kind))
+        return {"allOf": parts}
 
     def complete(self, cls: Any) -> Schema:
         """Return the required keys of a section and of all nested ones."""
-        hints, required, inner = typing.get_type_hints(cls), [], {}
+        hints = typing.get_type_hints(cls)
+        required = []
+        inner = {}
         needs: Schema = {}
         for field in dataclasses.fields(cls):
             if field.metadata.get("rest"):
@@ -196,16 +223,21 @@ class _Writer:
             hint = hints[field.name]
             if field.default is field.default_factory is dataclasses.MISSING:
                 required.append(schema.key_of(field))
-            if inside := self._complete_value(hint, field.metadata.get("registry")):
-                inner[schema.key_of(field)] = {"allOf": [_OBJECT, inside]} if hint is schema.Component else inside
+            inside = self._complete_value(hint, field.metadata.get("registry"))
+            if inside and hint is schema.Component:  # it must not be null
+                inside = {"allOf": [_OBJECT, inside]}
+            if inside:
+                inner[schema.key_of(field)] = inside
         parts = {"required": required, "properties": inner}
         found = {key: part for key, part in parts.items() if part}
         if cls is schema.TrainOptions:
             found["patternProperties"] = {"_opt$": self.complete_component("LOSSES")}
-        return {"allOf": [needs, found]} if needs and found else needs or found
+        if needs and found:
+            return {"allOf": [needs, found]}
+        return needs or found
 
     def _complete_value(self, hint: Any, table: str | None) -> Schema:
-        origin, inner = typing.get_origin(hint) or hint, typing.get_args(hint)
+        origin, inner = origin_and_arguments(hint)
         if hint is schema.Component and table:
             return self.complete_component(table)
         if dataclasses.is_dataclass(hint):
@@ -227,11 +259,13 @@ class _Writer:
                 if needs := self._needs(table, name):
                     alike.setdefault(json.dumps(needs), []).append(name)
             cases = [{"if": _typed(group), "then": json.loads(text)} for text, group in alike.items()]
-            self.entries[entry] |= {"allOf": cases} if cases else {}
+            if cases:
+                self.entries[entry]["allOf"] = cases
         return _ref(entry)
 
     def _needs(self, table: str, name: str) -> Schema:
-        needed, inner = [], {}
+        needed = []
+        inner = {}
         for argument, hint, default in arguments(table, name):
             # scale is passed on from the top level
             if default is inspect.Parameter.empty and argument not in ("scale", *_section_keys(table)):
@@ -239,6 +273,11 @@ class _Writer:
             if choice := table_of(hint):
                 inner[argument] = self.complete_component(choice)
         return {key: part for key, part in {"required": needed, "properties": inner}.items() if part}
+
+
+def _alternatives(value: Schema) -> list[Schema]:
+    """Return the members of a plain union, or else the one schema."""
+    return list(value["anyOf"]) if set(value) == {"anyOf"} else [value]
 
 
 def _ref(entry: str) -> Schema:
@@ -258,17 +297,33 @@ def _rest_of(cls: Any) -> str | None:
     return next((f.metadata["registry"] for f in dataclasses.fields(cls) if f.metadata.get("rest")), None)
 
 
+@functools.cache
 def _section_keys(table: str) -> list[str]:
     """Return the keys of the sections that contain the keys of a component of ``table``."""
-    sections = [cls for cls in vars(schema).values() if inspect.isclass(cls) and dataclasses.is_dataclass(cls)]
-    keys = [schema.key_of(f) for cls in sections if _rest_of(cls) == table for f in dataclasses.fields(cls)]
-    own = [schema.key_of(f) for cls in sections for f in dataclasses.fields(cls) if f.metadata.get("rest")]
-    return [key for key in dict.fromkeys(keys) if key not in own]
+    fields = [field for cls in sections() if _rest_of(cls) == table for field in dataclasses.fields(cls)]
+    return list(dict.fromkeys(schema.key_of(field) for field in fields if not field.metadata.get("rest")))
 
 
-def _explained(value: Schema, default: Any, meaning: str) -> Schema:
-    """Return ``value`` with default and description; references cannot have them in older drafts."""
+def _explained(value: Schema, default: Any, meaning: str, trait: Trait | None) -> Schema:
+    """Return ``value`` with range, default and description; references cannot have them in older drafts."""
     if "$ref" in value:
         return value
-    shown = {"default": default} if type(default) in (int, float, bool, str) else {}
-    return {**value, **shown, **({"description": meaning} if meaning else {})}
+    explained = _bounded(value, trait or Trait())
+    if type(default) in (int, float, bool, str):
+        explained["default"] = default
+    description = with_trait(meaning, trait)
+    if description:
+        explained["description"] = description
+    return explained
+
+
+def _bounded(value: Schema, trait: Trait) -> Schema:
+    """Return a copy of ``value`` with the range of a trait on each number in it."""
+    if "anyOf" in value:
+        return {**value, "anyOf": [_bounded(part, trait) for part in value["anyOf"]]}
+    for entries in ("items", "additionalProperties"):
+        if entries in value:
+            return {**value, entries: _bounded(value[entries], trait)}
+    lower = {"minimum": trait.least, "exclusiveMinimum": trait.above}
+    upper = {"maximum": trait.most, "exclusiveMaximum": trait.below}
+    return value | {keyword: bound for keyword, bound in (lower | upper).items() if bound is not None}

@@ -1,11 +1,11 @@
 """Compare options by what their differences affect. Stored options of any version serve as well as ``Options``."""
 
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from vsr.config.dump import to_data
-from vsr.config.fields import EFFECTS, REQUIRED, Effect
+from vsr.config.fields import EFFECTS, Effect
 from vsr.config.schema import Options
 from vsr.config.traits import Setting, top_level, trait_at
 
@@ -50,7 +50,8 @@ def chosen_values(options: AnyOptions, effects: Collection[Effect] = EFFECTS) ->
 
 
 def _differences(before: Setting, now: Setting) -> Iterator[Difference]:
-    old, new = _plain(before.value), _plain(now.value)
+    old = _plain(before.value)
+    new = _plain(now.value)
     if old == new:
         return
     if isinstance(old, dict) and isinstance(new, dict):
@@ -70,7 +71,7 @@ def _effect(before: Setting, now: Setting) -> Effect:
 
 
 def _chosen(setting: Setting) -> Iterator[Setting]:
-    default = None if setting.declared.default is REQUIRED else _plain(setting.declared.default)
+    default = _plain(setting.declared.default)
     value = _plain(setting.value)
     if value == default:
         return
@@ -79,7 +80,7 @@ def _chosen(setting: Setting) -> Iterator[Setting]:
         return
     below = [each for child in setting.children() for each in _chosen(child)]
     if not below and default is None:  # a section that is switched on, with all its defaults
-        yield Setting(path=setting.path, value={}, trait=setting.trait, declared=setting.declared)
+        yield replace(setting, value={})
     yield from below
 
 

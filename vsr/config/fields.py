@@ -26,6 +26,7 @@ Steps = Literal[
     "interval",  # steps between logs, saves or validations: follows only train.fraction and train.hours
     "fixed",  # part of the method, such as 'every second step': never multiplied
 ]
+_KINDS_OF_STEPS = typing.get_args(Steps)
 
 REQUIRED: Any = dataclasses.MISSING  # in place of a default
 
@@ -40,11 +41,12 @@ class Trait:
         affects: What a change of the option affects. None: the same as a change of the component around it.
         least, most: The smallest and the largest valid value.
         above, below: Bounds that are not valid themselves.
-        advice: What to do about a value out of range, if 'Raise it.' or 'Lower it.' says too little.
+        message: The error for a value out of range, with {} for the value, if the usual one says too little.
         steps: How the option counts training steps. None: it does not.
         needs_d: Only a run with network_d may set it.
         per_stage: ``vsr train --all-stages`` does not pass an override of it on to earlier stages.
-        basicsr: BasicSR has this key too, with the same meaning.
+        basicsr: BasicSR has this key too, with the same meaning. In train, val and at the top level, a fork's
+            model class may read any other key in a meaning of its own.
         keys: The traits of keys below it, by name or pattern ('cache_*'), unless their class states others.
 
     Raises:
@@ -56,7 +58,7 @@ class Trait:
     most: float | None = None
     above: float | None = None
     below: float | None = None
-    advice: str = ""
+    message: str = ""
     steps: Steps | None = None
     needs_d: bool = False
     per_stage: bool = False
@@ -64,23 +66,30 @@ class Trait:
     keys: Mapping[str, "Trait"] = field(default_factory=dict, hash=False)
 
     def __post_init__(self) -> None:
-        for name, known in (("affects", EFFECTS), ("steps", typing.get_args(Steps))):
-            if (value := getattr(self, name)) not in (*known, None):
+        for name, known in (("affects", EFFECTS), ("steps", _KINDS_OF_STEPS)):
+            value = getattr(self, name)
+            if value is not None and value not in known:
                 raise ValueError(f"Trait({name}=...): expected one of {', '.join(known)}, got {value!r}.")
+
+    def range_in_words(self) -> str:
+        """Return the valid values: '0 or more, less than 1'; empty if all are valid."""
+        lower = {"{} or more": self.least, "more than {}": self.above}
+        upper = {"{} or less": self.most, "less than {}": self.below}
+        return ", ".join(words.format(bound) for words, bound in (lower | upper).items() if bound is not None)
 
     def fault(self, value: float) -> str | None:
         """Return the error message for a number out of range; None for a valid one."""
         if self.least is not None and value < self.least:
-            expected, advice = f"{self.least} or more", "Raise it."
+            usual = f"expected {self.least} or more, got {value}. Raise it."
         elif self.above is not None and value <= self.above:
-            expected, advice = f"more than {self.above}", "Raise it."
+            usual = f"expected more than {self.above}, got {value}. Raise it."
         elif self.most is not None and value > self.most:
-            expected, advice = f"{self.most} or less", "Lower it."
+            usual = f"expected {self.most} or less, got {value}. Lower it."
         elif self.below is not None and value >= self.below:
-            expected, advice = f"less than {self.below}", "Lower it."
+            usual = f"expected less than {self.below}, got {value}. Lower it."
         else:
             return None
-        return f"expected {expected}, got {value}. {self.advice or advice}"
+        return self.message.format(value) or usual
 
 
 @dataclass(frozen=True, kw_only=True)

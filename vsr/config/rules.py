@@ -1,10 +1,8 @@
 """Check the values of options beyond their types: ranges, names, and options that must fit together."""
 
-import dataclasses
 import difflib
 import re
 import sys
-from collections.abc import Mapping
 
 import vsr.registry
 from vsr.config.bands import check_band_options
@@ -12,58 +10,12 @@ from vsr.config.check import Checker
 from vsr.config.facts import Facts, entries
 from vsr.config.model_rules import check_model
 from vsr.config.reader import Node, show
-from vsr.config.schema import Component, Options, PathOptions, TrainOptions
+from vsr.config.schema import Component, Options
+from vsr.config.traits import out_of_range, top_level, walk
 from vsr.registry import suggest
 
 MAX_NAME = 200  # bytes: file systems allow 255, and archived run folders get a suffix
 
-# (minimum, maximum) by key path, see check_bounds.
-_BOUNDS: dict[str, tuple[float | None, float | None]] = {
-    "scale": (1, None),
-    "manual_seed": (0, 2**32 - 1),  # the range of numpy's seeds
-    "datasets.*.batch_size_per_gpu": (1, None),
-    "datasets.*.num_worker_per_gpu": (0, None),
-    "datasets.*.dataset_enlarge_ratio": (1, None),
-    "datasets.*.num_prefetch_queue": (1, None),
-    "datasets.*.max_bad_samples": (0, None),
-    "datasets.*.schedule.*.from_step": (1, None),
-    "datasets.*.schedule.*.num_frame": (1, None),
-    "datasets.*.schedule.*.batch_size_per_gpu": (1, None),
-    "datasets.*.iters.*": (1, None),
-    "datasets.*.mini_batch_sizes.*": (1, None),
-    "train.total_iter": (1, None),
-    "train.warmup_iter": (-1, None),
-    "train.lr_mul.*": (0, None),
-    "train.max_bad_steps": (1, None),
-    "train.accumulate": (1, None),
-    "train.net_d_init_iters": (0, None),
-    "train.net_d_iters": (1, None),
-    "train.r1_reg_weight": (0, None),
-    "train.net_d_reg_every": (1, None),
-    "train.gp_weight": (0, None),
-    "train.reference_batch": (1, None),
-    "train.freeze.until": (1, None),
-    "train.offset_watch.limit": (0, None),
-    "train.on_divergence.lr_mul": (None, 1),
-    "train.on_divergence.max_roll_backs": (1, None),
-    "val.val_freq": (1, None),
-    "val.val_at.*": (0, None),
-    "val.early_stop.patience": (1, None),
-    "val.early_stop.min_delta": (0, None),
-    "val.chunk": (0, None),
-    "val.chunk_overlap": (0, None),
-    "val.tile": (0, None),
-    "val.tile_overlap": (0, None),
-    "val.draw_memory": (0, None),
-    "logger.print_freq": (1, None),
-    "logger.save_checkpoint_freq": (1, None),
-    "logger.keep_last": (2, None),
-    "logger.visdom.port": (1, 65535),
-}
-_ABOVE_ZERO = (
-    "datasets.*.timeout", "dist.timeout", "train.clip_grad.norm", "train.clip_grad.value", "train.on_divergence.lr_mul",
-    "logger.visdom.timeout", "train.fraction", "train.hours",
-)  # fmt: skip
 _UPSCALE_ARGUMENTS = ("upscale", "up_scale", "scale")  # names of this argument in published networks
 
 
@@ -79,30 +31,9 @@ def check_rules(options: Options, root: Node, checker: Checker) -> None:
     check_model(facts, checker)
 
 
-def check_bounds(facts: Facts, checker: Checker, bounds: Mapping[str, tuple[float | None, float | None]]) -> None:
-    """Report numbers outside of ``bounds``: {key path, '*' for every key of a level: (min, max)}; None: no bound."""
-    for pattern, (least, most) in bounds.items():
-        for path in facts.matching(pattern):
-            value = facts.get(*path)
-            if value is None:
-                continue
-            if least is not None and value < least:
-                checker.add(facts.where(*path), f"expected {least} or more, got {show(value)}. Raise it.")
-            elif most is not None and value > most:
-                checker.add(facts.where(*path), f"expected {most} or less, got {show(value)}. Lower it.")
-
-
 def _numbers(facts: Facts, checker: Checker) -> None:
-    check_bounds(facts, checker, _BOUNDS)
-    for pattern in _ABOVE_ZERO:
-        for path in facts.matching(pattern):
-            value = facts.get(*path)
-            if value is not None and value <= 0:
-                checker.add(facts.where(*path), f"expected more than 0, got {show(value)}. Raise it.")
-    decay = facts.get("train", "ema_decay")
-    if decay is not None and not 0 <= decay < 1:
-        text = f"expected 0 (no average) or more, and less than 1, got {show(decay)}. Try 0.999."
-        checker.add(facts.where("train", "ema_decay"), text)
+    for path, fault in out_of_range(facts.options):
+        checker.add(facts.where(*path), fault)
 
 
 # Characters and device names that Windows reserves, with any suffix.
@@ -158,7 +89,8 @@ def _sets(facts: Facts, checker: Checker) -> None:
 
 def _crops(facts: Facts, checker: Checker) -> None:
     scale = facts.get("scale")
-    levels, sizes = ("datasets.*", "datasets.*.datasets.*"), ("gt_size", "gt_size.*", "gt_size_h", "gt_size_w")
+    levels = ("datasets.*", "datasets.*.datasets.*")  # a data set, or a part of a MixedDataset
+    sizes = ("gt_size", "gt_size.*", "gt_size_h", "gt_size_w")
     patterns = [f"{level}.{name}" for level in levels for name in sizes]
     patterns += [f"datasets.*.{name}" for name in ("gt_sizes.*", "schedule.*.gt_size", "schedule.*.gt_size.*")]
     for path in [path for pattern in patterns for path in facts.matching(pattern)]:
@@ -185,13 +117,15 @@ def _schedule(facts: Facts, checker: Checker) -> None:
     train = ("datasets", "train")
     stages = len(facts.get(*train, "iters") or ())
     for name in ("gt_sizes", "mini_batch_sizes"):
-        if (values := facts.get(*train, name)) and len(values) != stages:
+        values = facts.get(*train, name)
+        if values and len(values) != stages:
             text = f"expected {stages} values, one for each stage in iters, got {len(values)}. Change one of the lists."
             checker.add(facts.where(*train, name), text)
     clips = facts.get(*train, "datasets") or facts.get(*train, "num_frame") or not facts.get(*train, "dataset")
     seen = set()
     for path in facts.matching("datasets.train.schedule.*"):
-        step, size = facts.get(*path, "from_step"), facts.get(*path, "gt_size")
+        step = facts.get(*path, "from_step")
+        size = facts.get(*path, "gt_size")
         if step is not None and step in seen:
             checker.add(facts.where(*path, "from_step"), f"expected one stage from step {step}, got two. Join them.")
         seen.add(step)
@@ -208,7 +142,8 @@ def _frames(facts: Facts, checker: Checker) -> None:
     if not isinstance(expected, int):
         return
     for path in (*facts.matching("datasets.*.num_frame"), *facts.matching("datasets.*.datasets.*.num_frame")):
-        value, dataset = facts.get(*path), facts.get(*path[:-1], "dataset")
+        value = facts.get(*path)
+        dataset = facts.get(*path[:-1], "dataset")
         of_clips = isinstance(dataset, Component) and "Recurrent" in dataset.type
         if isinstance(value, int) and value > 0 and value != expected and not of_clips:
             same = f"{expected}{facts.by_default('network_g', own)}"
@@ -218,7 +153,9 @@ def _frames(facts: Facts, checker: Checker) -> None:
 
 def _upscale(facts: Facts, checker: Checker) -> None:
     scale = facts.get("scale")
-    for argument in _UPSCALE_ARGUMENTS if scale and scale > 0 else ():
+    if scale is None or scale < 1:  # reported already
+        return
+    for argument in _UPSCALE_ARGUMENTS:
         path = ("network_g", argument)
         value = facts.get(*path)
         if isinstance(value, int) and not isinstance(value, bool) and value != scale:
@@ -286,10 +223,14 @@ def _training(facts: Facts, checker: Checker) -> None:
         checker.add(facts.where("train", "clip_grad"), text)
 
 
-# Options that need a discriminator.
-_OF_ADVERSARY = [("path", "pretrain_network_d")]
-_OF_ADVERSARY += [("train", key) for key in ("net_d_init_iters", "net_d_iters", "relativistic", "r1_reg_weight")]
-_OF_ADVERSARY += [("train", "gp_weight")]
+def _without_adversary(facts: Facts, checker: Checker) -> None:
+    """Report the options of a discriminator in a run that has none."""
+    for setting in walk(top_level(facts.options)):
+        if not setting.trait.needs_d or isinstance(setting.value, Component):  # optim_d has a message of its own
+            continue
+        if facts.get(*setting.path) not in (None, setting.declared.default):
+            text = "expected network_d for this option, got none. Add it, or remove this."
+            checker.add(facts.where(*setting.path), text)
 
 
 def _adversary(facts: Facts, checker: Checker) -> None:
@@ -297,12 +238,7 @@ def _adversary(facts: Facts, checker: Checker) -> None:
     if train is None:
         return
     if not facts.has("network_d"):
-        defaults = {
-            field.name: field.default for kind in (PathOptions, TrainOptions) for field in dataclasses.fields(kind)
-        }
-        for path in _OF_ADVERSARY:
-            if facts.get(*path) not in (None, defaults[path[1]]):
-                checker.add(facts.where(*path), "expected network_d for this option, got none. Add it, or remove this.")
+        _without_adversary(facts, checker)
         return
     for name, loss in (facts.get("train", "losses") or {}).items():
         if facts.get("train", "relativistic") and "gan_type" in entries(loss) and loss.args["gan_type"] == "hinge":
@@ -315,11 +251,13 @@ def _adversary(facts: Facts, checker: Checker) -> None:
     if None not in (total, alone, every) and every > 0 and total // every * every <= alone:
         text = f"expected at least one update of network_g in the {total} steps of total_iter, got none"
         text += f" (net_d_init_iters {alone}, net_d_iters {every}). Lower it."
-        checker.add(facts.where("train", "net_d_init_iters" if alone >= total else "net_d_iters"), text)
+        cause = "net_d_init_iters" if alone >= total else "net_d_iters"
+        checker.add(facts.where("train", cause), text)
 
 
 def _validation(facts: Facts, checker: Checker) -> None:
-    protocol, protocols = facts.get("val", "protocol"), vsr.registry.PROTOCOLS.names()
+    protocol = facts.get("val", "protocol")
+    protocols = vsr.registry.PROTOCOLS.names()
     if protocol is not None and protocol not in protocols:  # known ones are expanded already
         expected = " or ".join(map(show, protocols))
         text = f"expected {expected} or null, got {show(protocol)}.{suggest(protocol, protocols)}"
@@ -346,7 +284,8 @@ def _validation(facts: Facts, checker: Checker) -> None:
         text = "expected a validation set and val.val_freq, got no validation during the run. Add them, or remove this."
         checker.add(facts.where("val", "early_stop"), text)
     for whole in ("tile", "chunk"):
-        size, overlap = facts.get("val", whole), facts.get("val", f"{whole}_overlap")
+        size = facts.get("val", whole)
+        overlap = facts.get("val", f"{whole}_overlap")
         if size and overlap is not None and 0 < size <= overlap:
             text = f"expected less than val.{whole} {size}, got {overlap}. Lower it, or enlarge the {whole}."
             checker.add(facts.where("val", f"{whole}_overlap"), text)

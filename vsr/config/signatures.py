@@ -10,13 +10,34 @@ from typing import Any
 
 from vsr.config.annotations import hints_of
 from vsr.config.check import never_in_file, table_named
+from vsr.config.fields import Trait
 from vsr.registry import parameters_of
+
+_STEPS_IN_WORDS = {
+    "interval": "Steps; scaled by train.fraction and train.hours.",
+    "fixed": "Steps; never scaled.",
+}
+
+
+def with_trait(meaning: str, trait: Trait | None) -> str:
+    """Return the description of an option, followed by what its trait says."""
+    if trait is None:
+        return meaning
+    sentences = [meaning] if meaning else []
+    if bounds := trait.range_in_words():
+        sentences.append(f"Range: {bounds}.")
+    if trait.steps:
+        sentences.append(_STEPS_IN_WORDS.get(trait.steps, "Steps; scaled with the length of the run."))
+    if trait.affects == "speed":
+        sentences.append("A change does not make it another experiment.")
+    return " ".join(sentences)
 
 
 def arguments(table: str, name: str) -> list[tuple[str, Any, Any]]:
     """Return (name, annotation, default) of each argument of a component that an option file can set."""
     entry = table_named(table).get(name)
-    hints, hidden = hints_of(entry), never_in_file(table)
+    hints = hints_of(entry)
+    hidden = never_in_file(table)
     return [
         (key, hints.get(key, Any), parameter.default)
         for key, parameter in parameters_of(entry).items()
@@ -47,7 +68,8 @@ def first_paragraph(entry: Any) -> str:
 def documented_arguments(entry: Any) -> dict[str, str]:
     """Return the description of each argument in the ``Args:`` of a class, its base classes, or a function."""
     found: dict[str, str] = {}
-    for cls in reversed(inspect.getmro(entry)) if inspect.isclass(entry) else (entry,):
+    classes = inspect.getmro(entry) if inspect.isclass(entry) else (entry,)
+    for cls in reversed(classes):  # a class overrules its base classes
         _, _, rest = inspect.cleandoc(cls.__doc__ or "").partition("Args:\n")
         block = rest.split("\n\n")[0]
         for match in re.finditer(r"^    (\w[\w, ]*): ((?:.*\n?)(?:^     +.*\n?)*)", block, re.MULTILINE):

@@ -7,10 +7,10 @@ from dataclasses import replace
 from fractions import Fraction
 from typing import Any
 
+from vsr.config.check import table_named
 from vsr.config.fields import Component, Steps, key_of
 from vsr.config.schema import Options
 from vsr.config.traits import Setting, top_level, walk
-from vsr.registry import SCHEDULERS
 
 # A key that scaling adds to a scheduler's option: [steps of the run, steps of the recipe], of which only the ratio
 # counts. It is no identifier, and so cannot be the argument of any schedule.
@@ -69,8 +69,8 @@ def scale_steps(
             return _stretched(setting.value, _ratio(options, factor, in_steps=stretch_curve))
         if not (setting.is_number and setting.trait.steps):
             return _with_entries(setting, scaled)
-        if setting.trait.steps == "interval":
-            return interval(setting.key, setting.value) if interval and setting.value > 0 else setting.value
+        if setting.trait.steps == "interval" and interval and setting.value > 0:
+            return interval(setting.key, setting.value)
         return _scale(setting.value, setting.trait.steps, factor)
 
     result: Options = scaled(top_level(options))
@@ -78,7 +78,7 @@ def scale_steps(
 
 
 def _scale(value: int, kind: Steps, factor: float) -> Any:
-    if kind == "fixed":
+    if kind in ("fixed", "interval"):
         return value
     if kind == "next":
         return scale_count(value - 1, factor) + 1
@@ -87,9 +87,13 @@ def _scale(value: int, kind: Steps, factor: float) -> Any:
     return scale_count(value, factor)
 
 
+def _is_built_in(scheduler: Component) -> bool:
+    return scheduler.type in table_named("SCHEDULERS").table
+
+
 def _ends_with_run(scheduler: Component) -> bool:
     """Return whether a schedule is vsr's WarmupStableDecayLR, which is told the last step of the run."""
-    return scheduler.type == "WarmupStableDecayLR" and scheduler.type in SCHEDULERS.table
+    return scheduler.type == "WarmupStableDecayLR" and _is_built_in(scheduler)
 
 
 def _is_understood(scheduler: Setting) -> bool:
@@ -97,7 +101,7 @@ def _is_understood(scheduler: Setting) -> bool:
     if STRETCH in scheduler.value.args:
         return False
     annotated = [argument.trait for argument in scheduler.declared_keys.values() if argument.trait]
-    if scheduler.value.type in SCHEDULERS.table or any(trait.steps for trait in annotated):
+    if _is_built_in(scheduler.value) or any(trait.steps for trait in annotated):
         return True
     # A class that says nothing: only the usual names are known, and any other whole number may count steps, too.
     numbers = [setting for setting in walk(scheduler) if setting.is_number]

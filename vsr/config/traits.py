@@ -17,24 +17,25 @@ from types import UnionType
 from typing import Any
 
 from vsr.config.annotations import hints_of, section_of, table_of
-from vsr.config.check import supplied_arguments, table_named
+from vsr.config.check import is_plain, supplied_arguments, table_named
 from vsr.config.facts import entries
 from vsr.config.fields import REQUIRED, Component, Trait, default_of, key_of, trait_in, trait_of
-from vsr.config.schema import Options
+from vsr.config.schema import DatasetPart, FileOptions, Options
 from vsr.registry import parameters_of
 
 
 @dataclass(frozen=True, kw_only=True)
-class _Declared:
+class Declared:
     """A field of a section, or an argument of a component.
 
     Args:
+        default: None also if it has none.
         trait: None: it says nothing.
         table: Of vsr.registry, if it holds components.
     """
 
     hint: Any = Any
-    default: Any = dataclasses.field(default_factory=lambda: REQUIRED)
+    default: Any = None
     trait: Trait | None = None
     table: str | None = None
 
@@ -53,7 +54,7 @@ class Setting:
     path: tuple[str, ...]
     value: Any
     trait: Trait
-    declared: _Declared
+    declared: Declared
 
     @property
     def key(self) -> str:
@@ -72,20 +73,26 @@ class Setting:
     def child(self, name: str) -> "Setting":
         """Return the setting of a key one level below. If the value lacks that key, it has its default, or None."""
         declared = self.declared_keys.get(name) or self._entry()
-        default = None if declared.default is REQUIRED else declared.default
+        value = self._entries.get(name, declared.default)
         path = (*self.path, str(name))
         trait = self._inherit(declared.trait or self._trait_for(str(name)), path)
-        return Setting(path=path, value=self._entries.get(name, default), trait=trait, declared=declared)
+        return Setting(path=path, value=value, trait=trait, declared=declared)
 
     @functools.cached_property
-    def declared_keys(self) -> Mapping[str, _Declared]:
+    def declared_keys(self) -> Mapping[str, Declared]:
         """The keys one level below that a section or a component declares."""
-        fields = _fields_of(self._section) if self._section else {}
-        return {**_arguments_of(self._class), **fields} if self._class else fields
+        keys: dict[str, Declared] = {}
+        if self._class:
+            keys |= _arguments_of(*self._class)
+        if self._section:
+            keys |= _fields_of(self._section)
+        return keys
 
     @functools.cached_property
     def _entries(self) -> Mapping[str, Any]:
-        found = entries(list(self.value) if isinstance(self.value, tuple) else self.value)
+        if isinstance(self.value, tuple):
+            return entries(list(self.value))
+        found = entries(self.value)
         rest = self._rest
         if rest is not None and dataclasses.is_dataclass(self.value):  # its arguments are among the keys already
             return {name: value for name, value in found.items() if name != rest.name}
@@ -106,8 +113,11 @@ class Setting:
     @functools.cached_property
     def _class(self) -> tuple[str, Callable[..., Any]] | None:
         """The table and the class or function, if this key is a component whose class is known."""
-        table = self._rest.metadata["registry"] if self._rest else self.declared.table
-        value = getattr(self.value, self._rest.name, self.value) if self._rest else self.value
+        table = self.declared.table
+        value = self.value
+        if self._rest:
+            table = self._rest.metadata["registry"]
+            value = getattr(value, self._rest.name, value)  # plain data have its keys in the section itself
         name = value.type if isinstance(value, Component) else entries(value).get("type")
         if table is None or not isinstance(name, str):
             return None
@@ -115,14 +125,14 @@ class Setting:
             return table, table_named(table).get(name)
         return None
 
-    def _entry(self) -> _Declared:
+    def _entry(self) -> Declared:
         """Return the declaration of an entry of a list or mapping, or of an unknown key."""
         if section := section_of(self.declared.hint):
-            return _Declared(hint=section)
+            return Declared(hint=section)
         for kind in _members(self.declared.hint):
             if typing.get_origin(kind) in (list, Mapping) and typing.get_args(kind):
-                return _Declared(hint=typing.get_args(kind)[-1], table=self.declared.table)
-        return _Declared()
+                return Declared(hint=typing.get_args(kind)[-1], table=self.declared.table)
+        return Declared()
 
     def _trait_for(self, name: str) -> Trait:
         """Return the trait of a key below that says nothing itself."""
@@ -140,12 +150,15 @@ class Setting:
         affects = trait.affects or self.trait.affects
         if affects == "result" and path[0] == "datasets" and path[1:2] not in ((), ("train",)):
             affects = "measurement"  # no training reads the other sets
-        return replace(trait, affects=affects, per_stage=trait.per_stage or trait.needs_d or self.trait.per_stage)
+        per_stage = trait.per_stage or trait.needs_d or self.trait.per_stage
+        if (affects, per_stage) == (trait.affects, trait.per_stage):
+            return trait
+        return replace(trait, affects=affects, per_stage=per_stage)
 
 
 def top_level(options: Options | Mapping[str, Any]) -> Setting:
     """Return the setting that holds all options."""
-    return Setting(path=(), value=options, trait=Trait(affects="result"), declared=_Declared(hint=Options))
+    return Setting(path=(), value=options, trait=Trait(affects="result"), declared=Declared(hint=Options))
 
 
 def walk(setting: Setting) -> Iterator[Setting]:
@@ -166,8 +179,29 @@ def trait_at(key: str, options: Options | Mapping[str, Any] | None = None) -> Tr
 def out_of_range(options: Options) -> Iterator[tuple[tuple[str, ...], str]]:
     """Yield the path and the error message of each number that is out of its range."""
     for setting in walk(top_level(options)):
-        if setting.is_number and (fault := setting.trait.fault(setting.value)):
+        fault = setting.is_number and setting.trait.fault(setting.value)
+        if fault:
             yield setting.path, fault
+
+
+def sections() -> list[Any]:
+    """Return the dataclasses of all sections: each one, and then those within it."""
+    found: list[Any] = []
+
+    def add(hint: Any) -> None:
+        if hint in found or hint is Component:
+            return
+        parts = typing.get_args(hint)
+        if dataclasses.is_dataclass(hint):
+            found.append(hint)
+            parts = tuple(typing.get_type_hints(hint).values())
+        for part in parts:
+            add(part)
+
+    # No field holds the last two: `base` is gone after merging, and the parts are an argument of MixedDataset.
+    for section in (Options, FileOptions, DatasetPart):
+        add(section)
+    return found
 
 
 def _members(hint: Any) -> tuple[Any, ...]:
@@ -176,27 +210,31 @@ def _members(hint: Any) -> tuple[Any, ...]:
 
 
 @functools.cache
-def _fields_of(section: Any) -> Mapping[str, _Declared]:
+def _fields_of(section: Any) -> Mapping[str, Declared]:
     hints = typing.get_type_hints(section)
     found = {}
     for field in dataclasses.fields(section):
-        if not field.metadata.get("rest"):
-            table = field.metadata.get("registry")
-            declared = _Declared(hint=hints[field.name], default=default_of(field), trait=trait_of(field), table=table)
-            found[key_of(field)] = declared
+        if field.metadata.get("rest"):
+            continue
+        default = default_of(field)
+        found[key_of(field)] = Declared(
+            hint=hints[field.name],
+            default=None if default is REQUIRED else default,
+            trait=trait_of(field),
+            table=field.metadata.get("registry"),
+        )
     return found
 
 
 @functools.lru_cache(maxsize=256)
-def _arguments_of(component: tuple[str, Callable[..., Any]]) -> Mapping[str, _Declared]:
-    table, entry = component
+def _arguments_of(table: str, entry: Callable[..., Any]) -> Mapping[str, Declared]:
     hints = hints_of(entry)
     own = inspect.signature(entry).parameters
     found = {}
     for name, parameter in parameters_of(entry).items():
         hint = hints.get(name, Any)
         # As in a dump of the options: the default of a base class, or one that vsr overrules, may not be what applies.
-        has_default = name in own and name not in supplied_arguments(table) and parameter.default is not parameter.empty
-        default = parameter.default if has_default else REQUIRED
-        found[name] = _Declared(hint=hint, default=default, trait=trait_in(hint), table=table_of(hint))
+        has_default = name in own and name not in supplied_arguments(table) and is_plain(parameter.default)
+        default = parameter.default if has_default else None
+        found[name] = Declared(hint=hint, default=default, trait=trait_in(hint), table=table_of(hint))
     return found

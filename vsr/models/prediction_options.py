@@ -4,7 +4,6 @@ from typing import Any
 
 from vsr.config.check import Checker
 from vsr.config.facts import Facts
-from vsr.config.rules import check_bounds
 
 _USELESS: dict[tuple[str, ...], Any] = {  # keys without effect, each with its neutral value
     ("val", "tile"): 0,
@@ -18,7 +17,6 @@ _USELESS: dict[tuple[str, ...], Any] = {  # keys without effect, each with its n
 
 def check_prediction(facts: Facts, checker: Checker) -> None:
     """Report option errors that are specific to PredictionModel."""
-    check_bounds(facts, checker, {"prediction.wsupervised": (0, None), "prediction.pictures": (1, None)})
     if facts.get("prediction", "wsupervised"):
         for key, useless in (("memory_size", 1), ("input_size", 1), ("hops", 0)):
             if facts.get("network_g", key) == useless:

@@ -2,12 +2,13 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import Any
+from typing import Annotated, Any
 
 import torch
 from torch import Tensor
 from torch.optim.sgd import sgd
 
+from vsr.config import Trait
 from vsr.registry import OPTIMIZERS
 from vsr.utils.optional import require
 
@@ -44,9 +45,11 @@ class _Lion(Skipping):
         loss = closure and torch.enable_grad()(closure)()
         descend = partial(sgd, fused=True, found_inf=self.found_inf, momentum=0, dampening=0, nesterov=False)
         for group in self.param_groups:
-            if weights := [p for p in group["params"] if p.grad is not None]:
+            weights = [p for p in group["params"] if p.grad is not None]
+            if weights:
                 self.state.update({p: {"exp_avg": torch.zeros_like(p)} for p in weights if not self.state.get(p)})
-                grads, means = [p.grad for p in weights], [self.state[p]["exp_avg"] for p in weights]
+                grads = [p.grad for p in weights]
+                means = [self.state[p]["exp_avg"] for p in weights]
                 signs = list(torch._foreach_sign(torch._foreach_lerp(means, grads, 1 - group["betas"][0])))
                 none: list[Tensor | None] = [None] * len(weights)
                 descend(weights, signs, none, lr=group["lr"], weight_decay=group["weight_decay"], maximize=False)
@@ -127,7 +130,7 @@ def SOAP(  # noqa: N802
     lr: float,
     betas: tuple[float, float] = (0.95, 0.95),
     weight_decay: float = 0.0,
-    precondition_frequency: int = 10,
+    precondition_frequency: Annotated[int, Trait(least=1, steps="fixed")] = 10,
 ) -> torch.optim.Optimizer:
     """Adam in the eigenbasis of Shampoo's preconditioner (Vyas et al., ICLR 2025). Needs the package pytorch-optimizer.
 

@@ -9,12 +9,14 @@ from bisect import bisect_right
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import accumulate
-from typing import Any
+from typing import Annotated, Any
 
-from vsr.config.steps import STRETCH as STRETCH
+from vsr.config import Trait
+from vsr.config.steps import STRETCH
 from vsr.registry import SCHEDULERS
 
 Schedule = Callable[[int], float]
+StepCount = Annotated[int, Trait(steps="count")]  # follows a run that is shortened or stretched
 
 
 def build_schedule(option: Mapping[str, Any] | None, base_lr: float, warmup_iter: int = -1) -> Schedule:
@@ -95,9 +97,9 @@ class MultiStepRestartLR:
     """
 
     base_lr: float
-    milestones: Sequence[int]
+    milestones: Sequence[StepCount]
     gamma: float = 0.1
-    restarts: Sequence[int] = (0,)
+    restarts: Sequence[StepCount] = (0,)
     restart_weights: Sequence[float] = (1.0,)
 
     def __post_init__(self) -> None:
@@ -110,12 +112,19 @@ class MultiStepRestartLR:
     def __call__(self, step: int) -> float:
         done = step - 1
         position = bisect_right(self.restarts, done) - 1
-        restart, weight = (self.restarts[position], self.restart_weights[position]) if position >= 0 else (-1, 1.0)
-        return self.base_lr * weight * self.gamma ** sum(restart < m <= done for m in self.milestones)
+        restart = -1  # before the first restart
+        weight = 1.0
+        if position >= 0:
+            restart = self.restarts[position]
+            weight = self.restart_weights[position]
+        drops = sum(restart < milestone <= done for milestone in self.milestones)
+        return self.base_lr * weight * self.gamma**drops
 
 
 @SCHEDULERS.register
-def MultiStepLR(*, base_lr: float, milestones: Sequence[int], gamma: float = 0.1) -> MultiStepRestartLR:  # noqa: N802
+def MultiStepLR(  # noqa: N802
+    *, base_lr: float, milestones: Sequence[StepCount], gamma: float = 0.1
+) -> MultiStepRestartLR:
     """Multiply the learning rate by ``gamma`` at each milestone; arguments as in MultiStepRestartLR."""
     return MultiStepRestartLR(base_lr=base_lr, milestones=milestones, gamma=gamma)
 
@@ -135,7 +144,7 @@ class CosineAnnealingRestartLR:
     """
 
     base_lr: float
-    periods: Sequence[int]
+    periods: Sequence[StepCount]
     restart_weights: Sequence[float] = (1.0,)
     eta_min: float = 0.0
     ends: tuple[int, ...] = field(init=False, repr=False)
@@ -166,7 +175,7 @@ class CosineAnnealingRestartCyclicLR:
     """
 
     base_lr: float
-    periods: Sequence[int]
+    periods: Sequence[StepCount]
     restart_weights: Sequence[float] = (1.0,)
     eta_mins: Sequence[float] = (0.0,)
     ends: tuple[int, ...] = field(init=False, repr=False)
@@ -206,7 +215,7 @@ class TrueCosineAnnealingLR:
     """
 
     base_lr: float
-    T_max: int
+    T_max: StepCount
     eta_min: float = 0.0
 
     def __post_init__(self) -> None:
@@ -224,7 +233,7 @@ class LinearLR:
     """Linear decay from base_lr at the first step to 0 after ``total_iter`` steps; then 0."""
 
     base_lr: float
-    total_iter: int
+    total_iter: StepCount
 
     def __post_init__(self) -> None:
         _check("total_iter", "a number of steps > 0", self.total_iter, self.total_iter > 0)
@@ -251,7 +260,7 @@ class WarmupStableDecayLR:
     base_lr: float
     decay: float = 0.2
     eta_min: float = 0.0
-    total_iter: int | None = None
+    total_iter: StepCount | None = None
 
     def __post_init__(self) -> None:
         _check("decay", "a share above 0 and below 1", self.decay, 0 < self.decay < 1)
@@ -303,7 +312,7 @@ class VibrateLR:
     """
 
     base_lr: float
-    total_iter: int
+    total_iter: StepCount
 
     def __post_init__(self) -> None:
         _check("total_iter", "at least 160 steps, for triangles of two", self.total_iter, self.total_iter >= 160)
@@ -311,12 +320,18 @@ class VibrateLR:
     def __call__(self, step: int) -> float:
         done = step - 1
         progress = done / self.total_iter
-        envelope = 1 - progress * 8 / 3 if progress < 3 / 8 else 0.2 if progress < 5 / 8 else 0.1
+        envelope = 0.1
+        if progress < 3 / 8:
+            envelope = 1 - progress * 8 / 3
+        elif progress < 5 / 8:
+            envelope = 0.2
         length = self.total_iter // 80
         rise = length // 2
         phase = (done % length) / rise
         height = envelope * (phase if phase < 1 else 2 - phase)
-        return self.base_lr * (max(0.1, height) if done < rise else height)
+        if done < rise:
+            height = max(0.1, height)
+        return self.base_lr * height
 
 
 def _check(name: str, expected: str, value: Any, holds: bool) -> None:

@@ -16,6 +16,7 @@ from vsr.config.dialects.basicsr import IGNORED, MODEL_TYPES
 from vsr.config.dialects.renames import MOVES, find_paths, is_own, mapping, put, sets
 from vsr.config.dialects.unread import OVERWRITTEN, SECTIONS
 from vsr.config.dump import to_data
+from vsr.config.fields import default_of, trait_of
 from vsr.config.reader import Mark, Node, OptionError, plain, show
 from vsr.config.schema import Options, key_of
 from vsr.registry import DATASETS, FORK_LOADERS, LOSSES, METRICS, MODELS, NETWORKS, suggest
@@ -30,18 +31,8 @@ TRANSLATED = frozenset((
     "flow_lr_mul", "lr_flow", "ldl_opt",
 ))  # fmt: skip
 _OF_THE_LOOP = ("num_gpu", "dist_params", "use_static_graph", "niter", "val_freq", "manual_seed")  # never claimed
-# The options that BasicSR has too, with the same meaning. All of ``path`` and ``logger`` are.
-_SHARED = {
-    "": (
-        "name", "model_type", "scale", "manual_seed", "find_unused_parameters", "datasets", "network_g", "network_d",
-        "path", "train", "val", "logger", "basicsr", "imports", "extra",
-    ),
-    "train": (
-        "total_iter", "optim_g", "optim_d", "scheduler", "warmup_iter", "ema_decay", "net_d_iters", "net_d_init_iters",
-        "r1_reg_weight", "net_d_reg_every",
-    ),
-    "val": ("val_freq", "save_img", "suffix", "metrics", "flip_seq", "center_frame_only"),
-}  # fmt: skip
+# The sections in which a fork may use the name of an option of vsr for a key of its own.
+_OPEN_SECTIONS = ("", "train", "val")
 UNNAMED = "OfTheModelClass"  # the type of network_g and optim_g in a file that has none
 ALL_OPTIONS = "all_options"  # key in the section of a data set that reads the whole file
 
@@ -98,12 +89,8 @@ def unchecked_tables(code: OwnCode | None) -> frozenset[str]:
 
 def defaults_of_vsr(section: str) -> dict[str, Any]:
     """Return the options of a section that BasicSR does not have, with their defaults as plain data."""
-    defaults = {}
-    for field in dataclasses.fields(SECTIONS[section]) if section in _SHARED else ():
-        if key_of(field) not in _SHARED[section]:
-            factory = field.default_factory
-            defaults[key_of(field)] = to_data(field.default if factory is dataclasses.MISSING else factory())
-    return defaults
+    fields = dataclasses.fields(SECTIONS[section]) if section in _OPEN_SECTIONS else ()
+    return {key_of(field): to_data(default_of(field)) for field in fields if not trait_of(field).basicsr}
 
 
 def keep_as_written(layer: Node, code: OwnCode, problems: list[str]) -> None:
@@ -126,7 +113,7 @@ def keep_as_written(layer: Node, code: OwnCode, problems: list[str]) -> None:
 
 def _leave_namesakes(layer: Node, code: OwnCode, problems: list[str]) -> None:
     """Leave to the class the keys that it reads, and that only happen to be options of vsr, such as val.tile."""
-    for section in _SHARED:
+    for section in _OPEN_SECTIONS:
         node = layer.get(section) if section else layer
         if not isinstance(node, Node):
             continue

@@ -11,6 +11,7 @@ import logging
 from collections.abc import Iterable, Sequence
 
 from vsr.config.dialects.renames import MOVES, find_paths, is_own, type_of_set
+from vsr.config.fields import trait_of
 from vsr.config.reader import Node
 from vsr.config.schema import LoggerOptions, Options, PathOptions, TrainOptions, ValOptions, WandbOptions, key_of
 from vsr.registry import DATASETS
@@ -26,7 +27,6 @@ OVERWRITTEN = (
 )  # fmt: skip
 # Keys of other model classes and data sets, which stay in a file that was copied from theirs.
 _LEFT_OVER = ("val.crop_size", "val.window_size", "train.use_grad_clip", "datasets.*.task", "dataset_name")
-_OF_DISCRIMINATOR = ("train.optim_d", "train.net_d_iters", "train.net_d_init_iters", "path.pretrain_network_d")
 _OF_TRAINING_SETS = ("gt_size", "gt_size_h", "gt_size_w")
 _NOT_OF_SINGLE_IMAGES = ("dataroot_gt", "filename_tmpl")
 
@@ -36,7 +36,7 @@ def drop_unread(root: Node) -> None:
     _drop(root, _matching(root, OVERWRITTEN), "BasicSR overwrites it, too")
     _drop(root, _matching(root, _LEFT_OVER, but_own_sets=True))
     if root.get("network_d") is None:
-        _drop(root, _matching(root, _OF_DISCRIMINATOR))
+        _drop(root, _matching(root, _of_discriminator()))
     if isinstance(root.get("dist"), bool):
         _drop(root, [("dist",)], "BasicSR overwrites it, too")
     _drop_of_sets(root)
@@ -56,6 +56,12 @@ def drop_outdated(layer: Node, *, of_fork: bool) -> None:
         for path in find_paths(layer, old.split(".")):
             if find_paths(layer, [path[i] if key == "*" else key for i, key in enumerate(new.split("."))]):
                 _drop(layer, [path])
+
+
+def _of_discriminator() -> list[str]:
+    """Return the key paths that BasicSR reads only if there is a network_d."""
+    fields = [(name, field) for name, section in SECTIONS.items() for field in dataclasses.fields(section)]
+    return [f"{name}.{key_of(field)}" for name, field in fields if trait_of(field).needs_d and trait_of(field).basicsr]
 
 
 def _drop_of_sets(root: Node) -> None:

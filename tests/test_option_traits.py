@@ -1,0 +1,92 @@
+"""Every option of vsr says what it is; see "Add an option" in CONTRIBUTING.md."""
+
+import dataclasses
+import re
+import typing
+
+import pytest
+
+from vsr.config import Trait
+from vsr.config.check import table_named
+from vsr.config.editor_schema import json_schema
+from vsr.config.fields import default_of, option, trait_in, trait_of
+from vsr.config.manual import TABLES, section_rows
+from vsr.config.schema import FreezeOptions
+from vsr.config.signatures import arguments, comments
+from vsr.config.traits import sections
+
+NAMED_LIKE_STEPS = re.compile(r"(^|_)(iters?|iterations?|steps?|milestones?|freq|frequency|until)(_|$)")
+DESCRIBED_LIKE_STEPS = re.compile(r"(?<!per )(?<!per training )\b(steps?|iterations?)\b", re.IGNORECASE)
+
+
+def holds(hint, kind):
+    return hint is kind or any(holds(inner, kind) for inner in typing.get_args(hint))
+
+
+def omissions(section):
+    """Return what the fields of a section have left unsaid."""
+    hints = typing.get_type_hints(section)
+    descriptions = comments(section)
+    found = []
+    for field in dataclasses.fields(section):
+        trait = trait_of(field)
+        hint = hints[field.name]
+        if trait.affects is None:
+            found.append(f"{field.name}: say what a change affects, by option(default, effect)")
+
+        is_number = any(hint in (kind, kind | None) for kind in (int, float))
+        if (is_number or trait.steps) and not trait.range_in_words():
+            found.append(f"{field.name}: give its range, by least, most, above or below")
+
+        looks_like_steps = NAMED_LIKE_STEPS.search(field.name) or DESCRIBED_LIKE_STEPS.search(descriptions[field.name])
+        if holds(hint, int) and looks_like_steps and not trait.steps:
+            found.append(f'{field.name}: say how it counts steps, by steps="count", "first", "fixed" ...')
+
+        default = default_of(field)
+        if type(default) in (int, float) and trait.fault(default):
+            found.append(f"{field.name}: its default is out of its range")
+    return found
+
+
+@pytest.mark.parametrize("section", sections(), ids=lambda section: section.__name__)
+def test_every_option_says_what_it_is(section):
+    assert omissions(section) == []
+
+
+@dataclasses.dataclass
+class Careless:
+    plain: bool = False
+    unbounded: float = option(0.5, "result")
+    ema_start_iter: int = option(0, "result", least=0)
+    # Steps before the average begins.
+    ema_delay: int = option(0, "result", least=0)
+    too_low: int = option(0, "result", least=1)
+
+
+def test_each_kind_of_omission_is_found():
+    named = [text.partition(":")[0] for text in omissions(Careless)]
+    assert named == [field.name for field in dataclasses.fields(Careless)]
+
+
+@pytest.mark.parametrize("table", [table for table in TABLES if table not in ("MODELS", "NETWORKS")])
+def test_every_built_in_argument_that_counts_steps_says_so(table):
+    silent = []
+    for name in table_named(table).table:
+        for argument, hint, _ in arguments(table, name):
+            may_count = table == "SCHEDULERS" or NAMED_LIKE_STEPS.search(argument)
+            if may_count and holds(hint, int) and trait_in(hint) is None:
+                silent.append(f"{name}.{argument}")
+    assert silent == [], "annotate these with a Trait; an empty one says that they count no training steps"
+
+
+def test_a_mistyped_trait_is_refused():
+    with pytest.raises(ValueError, match="expected one of count, first, next, interval, fixed, got True"):
+        Trait(steps=True)
+
+
+def test_the_manual_and_the_editors_schema_show_range_and_steps():
+    row = next(row for row in section_rows(FreezeOptions) if row[0] == "`until`")
+    assert row[3].endswith("Range: 1 or more. Steps; scaled with the length of the run.")
+    definitions = json_schema()["$defs"]
+    assert definitions["ValOptions"]["properties"]["val_at"]["items"] == {"type": "integer", "minimum": 0}
+    assert definitions["TrainOptions"]["properties"]["ema_decay"]["exclusiveMaximum"] == 1
