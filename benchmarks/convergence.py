@@ -44,7 +44,7 @@ from matplotlib.ticker import LogLocator
 import vsr
 from vsr.engine.train import train
 from vsr.models.restoration import RestorationModel
-from vsr.reports.tracking.log import read_log
+from vsr.runs.folder import read_log
 from vsr.utils.files import atomic_write
 from vsr.weights.find import find_weights
 

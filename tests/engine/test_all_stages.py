@@ -11,7 +11,7 @@ from vsr.config.packaged import recipe_names
 from vsr.engine.all_stages import RecipeStage, read_stages
 from vsr.engine.planning.speed_trial import Timing
 from vsr.models.restoration import RestorationModel
-from vsr.reports.budget import read_budget
+from vsr.runs.budget import read_budget
 
 
 @pytest.fixture

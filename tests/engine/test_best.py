@@ -19,11 +19,11 @@ from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.engine.validating.evaluate import frame_writer
 from vsr.models.restoration import RestorationModel
-from vsr.reports.best import checkpoint_digests
-from vsr.reports.origin import weights_digest
 from vsr.reports.runs import read_run
 from vsr.reports.tables.table import make_table
 from vsr.reports.tables.text import compare_text
+from vsr.runs.checkpoints import checkpoint_digests
+from vsr.runs.origin import weights_digest
 from vsr.utils.records import Record
 from vsr.weights.load import build_network, read_weights
 

@@ -18,7 +18,7 @@ from vsr.engine.train import train
 from vsr.models.restoration import RestorationModel
 from vsr.optim import build_schedule
 from vsr.registry import SCHEDULERS
-from vsr.reports.budget import read_budget
+from vsr.runs.budget import read_budget
 
 EDVR = ROOT / "options/train/EDVR/edvr_m_x4_reds.yml"
 LONG = ["train.total_iter=800", "train.scheduler.periods=[800]", "val.val_freq=400", "logger.save_checkpoint_freq=400"]

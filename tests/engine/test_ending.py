@@ -9,7 +9,7 @@ from vsr.engine.planning.early_finish import request_finish
 from vsr.engine.train import train
 from vsr.models.restoration import RestorationModel
 from vsr.optim.schedules import WarmupStableDecayLR
-from vsr.reports.budget import read_budget
+from vsr.runs.budget import read_budget
 
 OPEN = ["train.scheduler={type: WarmupStableDecayLR, decay: 0.4}", "train.warmup_iter=2", "train.total_iter=1000"]
 

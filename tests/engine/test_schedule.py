@@ -217,9 +217,9 @@ def test_the_log_has_the_end_of_each_stage_and_counts_later_stages_by_their_size
         train(options_of(tiny, *CLIPS, SCHEDULE, "logger.print_freq=100"))
     assert list(history(tmp_path / "experiments/tiny")) == [3, 6, 8]
     assert [line.split("left ")[1] for line in caplog.messages if "left " in line] == [
-        "00:01:51",
-        "00:00:30",
-        "00:00:00",
+        "1.9 min",  # 111 s
+        "30 s",
+        "0 s",
     ]
     assert "1.5 epochs in 8 steps" in caplog.text  # 3 x 2 + 3 x 3 + 2 x 1 = 17 draws of 11 samples
     assert read_run(tmp_path / "experiments/tiny").samples is None  # so no chart multiplies the steps by one batch

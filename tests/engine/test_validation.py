@@ -21,8 +21,8 @@ from vsr.media.images import read_image
 from vsr.models.restoration import RestorationModel
 from vsr.models.video import VideoModel
 from vsr.registry import MODELS
-from vsr.reports.best import beats
 from vsr.reports.results import Best, format_bests
+from vsr.runs.validations import beats
 from vsr.utils.records import Record
 from vsr.weights.load import build_network
 

@@ -210,7 +210,7 @@ def test_kills_lose_nothing_but_the_steps_since_the_last_state(tiny: Path, tmp_p
     # Nor has a kill left anything behind: the last two states and their weights, and the best.
     kept = [name.format(step) for step in (TOTAL - EVERY, TOTAL) for name in ("net_g_{}.pth", "net_d_{}.pth")]
     latest = {f"{name[:5]}_latest.pth" for name in kept}
-    assert {path.name for path in (chain.root / "models").iterdir()} == {*kept, *latest, checkpoint.BEST_WEIGHTS}
+    assert {path.name for path in (chain.root / "models").iterdir()} == {*kept, *latest, "net_g_best.pth"}
     assert {path.stem for path in chain.states.glob("*.*")} == {str(TOTAL - EVERY), str(TOTAL)}
     assert not list(chain.states.glob("abandoned_*/*.json"))  # no whole state was put aside
     assert not list(chain.root.rglob(".*.tmp"))

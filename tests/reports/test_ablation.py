@@ -11,7 +11,8 @@ from run_folders import write_frames, write_run
 from vsr.cli.main import main
 from vsr.reports.runs import read_runs
 from vsr.reports.tables.intervals import Verdict, paired_difference
-from vsr.reports.tables.variants import Membership, variants_of, write_membership
+from vsr.reports.tables.variants import variants_of
+from vsr.runs.membership import Membership, write_membership
 
 
 def write_variant(folder, name, values, *, loss="L1Loss", pattern="{name}_seed{seed}"):

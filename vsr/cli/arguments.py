@@ -5,6 +5,8 @@ import json
 import re
 from pathlib import Path
 
+from vsr.runs.names import MEASURED
+
 
 def add_option_file(
     parser: argparse.ArgumentParser, text: str = "the option file (YAML)", *, required: bool = True
@@ -24,7 +26,7 @@ def add_option_file(
 
 def names_weights(given: argparse.Namespace) -> bool:
     """Return whether the command line names weights: by ``--set``, or by the saved options of an earlier test."""
-    repeats = (Path(given.opt).parent / "measured.json").is_file()
+    repeats = (Path(given.opt).parent / MEASURED).is_file()
     return repeats or any(re.search(r"pretrain_(network|model)_g\s*[=:]", text, re.I) for text in given.overrides)
 
 

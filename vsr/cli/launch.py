@@ -51,7 +51,7 @@ def reporting() -> Iterator[Outcome]:
 
 def print_folder(given: argparse.Namespace) -> int:
     """Print only the run folder to stdout."""
-    from vsr.engine.run_folder import run_root
+    from vsr.runs.folder import run_root
 
     with _only_on_stderr():
         try:

@@ -23,6 +23,8 @@ examples:
 import argparse
 import shlex
 
+from vsr.runs.names import OPTIONS
+
 STOPPED = "stopped: the same command continues the sweep"
 
 
@@ -65,7 +67,7 @@ def run(given: argparse.Namespace) -> int:
         print("submitted: jobs", *submit(file, runs, page, shlex.split(given.slurm)))
         return 0
     failed = train_all(runs)
-    found = read_runs([run.root for run in runs if (run.root / "options.yml").is_file()])
+    found = read_runs([run.root for run in runs if (run.root / OPTIONS).is_file()])
     if found:
         show(found, page)
     return 1 if failed else 0

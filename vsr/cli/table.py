@@ -18,6 +18,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, TypeVar
 
+from vsr.runs.names import OPTIONS
+
 if TYPE_CHECKING:  # these import PyTorch
     from vsr.reports.runs import Run
     from vsr.reports.tables.variants import Variant
@@ -72,7 +74,7 @@ def _folders(path: Path) -> list[Path]:
     from vsr.engine.sweeps.sweep import check_runs, read_sweep
 
     runs = read_sweep(path)
-    started = [run for run in runs if (run.root / "options.yml").is_file()]
+    started = [run for run in runs if (run.root / OPTIONS).is_file()]
     if not started:
         raise FileNotFoundError(f"{path}: expected runs such as {runs[0].root}, found none. Run `vsr sweep` first.")
     if len(started) < len(runs):

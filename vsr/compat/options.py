@@ -14,7 +14,7 @@ from vsr.config.dialects.renames import MOVES
 from vsr.config.dialects.unread import SECTIONS
 from vsr.config.dump import to_data
 from vsr.processes import dist
-from vsr.weights.find import BEST_WEIGHTS
+from vsr.runs.names import BEST_WEIGHTS
 
 log = logging.getLogger(__name__)
 

@@ -12,10 +12,11 @@ from typing import Any
 from torch import Tensor, nn
 
 from vsr.engine.run_folder import RunFolder
-from vsr.engine.states import abandoned, by_step, traces
+from vsr.engine.states import abandoned, traces
 from vsr.models.restoration import RestorationModel
+from vsr.runs.folder import by_step, numbered_weights, root_of
+from vsr.runs.names import DESCRIPTION_SUFFIX, MODELS, weights_name
 from vsr.weights.files import read_file
-from vsr.weights.find import numbered_weights
 from vsr.weights.key_maps import red_first
 from vsr.weights.load import read_weights
 
@@ -35,7 +36,7 @@ def choose_state(folder: RunFolder, named: str | None) -> Path | None:
     Raises:
         ValueError: The folder has later states than the named one, or those of another run.
     """
-    if any(folder.states.glob("*.json")):
+    if any(folder.states.glob(f"*{DESCRIPTION_SUFFIX}")):
         return None
     newest = _newest(folder)
     if named is None:
@@ -97,8 +98,10 @@ def read_state(path: Path, samples_per_step: int) -> dict[str, Any]:
 def set_aside_later_weights(folder: RunFolder, step: int) -> None:
     """Move weights that BasicSR wrote after its last state: the run writes files of these names. Call on rank 0."""
     later = [saved for saved in numbered_weights(folder.models) if saved > step]
-    for path in (path for saved in later for path in folder.models.glob(f"net_*_{saved}.pth")):
-        log.warning("%s: has no training state, and was moved to %s", path, path.rename(abandoned(folder) / path.name))
+    for saved in later:
+        for path in folder.models.glob(weights_name(saved, network="*")):
+            moved = path.rename(abandoned(folder) / path.name)
+            log.warning("%s: has no training state, and was moved to %s", path, moved)
 
 
 def load_state(model: RestorationModel, content: Mapping[str, Any], path: Path) -> None:
@@ -109,7 +112,7 @@ def load_state(model: RestorationModel, content: Mapping[str, Any], path: Path) 
         ValueError: The state belongs to other networks or optimisers.
     """
     step = int(content["iter"])
-    models = path.absolute().parent.parent / "models"
+    models = root_of(path) / MODELS
     optimizers = content["optimizers"]
     file = _weights_file(models, "g", step)
     # NAFNet trains on stereo pairs in BGR, vsr in RGB. A fork's own classes keep their order.
@@ -135,7 +138,7 @@ def load_state(model: RestorationModel, content: Mapping[str, Any], path: Path) 
 
 
 def _weights_file(models: Path, letter: str, step: int) -> Path:
-    path = models / f"net_{letter}_{step}.pth"
+    path = models / weights_name(step, letter)
     if not path.is_file():
         raise FileNotFoundError(
             f"{path}: expected the weights that belong to BasicSR's state of step {step}, found no such file. Restore "

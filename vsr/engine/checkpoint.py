@@ -15,7 +15,7 @@ from vsr.config import Options, dump_options, hash_options
 from vsr.engine.basicsr_runs import last_step_of_basicsr
 from vsr.engine.planning.scaling import samples_a_step
 from vsr.engine.run_folder import RunFolder
-from vsr.engine.states import by_step, has_description
+from vsr.engine.states import has_description
 from vsr.engine.states import load as load
 from vsr.engine.states import newest_valid as newest_valid
 from vsr.engine.states import note_roll_backs as note_roll_backs
@@ -23,10 +23,11 @@ from vsr.engine.states import set_aside as set_aside
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist
 from vsr.reports.file_names import archived_name
-from vsr.reports.origin import weights_digest
+from vsr.runs import names
+from vsr.runs.folder import by_step
+from vsr.runs.origin import weights_digest
 from vsr.utils.files import atomic_write, sha256
 from vsr.utils.trash import remove
-from vsr.weights.find import BEST_WEIGHTS as BEST_WEIGHTS
 
 log = logging.getLogger(__name__)
 MISSES = 2  # failed saves in a row after which on_save_error: stop ends the run: one may be a hiccup of the network
@@ -55,16 +56,16 @@ def save(folder: RunFolder, model: RestorationModel, options: Options, *, step: 
     content |= {"course": course(model.options), "data": folder.data, "resumed_from": folder.resumed_from}
     content |= {"teacher": teacher_digest(model), "fit_batch": folder.fitted}
     content["budget"] = asdict(folder.budget) if folder.budget and folder.budget.option else None
-    path = folder.states / f"{step}.state"
+    path = folder.states / names.state_name(step)
     try:
         _write(path, content)
-        save_weights(folder, model, f"net_g_{step}.pth")
+        save_weights(folder, model, names.weights_name(step))
         if (discriminator := model.discriminator_weights()) is not None:
-            _write(folder.models / f"net_d_{step}.pth", {"params": discriminator})
-        about = {"step": step, "total": model.options.train and model.options.train.total_iter}
+            _write(folder.models / names.weights_name(step, "d"), {"params": discriminator})
+        about = {"step": step, "total": model.options.training.total_iter}
         _describe(path, {**about, "options": hash_options(options), "resumed_from": folder.resumed_from})
     except OSError:
-        if not path.with_suffix(".json").exists():  # the partial files would only fill the disk further
+        if not names.description_of(path).exists():  # the partial files would only fill the disk further
             _remove(folder, step)
         raise
     _prune(folder, options.logger.keep_last)
@@ -72,7 +73,7 @@ def save(folder: RunFolder, model: RestorationModel, options: Options, *, step: 
 
 def _describe(path: Path, about: dict[str, Any]) -> None:
     """Write the .json beside a state, which marks it as complete."""
-    with atomic_write(path.with_suffix(".json"), "w") as file:
+    with atomic_write(names.description_of(path), "w") as file:
         json.dump({**about, "size": path.stat().st_size, "sha256": sha256(path)}, file)
 
 
@@ -98,9 +99,9 @@ def finish_save(folder: RunFolder) -> Path | None:
         return None
     weights = {"params": model["network_g"], "params_ema": model["network_ema"]}
     weights = {name: dict(value) for name, value in weights.items() if value is not None}  # as ``model.weights`` gives
-    _write(folder.models / f"net_g_{step}.pth", weights)
+    _write(folder.models / names.weights_name(step), weights)
     if adversary is not None:
-        _write(folder.models / f"net_d_{step}.pth", {"params": adversary["network"]})
+        _write(folder.models / names.weights_name(step, "d"), {"params": adversary["network"]})
     origins = {"resumed_from": content["resumed_from"]} if "resumed_from" in content else {}  # not in early versions
     _describe(path, {"step": step, **origins})
     log.warning("%s: the process was killed while it saved this state; it is intact, and the save was completed", path)
@@ -164,8 +165,7 @@ def course(options: Options) -> dict[str, Any]:
     Args:
         options: With the numbers of steps scaled for this run (``scale_iterations``).
     """
-    train = options.train
-    assert train is not None
+    train = options.training
     return {
         "lr_g": train.optim_g.args["lr"],
         "lr_d": train.optim_d.args.get("lr") if train.optim_d else None,
@@ -190,8 +190,9 @@ def name_latest(folder: RunFolder, step: int) -> None:
     """Copy the weights of a finished run to net_g_latest.pth and net_d_latest.pth, as BasicSR names them."""
     if step <= last_step_of_basicsr(folder):
         return
-    for network in ("net_g", "net_d"):
-        last, latest = folder.models / f"{network}_{step}.pth", folder.models / f"{network}_latest.pth"
+    for network in "gd":
+        last = folder.models / names.weights_name(step, network)
+        latest = folder.models / names.weights_name(names.LATEST, network)
         try:
             if not last.is_file() or (latest.is_file() and filecmp.cmp(last, latest, shallow=False)):
                 continue
@@ -205,8 +206,9 @@ def name_latest(folder: RunFolder, step: int) -> None:
 
 def drop_latest(folder: RunFolder) -> None:
     """Remove the copies of ``name_latest``, which are outdated when the run continues. Other files stay."""
-    for network in ("net_g", "net_d"):
-        latest, numbered = folder.models / f"{network}_latest.pth", folder.models.glob(f"{network}_[0-9]*.pth")
+    for network in "gd":
+        latest = folder.models / names.weights_name(names.LATEST, network)
+        numbered = folder.models.glob(names.weights_name("[0-9]*", network))
         if latest.is_file() and any(filecmp.cmp(path, latest, shallow=False) for path in numbered):
             remove(latest)
 
@@ -239,11 +241,12 @@ def _remove(folder: RunFolder, step: int) -> None:
     """Remove the state of a step and its weights, as far as they exist."""
     # Remove the .json first: a half-removed state must not look complete. Remove the .state last: it shows the next
     # call that a removal was interrupted and has to be finished.
+    state = folder.states / names.state_name(step)
     for path in (
-        folder.states / f"{step}.json",
-        folder.models / f"net_g_{step}.pth",
-        folder.models / f"net_d_{step}.pth",
-        folder.states / f"{step}.state",
+        names.description_of(state),
+        folder.models / names.weights_name(step),
+        folder.models / names.weights_name(step, "d"),
+        state,
     ):
         try:
             remove(path)

@@ -18,7 +18,8 @@ from vsr.models.restoration import RestorationModel
 from vsr.optim import build_schedule
 from vsr.optim.schedules import open_ended
 from vsr.processes import dist
-from vsr.reports.origin import listed
+from vsr.runs import names
+from vsr.runs.origin import listed
 
 log = logging.getLogger(__name__)
 
@@ -86,7 +87,7 @@ def start_from(
         return
     if "course" in state:  # missing in states of earlier versions
         _compare(state["course"], checkpoint.course(model.options), step, model.options, path, force=force)
-    _load(model, state["model"], path, folder.models / f"net_g_{step}.pth")
+    _load(model, state["model"], path, folder.models / names.weights_name(step))
     for change in changed_options(state, options).values():
         log.warning("the options differ from the state's: %s", change)
     if state.get("teacher") != checkpoint.teacher_digest(model):
@@ -167,10 +168,9 @@ def _compare(
     before: Mapping[str, Any], now: Mapping[str, Any], step: int, options: Options, path: str, *, force: bool
 ) -> None:
     """Raise an error if learning rates have changed, and warn if the samples per step have."""
-    assert options.train is not None
     if _is_open_ended(before, step) and _is_open_ended(now, step):  # its end may move
-        before = {**before, "scheduler": {**before["scheduler"], "total_iter": options.train.total_iter}}
-    changed = changed_rates(before, now, range(step + 1, options.train.total_iter + 1))
+        before = {**before, "scheduler": {**before["scheduler"], "total_iter": options.training.total_iter}}
+    changed = changed_rates(before, now, range(step + 1, options.training.total_iter + 1))
     if changed and not force:
         raise ValueError(
             f"{path}: expected the learning rates that the run has begun with, but {changed}. Undo the change "

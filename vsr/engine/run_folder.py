@@ -13,8 +13,10 @@ from typing import Any
 from vsr.config import Options, dump_options
 from vsr.config.dump import flatten, to_data
 from vsr.processes import dist, logs
-from vsr.reports.budget import Budget
 from vsr.reports.file_names import archived_name
+from vsr.runs import names
+from vsr.runs.budget import Budget
+from vsr.runs.folder import run_root
 from vsr.utils.files import atomic_write
 from vsr.utils.locks import UNPROTECTED, LockedError, NoLocksError, lock_file
 from vsr.utils.trash import put_back, remove
@@ -38,9 +40,9 @@ class RunFolder:
 
     def __init__(self, options: Options, *, fresh: bool) -> None:
         self.root = run_root(options)
-        self.models = self.root / "models"
-        self.states = self.root / "training_states"
-        self.visualization = self.root / "visualization"
+        self.models = self.root / names.MODELS
+        self.states = self.root / names.STATES
+        self.visualization = self.root / names.PICTURES
         self.data: dict[str, Any] = {}  # content of the data sets (vsr.data.inventory), by key; stored in the states
         self.resumed_from: list[dict[str, Any]] = []  # states from path.resume_state that this run continued from
         self.budget: Budget | None = None  # the length of the run; stored in the states
@@ -98,7 +100,7 @@ class ResultsFolder:
     def __init__(self, options: Options) -> None:
         self.root = Path(options.path.results_root) / options.name
         self._lock: contextlib.ExitStack | None = None
-        if self.root.resolve() == run_root(options).resolve() and (self.root / "models").is_dir():
+        if self.root.resolve() == run_root(options).resolve() and (self.root / names.MODELS).is_dir():
             raise ValueError(
                 f"path.results_root: expected another folder than experiments_root, which has the weights of the run "
                 f"'{options.name}', got the same. Choose another one."
@@ -161,7 +163,7 @@ def lock_folder(folder: Path, doing: str, what: str) -> contextlib.ExitStack | N
         OSError: The folder is not writable.
     """
     try:
-        return lock_file(folder / ".lock")
+        return lock_file(folder / names.LOCK)
     except NoLocksError as error:
         log.warning(UNPROTECTED, folder, what, error)
         return None
@@ -175,11 +177,6 @@ def lock_folder(folder: Path, doing: str, what: str) -> contextlib.ExitStack | N
             f"{folder}: expected no other {what} in this folder, but process {error.holder} is {doing} in it. "
             f"Wait for it, stop it, or give this {what} another name."
         ) from error
-
-
-def run_root(options: Options) -> Path:
-    """Return the folder of the run, whether it exists or not."""
-    return Path(options.path.experiments_root) / options.name
 
 
 def _check_outside(root: Path, options: Options, who: str) -> None:
@@ -197,7 +194,7 @@ def _check_outside(root: Path, options: Options, who: str) -> None:
 
 def write_options(folder: Path, options: Options) -> None:
     """Write the complete options, which reproduce the run or test; call on rank 0 alone."""
-    path = folder / "options.yml"
+    path = folder / names.OPTIONS
     if path.is_file() and _by_hand(path.read_text(encoding="utf-8", errors="replace")):
         log.warning("%s: was written by hand, and is kept as %s", path, path.rename(archived_name(path, suffix=".yml")))
     with atomic_write(path, "w") as file:

@@ -4,15 +4,15 @@ import logging
 from dataclasses import replace
 from pathlib import Path
 
-from vsr.config import OptionError, Options, StageOptions, load_options
+from vsr.config import Options, StageOptions, load_options
 from vsr.config.dump import flatten
-from vsr.config.reader import plain, read_file
-from vsr.engine.run_folder import run_root
-from vsr.engine.states import has_description, read_about
-from vsr.reports.best import read_memory, step_of, stopped_early
-from vsr.reports.budget import read_budget
 from vsr.reports.ema_lag import warn_of_lagging_average
-from vsr.weights.of_run import best_weights, newest_weights, numbered_weights, run_weights
+from vsr.runs.budget import read_budget
+from vsr.runs.checkpoints import step_of
+from vsr.runs.folder import best_weights, newest_weights, read_options, run_root
+from vsr.runs.names import MODELS
+from vsr.runs.status import status_of
+from vsr.weights.of_run import run_weights
 
 log = logging.getLogger(__name__)
 
@@ -57,44 +57,20 @@ def _has_budget(options: Options) -> bool:
     return options.train is not None and (options.train.fraction, options.train.hours) != (None, None)
 
 
-def _last_step(options: Options, done: int) -> int:
-    """Return the step with which a run finishes, as it was last started; it has weights of step ``done``."""
-    assert options.train is not None
-    root = run_root(options)
-    if budget := read_budget(root):
-        return budget.last_step
-    started = run_options(root)  # earlier versions wrote no budget
-    if started.get("train.scale_iterations", str(options.train.scale_iterations).lower()) != "true":
-        return int(started.get("train.total_iter", options.train.total_iter))
-    state = root / "training_states" / f"{done}.state"
-    return int(read_about(state).get("total", done)) if has_description(state) else done
-
-
 def is_finished(options: Options) -> bool:
     """Return whether a run has saved and validated its last step, or has stopped early."""
-    root = run_root(options)
-    done = max(numbered_weights(_models(options)), default=None)
-    if done is None:
-        return False
-    if stopped_early(root, done):
-        return True
-    if done < _last_step(options, done):
-        return False
-    if set(options.datasets) == {"train"} or (_models(options) / "net_g_latest.pth").exists():
-        return True
-    try:
-        return bool(read_memory(root).get("step", -1) >= done)
-    except (ValueError, OSError):
-        return False
+    status = status_of(run_root(options), options)
+    return status.finished and newest_weights(_models(options)) is not None
 
 
 def _check_finished(named: StageOptions, before: Options, weights: Path, *, has_budget: bool) -> None:
     """Raise ValueError if a stage has not reached the last step that it was started with; warn for best weights."""
     root = run_root(before)
-    done = max(numbered_weights(_models(before)), default=None)
-    if done is None or before.train is None or stopped_early(root, done):
+    status = status_of(root, before)
+    if status.step is None or before.train is None or status.stopped_early:
         return
-    total = _last_step(before, done)
+    done = status.step
+    total = status.last_step or done
     stated = int(run_options(root).get("train.total_iter", before.train.total_iter))
     budget = read_budget(root)
     text = f"expected {named.stage} to be finished at step {total}, found step {done}"
@@ -160,10 +136,7 @@ def run_options(root: Path) -> dict[str, str]:
 
     They are not checked: the run may be from another version.
     """
-    try:
-        return dict(flatten(plain(read_file(root / "options.yml"))))
-    except (OptionError, OSError):
-        return {}
+    return dict(flatten(read_options(root)))
 
 
 def trained_weights(options: Options) -> str:
@@ -182,4 +155,4 @@ def trained_weights(options: Options) -> str:
 
 
 def _models(options: Options) -> Path:
-    return run_root(options) / "models"
+    return run_root(options) / MODELS

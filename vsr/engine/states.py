@@ -3,7 +3,6 @@
 import datetime
 import json
 import logging
-import os
 import time
 from collections.abc import Callable, Mapping
 from pathlib import Path
@@ -13,28 +12,18 @@ import torch
 
 from vsr.engine.run_folder import RunFolder
 from vsr.media.images import natural_key
+from vsr.runs import names
+from vsr.runs.folder import by_step, numbered_weights
 from vsr.utils.drives import read_again
 from vsr.utils.files import atomic_write, sha256
 from vsr.utils.text import and_more
 from vsr.weights.describe import describe_file
-from vsr.weights.find import numbered_weights
 
 log = logging.getLogger(__name__)
 
 Result = TypeVar("Result")
 
 PAUSES = (1.0, 2.0, 4.0)  # seconds between attempts to read a state, for example while a network drive reconnects
-
-
-def by_step(states: Path) -> dict[int, Path]:
-    """Return the state files in ``states``, valid or not, by step.
-
-    Raises:
-        OSError: The folder cannot be listed.
-    """
-    names = os.listdir(states) if states.exists() else []  # Path.glob ignores a folder that cannot be read
-    paths = [states / name for name in names if name.endswith(".state")]
-    return {int(path.stem): path for path in paths if path.stem.isdecimal()}
 
 
 def newest_valid(states: Path, *, before: int | None = None, strict: bool = False) -> Path | None:
@@ -73,12 +62,13 @@ def fault_of(path: Path) -> str | None:
     Raises:
         OSError: The file cannot be read, which says nothing about its content.
     """
-    beside = path.with_suffix(".json")
+    beside = names.description_of(path)
     if not beside.exists():
         return f"{beside.name} is missing beside it: it was not completely written, or copied without that file"
     try:
         about = json.loads(_patiently(beside.read_bytes, beside))
-        size, digest = int(about["size"]), str(about["sha256"])
+        size = int(about["size"])
+        digest = str(about["sha256"])
     except (ValueError, KeyError, TypeError) as error:
         return f"{beside.name} is damaged ({error})"
     if path.stat().st_size != size:
@@ -111,14 +101,16 @@ def _patiently(read: Callable[[], Result], path: Path) -> Result:
 
 def read_about(path: Path) -> dict[str, Any]:
     """Return the description beside a valid state: step, size, sha256, resumed_from ..."""
-    beside = path.with_suffix(".json")
+    beside = names.description_of(path)
     about: dict[str, Any] = json.loads(_patiently(beside.read_bytes, beside) if beside.exists() else b"")
     return about
 
 
 def traces(folder: RunFolder) -> list[str]:
     """Return evidence that a run had states: state files, or weights that are saved with them. Newest first."""
-    files = [*folder.states.glob("*.state"), *folder.states.glob("*.json"), *folder.states.glob("abandoned_*/*.state")]
+    any_state = names.state_name("*")
+    patterns = (any_state, f"*{names.DESCRIPTION_SUFFIX}", f"{names.ABANDONED}*/{any_state}")
+    files = [path for pattern in patterns for path in folder.states.glob(pattern)]
     files += numbered_weights(folder.models).values()
     return sorted((str(path.relative_to(folder.root)) for path in files), key=natural_key, reverse=True)
 
@@ -181,7 +173,7 @@ def _check_named(path: Path) -> None:
 def _instead(path: Path) -> str:
     """Return what is at the path of a missing state, and the states of its run."""
     got = "got a folder" if path.is_dir() else "found no such file"
-    for folder in (path / "training_states", path, path.parent):
+    for folder in (path / names.STATES, path, path.parent):
         if folder.is_dir() and (found := by_step(folder)):
             newest_first = [found[step] for step in sorted(found, reverse=True)]
             return f"{got}. Name one of the existing states: {and_more(newest_first, 6)}."
@@ -193,7 +185,7 @@ def _origins(state: Path | None, folder: RunFolder) -> list[dict[str, Any]]:
     if state is None or not has_description(state):
         return []
     about = read_about(state)
-    note = folder.root / "resumed_from.txt"  # written by earlier versions
+    note = folder.root / names.RESUMED_FROM  # written by earlier versions
     if "resumed_from" not in about and state.parent == folder.states and note.is_file():
         return [{"path": note.read_text(encoding="utf-8", errors="replace"), "sha256": None}]
     return list(about.get("resumed_from", []))
@@ -248,8 +240,8 @@ def set_aside(folder: RunFolder, step: int) -> None:
         return
     target = abandoned(folder)
     for path in later:
-        weights = [folder.models / f"net_{network}_{path.stem}.pth" for network in "gd"]
-        for file in (path.with_suffix(".json"), *weights, path):
+        weights = [folder.models / names.weights_name(path.stem, network) for network in "gd"]
+        for file in (names.description_of(path), *weights, path):
             if file.exists():
                 file.rename(target / file.name)
     log.warning("%d states of later steps than %d were moved to %s", len(later), step, target)
@@ -257,7 +249,7 @@ def set_aside(folder: RunFolder, step: int) -> None:
 
 def abandoned(folder: RunFolder) -> Path:
     """Create and return a folder for states and weights that no longer belong to the run's course."""
-    target = folder.states / f"abandoned_{datetime.datetime.now():%Y%m%d_%H%M%S}"
+    target = folder.states / f"{names.ABANDONED}{datetime.datetime.now():%Y%m%d_%H%M%S}"
     target.mkdir(exist_ok=True)
     return target
 
@@ -269,5 +261,5 @@ def note_roll_backs(path: Path, roll_backs: list[dict[str, Any]]) -> None:
         path: Of a valid state. It stays unchanged: the note goes into the file beside it, atomically.
         roll_backs: All of the run so far, as in ``RestorationModel.roll_backs``.
     """
-    with atomic_write(path.with_suffix(".json"), "w") as file:
+    with atomic_write(names.description_of(path), "w") as file:
         json.dump({**read_about(path), "roll_backs": roll_backs}, file)

@@ -14,7 +14,6 @@ from vsr import __version__
 from vsr.config import Options
 from vsr.config.schema import ValOptions
 from vsr.data.pairing.report import warn_of_faulty_pairs
-from vsr.engine.checkpoint import BEST_WEIGHTS
 from vsr.engine.run_folder import ResultsFolder
 from vsr.engine.stages import for_test, run_options
 from vsr.engine.validating.evaluate import EvaluationSet, evaluate, frame_writer
@@ -22,24 +21,24 @@ from vsr.engine.validating.restored_frames import RestoredFrames, find_restored
 from vsr.models.restoration import OnFrame, RestorationModel
 from vsr.processes import dist, logs
 from vsr.registry import MODELS
-from vsr.reports.best import step_of
 from vsr.reports.costs import Cost, cost_to_store
 from vsr.reports.ema_lag import decay_of_run, warn_of_lagging_average
 from vsr.reports.measured import write_about
-from vsr.reports.origin import digest_of, weights_digest
 from vsr.reports.pages.report import common_baseline, pick_examples, write_report
 from vsr.reports.results import format_sets, write_csv, write_sets_csv
 from vsr.reports.runs import budget_note
 from vsr.reports.saved_frames import read_saved, saved_file
 from vsr.reports.summary import Example, Results
+from vsr.runs.checkpoints import step_of
+from vsr.runs.folder import root_of
+from vsr.runs.names import BEST_WEIGHTS, PICTURES, REPORT, TEST_LOG, TOTALS, values_name
+from vsr.runs.origin import digest_of, weights_digest
 from vsr.utils.devices import device_name
 from vsr.utils.records import Record
 from vsr.weights.find import local_path
 from vsr.weights.published import TABLE
 
 log = logging.getLogger(__name__)
-
-SETS = "report.csv"  # totals of all sets, if there are several
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -148,13 +147,13 @@ def _of_weights(model: RestorationModel, weights: Path) -> Subject:
         weights=weights,
         step=step,
         cost=cost_to_store(model.options.network_g.as_option(), model.network_g),
-        budget="" if step is None else budget_note(weights.absolute().parent.parent),
+        budget="" if step is None else budget_note(root_of(weights)),
     )
 
 
 def _warn_of_lag(options: Options, weights: Path, step: int | None) -> None:
     if step is not None and options.val.weights == "ema" and options.path.param_key_g != "params":
-        root = weights.absolute().parent.parent
+        root = root_of(weights)
         decay = decay_of_run(root, float(run_options(root).get("train.ema_decay", 0)))
         warn_of_lagging_average(decay, step, "this test has measured")
 
@@ -168,7 +167,7 @@ def _test(
     for test_set in test_sets:
         test_set.check_memory(model)
     folder.start(options)  # the test can run now; until here the previous results stay in place
-    logs.to_file(root / "test.log")
+    logs.to_file(root / TEST_LOG)
     warn_of_faulty_pairs({part.key: part.dataset for part in test_sets})
     if subject.budget:
         log.info("the training of these weights was %s", subject.budget)
@@ -186,7 +185,7 @@ def _test(
         records[part.key] = list(results.records)
         log.info("\n%s", results.table())
         if not subject.frames:
-            part.save_outputs(model, lambda name: frame_writer(root / "visualization" / name, options.val.suffix))
+            part.save_outputs(model, lambda name: frame_writer(root / PICTURES / name, options.val.suffix))
         model.compare(results.name, results.totals, results.baselines)
         if dist.is_main():
             fingerprints[results.name] = part.fingerprint
@@ -197,14 +196,14 @@ def _test(
                 restored_by=subject.restored_by, budget=subject.budget,
             )  # fmt: skip
     if dist.is_main():
-        write_totals(root / SETS, reports)
+        write_totals(root / TOTALS, reports)
         shown = _facts(model, subject, reports, fingerprints)
-        write_report(root / "report.html", title=options.name, facts=shown, sets=reports)
+        write_report(root / REPORT, title=options.name, facts=shown, sets=reports)
         if not subject.frames:
             write_more(model, test_sets, root)
         if saves(options):
-            log.info("pictures: %s", root / "visualization")
-        log.info("report: %s", root / "report.html")
+            log.info("pictures: %s", root / PICTURES)
+        log.info("report: %s", root / REPORT)
     dist.wait_for_all()  # rank 0 needs minutes for the fingerprint of large sets
     return records
 
@@ -213,7 +212,7 @@ def _write_set(model: RestorationModel, part: EvaluationSet, results: Results, s
     """Write the values of a set's frames; return its results with pictures and origin, for the report."""
     if part.fingerprint:  # users' own sets may name no files
         log.info("data of %s: %s", results.name, part.fingerprint)
-    write_table(root / f"{results.name}.csv", results, part.fingerprint)
+    write_table(root / values_name(results.name), results, part.fingerprint)
     examples = [] if model.validates_itself else examples_of(part, model, results, pictures_of(part, root))
     origin = part.origin(model, subject.digest)
     if subject.frames:
@@ -270,7 +269,7 @@ def saves(options: Options) -> bool:
 
 def pictures_of(part: EvaluationSet, root: Path) -> Path:
     """Return the folder of a set's restored frames."""
-    return root / "visualization" / part.name
+    return root / PICTURES / part.name
 
 
 def examples_of(part: EvaluationSet, model: RestorationModel, results: Results, pictures: Path) -> list[Example]:

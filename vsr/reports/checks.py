@@ -6,10 +6,11 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path, PureWindowsPath
 
-from vsr.reports.best import checkpoint_digests
 from vsr.reports.measured import Measured
 from vsr.reports.runs import Run, bests_of, read_run, test_folder
-from vsr.weights.find import BEST_WEIGHTS, best_weights, newest_weights
+from vsr.runs.checkpoints import checkpoint_digests
+from vsr.runs.folder import best_weights, newest_weights
+from vsr.runs.names import BEST_WEIGHTS, MODELS
 
 log = logging.getLogger(__name__)
 
@@ -91,7 +92,7 @@ def own_test(run: Run) -> Run | None:
     folder = test_folder(run)
     if folder is None or not (test := read_run(folder, run.name)).measured:
         return None
-    models = run.root / "models"
+    models = run.root / MODELS
     files = [path for path in (best_weights(models), newest_weights(models)) if path]
     digests = {digest for path in files for digest in checkpoint_digests(path)}
     if not files:  # only the logs were copied
@@ -126,7 +127,7 @@ def _tests(test: Run, run: Run, digests: Collection[str], names: Collection[str]
     tested = PureWindowsPath(test.option("path.pretrain_network_g") or "")  # which also splits at slashes
     if not tested.name:
         return True
-    return tested.parts[-3:-1] == (run.root.resolve().name, "models") and (names is None or tested.name in names)
+    return tested.parts[-3:-1] == (run.root.resolve().name, MODELS) and (names is None or tested.name in names)
 
 
 def _outdated(test: Run) -> str:

@@ -3,7 +3,7 @@
 import logging
 from pathlib import Path
 
-from vsr.reports.budget import read_budget
+from vsr.runs.budget import read_budget
 
 log = logging.getLogger(__name__)
 

@@ -6,7 +6,7 @@ import os
 from pathlib import Path
 
 from vsr.config.rules import MAX_NAME
-from vsr.reports.origin import digest_of
+from vsr.runs.origin import digest_of
 
 
 def frame_file(root: Path, suffix: str | None, key: str) -> Path:

@@ -10,13 +10,12 @@ from pathlib import Path
 from typing import Any
 
 from vsr.reports.costs import Cost
-from vsr.reports.origin import Origin, read_origin
 from vsr.reports.results import BESIDE, Record, totals, write_csv
 from vsr.reports.summary import Results
+from vsr.runs.names import MEASURED, values_name
+from vsr.runs.origin import Origin, read_origin
 from vsr.utils.csv_names import from_cell
 from vsr.utils.files import atomic_write, read_json, sha256
-
-ABOUT = "measured.json"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -84,12 +83,12 @@ def write_about(
         "restored_by": restored_by,
         "budget": budget,
         "origins": {
-            part.name: {**asdict(part.origin), "csv": sha256(folder / f"{part.name}.csv")}
+            part.name: {**asdict(part.origin), "csv": sha256(folder / values_name(part.name))}
             for part in sets
             if part.origin
         },
     }
-    with atomic_write(folder / ABOUT, "w") as file:
+    with atomic_write(folder / MEASURED, "w") as file:
         json.dump(about, file, indent=1)
 
 
@@ -97,13 +96,13 @@ def write_newest(folder: Path, sets: Sequence[Results], *, device: str, step: in
     """Write every frame's values of the newest validation, replacing the previous ones."""
     folder.mkdir(exist_ok=True)
     for part in sets:
-        write_csv(folder / f"{part.name}.csv", part.records, part.baseline, beside=part.beside)
+        write_csv(folder / values_name(part.name), part.records, part.baseline, beside=part.beside)
     write_about(folder, sets, device=device, step=step, cost=cost)
 
 
 def read_about(folder: Path) -> dict[str, Any]:
     """Return the data that ``write_about`` has written; empty if it is missing or damaged."""
-    return read_json(folder / ABOUT, dict)
+    return read_json(folder / MEASURED, dict)
 
 
 def read_measured(folder: Path, *, pooled: bool = False) -> dict[str, Measured]:
@@ -117,7 +116,7 @@ def read_measured(folder: Path, *, pooled: bool = False) -> dict[str, Measured]:
     pooled = about.get("totals", "frames" if pooled else "clips") == "frames"
     seconds, step = about.get("seconds"), about.get("step")
     origins = about["origins"] if isinstance(about.get("origins"), dict) else {}
-    for path in sorted(folder.glob("*.csv")):
+    for path in sorted(folder.glob(values_name("*"))):
         if isinstance(seconds, dict) and path.stem not in seconds:
             continue
         origin = read_origin(origins.get(path.stem))

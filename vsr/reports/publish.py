@@ -13,14 +13,16 @@ import yaml
 
 from vsr import __version__
 from vsr.config.dump import TextDumper
-from vsr.reports.best import checkpoint_entries, step_of
 from vsr.reports.checks import results_of
 from vsr.reports.ema_lag import decay_of_run, warn_of_lagging_average
-from vsr.reports.origin import weights_digest
 from vsr.reports.runs import Run
 from vsr.reports.tables.markup import markdown, markdown_code
 from vsr.reports.tables.table import make_table
+from vsr.runs.checkpoints import checkpoint_entries, step_of
+from vsr.runs.names import MODELS, OPTIONS, REPORT
+from vsr.runs.origin import weights_digest
 from vsr.utils.files import atomic_write, temporary_beside
+from vsr.utils.hub import WEIGHTS
 from vsr.utils.trash import remove_tree
 from vsr.weights.files import read_file
 from vsr.weights.find import find_weights
@@ -28,7 +30,8 @@ from vsr.weights.load import convert
 
 log = logging.getLogger(__name__)
 
-WEIGHTS, OPTIONS, CARD, EXAMPLE = "model.safetensors", "options.yml", "README.md", "example.py"
+CARD = "README.md"
+EXAMPLE = "example.py"
 PRIVATE = ("path", "logger", "dist")  # sections about this machine, which may contain names of users and servers
 _OUTSIDE = r"(?:[/\\]|~\w*[/\\]|(?:\.[/\\])?\.\.[/\\]|[A-Za-z]:[/\\]|\w+://)"  # start of a path outside the project
 _ABSOLUTE = re.compile(rf"^{_OUTSIDE}(?:.*[/\\](?=[^/\\]))?")  # the folders of such a path
@@ -63,7 +66,7 @@ def publish(run: Run, folder: Path, *, licence: str, weights: Path | None = None
     if not run.options:
         raise ValueError(f"{run.root}: expected a run folder with options.yml, found none. Name a training run.")
     source, folder = find_weights(weights or run.root), folder.resolve()
-    step = step_of(source) if source.parent.resolve() == (run.root / "models").resolve() else None
+    step = step_of(source) if source.parent.resolve() == (run.root / MODELS).resolve() else None
     entries = checkpoint_entries(source) if step is not None else {}
     raw = run.option("val.weights") == "raw" and "params" in entries  # publish the weights that were validated
     if "params_ema" in entries and not raw:
@@ -83,7 +86,7 @@ def publish(run: Run, folder: Path, *, licence: str, weights: Path | None = None
         card = model_card(
             run, options, source, licence, report=report is not None, results=results, step=step, folder=folder.name
         )
-        for name, text in {"report.html": report, CARD: card, EXAMPLE: _EXAMPLE}.items():
+        for name, text in {REPORT: report, CARD: card, EXAMPLE: _EXAMPLE}.items():
             if text is not None:
                 with atomic_write(part / name, "w") as file:
                     file.write(text)
@@ -197,9 +200,9 @@ def _data(options: Mapping[str, Any]) -> list[str]:
 
 def _report(test: Run) -> str | None:
     """Return the report of a test, with paths cut to their last name; None without a report."""
-    if not (test.root / "report.html").is_file():
+    if not (test.root / REPORT).is_file():
         return None
-    text = (test.root / "report.html").read_text(encoding="utf-8")
+    text = (test.root / REPORT).read_text(encoding="utf-8")
     text = re.sub(r"(<dt>Checkpoint</dt><dd>)[^<]*[/\\]", r"\1", text)
     head, start, body = text.partition("<body>")  # definitions of metrics may name files
     return head + start + re.sub(r"(?<=>)[^<]+", lambda found: escape(_WITHIN.sub("", unescape(found[0]))), body)

@@ -8,18 +8,17 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-from vsr.config import OptionError
 from vsr.config.dump import flatten
-from vsr.config.reader import plain, read_file
 from vsr.media.images import natural_key
-from vsr.reports.best import stopped_early
-from vsr.reports.budget import read_budget
 from vsr.reports.costs import Cost, read_cost
 from vsr.reports.measured import Measured, finite, read_about, read_measured
-from vsr.reports.origin import read_origin
 from vsr.reports.results import decimals_of
 from vsr.reports.saved_frames import SUFFIXES
-from vsr.reports.tracking.log import read_log
+from vsr.runs.budget import read_budget
+from vsr.runs.folder import has_started, is_test, read_log, read_options
+from vsr.runs.names import LOG, PICTURES, VALIDATION, values_name
+from vsr.runs.origin import read_origin
+from vsr.runs.status import Status, status_of
 
 log = logging.getLogger(__name__)
 
@@ -91,13 +90,15 @@ class Run:
         """The newest logged step."""
         return max((curve.steps[-1] for curve in (*self.training.values(), *self.validation.values())), default=None)
 
+    @cached_property
+    def status(self) -> Status:
+        """The progress of a training run."""
+        return status_of(self.root)
+
     @property
     def total(self) -> int | None:
         """Steps of the whole run, from its budget or else its options."""
-        if budget := read_budget(self.root):
-            return budget.last_step
-        total = (self.options.get("train") or {}).get("total_iter")
-        return total if type(total) is int else None
+        return self.status.last_step
 
     @property
     def seed(self) -> int:
@@ -108,8 +109,7 @@ class Run:
     @property
     def is_test(self) -> bool:
         """Whether the folder is that of a test, not of a training run."""
-        trains = (self.root / "log.jsonl").exists() or (self.root / "training_states").exists()
-        return not trains
+        return is_test(self.root)
 
     @property
     def weights(self) -> Path | None:
@@ -120,11 +120,7 @@ class Run:
     @property
     def finished(self) -> bool:
         """Whether a training run has validated its last step, or has stopped early; true for a test."""
-        if self.is_test:
-            return True
-        validated = [curve.steps[-1] for curve in self.validation.values()]
-        step = max(validated, default=self.step or 0)
-        return step >= (self.total or 0) or stopped_early(self.root, step)
+        return self.is_test or self.status.finished
 
     @cached_property
     def hours(self) -> Curve:
@@ -176,7 +172,7 @@ class Run:
 
         A validation that is still being written is not included.
         """
-        folder = self.root / "visualization" / set_name
+        folder = self.root / PICTURES / set_name
         steps = sorted(int(path.name) for path in folder.glob("*") if path.name.isdecimal() and path.is_dir())
         if self.training or self.validation:
             curves = (curve for (name, _), curve in self.validation.items() if name == set_name)
@@ -208,7 +204,7 @@ def read_run(root: Path, name: str | None = None) -> Run:
     validations: list[tuple[str, Measured]] = []
     course: dict[str, list[Measured]] = {}
     samples = None
-    for entry in read_log(root / "log.jsonl"):
+    for entry in read_log(root / LOG):
         step, val = entry["step"], entry.get("val")
         samples = entry.get("samples", samples)
         if val is not None:
@@ -225,9 +221,9 @@ def read_run(root: Path, name: str | None = None) -> Run:
                 training.setdefault(key, Curve()).add(step, value)
             else:
                 validation.setdefault((str(val), key), Curve()).add(step, value)
-    options = _options(root / "options.yml")
+    options = read_options(root)
     pooled = (options.get("val") or {}).get("totals") == "frames"
-    where = root / "validation" if (root / "validation").is_dir() else root
+    where = root / VALIDATION if (root / VALIDATION).is_dir() else root
     measured, about = read_measured(where, pooled=pooled), read_about(where)
     if not (training or validation or measured or options):
         raise ValueError(
@@ -279,7 +275,7 @@ def test_folder(run: Run) -> Path | None:
     root = run.root.resolve()
     stated = Path((run.options.get("path") or {}).get("results_root") or "results")
     places = (stated / root.name, root.parent.parent / "results" / root.name)  # the second: both folders were copied
-    return next((folder for folder in places if (folder / "options.yml").is_file() or any(folder.glob("*.csv"))), None)
+    return next((folder for folder in places if has_started(folder) or any(folder.glob(values_name("*")))), None)
 
 
 def distinct_names(roots: Sequence[Path]) -> list[str]:
@@ -357,17 +353,6 @@ def frames_of(runs: Sequence[Run], set_name: str) -> list[str]:
             files = [file for file in folder.rglob("*") if file.suffix in SUFFIXES] if folder else []
             keys |= {path.relative_to(str(folder)).with_suffix("").as_posix() for path in files}
     return sorted(keys, key=natural_key)
-
-
-def _options(path: Path) -> dict[str, Any]:
-    if not path.is_file():
-        return {}
-    try:
-        options: dict[str, Any] = plain(read_file(path))
-    except OptionError as error:
-        log.warning("%s: ignored, as it cannot be read: %s", path, error)
-        return {}
-    return options
 
 
 def _described(option: Any) -> str:

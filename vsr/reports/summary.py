@@ -6,8 +6,8 @@ from functools import cached_property
 
 import numpy as np
 
-from vsr.reports.origin import Origin
 from vsr.reports.results import Row, format_table, set_row, totals
+from vsr.runs.origin import Origin
 from vsr.utils.records import Record
 
 

@@ -16,6 +16,7 @@ import torch
 from torch import Tensor
 from torch.serialization import get_unsafe_globals_in_checkpoint, safe_globals
 
+from vsr.runs.names import OPTIONS
 from vsr.utils.files import atomic_write
 from vsr.weights.torchscript import is_frozen, is_program, without_code
 
@@ -168,7 +169,7 @@ def is_written_by_vsr(path: Path, content: Mapping[Any, Any]) -> bool:
     if is_safetensors(path):
         with importlib.import_module("safetensors").safe_open(path, "pt") as file:
             # Earlier versions wrote no mark. Their published folders have the options beside the weights.
-            return file.metadata() == _METADATA or path.with_name("options.yml").is_file()
+            return file.metadata() == _METADATA or path.with_name(OPTIONS).is_file()
     if type(content.get("params")) is not dict or not zipfile.is_zipfile(path):
         return False
     with zipfile.ZipFile(path) as archive:

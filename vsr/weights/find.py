@@ -7,12 +7,9 @@ import os
 import re
 from pathlib import Path
 
+from vsr.runs.names import MODELS
 from vsr.utils.files import cache_root, sha256
 from vsr.weights.hub import fetch_from_hub
-from vsr.weights.of_run import BEST_WEIGHTS as BEST_WEIGHTS
-from vsr.weights.of_run import best_weights as best_weights
-from vsr.weights.of_run import newest_weights as newest_weights
-from vsr.weights.of_run import numbered_weights as numbered_weights
 from vsr.weights.of_run import run_weights
 from vsr.weights.published import TABLE, BuiltIn
 from vsr.weights.zoo import FOLDER, Report, advice, fetch, fetch_url, invisible
@@ -85,7 +82,7 @@ def not_found(path: Path, otherwise: str = "Check the path.") -> str:
 
 
 def _in_folder(folder: Path) -> Path:
-    for models in (folder / "models", folder):
+    for models in (folder / MODELS, folder):
         if found := run_weights(models):
             return found
     files = sorted(path for path in folder.iterdir() if path.suffix in SUFFIXES)

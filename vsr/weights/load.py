@@ -14,6 +14,7 @@ from vsr.config import Options, load_options
 from vsr.interfaces import spec_of
 from vsr.media.array_settings import ArraySettings
 from vsr.registry import NETWORKS, Option
+from vsr.runs.names import OPTIONS
 from vsr.utils.meta import on_meta
 from vsr.utils.text import and_more
 from vsr.weights import fmanet_weights
@@ -129,7 +130,7 @@ def _found_options(
 ) -> Options | Mapping[str, Any] | None:
     """Return ``options``, loaded if it is a path; without any, those that belong to the checkpoint."""
     if options is None and path.exists():  # look in the published folder or run folder
-        places = (path.parent / "options.yml", path.parent.parent / "options.yml")
+        places = (path.parent / OPTIONS, path.parent.parent / OPTIONS)
         if options := next((place for place in places if place.is_file()), None):
             refuse_imports(options)
     if isinstance(options, str | Path):

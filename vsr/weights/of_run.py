@@ -9,10 +9,11 @@ from typing import Any
 
 import yaml
 
+from vsr.runs import names
+from vsr.runs.folder import best_weights, is_of_run, numbered_weights, root_of
+
 log = logging.getLogger(__name__)
 
-BEST_WEIGHTS = "net_g_best.pth"  # by the metric in val.best
-STATE_FILE = "validation.json"  # in the run folder; ``vsr.reports.best`` has its content
 # By their names, so that a user's own classes count, too, and nothing has to be imported.
 _TEXTURE_LOSS = re.compile(r"(?i:perceptual|lpips|dists|vgg|contextual)|GAN")
 _PERCEPTUAL_METRIC = re.compile(r"(?i:lpips|dists|niqe|musiq|iqa|brisque|ntire|(^|_)fid($|_))")
@@ -30,14 +31,14 @@ def run_weights(models: Path) -> Path | None:
         return best or newest
     root = models.absolute().parent
     selected = _selected(root)
-    options = _read(root / "options.yml")
+    options = _read(root / names.OPTIONS)
     if selected.get("step") == step:
         return best
     if trades_metric_for_texture(options, selected.get("metric")):
         log.info(
             "%s: using the last weights, of step %d: a GAN or perceptual loss trades %s, which has selected %s, for "
             "texture. val.best.metric names a metric to select by",
-            root, step, selected.get("metric") or "the metric", BEST_WEIGHTS,
+            root, step, selected.get("metric") or "the metric", names.BEST_WEIGHTS,
         )  # fmt: skip
         return newest
     if selected.get("step") == 0:
@@ -68,40 +69,17 @@ def trades_metric_for_texture(options: Mapping[str, Any], metric: str | None) ->
 
 def warn_of_starting_weights(file: Path) -> None:
     """Warn if a checkpoint in a run folder holds the weights before the first step."""
-    if file.name == BEST_WEIGHTS:
-        is_untrained = _selected(file.absolute().parent.parent).get("step") == 0
+    if file.name == names.BEST_WEIGHTS:
+        is_untrained = _selected(root_of(file)).get("step") == 0
     else:
-        is_untrained = file.name == "net_g_0.pth" and is_of_run(file)
+        is_untrained = file.name == names.weights_name(0) and is_of_run(file)
     if is_untrained:
         log.warning("%s: has the starting weights of its run (step 0), and nothing of what the run has learned", file)
 
 
-def is_of_run(file: Path) -> bool:
-    """Return whether a checkpoint lies in a run folder."""
-    models = file.absolute().parent
-    return models.name == "models" and (models.parent / "options.yml").is_file()
-
-
-def best_weights(models: Path) -> Path | None:
-    """Return the weights with the best validation result of a run; ``models`` is a folder in the run folder."""
-    best = models / BEST_WEIGHTS
-    return best if best.is_file() else None
-
-
-def newest_weights(models: Path) -> Path | None:
-    """Return the weights of a run's last step; ``models`` is a folder in the run folder."""
-    return max(numbered_weights(models).items(), default=(0, None))[1]
-
-
-def numbered_weights(models: Path) -> dict[int, Path]:
-    """Return the weights of a run by their step."""
-    steps = ((path.stem.removeprefix("net_g_"), path) for path in models.glob("net_g_*.pth"))
-    return {int(step): path for step, path in steps if step.isdecimal()}
-
-
 def _selected(root: Path) -> Mapping[str, Any]:
     """Return the step and the metric that have selected the best weights; empty if they are unknown."""
-    return _section(_read(root / STATE_FILE), "best")
+    return _section(_read(root / names.VALIDATION_STATE), "best")
 
 
 def _read(path: Path) -> Mapping[str, Any]:

@@ -14,14 +14,15 @@ from vsr.config import OptionError, Options, load_options
 from vsr.engine import states
 from vsr.engine.planning.shortening import as_planned
 from vsr.engine.resume import changed_options
-from vsr.engine.run_folder import RunFolder, run_root
+from vsr.engine.run_folder import RunFolder
 from vsr.engine.sweeps.free_gpus import gpu_names
 from vsr.engine.sweeps.processes import RunProcesses, run_on_gpus
 from vsr.engine.sweeps.sweep_file import plan_runs
-from vsr.engine.validating.validation import should_validate
 from vsr.processes import logs
-from vsr.reports.best import read_memory, stopped_early
-from vsr.reports.tables.variants import Membership, write_membership
+from vsr.runs import names
+from vsr.runs.folder import run_root
+from vsr.runs.membership import Membership, write_membership
+from vsr.runs.status import status_of
 from vsr.utils.text import and_more
 
 log = logging.getLogger(__name__)
@@ -56,13 +57,8 @@ class SweepRun:
 
     def finished(self) -> bool:
         """Whether the run has saved and validated its last step, or has stopped early."""
-        step = self.saved()[0]
-        planned, total = self._planned()
-        try:
-            validated = not should_validate(planned, total) or read_memory(self.root)["step"] >= total
-        except (ValueError, OSError, KeyError):
-            return False
-        return (validated and step >= total) or stopped_early(self.root, step)
+        _, total = self._planned()
+        return status_of(self.root, self.options, last_step=total).finished
 
     def conflicts(self) -> list[str]:
         """Describe the options with which the run in the folder was trained differently; empty if there is none."""
@@ -73,7 +69,7 @@ class SweepRun:
 
     def saved(self) -> tuple[int, dict[str, str]]:
         """Return the step of the newest valid state, or 0, and the options that have changed since."""
-        path = states.newest_valid(self.root / "training_states")
+        path = states.newest_valid(self.root / names.STATES)
         state = states.load(path) if path else {}
         return int(state.get("step", 0)), changed_options(state, self.options)
 
@@ -172,7 +168,7 @@ def _succeeded(run: SweepRun, status: int) -> bool:
     if status == 0 and run.finished():
         return True
     what = "failed" if status else "stopped before its end"
-    log.warning("%s %s; the sweep continues. See %s", run.root, what, run.root / "train.log")
+    log.warning("%s %s; the sweep continues. See %s", run.root, what, run.root / names.TRAIN_LOG)
     return False
 
 

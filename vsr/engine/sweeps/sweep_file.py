@@ -14,8 +14,8 @@ from vsr.config import OptionError, load_options
 from vsr.config.dump import TextDumper
 from vsr.config.reader import plain, read_file
 from vsr.config.rules import MAX_NAME
-from vsr.reports.origin import digest_of
-from vsr.reports.tables.variants import Membership
+from vsr.runs.membership import Membership
+from vsr.runs.origin import digest_of
 from vsr.utils.text import and_more
 
 log = logging.getLogger(__name__)

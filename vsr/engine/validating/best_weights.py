@@ -1,12 +1,13 @@
 """Select and keep the best weights of a run, and the best value of each metric."""
 
+import contextlib
 import logging
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
-from torch import Tensor
+from torch import Tensor, nn
 
 from vsr.data.inventory import compare_inventories
 from vsr.engine import checkpoint
@@ -15,19 +16,12 @@ from vsr.engine.states import abandoned
 from vsr.engine.validating.evaluate import EvaluationSet, evaluate, higher_is_better
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist
-from vsr.reports.best import (
-    BestCheckpoint,
-    BestValue,
-    ValidationState,
-    beats,
-    checkpoint_digests,
-    checkpoint_entries,
-    step_of,
-    swapped,
-)
-from vsr.reports.origin import Origin, weights_digest
 from vsr.reports.results import Best, format_bests
 from vsr.reports.summary import Results
+from vsr.runs import names
+from vsr.runs.checkpoints import checkpoint_digests, checkpoint_entries, step_of
+from vsr.runs.origin import Origin, weights_digest
+from vsr.runs.validations import BestCheckpoint, BestValue, ValidationState, beats
 from vsr.utils.text import some
 
 log = logging.getLogger(__name__)
@@ -59,7 +53,7 @@ class BestWeights:
         self.model = model
         self.sets = sets
         self.folder = folder
-        self.file = folder.models / checkpoint.BEST_WEIGHTS
+        self.file = folder.models / names.BEST_WEIGHTS
         self._file_checked = False  # whether this process has compared the file with its stored digest
 
     @property
@@ -134,7 +128,7 @@ class BestWeights:
         network = self.model.inference_network
         if dist.any_process(_shapes(weights) != _shapes(network.state_dict())):
             return None
-        with swapped(network, weights):
+        with _swapped(network, weights):
             ((part, results),) = evaluate(self.model, [self.selecting_set], lambda _: None)
             return self.comparable(state, part, results)
 
@@ -234,7 +228,7 @@ class BestWeights:
         if not beats(value, state.best, higher=self.higher_is_better(metric)):
             return
         try:
-            checkpoint.save_weights(self.folder, self.model, checkpoint.BEST_WEIGHTS)
+            checkpoint.save_weights(self.folder, self.model, names.BEST_WEIGHTS)
         except OSError as error:  # not fatal here: logger.on_save_error applies to states
             log.warning("step %d: could not save the best weights; the earlier ones stay. %s", step, error)
             return
@@ -267,3 +261,14 @@ def note_infinite_values(state: ValidationState, results: Results) -> None:
 
 def _shapes(weights: Mapping[str, Tensor]) -> dict[str, tuple[int, ...]]:
     return {name: tuple(value.shape) for name, value in weights.items()}
+
+
+@contextlib.contextmanager
+def _swapped(network: nn.Module, weights: Mapping[str, Tensor]) -> Iterator[None]:
+    """Give a network other weights within this block."""
+    kept = {name: value.to("cpu", copy=True) for name, value in network.state_dict().items()}
+    try:
+        network.load_state_dict(weights)
+        yield
+    finally:
+        network.load_state_dict(kept)

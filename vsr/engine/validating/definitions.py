@@ -11,8 +11,8 @@ from vsr.interfaces import Metric, spec_of
 from vsr.models.own_code import replaces
 from vsr.models.restoration import RestorationModel
 from vsr.registry import METRICS
-from vsr.reports.origin import Origin, digest_of, listed
 from vsr.reports.results import REFERENCES
+from vsr.runs.origin import Origin, digest_of, listed
 
 log = logging.getLogger(__name__)
 

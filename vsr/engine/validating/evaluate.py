@@ -31,8 +31,9 @@ from vsr.engine.validating.memory_pictures import memory_pictures
 from vsr.models.restoration import Batch, OnFrame, RestorationModel
 from vsr.models.restorer import Restore
 from vsr.processes import dist
-from vsr.reports.origin import Origin
 from vsr.reports.summary import Results
+from vsr.runs.origin import Origin
+from vsr.utils.progress import duration_text
 from vsr.utils.records import Record
 
 log = logging.getLogger(__name__)
@@ -254,7 +255,7 @@ def with_progress(items: Iterable[Item], name: str, count: int) -> Iterator[Item
             if logs_lines and now - last_line >= SECONDS_BETWEEN_LINES:
                 last_line = now
                 seconds_left = (now - began) / done * (count - done)
-                log.info("%s: %d of %d frames, about %.0f s left", name, done, count, seconds_left)
+                log.info("%s: %d of %d frames, about %s left", name, done, count, duration_text(seconds_left))
 
 
 def _frames_in(batch: object) -> int:

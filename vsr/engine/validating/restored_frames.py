@@ -18,6 +18,7 @@ from vsr.media.arrays import ARRAY_SUFFIXES, ArrayRules, array_header
 from vsr.media.images import Frame, natural_key, quick_header
 from vsr.media.reader import count_frames, read_pictures
 from vsr.models.restoration import Batch
+from vsr.runs.names import PICTURES
 from vsr.utils.text import amount, and_more
 
 log = logging.getLogger(__name__)
@@ -152,8 +153,8 @@ def find_restored(root: Path, test_sets: Sequence[EvaluationSet], *, stereo: boo
     """
     if not root.exists():
         raise FileNotFoundError(f"--restored: expected a folder or a video, found no {root}.")
-    if (root / "visualization").is_dir():  # the results of vsr or BasicSR
-        root = root / "visualization"
+    if (root / PICTURES).is_dir():  # the results of vsr or BasicSR
+        root = root / PICTURES
     sources = {part.key: source for part in test_sets if (source := _named(root, part.name))}
     if not sources and len(test_sets) > 1:
         names = and_more([part.name for part in test_sets], 8)

@@ -12,7 +12,9 @@ from vsr.config.dump import to_data
 from vsr.engine.validating.best_weights import BestWeights
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist
-from vsr.reports.best import StartValue, ValidationState, checkpoint_entries
+from vsr.runs.checkpoints import checkpoint_entries
+from vsr.runs.names import STARTING_WEIGHTS
+from vsr.runs.validations import StartValue, ValidationState
 from vsr.utils.files import atomic_write
 from vsr.utils.trash import remove
 from vsr.weights.load import fill, read_weights
@@ -20,12 +22,12 @@ from vsr.weights.of_run import trades_metric_for_texture
 
 log = logging.getLogger(__name__)
 
-# The run keeps a copy, since path.pretrain_network_g may be replaced or deleted before the run ends.
-STARTING_WEIGHTS = "starting_weights.pth"
-
 
 def keep_starting_weights(model: RestorationModel, root: Path) -> None:
-    """Before the first step, save the weights of a run that starts from a checkpoint and has a validation set."""
+    """Before the first step, save the weights of a run that starts from a checkpoint and has a validation set.
+
+    The run needs a copy, since path.pretrain_network_g may be replaced or deleted before the run ends.
+    """
     if not dist.is_main():
         return
     remove(root / STARTING_WEIGHTS)  # of an attempt that saved no state

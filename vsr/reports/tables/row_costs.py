@@ -7,11 +7,12 @@ from typing import Any
 
 from vsr.config import load_options
 from vsr.registry import NETWORKS
-from vsr.reports.best import checkpoint_entries
 from vsr.reports.costs import Cost, count_cost
 from vsr.reports.runs import Run
+from vsr.runs.checkpoints import checkpoint_entries
+from vsr.runs.folder import has_started, newest_weights, root_of
+from vsr.runs.names import MODELS, OPTIONS
 from vsr.utils.meta import on_meta
-from vsr.weights.find import newest_weights
 
 log = logging.getLogger(__name__)
 
@@ -36,7 +37,7 @@ def row_cost(run: Run, size: Sequence[int] | None) -> RowCost:
         return RowCost()
     stored = run.cost
     try:
-        option = load_options(run.root / "options.yml").network_g.as_option()
+        option = load_options(run.root / OPTIONS).network_g.as_option()
         if _builds_measured_network(option, run):
             return RowCost(count_cost(option, size), option)
         reason = "the code of its network has changed since"
@@ -61,9 +62,9 @@ def _builds_measured_network(option: Mapping[str, Any], run: Run) -> bool:
     """Compare today's network with the stored cost; for results of earlier versions with the run's checkpoint."""
     if run.cost is not None:
         return count_cost(option, run.cost.size) == run.cost
-    checkpoint = run.weights if run.is_test else newest_weights(run.root / "models")
+    checkpoint = run.weights if run.is_test else newest_weights(run.root / MODELS)
     # Published files may store their tensors in another form than the network has them.
-    if checkpoint is None or not (checkpoint.parent.parent / "options.yml").is_file():
+    if checkpoint is None or not has_started(root_of(checkpoint)):
         return True
     weights = checkpoint_entries(checkpoint).get("params")
     if weights is None:

@@ -1,32 +1,15 @@
 """Group runs into the variants of an ablation: the runs of a variant differ only in their seed."""
 
-import json
 import re
 from collections.abc import Callable, Hashable, Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from vsr.config.dump import flatten
 from vsr.reports.runs import OWN, Run
-from vsr.utils.files import atomic_write, read_json
+from vsr.runs.folder import root_of
+from vsr.runs.membership import Membership, read_membership
 from vsr.utils.text import and_more
-
-RECORD = "variant.json"
-
-
-@dataclass(frozen=True, kw_only=True)
-class Membership:
-    """The place of a run in a sweep with seeds. The run folder stores it, so that tables need no sweep file.
-
-    Args:
-        variant: Its name.
-        number: Of the variant in the sweep, from 0.
-        baseline: Whether the other variants are compared with this one.
-    """
-
-    variant: str
-    number: int
-    baseline: bool
 
 
 @dataclass(frozen=True)
@@ -37,22 +20,11 @@ class Variant:
     runs: Sequence[Run]
 
 
-def write_membership(root: Path, membership: Membership) -> None:
-    """Store the variant of the run in the folder ``root``."""
-    with atomic_write(root / RECORD, "w") as file:
-        json.dump(asdict(membership), file, indent=1)
-
-
-def read_membership(run: Run) -> Membership | None:
+def _membership(run: Run) -> Membership | None:
     """Return the stored variant of a run, or of the run whose weights a test measured; None if there is none."""
-    root = run.root
     if run.is_test and run.weights is not None:
-        root = run.weights.parent.parent
-    stored = read_json(root / RECORD, dict)
-    try:
-        return Membership(variant=str(stored["variant"]), number=int(stored["number"]), baseline=stored["baseline"])
-    except (KeyError, TypeError, ValueError):
-        return None
+        return read_membership(root_of(run.weights))
+    return read_membership(run.root)
 
 
 def variants_of(runs: Sequence[Run], baseline: str | None = None) -> list[Variant]:
@@ -87,7 +59,7 @@ def _group_by(runs: Sequence[Run], key: Callable[[Run], Hashable]) -> list[list[
 
 def _settings(run: Run) -> Hashable:
     """Return what is equal for the runs of one variant."""
-    if membership := read_membership(run):
+    if membership := _membership(run):
         return membership.variant, run.is_test
     if not run.options:
         return run.root
@@ -121,7 +93,7 @@ def _name_without_seed(run: Run) -> str:
 
 
 def _name_of(group: Sequence[Run]) -> str:
-    if membership := read_membership(group[0]):
+    if membership := _membership(group[0]):
         return membership.variant
     return _name_without_seed(group[0])
 
@@ -133,7 +105,7 @@ def _with_distinct_names(variants: Sequence[Variant]) -> list[Variant]:
 
 def _place_in_sweep(variant: Variant) -> int:
     """Return a key that sorts a sweep's baseline first; variants without a sweep keep their order."""
-    membership = read_membership(variant.runs[0])
+    membership = _membership(variant.runs[0])
     if membership is None:
         return 0
     return -1 if membership.baseline else membership.number

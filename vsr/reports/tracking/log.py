@@ -6,7 +6,7 @@ import math
 import os
 import sys
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +20,8 @@ from vsr.models.offset_watch import PREFIX as OFFSET
 from vsr.models.terms import Term, readings
 from vsr.processes import dist
 from vsr.reports.tracking.trackers import Tracker, start_trackers
+from vsr.runs.names import LOG, TENSORBOARD
+from vsr.utils.progress import duration_text
 from vsr.utils.tensorboard import summary_writer_class
 
 try:
@@ -143,7 +145,8 @@ class TrainLog:
         parts.append(f"{seconds:.3f} s/step (data {data_seconds:.3f})")
         if megabytes is not None:
             parts.append(f"{megabytes:.0f} MB")
-        parts.append(f"left {_format_duration((self._last - step + self._later) * seconds)}")
+        steps_left = self._last - step + self._later
+        parts.append(f"left {duration_text(steps_left * seconds)}")
         log.info("%s", "  ".join(parts))
         self._warn_of_waiting(data_seconds, seconds)
 
@@ -191,10 +194,10 @@ class TrainLog:
         """Append one line to log.jsonl. Values that are not finite become null, because JSON cannot hold them."""
         if dist.is_main():
             finite = {k: None if isinstance(v, float) and not math.isfinite(v) else v for k, v in entry.items()}
-            self.guarded("log.jsonl", self._append, json.dumps(finite), again=True)
+            self.guarded(LOG, self._append, json.dumps(finite), again=True)
 
     def _append(self, line: str) -> None:
-        with (self.folder / "log.jsonl").open("a+b") as file:
+        with (self.folder / LOG).open("a+b") as file:
             if file.seek(0, os.SEEK_END):
                 file.seek(-1, os.SEEK_END)
                 if file.read(1) != b"\n":  # a killed run left an incomplete line
@@ -224,7 +227,7 @@ class TrainLog:
 
     def _open_writer(self) -> Any:
         if self._writer is None:
-            self._writer = summary_writer_class()(str(self.folder / "tb"), purge_step=self.start + 1)
+            self._writer = summary_writer_class()(str(self.folder / TENSORBOARD), purge_step=self.start + 1)
         return self._writer
 
     def guarded(self, what: str, write: Any, *arguments: Any, again: bool = False) -> None:
@@ -259,28 +262,8 @@ def _format_rates(rates: Mapping[str, float]) -> str:
     return f"{text} ({', '.join(of_groups)})" if of_groups else text
 
 
-def _format_duration(seconds: float) -> str:
-    days, rest = divmod(round(seconds), 86400)
-    clock = time.strftime("%H:%M:%S", time.gmtime(rest))
-    return f"{days} d {clock}" if days else clock
-
-
 def _curve_tag(name: str) -> str:
     return name if name.startswith(OFFSET) else f"train/{name}"
-
-
-def read_log(path: Path) -> Iterator[dict[str, Any]]:
-    """Yield the entries of a log.jsonl; skip lines that a killed run or a full disk has truncated."""
-    if not path.is_file():
-        return
-    with path.open(encoding="utf-8", errors="replace") as file:
-        for line in file:
-            try:
-                entry = json.loads(line)
-            except ValueError:
-                continue
-            if isinstance(entry, dict) and type(entry.get("step")) is int:
-                yield entry
 
 
 def memory() -> float | None:

@@ -13,6 +13,7 @@ from vsr.config import MlflowOptions, TrackioOptions, WandbOptions
 from vsr.config.dump import flatten
 from vsr.config.reader import plain, read_file
 from vsr.media.images import Frame
+from vsr.runs.names import OPTIONS
 from vsr.utils.optional import may_be_too_old, require
 
 log = logging.getLogger(__name__)
@@ -38,7 +39,7 @@ class Start:
 
     def options(self) -> dict[str, Any]:
         """Return the run's complete options."""
-        options: dict[str, Any] = plain(read_file(self.folder / "options.yml"))
+        options: dict[str, Any] = plain(read_file(self.folder / OPTIONS))
         return options
 
 

@@ -12,9 +12,8 @@ from vsr.media.images import Frame
 from vsr.reports.tracking.sender import Sender as Sender
 from vsr.reports.tracking.tracker_clients import Client, Mlflow, Start, Trackio, Wandb
 from vsr.reports.tracking.visdom_plots import VisdomPlots
+from vsr.runs.names import TRACKERS
 from vsr.utils.files import atomic_write, read_json
-
-IDS = "trackers.json"  # in the run folder: the ID of this run in each tracker
 
 
 class Tracker(Protocol):
@@ -46,12 +45,12 @@ def start_trackers(options: LoggerOptions, folder: Path, *, resumed: bool) -> li
         clients["mlflow"] = partial(Mlflow, options.mlflow)
     if options.trackio:
         clients["trackio"] = partial(Trackio, options.trackio)
-    stored = read_json(folder / IDS, dict) if resumed else {}
+    stored = read_json(folder / TRACKERS, dict) if resumed else {}
     known = {name: run_id for name, run_id in stored.items() if isinstance(run_id, str)}
     lock = threading.Lock()
 
     def remember(name: str, run_id: str) -> None:
-        with lock, atomic_write(folder / IDS, "w") as file:
+        with lock, atomic_write(folder / TRACKERS, "w") as file:
             known[name] = run_id
             json.dump(known, file)
 

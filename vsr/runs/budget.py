@@ -1,0 +1,106 @@
+"""``budget.json`` in a run folder: how many steps the run takes, and how that differs from its recipe."""
+
+import json
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass, fields
+from pathlib import Path
+from typing import Any
+
+from vsr.runs import names
+from vsr.utils.files import atomic_write
+
+EMA_SHARE = 0.1  # of a shortened run: its average looks back further only if the recipe's does
+
+
+@dataclass(frozen=True, kw_only=True)
+class Budget:
+    """The length of a run.
+
+    Args:
+        recipe_steps: train.total_iter, after train.scale_iterations.
+        steps: What train.fraction or train.hours make of it.
+        ended_at: The last step of a run that `vsr train --finish` ends earlier.
+        fraction, hours: These options.
+        min_val_freq, min_save_freq: With hours: the shortest intervals at which the time suffices.
+        seconds: With hours: the forecast of the run's time.
+        shared_with: With hours: the names of all stages that share them.
+        measured_for: With hours: a digest of the options and processes whose speed was measured.
+    """
+
+    recipe_steps: int
+    steps: int
+    ended_at: int | None = None
+    fraction: float | None = None
+    hours: float | None = None
+    min_val_freq: int = 1
+    min_save_freq: int = 1
+    seconds: float = 0.0
+    shared_with: Sequence[str] = ()
+    measured_for: str = ""
+
+    @property
+    def last_step(self) -> int:
+        """The step with which the run finishes, unless val.early_stop ends it."""
+        return self.ended_at or self.steps
+
+    @property
+    def option(self) -> str:
+        """The option that sets the budget, with its value; empty without one."""
+        if self.hours is not None:
+            return f"train.hours: {self.hours:g}"
+        if self.fraction is not None:
+            return f"train.fraction: {self.fraction:g}"
+        return ""
+
+    def ema_decay(self, decay: float) -> float:
+        """Return what the run uses for train.ema_decay: less, if the average would end near the first weights."""
+        horizon = 1 / (1 - decay)  # steps over which it averages
+        longest = max(horizon * self.steps / self.recipe_steps, EMA_SHARE * self.steps, 2)
+        if self.steps >= self.recipe_steps or horizon <= longest:
+            return decay
+        return 1 - 1 / longest
+
+    def note(self) -> str:
+        """Return 'shortened to 60,000 of the recipe's 600,000 steps (train.fraction: 0.1)'; empty for a whole run."""
+        if self.last_step == self.recipe_steps:
+            return ""
+        causes = [self.option] if self.option else []
+        if len(self.shared_with) > 1:
+            causes.append(f"for {len(self.shared_with)} stages together")
+        if self.ended_at:
+            causes.append("ended by --finish")
+        if self.last_step < self.recipe_steps:
+            change = f"shortened to {self.last_step:,} of the recipe's {self.recipe_steps:,} steps"
+        else:
+            change = f"stretched to {self.last_step:,} steps from the recipe's {self.recipe_steps:,}"
+        return f"{change} ({', '.join(causes)})"
+
+
+def budget_from(stored: Any) -> Budget | None:
+    """Return the budget that ``asdict`` has stored; None if it is missing or damaged."""
+    if not isinstance(stored, dict):
+        return None
+    counts = [stored.get(name) for name in ("recipe_steps", "steps", "min_val_freq", "min_save_freq")]
+    counts.append(stored.get("ended_at") or 1)
+    numbers = [stored.get("fraction") or 0, stored.get("hours") or 0, stored.get("seconds")]
+    if not all(type(count) is int and count > 0 for count in counts):
+        return None
+    if not all(isinstance(number, int | float) for number in numbers):
+        return None
+    if not isinstance(stored.get("shared_with"), list | tuple):
+        return None
+    return Budget(**{entry.name: stored[entry.name] for entry in fields(Budget) if entry.name in stored})
+
+
+def read_budget(root: Path) -> Budget | None:
+    """Return the budget with which a run was last started; None if its folder has none, as in earlier versions."""
+    try:
+        return budget_from(json.loads((root / names.BUDGET).read_text(encoding="utf-8")))
+    except (OSError, ValueError):
+        return None
+
+
+def write_budget(root: Path, budget: Budget) -> None:
+    """Write the budget into a run folder; call on rank 0 alone."""
+    with atomic_write(root / names.BUDGET, "w") as file:
+        json.dump(asdict(budget), file, indent=1)

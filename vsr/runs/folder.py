@@ -1,0 +1,100 @@
+"""Find a run folder, and read what it holds: options, log, weights and states."""
+
+import json
+import logging
+import os
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+from vsr.config import OptionError, Options
+from vsr.config.reader import plain, read_file
+from vsr.runs import names
+
+log = logging.getLogger(__name__)
+
+
+def run_root(options: Options) -> Path:
+    """Return the folder of the run, whether it exists or not."""
+    return Path(options.path.experiments_root) / options.name
+
+
+def root_of(checkpoint: Path) -> Path:
+    """Return the run folder of weights or of a state, if they lie in one."""
+    return checkpoint.absolute().parent.parent
+
+
+def is_of_run(checkpoint: Path) -> bool:
+    """Return whether weights lie in a run folder."""
+    return checkpoint.absolute().parent.name == names.MODELS and has_started(root_of(checkpoint))
+
+
+def has_started(root: Path) -> bool:
+    """Return whether a run or a test has begun in this folder."""
+    return (root / names.OPTIONS).is_file()
+
+
+def is_test(root: Path) -> bool:
+    """Return whether a folder is that of a test, not of a training run."""
+    return not ((root / names.LOG).exists() or (root / names.STATES).exists())
+
+
+def read_options(root: Path) -> dict[str, Any]:
+    """Return the options with which a run was last started, as plain data; empty if they are missing or damaged.
+
+    They are not checked: the run may be from another version.
+    """
+    path = root / names.OPTIONS
+    if not path.is_file():
+        return {}
+    try:
+        options: dict[str, Any] = plain(read_file(path))
+    except (OptionError, OSError) as error:
+        log.warning("%s: ignored, as it cannot be read: %s", path, error)
+        return {}
+    return options
+
+
+def read_log(path: Path) -> Iterator[dict[str, Any]]:
+    """Yield the entries of a log.jsonl; skip lines that a killed run or a full disk has truncated."""
+    if not path.is_file():
+        return
+    with path.open(encoding="utf-8", errors="replace") as file:
+        for line in file:
+            try:
+                entry = json.loads(line)
+            except ValueError:
+                continue
+            if isinstance(entry, dict) and type(entry.get("step")) is int:
+                yield entry
+
+
+def best_weights(models: Path) -> Path | None:
+    """Return the weights with the best validation result of a run; ``models`` is a folder in the run folder."""
+    best = models / names.BEST_WEIGHTS
+    return best if best.is_file() else None
+
+
+def newest_weights(models: Path) -> Path | None:
+    """Return the weights of a run's last step; ``models`` is a folder in the run folder."""
+    weights = numbered_weights(models)
+    return weights[max(weights)] if weights else None
+
+
+def numbered_weights(models: Path) -> dict[int, Path]:
+    """Return the weights of a run by their step."""
+    pattern = names.weights_name("*")
+    prefix, _, suffix = pattern.partition("*")
+    by_label = {path.name.removeprefix(prefix).removesuffix(suffix): path for path in models.glob(pattern)}
+    return {int(label): path for label, path in by_label.items() if label.isdecimal()}
+
+
+def by_step(states: Path) -> dict[int, Path]:
+    """Return the state files in ``states``, valid or not, by step.
+
+    Raises:
+        OSError: The folder cannot be listed.
+    """
+    listed = os.listdir(states) if states.exists() else []  # Path.glob ignores a folder that cannot be read
+    paths = [states / name for name in listed if name.endswith(names.STATE_SUFFIX)]
+    return {int(path.stem): path for path in paths if path.stem.isdecimal()}

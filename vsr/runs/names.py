@@ -1,0 +1,74 @@
+"""The name of each file in the folder of a run or a test. No other module spells them."""
+
+from pathlib import Path
+
+# In both kinds of folder.
+OPTIONS = "options.yml"  # all options, as the run was last started
+PICTURES = "visualization"  # restored frames, by set
+LOCK = ".lock"
+
+# In a run folder.
+IDENTITY = "identity.json"
+BUDGET = "budget.json"
+MEMBERSHIP = "variant.json"
+VALIDATION_STATE = "validation.json"
+VALIDATION = "validation"  # the values of each frame in the newest validation
+MODELS = "models"
+STATES = "training_states"
+STARTING_WEIGHTS = "starting_weights.pth"
+TRAIN_LOG = "train.log"
+LOG = "log.jsonl"
+TENSORBOARD = "tb"
+TRACKERS = "trackers.json"  # the ID of the run in each tracker
+BAD_SAMPLES = "bad_samples.txt"  # one error per line, from all processes
+BAD_STEPS = "bad_steps"
+FINISH_REQUEST = "FINISH"
+PREEMPTED = "PREEMPTED"  # there from a scheduler's signal until the run continues
+RESUMED_FROM = "resumed_from.txt"  # only earlier versions wrote it
+
+# In MODELS.
+BEST_WEIGHTS = "net_g_best.pth"  # by the metric in val.best
+LATEST = "latest"  # stands for the step in the name of a finished run's last weights
+
+# In STATES.
+STATE_SUFFIX = ".state"
+DESCRIPTION_SUFFIX = ".json"
+ABANDONED = "abandoned_"  # with a time: a folder of states that the run has gone back behind
+
+# In a test folder, and in VALIDATION.
+MEASURED = "measured.json"
+
+# In a test folder.
+TEST_LOG = "test.log"
+REPORT = "report.html"
+TOTALS = "report.csv"  # of all sets, if there are several
+
+
+def weights_name(step: int | str, network: str = "g") -> str:
+    """Return the name of a checkpoint in MODELS.
+
+    Args:
+        step: A number, LATEST, or a pattern for ``glob``.
+        network: 'g', or 'd' for the discriminator.
+    """
+    return f"net_{network}_{step}.pth"
+
+
+def state_name(step: int | str) -> str:
+    """Return the name of a training state in STATES; ``step`` may be a pattern for ``glob``."""
+    return f"{step}{STATE_SUFFIX}"
+
+
+def description_of(state: Path) -> Path:
+    """Return the file beside a training state that is written last, and so marks the state as complete."""
+    return state.with_suffix(DESCRIPTION_SUFFIX)
+
+
+def bad_step_name(step: int | str) -> str:
+    """Return the name of the report on a step in BAD_STEPS; ``step`` may be a pattern for ``glob``."""
+    return f"step_{step}.json"
+
+
+def values_name(set_name: str) -> str:
+    """Return the name of the table with the values of each frame of a set."""
+    return f"{set_name}.csv"

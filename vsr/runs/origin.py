@@ -1,0 +1,73 @@
+"""``Origin``: which weights made a stored result, and how it was measured."""
+
+import hashlib
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass, field, fields
+from typing import Any
+
+import torch
+from torch import Tensor
+
+from vsr.config.dump import flatten
+
+DIGITS = 16  # of a digest
+
+
+@dataclass(frozen=True, kw_only=True)
+class Origin:
+    """Stored with the results of each set, in ``log.jsonl`` and ``measured.json``.
+
+    Args:
+        weights: Their ``weights_digest``.
+        definitions: Of each metric, by its name.
+        totals: val.totals.
+        data: Fingerprint of the set's files; '': it has none.
+        lq: The scale, and how LQ is made.
+        method: The options of inference that change results, such as tiles; '': none is set.
+        section: Digest of everything else that changes the values of the same network, such as the frames per window.
+        uncounted: By metric, the number of frames that a run keeps out of its totals since their value was infinite.
+    """
+
+    weights: str
+    definitions: Mapping[str, str]
+    totals: str = "clips"
+    data: str = ""
+    lq: str = ""
+    method: str = ""
+    section: str = ""
+    uncounted: Mapping[str, int] = field(default_factory=dict)
+
+    def definition(self, metric: str) -> str:
+        """Return a digest that is equal for two values of a run if only their weights differ."""
+        of_metric = (self.definitions.get(metric), self.uncounted.get(metric, 0))
+        return digest_of([*of_metric, self.totals, self.data, self.lq, self.method, self.section])
+
+
+def read_origin(stored: Any) -> Origin | None:
+    """Return the origin that ``asdict`` has stored; None if it is missing or damaged."""
+    known = {entry.name: dict if entry.name in ("definitions", "uncounted") else str for entry in fields(Origin)}
+    if not isinstance(stored, dict) or not all(isinstance(stored.get(name), kind) for name, kind in known.items()):
+        return None
+    return Origin(**{name: stored[name] for name in known})
+
+
+def listed(options: Any) -> str:
+    """Return an option, or a section of them, on one line."""
+    return ", ".join(f"{key}: {text}" if key else text for key, text in flatten(None if options == {} else options))
+
+
+def digest_of(value: Any) -> str:
+    """Return a digest of plain data."""
+    return hashlib.sha256(json.dumps(value, sort_keys=True, default=str).encode()).hexdigest()[:DIGITS]
+
+
+def weights_digest(weights: Mapping[str, Any]) -> str:
+    """Return a digest of the tensors' shapes and values, which is the same in every file format and naming scheme."""
+    digests = []
+    for value in weights.values():
+        if isinstance(value, Tensor):
+            digest = hashlib.sha256(str(tuple(value.shape)).encode())
+            digest.update(value.detach().cpu().contiguous().view(-1).view(torch.uint8).numpy().data)
+            digests.append(digest.hexdigest())
+    return digest_of(sorted(digests))

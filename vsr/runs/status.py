@@ -1,0 +1,107 @@
+"""How far a run has come, and whether it is finished. Stages, sweeps and tables all ask ``status_of``."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from vsr.config import Options
+from vsr.config.dump import to_data
+from vsr.runs import names
+from vsr.runs.budget import read_budget
+from vsr.runs.folder import by_step, numbered_weights, read_log, read_options
+from vsr.runs.validations import ValidationState, read_state
+from vsr.utils.files import read_json
+
+
+@dataclass(frozen=True, kw_only=True)
+class Status:
+    """The progress of a training run.
+
+    Args:
+        step: Of its newest checkpoint; in a folder without checkpoints, the newest logged one. None: it has neither.
+        last_step: With which it finishes, unless val.early_stop ends it; None: unknown.
+        awaits_validation: The run has a validation set, and has not validated ``step``.
+        stopped_early: val.early_stop has ended it at ``step``.
+    """
+
+    step: int | None
+    last_step: int | None
+    awaits_validation: bool
+    stopped_early: bool
+
+    @property
+    def finished(self) -> bool:
+        """Whether the run has saved and validated its last step, or has stopped early."""
+        if self.step is None:
+            return False
+        if self.stopped_early:
+            return True
+        return self.step >= (self.last_step or 0) and not self.awaits_validation
+
+
+def status_of(root: Path, options: Options | None = None, *, last_step: int | None = None) -> Status:
+    """Return the status of the run in a folder, which may be missing, or a copy of the logs alone.
+
+    Args:
+        root: The run folder.
+        options: Of the run. They name its sets, and its length if the folder does not.
+        last_step: The step that the caller asks for; None: the one that the run was last started with.
+    """
+    started = read_options(root)
+    asked = to_data(options) if options else started
+    validation = _validation_state(root)
+
+    step = _saved_step(root)
+    validated = validation.step
+    if step is None or validated is None:
+        logged, logged_validation = _logged_steps(root)
+        if validated is None:
+            validated = logged_validation
+        if step is None:
+            step = logged
+
+    has_sets = any(key != "train" for key in asked.get("datasets") or {})
+    has_ended = (root / names.MODELS / names.weights_name(names.LATEST)).exists()
+    is_validated = has_ended or (validated is not None and validated >= (step or 0))
+    return Status(
+        step=step,
+        last_step=last_step or _last_step(root, started or asked, step),
+        awaits_validation=has_sets and not is_validated,
+        stopped_early=step is not None and validation.stopped_at == step,
+    )
+
+
+def _validation_state(root: Path) -> ValidationState:
+    try:
+        return read_state(root)
+    except (ValueError, OSError):  # training reports it, and validates again
+        return ValidationState()
+
+
+def _saved_step(root: Path) -> int | None:
+    """Return the step of the newest complete state; of the newest weights, if the states were deleted to save space."""
+    complete = [step for step, state in by_step(root / names.STATES).items() if names.description_of(state).exists()]
+    return max(complete or numbered_weights(root / names.MODELS), default=None)
+
+
+def _logged_steps(root: Path) -> tuple[int | None, int | None]:
+    """Return the steps of the log's last entry, and of its last validation."""
+    step = validated = None
+    for entry in read_log(root / names.LOG):
+        step = entry["step"]
+        if entry.get("val") is not None:
+            validated = step
+    return step, validated
+
+
+def _last_step(root: Path, options: Mapping[str, Any], step: int | None) -> int | None:
+    if budget := read_budget(root):
+        return budget.last_step
+    # Earlier versions wrote no budget. The number of steps that they had scaled stands only beside their states.
+    train = options.get("train") or {}
+    total = train.get("total_iter")
+    if train.get("scale_iterations"):
+        state = root / names.STATES / names.state_name(step or 0)
+        total = read_json(names.description_of(state), dict).get("total")
+    return total if type(total) is int else None

@@ -1,0 +1,160 @@
+"""``validation.json`` in a run folder: the best values of a run, and the course of its validations."""
+
+import json
+import math
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+from types import NoneType
+from typing import Any
+
+from vsr.runs import names
+
+
+@dataclass(frozen=True)
+class BestValue:
+    """The best value of a metric on a set, and the step that had it."""
+
+    step: int
+    value: float
+
+
+@dataclass(frozen=True)
+class BestCheckpoint:
+    """The result that selected net_g_best.pth. The earliest versions stored no ``set``."""
+
+    step: int
+    set: str | None
+    metric: str
+    value: float
+
+
+@dataclass(frozen=True)
+class StartValue:
+    """The value that the weights before the first step have, by this definition of the selecting metric."""
+
+    definition: str
+    value: float
+
+
+@dataclass
+class ValidationState:
+    """What a run keeps of its validations. The keys of the tables are names of sets, and then of metrics.
+
+    Args:
+        step: Of the last validation.
+        bests: The best value of each metric.
+        definitions: Of these values: a digest of all that must stay the same for them to remain valid.
+        best: The result of net_g_best.pth.
+        weights: The digest of the measured weights in that file.
+        uncounted: Keys of the frames that do not count for a metric, since their value was infinite.
+        files: The inventory of each set.
+        revisions: How often the files of each set have changed.
+        history: Step and value of each validation, of the metric that selects the best weights; None: not finite.
+        history_of: Set, name and definition of that metric.
+        stopped_at: The step at which val.early_stop has finished the run.
+        start: The value of the weights that a fine-tuning started from.
+    """
+
+    step: int | None = None
+    bests: dict[str, dict[str, BestValue]] = field(default_factory=dict)
+    definitions: dict[str, dict[str, str]] = field(default_factory=dict)
+    best: BestCheckpoint | None = None
+    weights: str | None = None
+    uncounted: dict[str, dict[str, list[str]]] = field(default_factory=dict)
+    files: dict[str, Any] = field(default_factory=dict)
+    revisions: dict[str, int] = field(default_factory=dict)
+    history: list[tuple[int, float | None]] = field(default_factory=list)
+    history_of: list[str | None] | None = None
+    stopped_at: int | None = None
+    start: StartValue | None = None
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the content of validation.json, in which the history is called 'course'."""
+        content = asdict(self)
+        content["course"] = [list(entry) for entry in content.pop("history")]
+        content["course_of"] = content.pop("history_of")
+        if not self.uncounted:
+            del content["uncounted"]
+        return {key: value for key, value in content.items() if value is not None}
+
+    @classmethod
+    def from_json(cls, content: Any) -> "ValidationState":
+        """Read the content of validation.json, of this or an earlier version; raise ValueError if it is damaged."""
+        try:
+            return cls._parse(content)
+        except (AttributeError, KeyError, TypeError, ValueError) as error:
+            raise ValueError("expected stored validation results, got something else") from error
+
+    @classmethod
+    def _parse(cls, content: Any) -> "ValidationState":
+        state = cls(
+            weights=content.get("weights"),
+            files=_typed(content.get("files", {}), dict),
+            revisions=_typed(content.get("revisions", {}), dict),
+            history_of=content.get("course_of"),
+            stopped_at=content.get("stopped_at"),
+        )
+        if "step" in content:
+            state.step = _typed(content["step"], int)
+        for name, metrics in content.get("bests", {}).items():
+            state.bests[name] = {metric: _best_value(entry) for metric, entry in metrics.items()}
+        for name, metrics in content.get("definitions", {}).items():
+            state.definitions[name] = _typed(metrics, dict)
+        for name, metrics in content.get("uncounted", {}).items():
+            state.uncounted[name] = _typed(metrics, dict)
+        for step, value in content.get("course", ()):
+            state.history.append((_typed(step, int), _typed(value, int, float, NoneType)))
+        if best := _typed(content.get("best", {}), dict):
+            result = _best_value(best)
+            state.best = BestCheckpoint(result.step, best.get("set"), _typed(best["metric"], str), result.value)
+        if start := content.get("start"):
+            state.start = StartValue(start["definition"], _typed(start["value"], int, float))
+        return state
+
+
+def _best_value(entry: Any) -> BestValue:
+    return BestValue(_typed(entry["step"], int), _typed(entry["value"], int, float))
+
+
+def _typed(value: Any, *types: type) -> Any:
+    if type(value) not in types:
+        raise TypeError(f"expected {types}, got {value!r}")
+    return value
+
+
+def read_state(root: Path) -> ValidationState:
+    """Return the stored results of a run's validations; empty if it has none.
+
+    Raises:
+        ValueError, OSError: The file is damaged, or cannot be read.
+    """
+    if not (root / names.VALIDATION_STATE).is_file():
+        return ValidationState()
+    return ValidationState.from_json(json.loads((root / names.VALIDATION_STATE).read_text(encoding="utf-8")))
+
+
+def beats(value: float, best: BestValue | BestCheckpoint | Mapping[str, Any] | None, *, higher: bool) -> bool:
+    """Return whether ``value`` is better than the best one so far; a value that is not finite never is."""
+    if not math.isfinite(value):
+        return False
+    if best is None:
+        return True
+    record: float = best["value"] if isinstance(best, Mapping) else best.value
+    return value > record if higher else value < record
+
+
+def since_improvement(course: Sequence[Sequence[Any]], min_delta: float, *, higher: bool) -> int:
+    """Return the number of validations after the last one that improved by more than ``min_delta``.
+
+    ``course`` has their steps and values; None, for a value that is not finite, is no improvement.
+    """
+    sign = 1 if higher else -1
+    count = 0
+    record = -math.inf
+    for _, value in course:
+        count += 1
+        if value is not None and sign * value > record + min_delta:
+            count = 0
+            record = sign * value
+    return count
