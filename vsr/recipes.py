@@ -9,18 +9,21 @@ The first comments of a recipe contain its title and labelled entries, one per l
 import argparse
 import functools
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 
 from vsr.config import DatasetOptions, Options, StageOptions, load_options
 from vsr.config.packaged import RECIPES, docs_page
 from vsr.utils.files import atomic_write
+from vsr.utils.text import markdown_table
 
 LABELS = {
     "train": ("Batch", "Before", "Expected", "Loss", "GPU-hours", "Data"),
     "test": ("Weights", "Published"),
     "former name": ("Renamed",),  # a file that only keeps a released name working
 }
+TRAIN_COLUMNS = ("file", "what", "data", "patch", "batch", "steps", "before", "expected")
+TEST_COLUMNS = ("file", "what", "data", "published", "weights")
 INTRODUCTION = """\
 # Recipes
 
@@ -85,35 +88,29 @@ def load(path: Path) -> Options:
 
 def page() -> str:
     """Return docs/recipes.md."""
-    return "\n".join(
-        [*INTRODUCTION.splitlines(), "", "## To train", "", *_to_train(), "", "## To test", "", *_to_test(), ""]
-    )
+    to_train = markdown_table([TRAIN_COLUMNS, *map(_train_row, files("train"))])
+    to_test = markdown_table([TEST_COLUMNS, *map(_test_row, files("test"))])
+    return "\n".join([*INTRODUCTION.splitlines(), "", "## To train", "", *to_train, "", "## To test", "", *to_test, ""])
 
 
-def _to_train() -> Iterator[str]:
-    yield _line("file", "what", "data", "patch", "batch", "steps", "before", "expected")
-    yield _line(*["---"] * 8)
-    for path in files("train"):
-        options, (title, labelled) = load(path), header(path)
-        assert options.train is not None, f"{path} has no section train"
-        named = options.path.pretrain_network_g
-        stage = f"`{Path(named.stage).name}`" if isinstance(named, StageOptions) else "-"
-        data = options.datasets["train"]
-        yield _line(
-            _link(path), title, _sets(options), _patch(data),
-            str(options.train.reference_batch), f"{options.train.total_iter:,}", stage, labelled["Expected"],
-        )  # fmt: skip
+def _train_row(path: Path) -> list[str]:
+    options = load(path)
+    title, labelled = header(path)
+    assert options.train is not None, f"{path} has no section train"
+    named = options.path.pretrain_network_g
+    stage = f"`{Path(named.stage).name}`" if isinstance(named, StageOptions) else "-"
+    patch = _patch(options.datasets["train"])
+    batch = str(options.train.reference_batch)
+    steps = f"{options.train.total_iter:,}"
+    return [_link(path), title, _sets(options), patch, batch, steps, stage, labelled["Expected"]]
 
 
-def _to_test() -> Iterator[str]:
-    yield _line("file", "what", "data", "published", "weights")
-    yield _line(*["---"] * 5)
-    for path in files("test"):
-        options, (title, labelled) = load(path), header(path)
-        weights = labelled["Weights"].removeprefix("vsr weights get ")
-        if weights != labelled["Weights"]:
-            weights = f"`{weights}`"
-        yield _line(_link(path), title, _sets(options), labelled["Published"], weights)
+def _test_row(path: Path) -> list[str]:
+    title, labelled = header(path)
+    weights = labelled["Weights"].removeprefix("vsr weights get ")
+    if weights != labelled["Weights"]:
+        weights = f"`{weights}`"
+    return [_link(path), title, _sets(load(path)), labelled["Published"], weights]
 
 
 def _patch(section: DatasetOptions) -> str:
@@ -142,10 +139,6 @@ def _sets(options: Options) -> str:
 def _link(path: Path) -> str:
     file = path.relative_to(RECIPES).as_posix()
     return f"[{file.partition('/')[2]}](../options/{file})"
-
-
-def _line(*cells: str) -> str:
-    return f"| {' | '.join(cells)} |"
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
