@@ -19,7 +19,7 @@ import torch
 
 import vsr
 from vsr.inference import restore_segment
-from vsr.jobs.clips import to_frame
+from vsr.jobs.chain import to_frame
 from vsr.jobs.run import restore_files
 from vsr.media.source import VideoSource
 from vsr.ops import accelerate

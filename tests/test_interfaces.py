@@ -17,7 +17,7 @@ from vsr.data.plain import completed
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.interfaces import Metric, Network, as_loss, as_metric, temporal_of, with_defaults
-from vsr.jobs.video import scale_of
+from vsr.jobs.chain import scale_of
 from vsr.registry import METRICS
 
 RNG = np.random.default_rng(0)

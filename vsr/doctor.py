@@ -29,7 +29,6 @@ from vsr.ops.build import BuildError
 from vsr.ops.deform_trial import PRECISIONS
 from vsr.processes import network_interface as interfaces
 from vsr.utils.files import cache_root
-from vsr.utils.nvidia import DRIVER as DRIVER
 from vsr.utils.nvidia import driver_version, unused_gpu
 from vsr.utils.precision import full_float32, half_precision, has_tf32, tf32_allowed
 from vsr.utils.text import aligned

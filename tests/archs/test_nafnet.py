@@ -15,10 +15,10 @@ from vsr.archs.nafnet import (
     LayerNorm2d,
     NAFNet,
     NAFNetLocal,
-    fold,
     simple_gate,
 )
 from vsr.ops import accelerate, naf_block
+from vsr.ops.folding import fold
 from vsr.ops.recompute import checkpoint_activations
 
 SMALL: dict[str, Any] = {"width": 8, "enc_blk_nums": [1, 1], "dec_blk_nums": [1, 1]}

@@ -9,7 +9,8 @@ import torch
 import torch.nn.functional as F
 from golden.verify import build, check_outputs, manifest, model_ids, state_of
 
-from vsr.archs.swinir import DropPath, SwinIR, SwinTransformerBlock, shifted_window_mask, to_windows
+from vsr.archs.swinir import DropPath, SwinIR, SwinTransformerBlock
+from vsr.ops.window_attention import shifted_window_mask, to_windows
 
 
 @pytest.mark.parametrize("model_id", model_ids("swinir"))

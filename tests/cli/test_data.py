@@ -5,9 +5,9 @@ from vsr.cli.data.prepare import flickr1024, reds, stereo, vimeo90k
 from vsr.cli.export import AXES
 from vsr.cli.main import make_parser
 from vsr.data.files import lmdb_encodings
-from vsr.data.files.flow import PRESETS
 from vsr.data.sets.vimeo90k_lr import LR
 from vsr.inference import complexity, export
+from vsr.media.optical_flow import PRESETS
 from vsr.prepare import (
     generate_flow,
     gopro_sidd,

@@ -10,7 +10,8 @@ import torch
 from torch import Tensor, nn
 
 from vsr.jobs import photos
-from vsr.jobs.photos import fingerprint, restore_photos, result_names
+from vsr.jobs.job_hash import fingerprint
+from vsr.jobs.photos import restore_photos, result_names
 from vsr.media.photo_files import Photo, read_photo, write_photo
 
 

@@ -13,9 +13,9 @@ from videos import counting, numbers, write_video
 import vsr
 from vsr.cli.main import main
 from vsr.jobs import clips
+from vsr.jobs.job_hash import fingerprint
 from vsr.jobs.origins import clip_identity, short_hash
 from vsr.jobs.output_folder import RECORD
-from vsr.jobs.photos import fingerprint
 from vsr.jobs.run import restore_files
 from vsr.media.encoding.writer import plan_output
 from vsr.media.source import VideoSource

@@ -10,7 +10,8 @@ from PIL import ExifTags, Image, ImageCms
 from PIL.TiffImagePlugin import IFDRational
 
 from vsr.media import photo_files
-from vsr.media.photo_files import Photo, losses, over_white, photo_header, read_photo, to_8_bits, write_photo
+from vsr.media.images import to_8_bits
+from vsr.media.photo_files import Photo, losses, over_white, photo_header, read_photo, write_photo
 
 PROFILE = ImageCms.ImageCmsProfile(ImageCms.createProfile("LAB")).tobytes()
 EXPOSURE, LATITUDE = {33434: IFDRational(1, 100), 40962: 7, 40963: 5}, {1: "N", 2: (47.0, 3.0, 2.0)}

@@ -17,7 +17,8 @@ from videos import write_video
 from vsr.cli.main import main
 from vsr.media.images import read_image, write_image
 from vsr.prepare.align import clip, forecast
-from vsr.prepare.align.job import Settings, align
+from vsr.prepare.align.job import align
+from vsr.prepare.align.settings import Settings
 from vsr.registry import DATASETS
 
 

@@ -13,8 +13,9 @@ import torch
 from torch import nn
 
 from vsr.data.augment import Flow
-from vsr.data.files.flow import default_flow_root, dis_flow, read_flow
+from vsr.data.files.flow import default_flow_root, read_flow
 from vsr.media.images import Frame, read_image, write_image
+from vsr.media.optical_flow import dis_flow
 from vsr.ops.warp import flow_warp
 from vsr.prepare import generate_flow as module
 from vsr.prepare.generate_flow import generate_flow

@@ -12,7 +12,8 @@ import pytest
 from killing import environment, tree
 
 from vsr.prepare import jobs as prepare
-from vsr.prepare.jobs import run_jobs, target_folder, write_once
+from vsr.prepare.jobs import run_jobs, target_folder
+from vsr.utils.files import write_once
 
 
 def square(number: int) -> int:

@@ -5,7 +5,7 @@ import cv2
 import numpy as np
 import pytest
 
-from vsr.data.files.names import read_clip_list, read_image_list
+from vsr.data.files.name_lists import read_clip_list, read_image_list
 from vsr.data.sets.paired_image import PairedImageDataset
 from vsr.data.sets.video import VideoTestDataset
 from vsr.media.images import write_image

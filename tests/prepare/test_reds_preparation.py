@@ -18,8 +18,9 @@ from vsr.data.sets.video import VideoTestDataset
 from vsr.prepare import reds as reds_preparation
 from vsr.prepare import reds_files
 from vsr.prepare.downloads import Archive
-from vsr.prepare.reds import Reds, RedsOptions, option_lines, prepare_reds
-from vsr.prepare.reds_files import ARCHIVES, SUBSETS, Found, clips_below, clips_in_archive
+from vsr.prepare.reds import RedsOptions, prepare_reds
+from vsr.prepare.reds_files import ARCHIVES, SUBSETS, Found, Reds, clips_below, clips_in_archive
+from vsr.prepare.reds_options import option_lines
 from vsr.registry import DATASETS
 
 FRAMES = 10  # of a clip, where REDS has 100

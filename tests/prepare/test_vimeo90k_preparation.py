@@ -12,8 +12,9 @@ from killing import tree
 
 from vsr.data.files.lmdb_reader import LmdbStorage
 from vsr.data.sets import vimeo90k_lr
+from vsr.data.sets.vimeo90k_lr import reduced
 from vsr.media.images import read_image
-from vsr.prepare.vimeo90k import VimeoOptions, option_lines, prepare_vimeo90k, reduced
+from vsr.prepare.vimeo90k import VimeoOptions, option_lines, prepare_vimeo90k
 from vsr.registry import DATASETS
 from vsr.utils.resize import imresize
 

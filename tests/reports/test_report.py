@@ -10,8 +10,9 @@ import cv2
 import numpy as np
 import pytest
 
-from vsr.reports.pages.report import Example, SetReport, pick_examples, write_report
+from vsr.reports.pages.report import SetReport, pick_examples, write_report
 from vsr.reports.results import Record
+from vsr.reports.summary import Example
 
 VOID = {"meta", "img", "input", "br"}
 

@@ -17,7 +17,8 @@ from vsr.config import load_options
 from vsr.engine import test as engine_test
 from vsr.engine.train import train
 from vsr.reports.runs import read_runs
-from vsr.reports.tables.table import MACS, PARAMETERS, SPEED, make_table
+from vsr.reports.tables.table import make_table
+from vsr.reports.tables.table_text import MACS, PARAMETERS, SPEED
 
 
 @pytest.fixture

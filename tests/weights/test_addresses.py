@@ -10,8 +10,9 @@ from hub import Hub, hub  # noqa: F401  (a fixture)
 
 import vsr
 from vsr.cli.main import main
+from vsr.utils.hub import parse_address
 from vsr.weights.find import find_weights
-from vsr.weights.hub import parse_address, push, refuse_imports
+from vsr.weights.hub import push, refuse_imports
 from vsr.weights.load import read_weights, write_file
 
 # ruff: noqa: F811

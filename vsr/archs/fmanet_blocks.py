@@ -10,7 +10,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr.archs.blocks import FeedForward as FeedForward
+from vsr.archs.blocks import FeedForward
 from vsr.ops.dynamic_filter import multi_flow_warp
 
 

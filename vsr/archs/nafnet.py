@@ -16,7 +16,6 @@ from vsr.archs.blocks import check_images, check_positive, option_of
 from vsr.archs.local import localized
 from vsr.interfaces import Network
 from vsr.ops.folding import Reparameterized
-from vsr.ops.folding import fold as fold
 from vsr.registry import BLOCKS, NETWORKS, parameters_of
 
 

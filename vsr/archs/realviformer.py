@@ -12,8 +12,7 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from vsr.archs.basicvsr import warped
-from vsr.archs.blocks import FeedForward as FeedForward
-from vsr.archs.blocks import check_counts, check_positive, output_channels
+from vsr.archs.blocks import FeedForward, check_counts, check_positive, output_channels
 from vsr.archs.edvr import chosen_scale, conv
 from vsr.archs.head import last_step
 from vsr.archs.recurrent import FlowGuidedNetwork

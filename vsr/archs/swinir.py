@@ -22,10 +22,7 @@ from vsr.archs.blocks import (
 from vsr.archs.edsr import check_range
 from vsr.interfaces import Network
 from vsr.ops.recompute import checkpoint_activations
-from vsr.ops.window_attention import attend, position_bias
-from vsr.ops.window_attention import from_windows as from_windows
-from vsr.ops.window_attention import shifted_window_mask as shifted_window_mask
-from vsr.ops.window_attention import to_windows as to_windows
+from vsr.ops.window_attention import attend, from_windows, position_bias, shifted_window_mask, to_windows
 from vsr.registry import NETWORKS
 
 RGB_MEAN = (0.4488, 0.4371, 0.4040)

@@ -18,7 +18,7 @@ from vsr.compat.left_out import warn_of_idle_methods
 from vsr.compat.options import Watched, report_unread, scale_of, with_old_names, with_tuples
 from vsr.config import DatasetOptions
 from vsr.config.dialects.forks import ALL_OPTIONS, code_of
-from vsr.data.files.images import stem
+from vsr.data.files.roots import stem
 from vsr.data.sample import Item, index_and_draw, naming, to_device
 from vsr.registry import DATASETS, MODELS
 from vsr.utils.seeds import derive_seed, seeded

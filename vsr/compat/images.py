@@ -14,8 +14,8 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from vsr.data.files.images import stem
 from vsr.data.files.lmdb_reader import Database, open_database, read_listing
+from vsr.data.files.roots import stem
 from vsr.interfaces import Array
 from vsr.media.images import bgr2ycbcr as _bgr2ycbcr
 from vsr.media.images import natural_key

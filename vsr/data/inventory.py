@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from vsr.data.files.clips import ClipSet
 from vsr.data.files.extras import Extras
-from vsr.data.files.images import Clip, holds_lmdb
+from vsr.data.files.roots import Clip, holds_lmdb
 from vsr.data.known_files import known_files, parts_of
 
 SECONDS = 3.0  # time limit for reading the sizes of a set; sizes that are unknown by then are not compared

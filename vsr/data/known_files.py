@@ -5,8 +5,9 @@ from typing import Any
 
 from vsr.data.files.clips import ClipSet
 from vsr.data.files.extras import Extras
-from vsr.data.files.images import Clip, Storage
+from vsr.data.files.images import Storage
 from vsr.data.files.pairs import Pair, PairReader
+from vsr.data.files.roots import Clip
 from vsr.interfaces import DataSet, with_defaults
 
 

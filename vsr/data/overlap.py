@@ -16,8 +16,9 @@ import numpy as np
 
 from vsr.data.files.array_parts import glimpse
 from vsr.data.files.clips import ClipSet
-from vsr.data.files.images import Clip, Storage, stem
+from vsr.data.files.images import Storage
 from vsr.data.files.picture_files import RGB_BYTES
+from vsr.data.files.roots import Clip, stem
 from vsr.data.files.stereo_layouts import FOLDERS, MARKS
 from vsr.data.known_files import KnownFiles, known_files, parts_of
 

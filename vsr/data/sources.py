@@ -2,7 +2,7 @@
 
 from typing import Any, NamedTuple
 
-from vsr.data.files.picture_files import Source as Source
+from vsr.data.files.picture_files import Source
 from vsr.data.fingerprint import images_of
 
 

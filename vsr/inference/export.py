@@ -23,7 +23,6 @@ from torch import Tensor, nn
 from torch.export import ExportedProgram, ShapesCollection
 from torch.utils._pytree import tree_leaves
 
-from vsr.inference.export_forms import AXES as AXES
 from vsr.inference.export_forms import Form, FreeForm
 from vsr.inference.inputs import evaluating, frames_first
 from vsr.interfaces import outputs_of, spec_of

@@ -24,7 +24,6 @@ from vsr.jobs.job import RestoreJob
 from vsr.jobs.job_hash import JobHash
 from vsr.jobs.mixing import bicubic_share
 from vsr.jobs.names import is_pattern, is_pipe
-from vsr.jobs.options import RATE as RATE
 from vsr.jobs.options import FileOptions
 from vsr.jobs.origins import file_id
 from vsr.jobs.output_folder import ResultFolder

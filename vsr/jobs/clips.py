@@ -11,7 +11,6 @@ from pathlib import Path
 from typing import Protocol
 
 from vsr.jobs.chain import AHEAD, Chain
-from vsr.jobs.chain import to_frame as to_frame
 from vsr.jobs.forecast import Forecast, Space
 from vsr.jobs.pipes import PipeBuffer
 from vsr.media.encoding.pipes import PipeSource

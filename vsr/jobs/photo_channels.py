@@ -17,7 +17,6 @@ from vsr.jobs.chain import Chain, resize
 from vsr.jobs.feed import Feed
 from vsr.jobs.job import RestoreJob
 from vsr.jobs.sizes import Size, SizeOptions
-from vsr.jobs.sizes import check_outscale as check_outscale
 from vsr.media.photo_files import Photo, Pixels
 from vsr.utils.levels import check_finite
 from vsr.utils.memory import free_memory

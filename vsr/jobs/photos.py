@@ -19,12 +19,10 @@ from vsr.jobs.extra_inputs import PhotoExtras
 from vsr.jobs.feed import Feed
 from vsr.jobs.forecast import Space, log_forecast
 from vsr.jobs.job import RestoreJob
-from vsr.jobs.job_hash import fingerprint as fingerprint
 from vsr.jobs.names import absolute, distinct, folded, lengthened, listed
 from vsr.jobs.origins import file_ids
 from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.photo_channels import FLOAT_BYTES, PhotoOptions, PhotoRestorer
-from vsr.jobs.photo_channels import restore_pair as restore_pair
 from vsr.jobs.photo_channels import restore_photo as restore_photo
 from vsr.media.arrays import ARRAY_SUFFIXES, ArrayHeader
 from vsr.media.image_headers import Header

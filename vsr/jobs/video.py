@@ -9,7 +9,6 @@ from pathlib import Path
 
 import av.error
 
-from vsr.jobs.chain import scale_of as scale_of
 from vsr.jobs.clips import segments_of
 from vsr.jobs.forecast import Space
 from vsr.jobs.job_hash import JobHash
@@ -20,7 +19,6 @@ from vsr.media.encoding.plan import Plan
 from vsr.media.encoding.writer import join, write_segment
 from vsr.media.pictures import Picture
 from vsr.media.reader import count_frames
-from vsr.processes.work_queue import SECONDS_BETWEEN_LOOKS as SECONDS_BETWEEN_LOOKS
 from vsr.processes.work_queue import claim_segments
 from vsr.utils.trash import remove
 

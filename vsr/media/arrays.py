@@ -15,7 +15,6 @@ import numpy as np
 from vsr.media.array_content import Array
 from vsr.media.array_files import ARRAY_SUFFIXES as ARRAY_SUFFIXES
 from vsr.media.array_files import ArrayFile, NpyFile, open_array
-from vsr.media.array_files import unread_array_format as unread_array_format
 from vsr.media.geo_tags import GeoTag
 
 _TIFF_LETTERS = {"Y": "h", "X": "w", "S": "c", "C": "c", "E": "c", "T": "t"}  # E: wavelengths

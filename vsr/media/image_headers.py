@@ -14,8 +14,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from vsr.media.image_tags import directories, exif_orientation
-from vsr.media.tiff_forms import CMYK as CMYK
-from vsr.media.tiff_forms import PALETTE, RGB, WHITE_IS_ZERO, Tag, TiffForm, tiff_decoder, tiff_fault
+from vsr.media.tiff_forms import CMYK, PALETTE, RGB, WHITE_IS_ZERO, Tag, TiffForm, tiff_decoder, tiff_fault
 
 KINDS = "PNG, JPEG, JPEG 2000, BMP, TIFF, WebP or PPM"
 HEADER_BYTES = 1 << 16  # usually enough to reach the pixels

@@ -18,7 +18,6 @@ import torch
 from torch import Tensor
 
 from vsr.media.image_decoding import decode_pixels
-from vsr.media.image_decoding import upright as upright
 from vsr.media.image_headers import (
     HEADER_BYTES,
     KINDS,

@@ -16,8 +16,7 @@ from PIL import ExifTags, Image, PngImagePlugin, TiffImagePlugin
 from vsr.media.arrays import ArrayHeader
 from vsr.media.image_decoding import decode_pixels
 from vsr.media.image_headers import PNG, Header, is_truncated, png_exif
-from vsr.media.images import RAW_SUFFIXES, check_header, checked_header, quick_header, read_bytes
-from vsr.media.images import to_8_bits as to_8_bits
+from vsr.media.images import RAW_SUFFIXES, check_header, checked_header, quick_header, read_bytes, to_8_bits
 from vsr.media.pillow_formats import more_header, opened
 from vsr.utils.files import atomic_write
 

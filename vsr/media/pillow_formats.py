@@ -13,7 +13,8 @@ import numpy as np
 import numpy.typing as npt
 from PIL import ExifTags, Image, ImageCms, UnidentifiedImageError, features
 
-from vsr.media.image_headers import CMYK, Header, read_header
+from vsr.media.image_headers import Header, read_header
+from vsr.media.tiff_forms import CMYK
 
 _AVIF = rb"....ftypavi[fs]"
 _HEIC = rb"....ftyp(hei|hev|mif1|msf1)"

@@ -6,8 +6,7 @@ import cv2
 import numpy as np
 from torch import Tensor
 
-from vsr.interfaces import Array as Array
-from vsr.interfaces import Metric
+from vsr.interfaces import Array, Metric
 from vsr.media.images import rgb_to_y
 
 LEFT_MARGIN = 64  # columns at the left of the left view that the right view does not show; *_left metrics drop them

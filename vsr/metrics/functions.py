@@ -8,8 +8,8 @@ from typing import Any, Literal
 
 from torch import Tensor
 
+from vsr.interfaces import Array
 from vsr.metrics import niqe, psnr, skimage_ssim, ssim
-from vsr.metrics.base import Array
 
 Order = Literal["HWC", "CHW"]
 

@@ -5,7 +5,8 @@ from typing import Literal
 import numpy as np
 from torch import Tensor
 
-from vsr.metrics.base import Array, ImageMetric, describe, luma
+from vsr.interfaces import Array
+from vsr.metrics.base import ImageMetric, describe, luma
 from vsr.registry import METRICS
 
 

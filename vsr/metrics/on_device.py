@@ -7,7 +7,8 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from vsr.metrics.base import Array, ImageMetric
+from vsr.interfaces import Array
+from vsr.metrics.base import ImageMetric
 from vsr.utils.precision import tf32
 
 

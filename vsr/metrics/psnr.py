@@ -7,7 +7,8 @@ import cv2
 import numpy as np
 from torch import Tensor
 
-from vsr.metrics.base import Array, ImageMetric, describe, luma
+from vsr.interfaces import Array
+from vsr.metrics.base import ImageMetric, describe, luma
 from vsr.registry import METRICS
 
 _ROWS = 32  # of luma computed at once, so that the arrays stay in the cache

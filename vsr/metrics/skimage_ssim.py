@@ -6,7 +6,8 @@ import cv2
 import numpy as np
 from torch import Tensor
 
-from vsr.metrics.base import Array, ImageMetric, describe, luma
+from vsr.interfaces import Array
+from vsr.metrics.base import ImageMetric, describe, luma
 from vsr.registry import METRICS
 
 _SIDE = 7  # of the window; all its pixels have the same weight

@@ -9,7 +9,8 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor
 
-from vsr.metrics.base import Array, ImageMetric, describe, luma
+from vsr.interfaces import Array
+from vsr.metrics.base import ImageMetric, describe, luma
 from vsr.registry import METRICS
 
 Values = TypeVar("Values", Array, Tensor)

@@ -24,8 +24,9 @@ import cv2
 import numpy as np
 from torch import Tensor
 
+from vsr.interfaces import Array
 from vsr.media.images import to_uint8
-from vsr.metrics.base import Array, ImageMetric, rgb_arrays
+from vsr.metrics.base import ImageMetric, rgb_arrays
 from vsr.registry import METRICS
 
 MOST = 128  # default number of disparities to search, in pixels

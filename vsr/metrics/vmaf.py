@@ -17,7 +17,8 @@ import av.filter
 import numpy as np
 from torch import Tensor
 
-from vsr.metrics.base import Array, ImageMetric, describe, luma
+from vsr.interfaces import Array
+from vsr.metrics.base import ImageMetric, describe, luma
 from vsr.registry import METRICS
 
 log = logging.getLogger(__name__)

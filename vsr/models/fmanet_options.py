@@ -5,7 +5,6 @@ from typing import Any
 import vsr.registry
 from vsr.config.check import Checker
 from vsr.config.facts import Facts
-from vsr.config.protocols import expand_protocol as expand_protocol  # import path of version 0.1.0
 from vsr.config.reader import show
 from vsr.registry import suggest
 

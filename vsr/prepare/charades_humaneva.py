@@ -12,8 +12,7 @@ from pathlib import Path, PurePosixPath
 from typing import NamedTuple
 
 from vsr.data.files.folders import SYSTEM_FOLDERS, walk
-from vsr.data.files.images import existing, stem
-from vsr.data.files.roots import absolute
+from vsr.data.files.roots import absolute, existing, stem
 from vsr.data.files.video_cache import LOST_FRAMES, decode_video, open_video
 from vsr.data.sets.prediction_lists import (
     Naming,
@@ -27,7 +26,8 @@ from vsr.data.sets.prediction_lists import (
 )
 from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES, natural_key
 from vsr.media.photo_files import check_quality
-from vsr.prepare.jobs import images_in, run_jobs, safe_unpack, target_folder
+from vsr.prepare.jobs import images_in, run_jobs, target_folder
+from vsr.utils.archives import safe_unpack
 from vsr.utils.files import link_or_copy, way_to
 from vsr.utils.provenance import FOLDER_RECORD
 from vsr.utils.trash import remove_tree

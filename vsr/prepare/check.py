@@ -18,12 +18,13 @@ from vsr.data.channels import in_groups
 from vsr.data.files.array_parts import glimpse
 from vsr.data.files.extras import Extra
 from vsr.data.files.folders import noted
-from vsr.data.files.images import holds_lmdb
 from vsr.data.files.reading import Reading, reading_as
+from vsr.data.files.roots import holds_lmdb
 from vsr.data.fingerprint import Image, differs, fingerprint, images_of, spread
 from vsr.data.known_files import known_files, parts_of
 from vsr.data.pairing.report import compare_pairs, describe
-from vsr.data.sets.video import TestClips, TrainClips
+from vsr.data.sets.train_clips import TrainClips
+from vsr.data.sets.video import TestClips
 from vsr.interfaces import DataSet, with_defaults
 from vsr.media.images import Array, Frame
 from vsr.prepare.check_names import roots_of, search, sections_of_parts

@@ -11,11 +11,11 @@ from typing import Any
 from vsr.config.schema import Component, DatasetOptions
 from vsr.data.files.affixes import several_lq
 from vsr.data.files.folders import kind_of, walk
-from vsr.data.files.images import RootStorage, existing, in_order, list_roots, open_storage, stem
+from vsr.data.files.images import RootStorage, list_roots, open_storage
 from vsr.data.files.name_lists import match_names, read_clip_list, read_image_list, read_pair_list
 from vsr.data.files.names import gaps, paired_names
 from vsr.data.files.pairs import Pair, PairReader
-from vsr.data.files.roots import absolute
+from vsr.data.files.roots import absolute, existing, in_order, stem
 from vsr.data.files.short_clips import require_frames, require_used
 from vsr.data.files.spelling import keyed_as, spelled_as
 from vsr.data.fingerprint import Image

@@ -14,13 +14,15 @@ from typing import Any, NamedTuple
 from torch import nn
 
 from vsr.data.channels import as_rgb8
-from vsr.data.files.flow import PRESETS, default_flow_root, dis_flow, flow_name, flow_pairs, read_flow, write_flow
-from vsr.data.files.images import Clip, Storage, existing, holds_lmdb, open_storage, stem
+from vsr.data.files.flow import default_flow_root, flow_name, flow_pairs, read_flow, write_flow
+from vsr.data.files.images import Storage, open_storage
 from vsr.data.files.names import first_duplicate
 from vsr.data.files.reading import reading_as
+from vsr.data.files.roots import Clip, existing, holds_lmdb, stem
 from vsr.data.files.video_cache import frames_of_video
 from vsr.data.sample import naming
 from vsr.media.images import Frame
+from vsr.media.optical_flow import PRESETS, dis_flow
 from vsr.prepare.jobs import run_jobs, target_folder
 from vsr.prepare.raft import ITERATIONS, load_raft_small, pairs_at_a_time, raft_flows
 from vsr.registry import suggest

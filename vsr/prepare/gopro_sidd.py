@@ -22,13 +22,13 @@ import numpy.typing as npt
 
 from vsr.data.augment import Region
 from vsr.data.files.folders import walk
-from vsr.data.files.images import existing, stem
-from vsr.data.files.roots import absolute
+from vsr.data.files.roots import absolute, existing, stem
 from vsr.media.images import image_size, natural_key
-from vsr.prepare.jobs import images_in, run_jobs, safe_unpack, target_folder, write_once
+from vsr.prepare.jobs import images_in, run_jobs, target_folder
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.prepare.subimages import Cut, Grid, Output, plan_cuts, write_cuts, write_png
-from vsr.utils.files import link_or_copy, way_to
+from vsr.utils.archives import safe_unpack
+from vsr.utils.files import link_or_copy, way_to, write_once
 from vsr.utils.provenance import FOLDER_RECORD
 from vsr.utils.text import some
 

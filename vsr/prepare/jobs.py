@@ -27,9 +27,7 @@ import torch
 from vsr.data.files.folders import is_litter
 from vsr.data.files.roots import absolute, in_order
 from vsr.media.images import IMAGE_SUFFIXES
-from vsr.utils.archives import safe_unpack as safe_unpack
 from vsr.utils.files import DISK_FULL, way_to
-from vsr.utils.files import write_once as write_once
 from vsr.utils.locks import LockedError, holding
 from vsr.utils.parallel_map import map_in
 from vsr.utils.progress import Progress, size_text

@@ -14,10 +14,10 @@ import numpy as np
 
 from vsr.data.augment import Region
 from vsr.data.files.folders import Skipped, unpack_hint, walk
-from vsr.data.files.images import existing, holds_lmdb, in_order, stem
 from vsr.data.files.lmdb_encodings import TILE, encode
 from vsr.data.files.name_lists import read_any_list
 from vsr.data.files.names import check_template, first_duplicate, pick, same_names
+from vsr.data.files.roots import existing, holds_lmdb, in_order, stem
 from vsr.data.files.spelling import keyed_as
 from vsr.data.files.video_cache import check_count, open_video
 from vsr.data.fingerprint import spread

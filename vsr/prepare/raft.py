@@ -15,8 +15,8 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from vsr.data.augment import Flow
-from vsr.data.files.flow import check_frames
 from vsr.media.images import Frame
+from vsr.media.optical_flow import check_frames
 from vsr.utils.precision import full_float32
 from vsr.weights.load import read_weights
 

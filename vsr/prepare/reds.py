@@ -17,11 +17,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from vsr.data.files.images import existing
-from vsr.data.files.roots import absolute
+from vsr.data.files.roots import absolute, existing
 from vsr.media.images import image_size
 from vsr.prepare.downloads import fetch_archives, refuse_file_as_root
-from vsr.prepare.jobs import images_in, run_jobs, target_folder, write_once
+from vsr.prepare.jobs import images_in, run_jobs, target_folder
 from vsr.prepare.lmdb_writer import Recipe
 from vsr.prepare.outputs import lmdb_of, write_lines
 from vsr.prepare.reds_files import (
@@ -36,14 +35,13 @@ from vsr.prepare.reds_files import (
     SUPER_RESOLUTION,
     Clips,
     Found,
+    Reds,
     archives_below,
     clips_below,
     faults,
     unpack_missing,
 )
-from vsr.prepare.reds_files import Reds as Reds
-from vsr.prepare.reds_options import option_lines as option_lines
-from vsr.utils.files import way_to
+from vsr.utils.files import way_to, write_once
 from vsr.utils.text import and_more, require_known
 
 log = logging.getLogger(__name__)

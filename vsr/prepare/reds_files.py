@@ -12,7 +12,7 @@ from pathlib import Path, PurePosixPath
 from vsr.data.files.folders import walk
 from vsr.media.images import IMAGE_SUFFIXES
 from vsr.prepare.downloads import Archive
-from vsr.prepare.jobs import safe_unpack
+from vsr.utils.archives import safe_unpack
 from vsr.utils.text import some
 
 log = logging.getLogger(__name__)

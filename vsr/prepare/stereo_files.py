@@ -6,11 +6,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from vsr.data.files.disparity import DISPARITY_SUFFIXES
-from vsr.data.files.disparity import MULTIPLE as MULTIPLE
 from vsr.data.files.folders import is_litter
-from vsr.data.files.images import existing, in_order, stem
 from vsr.data.files.name_lists import read_image_list
 from vsr.data.files.names import pick
+from vsr.data.files.roots import existing, in_order, stem
 from vsr.data.files.stereo_layouts import MARKS, in_two_folders
 from vsr.media.image_headers import PNG
 from vsr.media.images import image_size

@@ -16,15 +16,15 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from vsr.data.augment import Region
-from vsr.data.files.disparity import Disparity, read_disparity
+from vsr.data.files.disparity import MULTIPLE, Disparity, read_disparity
 from vsr.data.files.roots import absolute
 from vsr.media.images import Frame, read_image
-from vsr.prepare.jobs import run_jobs, target_folder, write_once
+from vsr.prepare.jobs import run_jobs, target_folder
 from vsr.prepare.lmdb_sources import ImageToStore, Shared, Sources
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.prepare.outputs import write_image_once
-from vsr.prepare.stereo_files import MULTIPLE, StereoFiles
-from vsr.utils.files import way_to
+from vsr.prepare.stereo_files import StereoFiles
+from vsr.utils.files import way_to, write_once
 from vsr.utils.resize import imresize
 from vsr.utils.text import some
 

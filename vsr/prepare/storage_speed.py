@@ -15,8 +15,9 @@ import torch
 from vsr.config.schema import Component, DatasetOptions, Options
 from vsr.data.build import dataset_of
 from vsr.data.files.clips import ClipSet
-from vsr.data.files.images import list_roots, stem
+from vsr.data.files.images import list_roots
 from vsr.data.files.pairs import Pair
+from vsr.data.files.roots import stem
 from vsr.data.known_files import known_files
 from vsr.media.images import write_image
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb

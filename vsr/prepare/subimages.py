@@ -19,13 +19,14 @@ import numpy as np
 from PIL import Image
 
 from vsr.data.augment import Region
-from vsr.data.files.images import DiskStorage, existing, stem
+from vsr.data.files.images import DiskStorage
 from vsr.data.files.names import check_template, first_duplicate
+from vsr.data.files.roots import existing, stem
 from vsr.media.images import image_size, read_image
-from vsr.prepare.jobs import run_jobs, target_folder, write_once
+from vsr.prepare.jobs import run_jobs, target_folder
 from vsr.prepare.lmdb_sources import CutSources
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
-from vsr.utils.files import way_to
+from vsr.utils.files import way_to, write_once
 from vsr.utils.parallel_map import map_files
 from vsr.utils.provenance import FOLDER_RECORD
 

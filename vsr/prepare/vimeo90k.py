@@ -16,16 +16,15 @@ from dataclasses import dataclass, field
 from itertools import groupby
 from pathlib import Path
 
-from vsr.data.files.images import existing
-from vsr.data.files.roots import absolute
+from vsr.data.files.roots import absolute, existing
 from vsr.data.sets.vimeo90k import FRAMES
-from vsr.data.sets.vimeo90k_lr import LR, check_kind, lmdb_of_lr
-from vsr.data.sets.vimeo90k_lr import reduced as reduced
+from vsr.data.sets.vimeo90k_lr import LR, check_kind, lmdb_of_lr, reduced
 from vsr.media.images import image_size, read_image
 from vsr.prepare.downloads import Archive, fetch_archives, refuse_file_as_root
-from vsr.prepare.jobs import run_jobs, safe_unpack, target_folder
+from vsr.prepare.jobs import run_jobs, target_folder
 from vsr.prepare.lmdb_writer import Recipe
 from vsr.prepare.outputs import lmdb_of, quoted, write_image_once, write_lines
+from vsr.utils.archives import safe_unpack
 from vsr.utils.files import read_text, way_to
 from vsr.utils.text import require_known
 

@@ -8,12 +8,8 @@ from pathlib import Path
 
 from vsr.config.base import read_chain
 from vsr.config.reader import read_file, show
-from vsr.utils.hub import OPTIONS as OPTIONS
 from vsr.utils.hub import REPOSITORY, hub_library, short_reason
-from vsr.utils.hub import WEIGHTS as WEIGHTS
-from vsr.utils.hub import HubFile as HubFile
 from vsr.utils.hub import fetch_from_hub as fetch_from_hub
-from vsr.utils.hub import parse_address as parse_address
 
 
 def refuse_imports(options: Path) -> None:

@@ -12,8 +12,9 @@ import pytest
 import torch
 
 from vsr.data.augment import Flips, Flow
-from vsr.data.files.flow import PRESETS, default_flow_root, dis_flow, flow_name, flow_pairs, read_flow, write_flow
+from vsr.data.files.flow import default_flow_root, flow_name, flow_pairs, read_flow, write_flow
 from vsr.media.images import Frame
+from vsr.media.optical_flow import PRESETS, dis_flow
 from vsr.ops.warp import flow_warp
 
 BUNNY = Path(__file__).parents[3] / "datasets/demo/bigbuckbunny.mp4"

@@ -5,7 +5,8 @@ from typing import Any
 import numpy as np
 import pytest
 
-from vsr.data.files.images import DiskStorage, in_order, open_storage
+from vsr.data.files.images import DiskStorage, open_storage
+from vsr.data.files.roots import in_order
 from vsr.media.images import natural_key
 
 

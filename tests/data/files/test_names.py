@@ -4,7 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from vsr.data.files.names import gaps, pick, read_clip_list, read_image_list
+from vsr.data.files.name_lists import read_clip_list, read_image_list
+from vsr.data.files.names import gaps, pick
 
 
 def test_lists_of_the_official_form_are_read(tmp_path: Path) -> None:

@@ -10,7 +10,8 @@ from typing import Any, Literal, NamedTuple
 import cv2
 import numpy as np
 
-from vsr.data.degradations.base import ClipStage, Image, Rng, Size, Stage, check_prob, check_range
+from vsr.data.checks import check_prob, check_range
+from vsr.data.degradations.base import ClipStage, Image, Rng, Size, Stage
 from vsr.registry import DEGRADATIONS
 
 Method = Literal["weave", "double", "blend"]

@@ -7,11 +7,6 @@ import cv2
 import numpy as np
 import numpy.typing as npt
 
-from vsr.data.checks import check_odd as check_odd
-from vsr.data.checks import check_prob as check_prob
-from vsr.data.checks import check_range as check_range
-from vsr.data.checks import check_shares as check_shares
-
 Image: TypeAlias = npt.NDArray[np.float32]  # (h, w, c), 0 to 255; RGB, or any channels with color: bands
 Size: TypeAlias = tuple[int, int]  # (height, width)
 Rng: TypeAlias = np.random.Generator

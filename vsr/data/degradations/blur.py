@@ -10,19 +10,9 @@ import numpy as np
 import numpy.typing as npt
 
 from vsr.data.augment import Planes
-from vsr.data.checks import check_extra_name
+from vsr.data.checks import check_extra_name, check_odd, check_prob, check_range, check_shares
 from vsr.data.degradations import kernels
-from vsr.data.degradations.base import (
-    DriftingStage,
-    Image,
-    Rng,
-    Size,
-    Stage,
-    check_odd,
-    check_prob,
-    check_range,
-    check_shares,
-)
+from vsr.data.degradations.base import DriftingStage, Image, Rng, Size, Stage
 from vsr.data.degradations.filters import filtered, gaussian_blur, reduced_blocks
 from vsr.registry import DEGRADATIONS
 

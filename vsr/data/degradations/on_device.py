@@ -15,7 +15,8 @@ import torch.nn.functional as F
 from torch import Tensor
 
 from vsr.data.batch_augment import BatchAugment, check_same_channels
-from vsr.data.degradations.base import Rng, Size, Stage, check_prob
+from vsr.data.checks import check_prob
+from vsr.data.degradations.base import Rng, Size, Stage
 from vsr.data.degradations.blur import USM, BlurDown, GaussianBlur, RandomBlur, SincFilter
 from vsr.data.degradations.filters import luminance_weights
 from vsr.data.degradations.kernels import BlockBlur, Shape, kernel_of, padded

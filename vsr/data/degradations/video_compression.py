@@ -12,8 +12,8 @@ import numpy as np
 from av.video.reformatter import Interpolation, VideoReformatter
 from av.video.stream import VideoStream
 
-from vsr.data.checks import check_extra_name
-from vsr.data.degradations.base import ClipStage, Image, Rng, Size, check_prob, check_range
+from vsr.data.checks import check_extra_name, check_prob, check_range
+from vsr.data.degradations.base import ClipStage, Image, Rng, Size
 from vsr.data.degradations.filters import resized
 from vsr.media.colour import ONE_THREAD
 from vsr.registry import DEGRADATIONS

@@ -11,10 +11,12 @@ import torch
 from torch import Tensor
 
 from vsr.data.augment import Flips, Flow, Region
-from vsr.data.files.clips import ClipPair, ClipSet
+from vsr.data.files.clips import ClipSet
 from vsr.data.files.flow import SUFFIX, chained, flow_name, flow_pairs, read_flow
 from vsr.data.files.folders import folders_with
-from vsr.data.files.images import Roots, existing, list_roots
+from vsr.data.files.images import Roots, list_roots
+from vsr.data.files.pairs import ClipPair
+from vsr.data.files.roots import existing
 from vsr.data.files.spelling import keyed_as
 
 FLOW_BYTES = 8  # of a pixel: dx and dy in float32

@@ -5,9 +5,10 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TypeVar
 
-from vsr.data.files.images import Clip, RootPair, Storage, existing
+from vsr.data.files.images import RootPair, Storage
 from vsr.data.files.name_lists import read_clip_list, read_first_frames
 from vsr.data.files.names import log_left_out, paired_names, pick, same_names
+from vsr.data.files.roots import Clip, existing
 from vsr.data.files.shots import Shot, check_unchanged, read_shots, selected_shots, shot_names
 from vsr.data.files.spelling import keyed_as, spelled_as
 from vsr.utils.text import and_more

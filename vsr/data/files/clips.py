@@ -11,7 +11,7 @@ import numpy as np
 from vsr.data.augment import holds
 from vsr.data.files.affixes import log_pairs
 from vsr.data.files.clip_selection import FoundClips, SelectedClip
-from vsr.data.files.images import Clip, Roots, open_storage, pair_roots, stem
+from vsr.data.files.images import Roots, open_storage, pair_roots
 from vsr.data.files.names import (
     check_template,
     first_duplicate,
@@ -20,8 +20,8 @@ from vsr.data.files.names import (
     paired_names,
     same_names,
 )
-from vsr.data.files.pairs import Bars, Pair, PairReader
-from vsr.data.files.pairs import ClipPair as ClipPair
+from vsr.data.files.pairs import Bars, ClipPair, Pair, PairReader
+from vsr.data.files.roots import Clip, stem
 from vsr.data.files.short_clips import require_frames, require_used
 from vsr.data.files.shots import Shot
 from vsr.data.files.spelling import keyed_as

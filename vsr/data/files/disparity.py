@@ -14,7 +14,7 @@ import cv2
 import numpy as np
 import numpy.typing as npt
 
-from vsr.data.files.images import existing
+from vsr.data.files.roots import existing
 from vsr.media.image_headers import PNG, most_pixels
 from vsr.utils.text import some
 

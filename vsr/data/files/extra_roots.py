@@ -9,9 +9,10 @@ from pathlib import Path
 
 from vsr.data.files.affixes import Affixes, find_affixes, log_pairs
 from vsr.data.files.folders import Skipped, unpack_hint, walk
-from vsr.data.files.images import Clip, RootStorage, existing, in_order, stem
+from vsr.data.files.images import RootStorage
 from vsr.data.files.names import first_duplicate
 from vsr.data.files.pairs import ClipPair
+from vsr.data.files.roots import Clip, existing, in_order, stem
 from vsr.data.files.spelling import spelled_as
 from vsr.utils.text import some
 

@@ -17,9 +17,10 @@ from vsr.data.augment import Flips, Region
 from vsr.data.checks import check_extra_name
 from vsr.data.files.clips import ClipSet
 from vsr.data.files.extra_roots import ARRAY_SUFFIX, ExtraRoot
-from vsr.data.files.images import Clip, RootStorage, list_roots
+from vsr.data.files.images import RootStorage, list_roots
 from vsr.data.files.pairs import ClipPair, Pair, PairReader, require_memory
 from vsr.data.files.reading import current_reading
+from vsr.data.files.roots import Clip
 from vsr.data.sample import prefixed, stacked
 from vsr.data.worker_status import note_file
 from vsr.utils.drives import read_again

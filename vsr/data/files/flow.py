@@ -16,10 +16,6 @@ import numpy as np
 
 from vsr.data.augment import Flow
 from vsr.data.files.roots import absolute
-from vsr.media.optical_flow import MIN_SIDE as MIN_SIDE
-from vsr.media.optical_flow import PRESETS as PRESETS
-from vsr.media.optical_flow import check_frames as check_frames
-from vsr.media.optical_flow import dis_flow as dis_flow
 from vsr.utils.drives import read_again
 from vsr.utils.files import write_once
 

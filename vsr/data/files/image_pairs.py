@@ -6,10 +6,10 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from vsr.data.files.affixes import find_affixes, log_pairs, several_lq
-from vsr.data.files.images import RootPair, Storage, stem
+from vsr.data.files.images import RootPair, Storage
 from vsr.data.files.name_lists import check_suffixes_listed, match_names, read_image_list, read_pair_list
 from vsr.data.files.names import first_duplicate, log_left_out, pick, same_names
-from vsr.data.files.roots import absolute
+from vsr.data.files.roots import absolute, stem
 from vsr.data.files.spelling import keyed_as, spelled_as
 
 _LIST_OF_PAIRS = "Give GT and LQ the same names, or name the pairs in meta_info_file, with lines `gt, lq`."

@@ -9,17 +9,10 @@ from pathlib import Path
 from typing import Any, NamedTuple, Protocol, TypeAlias, TypeVar
 
 from vsr.data.augment import Region
-from vsr.data.files.folders import ArraySearch, Skipped, kind_of, unpack_hint
-from vsr.data.files.folders import walk as walk
+from vsr.data.files.folders import ArraySearch, Skipped, kind_of, unpack_hint, walk
 from vsr.data.files.picture_files import OrdinaryPictures, PicturesAndArrays, Source, file_and_frame, frame_names
 from vsr.data.files.reading import Reading, current_reading
-from vsr.data.files.roots import Clip as Clip
-from vsr.data.files.roots import absolute
-from vsr.data.files.roots import existing as existing
-from vsr.data.files.roots import holds_lmdb as holds_lmdb
-from vsr.data.files.roots import in_order as in_order
-from vsr.data.files.roots import named_clips as named_clips
-from vsr.data.files.roots import stem as stem
+from vsr.data.files.roots import Clip, absolute, existing, holds_lmdb, in_order, named_clips
 from vsr.data.files.video_cache import read_cached
 from vsr.data.worker_status import note_file
 from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES, Frame

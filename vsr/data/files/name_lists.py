@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from typing import NamedTuple, TypeAlias
 
-from vsr.data.files.images import existing, stem
+from vsr.data.files.roots import existing, stem
 from vsr.data.files.spelling import check_listable, spelled_as
 from vsr.media.arrays import ARRAY_SUFFIXES
 from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES

@@ -8,10 +8,8 @@ from collections.abc import Collection, Sequence
 import numpy as np
 
 from vsr.data.files.affixes import find_affixes
-from vsr.data.files.images import stem
 from vsr.data.files.name_lists import match_names
-from vsr.data.files.name_lists import read_clip_list as read_clip_list
-from vsr.data.files.name_lists import read_image_list as read_image_list
+from vsr.data.files.roots import stem
 from vsr.utils.pasted import pasted_hint
 from vsr.utils.text import and_more, some
 

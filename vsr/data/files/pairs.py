@@ -11,7 +11,8 @@ import numpy as np
 import torch
 
 from vsr.data.augment import Planes, Region
-from vsr.data.files.images import Clip, Storage, stem
+from vsr.data.files.images import Storage
+from vsr.data.files.roots import Clip, stem
 from vsr.media.images import Frame
 from vsr.processes import dist
 from vsr.utils import memory

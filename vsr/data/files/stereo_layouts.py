@@ -9,7 +9,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from vsr.data.files.images import DiskStorage, in_order, stem
+from vsr.data.files.images import DiskStorage
+from vsr.data.files.roots import in_order, stem
 from vsr.data.files.spelling import spelled_as
 from vsr.utils.text import some
 

@@ -7,9 +7,10 @@ from typing import Any
 
 from vsr.data.augment import Region
 from vsr.data.files.folders import kind_of, walk
-from vsr.data.files.images import DiskStorage, RootStorage, existing, in_order, open_storage
+from vsr.data.files.images import DiskStorage, RootStorage, open_storage
 from vsr.data.files.picture_files import Source
 from vsr.data.files.reading import Reading, current_reading
+from vsr.data.files.roots import existing, in_order
 from vsr.data.files.video_cache import frames_of_video, reserve_videos
 from vsr.media.images import Frame
 

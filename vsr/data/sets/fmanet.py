@@ -11,13 +11,14 @@ from torch import Tensor
 from vsr.data.augment import Flips, GtSize, Planes, Region, draw_flips
 from vsr.data.channels import as_rgb8
 from vsr.data.files.clip_flows import FLOW_BYTES
-from vsr.data.files.clips import ClipPair, ClipSet, Deinterlace
+from vsr.data.files.clips import ClipSet, Deinterlace
 from vsr.data.files.extras import ExtraOption
-from vsr.data.files.flow import dis_flow
+from vsr.data.files.pairs import ClipPair
 from vsr.data.sample import Sample, prefixed, stacked
 from vsr.data.sets.reds import PARTITIONS, partition
 from vsr.data.sets.train_clips import TrainClips
 from vsr.data.sets.video import VideoTestDataset
+from vsr.media.optical_flow import dis_flow
 from vsr.registry import DATASETS
 
 log = logging.getLogger(__name__)

@@ -17,10 +17,11 @@ from vsr.data.files.clips import check_roots, check_seed
 from vsr.data.files.extra_roots import ExtraRoot
 from vsr.data.files.extras import Extra, ExtraOption, Extras
 from vsr.data.files.image_pairs import find_pairs
-from vsr.data.files.images import Clip, RootPair, existing, pair_roots, stem
+from vsr.data.files.images import RootPair, pair_roots
 from vsr.data.files.names import check_template
 from vsr.data.files.pairs import Pair, PairReader
 from vsr.data.files.reading import require_rgb
+from vsr.data.files.roots import Clip, existing, stem
 from vsr.data.files.video_images import open_image_storage
 from vsr.data.grey import studio_luma
 from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked, with_entries

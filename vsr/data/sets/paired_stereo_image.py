@@ -25,11 +25,11 @@ from vsr.data.files.clips import check_roots, check_seed
 from vsr.data.files.disparity import find_disparities, read_disparity
 from vsr.data.files.extra_roots import ExtraRoot
 from vsr.data.files.extras import Extra, ExtraOption, Extras
-from vsr.data.files.images import Clip, existing, stem
 from vsr.data.files.name_lists import read_image_list
 from vsr.data.files.names import log_left_out, pick, same_names
 from vsr.data.files.pairs import Pair, PairReader
 from vsr.data.files.reading import require_rgb
+from vsr.data.files.roots import Clip, existing, stem
 from vsr.data.files.stereo_layouts import Views, find_views
 from vsr.data.files.video_images import open_image_storage
 from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked, with_entries

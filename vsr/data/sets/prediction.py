@@ -16,11 +16,11 @@ from torch.utils.data import Dataset
 from vsr.data.channels import as_rgb8, in_groups
 from vsr.data.files.clips import Deinterlace, check_seed, used_range
 from vsr.data.files.extras import ExtraOption
-from vsr.data.files.flow import dis_flow
-from vsr.data.files.images import Clip, existing, open_storage, stem
+from vsr.data.files.images import open_storage
 from vsr.data.files.names import first_duplicate, gaps, log_left_out
 from vsr.data.files.pairs import Pair, PairReader, require_memory
 from vsr.data.files.reading import current_reading
+from vsr.data.files.roots import Clip, existing, stem
 from vsr.data.files.short_clips import listed, require_used
 from vsr.data.files.video_cache import frames_of_video, list_frames, reserve_videos
 from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked
@@ -35,6 +35,7 @@ from vsr.data.sets.prediction_lists import (
     split_by_hash,
 )
 from vsr.media.images import Frame
+from vsr.media.optical_flow import dis_flow
 from vsr.registry import DATASETS
 from vsr.utils.parallel_map import map_files
 from vsr.utils.text import require_known

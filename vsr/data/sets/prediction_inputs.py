@@ -13,8 +13,8 @@ from vsr.data.channels import in_groups
 from vsr.data.degradations.pipeline import Degradations, drawn_maps
 from vsr.data.files.extra_roots import ExtraRoot
 from vsr.data.files.extras import ExtraOption, Extras
-from vsr.data.files.images import Clip
 from vsr.data.files.pairs import ClipPair, Pair, PairReader
+from vsr.data.files.roots import Clip
 from vsr.data.sample import Sample, stacked, with_entries
 
 

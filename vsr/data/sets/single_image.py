@@ -11,11 +11,12 @@ from vsr.data.files.clips import Deinterlace
 from vsr.data.files.extra_roots import ExtraRoot
 from vsr.data.files.extras import ExtraOption, Extras
 from vsr.data.files.folders import Skipped, kind_of, unpack_hint, walk
-from vsr.data.files.images import Clip, DiskStorage, existing, in_order, open_storage, stem
-from vsr.data.files.name_lists import check_suffixes_listed
-from vsr.data.files.names import first_duplicate, log_left_out, pick, read_image_list
+from vsr.data.files.images import DiskStorage, open_storage
+from vsr.data.files.name_lists import check_suffixes_listed, read_image_list
+from vsr.data.files.names import first_duplicate, log_left_out, pick
 from vsr.data.files.pairs import Pair, PairReader
 from vsr.data.files.reading import require_rgb
+from vsr.data.files.roots import Clip, existing, in_order, stem
 from vsr.data.files.video_cache import frames_of_video, reserve_videos
 from vsr.data.grey import studio_luma
 from vsr.data.sample import Sample, naming, stacked, with_entries

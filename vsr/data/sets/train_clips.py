@@ -11,9 +11,9 @@ from torch.utils.data import Dataset
 from vsr.data.augment import Flips, GtSize, Planes, Region, crop_size, draw_flips, draw_region, holds
 from vsr.data.degradations.pipeline import Degradations, build_degradations, drawn_maps, neighbours_of
 from vsr.data.files.clip_flows import FLOW_BYTES, ClipFlows
-from vsr.data.files.clips import ClipPair, ClipSet, Deinterlace, check_seed
+from vsr.data.files.clips import ClipSet, Deinterlace, check_seed
 from vsr.data.files.extras import ClipExtras, ExtraOption
-from vsr.data.files.pairs import Pair
+from vsr.data.files.pairs import ClipPair, Pair
 from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked, with_entries
 
 

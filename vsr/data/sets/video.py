@@ -9,13 +9,12 @@ from torch.utils.data import Dataset
 from vsr.data.augment import Planes
 from vsr.data.degradations.pipeline import Degradations, build_degradations, drawn_maps
 from vsr.data.files.clip_flows import FLOW_BYTES, ClipFlows
-from vsr.data.files.clips import ClipPair, ClipSet, Deinterlace
+from vsr.data.files.clips import ClipSet, Deinterlace
 from vsr.data.files.extras import ClipExtras, ExtraOption
 from vsr.data.files.images import Roots
-from vsr.data.files.pairs import Pair
+from vsr.data.files.pairs import ClipPair, Pair
 from vsr.data.sample import Sample, naming, stacked, with_entries
-from vsr.data.sets.train_clips import TrainClips as TrainClips
-from vsr.data.sets.train_clips import check_window, sources_of
+from vsr.data.sets.train_clips import TrainClips, check_window, sources_of
 from vsr.registry import DATASETS
 from vsr.utils.frame_indices import generate_frame_indices, shortest_clip
 

@@ -13,10 +13,12 @@ import torch
 from vsr.data.augment import GtSize
 from vsr.data.degradations.pipeline import build_degradations
 from vsr.data.files.clip_flows import FLOW_BYTES
-from vsr.data.files.clips import ClipPair, ClipSet
+from vsr.data.files.clips import ClipSet
 from vsr.data.files.extras import ExtraOption
-from vsr.data.files.images import Roots, existing, list_roots
+from vsr.data.files.images import Roots, list_roots
+from vsr.data.files.pairs import ClipPair
 from vsr.data.files.reading import current_reading
+from vsr.data.files.roots import existing
 from vsr.data.files.short_clips import NAMED
 from vsr.data.sample import Item, Sample, naming, stacked, with_entries
 from vsr.data.sets.train_clips import TrainClips

@@ -12,11 +12,12 @@ from vsr import interfaces
 from vsr.config import DatasetOptions, Options
 from vsr.data.build import dataset_of
 from vsr.data.files.clips import ClipSet
+from vsr.data.files.picture_files import Source
 from vsr.data.fingerprint import fingerprint
 from vsr.data.grey import GreyDataset
 from vsr.data.loading.loader import build_val_loader, share_of
 from vsr.data.loading.workers import WatchedLoader
-from vsr.data.sources import Source, Sources, sources_of
+from vsr.data.sources import Sources, sources_of
 from vsr.interfaces import with_defaults
 from vsr.models.own_code import replaces
 from vsr.models.restoration import RestorationModel

@@ -12,12 +12,11 @@ from pathlib import Path
 from vsr.data.files.images import DiskStorage
 from vsr.data.files.names import first_duplicate
 from vsr.data.files.roots import Clip, absolute
-from vsr.data.pairing.aligned import BLENDED, REJECTED_FOLDER, SHORT, AlignedShot, Fit
-from vsr.data.pairing.aligned import KEPT as KEPT
+from vsr.data.pairing.aligned import BLENDED, KEPT, REJECTED_FOLDER, SHORT, AlignedShot, Fit
 from vsr.prepare.align.clip import ClipAligner, read_or_make
 from vsr.prepare.align.edition import clips_digest
 from vsr.prepare.align.forecast import forecast
-from vsr.prepare.align.settings import Settings as Settings
+from vsr.prepare.align.settings import Settings
 from vsr.prepare.jobs import target_folder
 from vsr.prepare.outputs import quoted
 from vsr.utils.csv_names import to_cell

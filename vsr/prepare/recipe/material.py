@@ -10,10 +10,10 @@ from typing import Any
 from vsr.data.augment import Region
 from vsr.data.files.affixes import several_lq
 from vsr.data.files.folders import is_litter, kind_of
-from vsr.data.files.images import Clip, RootStorage, Storage, existing
+from vsr.data.files.images import RootStorage, Storage
 from vsr.data.files.name_lists import check_list_names, list_lines
 from vsr.data.files.names import first_duplicate, gaps, paired_names
-from vsr.data.files.roots import holds_lmdb, stem
+from vsr.data.files.roots import Clip, existing, holds_lmdb, stem
 from vsr.data.files.shots import Shot, check_unchanged, read_shots
 from vsr.data.files.spelling import keyed_as, spelled_as
 from vsr.data.files.video_cache import BYTES_A_DEEP_PIXEL, BYTES_A_PIXEL, video_length, video_pictures

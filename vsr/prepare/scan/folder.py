@@ -7,10 +7,10 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 
-from vsr.data.files.images import DiskStorage, existing, holds_lmdb
+from vsr.data.files.images import DiskStorage
 from vsr.data.files.name_lists import check_list_names
 from vsr.data.files.names import gaps
-from vsr.data.files.roots import absolute
+from vsr.data.files.roots import absolute, existing, holds_lmdb
 from vsr.data.files.shots import scanned_line
 from vsr.prepare.jobs import run_jobs, target_folder
 from vsr.prepare.outputs import write_lines

@@ -10,8 +10,8 @@ from urllib.parse import quote
 import cv2
 import numpy as np
 
-from vsr.media.images import Frame
-from vsr.media.photo_files import Photo, Pixels, over_white, read_photo, to_8_bits
+from vsr.media.images import Frame, to_8_bits
+from vsr.media.photo_files import Photo, Pixels, over_white, read_photo
 from vsr.reports.pages.report_page import END_OF_PAGE, HINT, Layer, figure, start_page
 from vsr.reports.pages.side_by_side import PLAIN, enlarge
 from vsr.utils.files import atomic_write

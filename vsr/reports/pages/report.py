@@ -19,8 +19,7 @@ from vsr.reports.results import (
     metric_names,
     rows,
 )
-from vsr.reports.summary import Example as Example
-from vsr.reports.summary import Results
+from vsr.reports.summary import Example, Results
 from vsr.utils.files import atomic_write
 
 MOST_OPEN_ROWS = 25  # clips that are listed at once; longer lists are folded

@@ -9,8 +9,8 @@ import torch
 from PIL import Image
 from torch.nn import functional as F
 
-from vsr.media.images import Frame
-from vsr.media.photo_files import Pixels, to_8_bits
+from vsr.media.images import Frame, to_8_bits
+from vsr.media.photo_files import Pixels
 
 WIDEST = 3840  # pixels; maximum width of a comparison, for players
 LINE = 2  # pixels; width of the line between the halves

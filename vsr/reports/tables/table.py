@@ -17,13 +17,7 @@ from vsr.reports.runs import Run, definitions_of, higher_is_better, metrics_of
 from vsr.reports.tables.ablation import Ablation, Column, compare_variants
 from vsr.reports.tables.quoted import read_quoted
 from vsr.reports.tables.row_costs import row_cost
-from vsr.reports.tables.table_text import MACS as MACS
-from vsr.reports.tables.table_text import PARAMETERS as PARAMETERS
-from vsr.reports.tables.table_text import SPEED as SPEED
-from vsr.reports.tables.table_text import Format as Format
-from vsr.reports.tables.table_text import Row as Row
-from vsr.reports.tables.table_text import Table as Table
-from vsr.reports.tables.table_text import ablation_table
+from vsr.reports.tables.table_text import MACS, PARAMETERS, SPEED, Row, Table, ablation_table
 from vsr.reports.tables.variants import Variant, variants_of
 from vsr.utils.devices import device_name
 from vsr.weights.load import build_network, for_inference

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 from vsr.cli.data.shared import CONTINUES, ENCODINGS, FLOW_METHODS, add_work, printing
 
 if TYPE_CHECKING:
-    from vsr.prepare.reds import Reds
+    from vsr.prepare.reds_files import Reds
 
 REGROUP = ("links", "copy", "none")
 SERVERS = ("huggingface", "snu")
@@ -73,7 +73,8 @@ def make_flows(reds: "Reds", given: argparse.Namespace) -> dict[str, Path]:
 
 @printing
 def run(given: argparse.Namespace) -> Iterator[str]:
-    from vsr.prepare.reds import RedsOptions, option_lines, prepare_reds
+    from vsr.prepare.reds import RedsOptions, prepare_reds
+    from vsr.prepare.reds_options import option_lines
 
     if (given.flow == "raft") != (given.flow_weights is not None):
         raise argparse.ArgumentError(None, "--flow raft and --flow_weights must be given together")
