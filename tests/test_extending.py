@@ -15,10 +15,12 @@ from kit import ROOT, history, write_frames
 
 import vsr.registry
 from vsr.config import OptionError, load_options
+from vsr.config.steps import scale_steps
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.inference import restore_part
 from vsr.media.images import read_image, write_image
+from vsr.optim import build_schedule
 
 PAGE = (ROOT / "docs" / "extending.md").read_text(encoding="utf-8")
 
@@ -124,6 +126,14 @@ def test_the_window_example_extracts_each_frame_once(my_lab: Path) -> None:
     network.extract = lambda frames: extracted.append(len(frames)) or extract(frames)
     torch.testing.assert_close(vsr.restore(network, clip)[2], expected)
     assert sum(extracted) < 2 * len(clip)  # every window through forward: three times
+
+
+def test_the_example_of_a_schedule_is_checked_and_scaled(my_lab: Path) -> None:
+    own = ["imports=[my_lab.schedule]", "train.scheduler={type: PolynomialLR, decay_steps: 100}"]
+    scheduler = scale_steps(load_options("demo/edvr_bunny_x4", own), 4).training.scheduler
+    assert build_schedule(scheduler.as_option(), 1.0)(201) == 0.5**2
+    with pytest.raises(OptionError, match="expected 1 or more, got -5"):
+        load_options("demo/edvr_bunny_x4", [*own, "train.scheduler.decay_steps=-5"])
 
 
 def test_the_examples_check_options_and_define_metrics(my_lab: Path) -> None:

@@ -113,7 +113,5 @@ def test_the_schema_names_the_mistake_itself(change: dict[str, Any], message: st
 def test_the_schema_can_be_read_by_people() -> None:
     text = manual()["options.schema.json"]
     assert text.count("\n") < 3500
-    assert (
-        '\n  "scale": {"type": "integer", "default": 1, "description": "Upscaling factor, GT size / LQ size."},\n'
-        in text
-    )
+    description = "Upscaling factor, GT size / LQ size. Range: 1 or more."
+    assert f'\n  "scale": {{"type": "integer", "minimum": 1, "default": 1, "description": "{description}"}},\n' in text

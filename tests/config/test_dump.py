@@ -47,6 +47,7 @@ def test_the_dump_is_complete_and_in_the_order_of_the_schema(case: "Case") -> No
             "model_type",
             "scale",
             "color",
+            "arrays",
             "manual_seed",
             "imports",
             "basicsr",

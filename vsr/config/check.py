@@ -217,10 +217,13 @@ class Checker:
         self, entry: Any, table: Registry, table_name: str, node: Node, mark: Mark, skip: set[str]
     ) -> dict[str, Any]:
         """Return the checked arguments of ``entry`` with all defaults, in the order of its signature."""
-        name, context = node["type"], supplied_arguments(table_name)
-        hints, own = annotations.hints_of(entry), inspect.signature(entry).parameters
+        name = node["type"]
+        context = supplied_arguments(table_name)
+        own = inspect.signature(entry).parameters
+        # A fork's class gets its arguments as BasicSR would pass them, unconverted and without defaults.
         as_written = self.of_fork and name not in table.table and table_name != "OPTIMIZERS"
-        hints, hidden = {} if as_written else hints, set(never_in_file(table_name))
+        hints = {} if as_written else annotations.hints_of(entry)
+        hidden = set(never_in_file(table_name))
         if table_name in ("METRICS", "LOSSES") and measures_images(entry, node):
             hidden.update(list(own)[:2])
         known = {key: parameter for key, parameter in parameters_of(entry).items() if key not in hidden}
@@ -314,7 +317,8 @@ class Checker:
                 importlib.import_module(module)
                 self._imported.append(module)
             except Exception as error:  # a module may raise anything
-                self.cause, self._missing = self.cause or error, True
+                self.cause = self.cause or error
+                self._missing = True
                 hint = "Add its folder to PYTHONPATH." if _absent(error, module) else "Fix the module."
                 if _absent(error, "basicsr"):
                     hint = "Import these names from vsr.compat.basicsr, or add --basicsr (docs/coming-from-basicsr.md)."

@@ -15,6 +15,7 @@ from vsr.config.fields import default_of, trait_in, trait_of
 from vsr.config.reader import one, show
 from vsr.config.signatures import arguments, comments, documented_arguments, first_paragraph, with_trait
 from vsr.config.traits import sections
+from vsr.utils.text import markdown_table
 
 _COLUMNS = ("value", "default", "meaning")
 TABLES = (
@@ -122,5 +123,5 @@ def _default(value: Any) -> str:
 
 
 def _table(head: list[str], rows: list[list[str]]) -> list[str]:
-    cells = [head, ["---"] * len(head), *([cell.replace("|", "\\|") for cell in row] for row in rows)]
-    return [f"| {' | '.join(row)} |" for row in cells]
+    escaped = [[cell.replace("|", "\\|") for cell in row] for row in rows]
+    return markdown_table([head, *escaped])

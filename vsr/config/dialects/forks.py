@@ -52,7 +52,8 @@ class OwnCode(Protocol):
 
 def load_fork(top: Node) -> dict[str, str]:
     """Run the code of the fork that ``basicsr`` names, and make its path absolute; see ``vsr.compat.forks``."""
-    given, mark = top.get("basicsr"), top.where("basicsr")
+    given = top.get("basicsr")
+    mark = top.where("basicsr")
     if not isinstance(given, str):  # the check of the section reports other types
         return {}
     if not mark.is_override and any(p.match("models--*/snapshots") for p in Path(mark.source).absolute().parents):
@@ -84,7 +85,9 @@ def unchecked_tables(code: OwnCode | None) -> frozenset[str]:
     if code is None:
         return frozenset()
     tables = {"NETWORKS", "OPTIMIZERS"} if code.independent else set()
-    return frozenset(tables | {"METRICS"} if code.validates else tables)
+    if code.validates:
+        tables.add("METRICS")
+    return frozenset(tables)
 
 
 def defaults_of_vsr(section: str) -> dict[str, Any]:
@@ -99,7 +102,8 @@ def keep_as_written(layer: Node, code: OwnCode, problems: list[str]) -> None:
     if not is_saved:
         _leave_namesakes(layer, code, problems)
         _keep_empty_param_keys(layer, problems)
-    for section, node, key in list(_other_keys(layer, ["scheduler"] if code.claims("scheduler") else [])):
+    taken_over = ["scheduler"] if code.claims("scheduler") else []
+    for section, node, key in list(_other_keys(layer, taken_over)):
         path = f"{section}.{key}".lstrip(".")
         is_renamed = path in MOVES and not (path == "model" and code_of(layer.get("model")) is None)
         claimed = code.claims(key) and key not in _OF_THE_LOOP and (section == "train" or not is_renamed)
@@ -199,7 +203,8 @@ def _other_keys(root: Node, more: Sequence[str] = ()) -> Iterator[tuple[str, Nod
 
 def name_classes(root: Node, lost: Mapping[str, str]) -> None:
     """Log the classes of the file that replace vsr's; raise OptionError for those whose files were not imported."""
-    tables, problems = (NETWORKS, DATASETS, LOSSES, METRICS, MODELS), []
+    tables = (NETWORKS, DATASETS, LOSSES, METRICS, MODELS)
+    problems = []
     for name, mark in dict(_types(root)).items():
         table = next((table for table in tables if is_own(table, name)), None)
         if table is None and name in lost:

@@ -54,7 +54,8 @@ def drop_outdated(layer: Node, *, of_fork: bool) -> None:
     moves = MOVES if of_fork else {old: MOVES[old] for old in ("save_img", "suffix")}
     for old, new in moves.items():
         for path in find_paths(layer, old.split(".")):
-            if find_paths(layer, [path[i] if key == "*" else key for i, key in enumerate(new.split("."))]):
+            new_path = [path[i] if key == "*" else key for i, key in enumerate(new.split("."))]
+            if find_paths(layer, new_path):
                 _drop(layer, [path])
 
 
