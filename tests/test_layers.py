@@ -5,10 +5,9 @@ vsr.cli
 vsr.jobs
 vsr.engine      vsr.prepare   vsr.compat
 vsr.reports
-vsr.runs
 vsr.models
 vsr.weights
-vsr.archs       vsr.data      vsr.losses  vsr.metrics  vsr.optim  vsr.inference   (never each other)
+vsr.archs       vsr.data      vsr.losses  vsr.metrics  vsr.optim  vsr.inference  vsr.runs   (never each other)
 vsr.ops         vsr.config    vsr.media
 vsr.processes
 vsr.interfaces  vsr.registry  vsr.utils
@@ -45,20 +44,20 @@ LAYERS = {
     "metrics": 4,
     "optim": 4,
     "inference": 4,
+    "runs": 4,  # low enough for vsr.weights, which finds checkpoints in run folders
     "weights": 5,
     "models": 6,
-    "runs": 7,
-    "reports": 8,
-    "compat": 9,
-    "engine": 9,
-    "prepare": 9,
-    "jobs": 10,
-    "recipes": 10,
-    "doctor": 11,
-    "info": 11,
-    "cli": 12,
-    "__main__": 13,
-    "_legacy": 14,  # old names lead to today's code, which does not use them
+    "reports": 7,
+    "compat": 8,
+    "engine": 8,
+    "prepare": 8,
+    "jobs": 9,
+    "recipes": 9,
+    "doctor": 10,
+    "info": 10,
+    "cli": 11,
+    "__main__": 12,
+    "_legacy": 13,  # old names lead to today's code, which does not use them
 }
 MOST_FLAT_MODULES = 15
 COMMANDS = ("doctor", "info")  # whose main() starts the command of this name: python -m vsr.info is vsr info

@@ -49,6 +49,7 @@ _SUBPACKAGES = frozenset(
         "processes",
         "registry",
         "reports",
+        "runs",
         "utils",
         "weights",
     ]

@@ -276,6 +276,11 @@ _ROOMS = {  # new package: {old name: new name in that package}
         "vsr.engine.generate_flow": "generate_flow",
         "vsr.models.raft": "raft",
     },
+    "vsr.runs": {
+        "vsr.reports.best": "validations",
+        "vsr.reports.budget": "budget",
+        "vsr.reports.origin": "origin",
+    },
     "vsr.processes": {
         "vsr.utils.claims": "work_queue",
         "vsr.utils.dist": "dist",

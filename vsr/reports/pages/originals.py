@@ -15,6 +15,7 @@ from vsr.data.sample import to_float
 from vsr.media.images import write_image
 from vsr.reports.pages.side_by_side import enlarge
 from vsr.reports.runs import Run
+from vsr.runs.names import OPTIONS
 from vsr.utils.levels import three_bands, to_levels
 
 log = logging.getLogger(__name__)
@@ -58,7 +59,7 @@ def originals(
         try:
             if run.restored_by:  # its options may name this stand-in
                 importlib.import_module("vsr.models.no_network")
-            options = load_options(run.root / "options.yml")
+            options = load_options(run.root / OPTIONS)
             dataset = _dataset(options, name)
             if dataset is None:
                 continue

@@ -11,7 +11,6 @@ from typing import Any
 from vsr.reports.checks import caveats, ranked
 from vsr.reports.file_names import archived_name
 from vsr.reports.measured import finite
-from vsr.reports.origin import digest_of
 from vsr.reports.pages.pictures import SetOfPictures
 from vsr.reports.pages.report_page import END_OF_PAGE, start_page, wide_table
 from vsr.reports.results import decimals_of
@@ -27,6 +26,7 @@ from vsr.reports.runs import (
 from vsr.reports.tables.ablation import compare_variants
 from vsr.reports.tables.table_text import ablation_table, shown_columns
 from vsr.reports.tables.variants import Variant, variants_of
+from vsr.runs.origin import digest_of
 from vsr.utils.files import atomic_write
 from vsr.utils.provenance import Seal
 

@@ -15,12 +15,13 @@ from urllib.parse import quote
 
 from vsr.config.schema import ArrayOptions
 from vsr.media.images import Frame, image_size, write_image
-from vsr.reports.origin import digest_of
 from vsr.reports.pages.comparison import spread
 from vsr.reports.pages.originals import PictureSeries, originals
 from vsr.reports.results import decimals_of
 from vsr.reports.runs import Run, frames_of, metrics_of, worst_frames
 from vsr.reports.saved_frames import read_saved, reading_of_results, saved_file
+from vsr.runs.names import PICTURES
+from vsr.runs.origin import digest_of
 from vsr.utils.levels import three_bands
 
 log = logging.getLogger(__name__)
@@ -65,7 +66,8 @@ def collect(runs: Sequence[Run], page: Path, most: int) -> list[SetOfPictures]:
         page: The HTML file. More than LARGEST_PAGE bytes of pictures are copied into a folder beside it.
         most: Frames per set.
     """
-    names = dict.fromkeys(path.name for run in runs for path in sorted((run.root / "visualization").glob("*")))
+    folders = [folder for run in runs for folder in sorted((run.root / PICTURES).glob("*"))]
+    names = dict.fromkeys(folder.name for folder in folders)
     with tempfile.TemporaryDirectory() as made:
         sets = [part for name in names if (part := _of_set(runs, name, most, Path(made) / name))]
         _bring(sets, page)

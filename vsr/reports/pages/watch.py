@@ -10,6 +10,7 @@ from pathlib import Path
 from vsr.reports.pages.page import write_page
 from vsr.reports.pages.pictures import SetOfPictures, collect
 from vsr.reports.runs import read_runs
+from vsr.runs.names import LOG, MEASURED, VALIDATION
 
 PAGE = "index.html"
 HOSTS = ("localhost", "127.0.0.1")  # accepted Host headers: protects against DNS rebinding
@@ -34,7 +35,7 @@ class WatchedPage:
     def update(self) -> None:
         """Rewrite the page if a run has changed."""
         with self._lock:
-            logs = [root / name for root in self._roots for name in ("log.jsonl", "validation/measured.json")]
+            logs = [root / name for root in self._roots for name in (LOG, Path(VALIDATION, MEASURED))]
             logged = [path.stat().st_mtime if path.exists() else 0.0 for path in logs]
             if self._logged and logged == self._logged:
                 return

@@ -1,3 +1,0 @@
-"""The old path of ``vsr.runs.budget``."""
-
-from vsr.runs.budget import *  # noqa: F403
