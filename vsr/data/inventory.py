@@ -52,7 +52,7 @@ def compare_inventories(before: Inventory, now: Inventory) -> Change | None:
     """Describe how two inventories differ, with examples; None if they are equal."""
     if before == now:
         return None
-    (old_count, old), (new_count, new) = _unpacked(before), _unpacked(now)
+    (old_count, old), (new_count, new) = unpacked(before), unpacked(now)
     resized = [name for name, size in old.items() if UNKNOWN != size != new.get(name, UNKNOWN) != UNKNOWN]
     found = {
         "gone": [name for name in old if name not in new],
@@ -73,7 +73,8 @@ def _some(names: list[str]) -> str:
     return ", ".join(names[:SHOWN]) + (" ..." if len(names) > SHOWN else "")
 
 
-def _unpacked(found: Inventory) -> tuple[int, dict[str, int]]:
+def unpacked(found: Inventory) -> tuple[int, dict[str, int]]:
+    """Return the number of samples, and the size of each file by its name."""
     content = json.loads(zlib.decompress(base64.b64decode(found)))
     return content["samples"], content["files"]
 

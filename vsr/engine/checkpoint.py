@@ -16,10 +16,6 @@ from vsr.engine.basicsr_runs import last_step_of_basicsr
 from vsr.engine.planning.scaling import samples_a_step
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.states import has_description
-from vsr.engine.states import load as load
-from vsr.engine.states import newest_valid as newest_valid
-from vsr.engine.states import note_roll_backs as note_roll_backs
-from vsr.engine.states import set_aside as set_aside
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist
 from vsr.reports.file_names import archived_name
@@ -52,16 +48,27 @@ def save(folder: RunFolder, model: RestorationModel, options: Options, *, step: 
     """
     if step <= last_step_of_basicsr(folder):  # the files of this step are there, and are not vsr's to replace
         return
-    content = {"step": step, "draw": draw, "options": dump_options(options), "model": model.state_dict()}
-    content |= {"course": course(model.options), "data": folder.data, "resumed_from": folder.resumed_from}
-    content |= {"teacher": teacher_digest(model), "fit_batch": folder.fitted}
-    content["budget"] = asdict(folder.budget) if folder.budget and folder.budget.option else None
+    identity = folder.identity_at(step)
+    content = {
+        "step": step,
+        "draw": draw,
+        "options": dump_options(options),
+        "model": model.state_dict(),
+        "course": course(model.options),
+        "data": folder.data,
+        "resumed_from": folder.resumed_from,
+        "teacher": teacher_digest(model),
+        "fit_batch": folder.fitted,
+        "budget": asdict(folder.budget) if folder.budget and folder.budget.option else None,
+        "identity": identity.to_json() if identity else None,
+    }
     path = folder.states / names.state_name(step)
     try:
         _write(path, content)
         save_weights(folder, model, names.weights_name(step))
         if (discriminator := model.discriminator_weights()) is not None:
             _write(folder.models / names.weights_name(step, "d"), {"params": discriminator})
+        folder.write_identity(step)
         about = {"step": step, "total": model.options.training.total_iter}
         _describe(path, {**about, "options": hash_options(options), "resumed_from": folder.resumed_from})
     except OSError:
@@ -120,7 +127,9 @@ class Saver:
     """
 
     def __init__(self, folder: RunFolder, model: RestorationModel, options: Options) -> None:
-        self.folder, self.model, self.options = folder, model, options
+        self.folder = folder
+        self.model = model
+        self.options = options
         self.saved = 0  # the step of the last state that was written
         self._in_a_row = self._failed = 0
 
@@ -141,11 +150,13 @@ class Saver:
                 fault = error.strerror or str(error)
         fault = dist.broadcast_json(fault)
         if fault is None:
-            self.saved, self._in_a_row = step, 0
+            self.saved = step
+            self._in_a_row = 0
             if last and self._failed:
                 log.warning("%d saves of this run failed; this one did not", self._failed)
             return
-        self._in_a_row, self._failed = self._in_a_row + 1, self._failed + 1
+        self._in_a_row += 1
+        self._failed += 1
         policy = self.options.logger.on_save_error
         every = self.model.options.logger.save_checkpoint_freq  # as the budget has scaled it
         if last or (policy == "stop" and self._in_a_row >= MISSES):
@@ -161,6 +172,9 @@ class Saver:
 
 def course(options: Options) -> dict[str, Any]:
     """Return what determines the learning rates of a run, and the number of samples per step.
+
+    The states store it, so that a resumed run can compute the rates that it began with. Earlier versions wrote the same
+    keys. Which options lead to these values is not listed here: their traits say it.
 
     Args:
         options: With the numbers of steps scaled for this run (``scale_iterations``).

@@ -1,30 +1,31 @@
 """Resume a run: choose and load its state, and report what has changed since it was written."""
 
 import logging
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 from vsr.config import Options
-from vsr.config.dump import stored_options, to_data
+from vsr.config.dump import to_data
 from vsr.data.degradations.blur import note_on_earlier_bd
 from vsr.data.inventory import compare_inventories
 from vsr.engine import basicsr_runs, checkpoint
+from vsr.engine.identities import continued, training_identity
 from vsr.engine.planning.scaling import samples_a_step
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.stages import starting_weights
-from vsr.engine.states import choose_state
+from vsr.engine.states import choose_state, load
 from vsr.models.restoration import RestorationModel
 from vsr.optim import build_schedule
 from vsr.optim.schedules import open_ended
-from vsr.processes import dist
+from vsr.processes import dist, logs
 from vsr.runs import names
-from vsr.runs.origin import listed
+from vsr.runs.differences import Difference, differences
+from vsr.runs.identity import identity_of_state, start_of
+from vsr.weights.find import local_path
 
 log = logging.getLogger(__name__)
-
-# Mappings whose keys the user chooses.
-NAMED = ("datasets", "datasets.train.schedule", "train.losses", "train.lr_mul", "val.metrics", "extra")
 
 
 def find_state(options: Options, folder: RunFolder) -> tuple[str, dict[str, Any]] | None:
@@ -47,7 +48,7 @@ def find_state(options: Options, folder: RunFolder) -> tuple[str, dict[str, Any]
         return None
     if basicsr_runs.continues_basicsr(folder, path):
         return path, basicsr_runs.read_state(Path(path), samples_a_step(options))
-    return path, checkpoint.load(Path(path))
+    return path, load(Path(path))
 
 
 def start_from(
@@ -69,29 +70,30 @@ def start_from(
     Raises:
         ValueError: The learning rates of future steps, the network or the optimiser differ from the state's.
     """
+    identity = training_identity(model, options, folder.data)
     if found is None:
-        model.check_new_run(folder.states)
-        weights = starting_weights(options, earlier_stage)
-        if weights:
-            model.load_pretrained(weights)
-        if model.adversary:
-            model.adversary.load_pretrained()
+        weights = _load_starting_weights(model, options, folder, earlier_stage)
+        folder.identity = replace(identity, start=start_of(weights), edits=())
+        folder.resumed = None
         return
+
     path, state = found
     step = int(state["step"])
+    before = identity_of_state(state)
+    folder.identity = continued(before, identity, step)
+    folder.resumed = (step, before)
     if "basicsr" in state:
         basicsr_runs.load_state(model, state["basicsr"], Path(path))
         if dist.is_main():
             basicsr_runs.set_aside_later_weights(folder, step)
         log.info("continuing BasicSR's run after step %d, with vsr's order of samples: %s", step, path)
         return
+
+    changes = differences(before, identity)
     if "course" in state:  # missing in states of earlier versions
-        _compare(state["course"], checkpoint.course(model.options), step, model.options, path, force=force)
+        _compare_course(state["course"], model.options, step, changes, path, force=force)
     _load(model, state["model"], path, folder.models / names.weights_name(step))
-    for change in changed_options(state, options).values():
-        log.warning("the options differ from the state's: %s", change)
-    if state.get("teacher") != checkpoint.teacher_digest(model):
-        log.warning("train.teacher: its weights differ from those that the run was trained with so far")
+    _warn_of(changes)
     if options.path.pretrain_network_g:
         log.info("ignored: path.pretrain_network_g, as the run continues from a state")
     if "data" not in state and (note := note_on_earlier_bd(to_data(options))):
@@ -101,29 +103,31 @@ def start_from(
     log.info("continuing after step %d: %s", step, path)
 
 
-def changed_options(state: Mapping[str, Any], options: Options) -> dict[str, str]:
-    """Describe each option that has changed since a state, by key path.
-
-    A state has all options of the version that wrote it. Those that it lacks are new, and count as unchanged.
-    """
-    return dict(_changes(stored_options(state), to_data(options), ""))
-
-
-def _changes(before: Any, now: Any, path: str) -> Iterator[tuple[str, str]]:
-    if isinstance(before, dict) and isinstance(now, dict):
-        for key in {**before, **now}:
-            if key in before or path in NAMED or _is_own_section(path):
-                yield from _changes(before.get(key), now.get(key), f"{path}.{key}".lstrip("."))
-    elif isinstance(before, list) and isinstance(now, list) and len(before) == len(now) and dict in map(type, now):
-        for number, pair in enumerate(zip(before, now, strict=True)):
-            yield from _changes(*pair, f"{path}.{number}")
-    elif before != now:
-        yield path, f"{path} was {listed(before) or 'null'} and is {listed(now) or 'null'} now"
+def _load_starting_weights(
+    model: RestorationModel, options: Options, folder: RunFolder, earlier_stage: Options | None
+) -> Path | None:
+    """Load the weights that a new run starts from; return the file of network_g's, if there is one."""
+    model.check_new_run(folder.states)
+    weights = starting_weights(options, earlier_stage)
+    if weights:
+        model.load_pretrained(weights)
+    if model.adversary:
+        model.adversary.load_pretrained()
+    if not weights:
+        return None
+    with logs.muted(logging.WARNING):  # loading has logged the same
+        return local_path(weights)
 
 
-def _is_own_section(path: str) -> bool:
-    """Return whether a path lies in a section of a user's model class, all of whose keys the user chooses."""
-    return path.startswith("extra.")
+def _warn_of(changes: Sequence[Difference]) -> None:
+    """Warn of what has changed since the state. The data and the samples per step have warnings with more detail."""
+    for change in changes:
+        if change.part == "options":
+            log.warning("the options differ from the state's: %s", change)
+        elif change.part == "code":
+            log.warning("%s was edited since the state was saved. Further steps train the new code", change.key)
+        elif change.part == "teacher":
+            log.warning("train.teacher: its weights differ from those that the run was trained with so far")
 
 
 def _load(model: RestorationModel, state: Mapping[str, Any], path: str, weights: Path) -> None:
@@ -164,18 +168,28 @@ def _compare_data(before: Mapping[str, Any], now: Mapping[str, Any], draw: int) 
         log.warning("the data of datasets.%s differ from the state's: %s. %s", key, change.text, effect)
 
 
-def _compare(
-    before: Mapping[str, Any], now: Mapping[str, Any], step: int, options: Options, path: str, *, force: bool
+def _compare_course(
+    before: Mapping[str, Any], options: Options, step: int, changes: Sequence[Difference], path: str, *, force: bool
 ) -> None:
-    """Raise an error if learning rates have changed, and warn if the samples per step have."""
+    """Raise an error if learning rates have changed, and warn if the samples per step have.
+
+    Args:
+        before: The ``checkpoint.course`` of the state at ``path``, which has done ``step``.
+        options: With the numbers of steps of the run.
+        changes: Since that state.
+    """
+    now = checkpoint.course(options)
     if _is_open_ended(before, step) and _is_open_ended(now, step):  # its end may move
         before = {**before, "scheduler": {**before["scheduler"], "total_iter": options.training.total_iter}}
     changed = changed_rates(before, now, range(step + 1, options.training.total_iter + 1))
     if changed and not force:
+        causes = [change.key for change in changes if change.affects == "rates"]
+        if options.training.scale_iterations and before["samples"] != now["samples"]:
+            causes.append("with scale_iterations the number of processes, batch_size_per_gpu or accumulate")
+        named = f" ({', '.join(causes)})" if causes else ""
         raise ValueError(
-            f"{path}: expected the learning rates that the run has begun with, but {changed}. Undo the change "
-            "(optim_g.lr, optim_d.lr, scheduler, warmup_iter or lr_mul of train; with scale_iterations the "
-            "number of processes, batch_size_per_gpu or accumulate), or continue with the new rates by --force."
+            f"{path}: expected the learning rates that the run has begun with, but {changed}. Undo the change{named}, "
+            "or continue with the new rates by --force."
         )
     if changed:
         log.warning("--force: %s", changed)

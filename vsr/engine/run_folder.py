@@ -16,12 +16,16 @@ from vsr.processes import dist, logs
 from vsr.reports.file_names import archived_name
 from vsr.runs import names
 from vsr.runs.budget import Budget
+from vsr.runs.code import keep_sources
 from vsr.runs.folder import run_root
+from vsr.runs.identity import Identity, write_identity
 from vsr.utils.files import atomic_write
 from vsr.utils.locks import UNPROTECTED, LockedError, NoLocksError, lock_file
 from vsr.utils.trash import put_back, remove
 
 log = logging.getLogger(__name__)
+
+_INPUTS = ("resume_state", "pretrain_network", "dataroot", "meta_info_file")  # how keys begin that name files to read
 
 
 class RunFolder:
@@ -47,7 +51,10 @@ class RunFolder:
         self.resumed_from: list[dict[str, Any]] = []  # states from path.resume_state that this run continued from
         self.budget: Budget | None = None  # the length of the run; stored in the states
         self.fitted: dict[str, Any] | None = None  # the choice of train.fit_batch; stored in the states
+        self.identity: Identity | None = None  # of the steps that this process trains; stored in the states
+        self.resumed: tuple[int, Identity] | None = None  # the step that it continues from, and the identity up to it
         self._lock: contextlib.ExitStack | None = None
+        keep_sources()
         if dist.is_main():
             if fresh:
                 _check_outside(self.root, options, "--fresh")
@@ -73,6 +80,19 @@ class RunFolder:
                 remove(leftover)
             with tempfile.TemporaryFile(dir=folder) as file:
                 file.write(b"x")
+
+    def identity_at(self, step: int) -> Identity | None:
+        """Return the identity of the run after ``step``. A change counts only when a step was trained with it."""
+        if self.resumed is not None:
+            start, before = self.resumed
+            if start > 0 and step <= start:
+                return before
+        return self.identity
+
+    def write_identity(self, step: int = 0) -> None:
+        """Write the identity after ``step``, by default that before this process trains; call on rank 0 alone."""
+        if identity := self.identity_at(step):
+            write_identity(self.root, identity)
 
     def _take_lock(self) -> None:
         self._lock = lock_folder(self.root, "training", "run")
@@ -183,9 +203,9 @@ def _check_outside(root: Path, options: Options, who: str) -> None:
     """Raise ValueError if weights or data are in the folder ``root``, which ``who`` would move away."""
     data = to_data(options)
     for key, file in flatten({name: data[name] for name in ("path", "datasets", "train")}):
-        read = key.rpartition(".")[2].startswith(("resume_state", "pretrain_network", "dataroot", "meta_info_file"))
-        read = read or key == "train.teacher.weights"
-        if read and os.path.exists(file) and Path(file).resolve().is_relative_to(root.resolve()):
+        name = key.rpartition(".")[2]
+        is_input = name.startswith(_INPUTS) or key == "train.teacher.weights"
+        if is_input and os.path.exists(file) and Path(file).resolve().is_relative_to(root.resolve()):
             raise ValueError(
                 f"{key}: expected a file outside {root}, whose content {who} archives, got {file}. Copy it "
                 f"elsewhere first{' (with its .json)' if key == 'path.resume_state' else ''}, or choose another name."

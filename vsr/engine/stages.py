@@ -6,10 +6,10 @@ from pathlib import Path
 
 from vsr.config import Options, StageOptions, load_options
 from vsr.config.dump import flatten
-from vsr.reports.ema_lag import warn_of_lagging_average
+from vsr.reports.ema_lag import decay_of_run, warn_of_lagging_average
 from vsr.runs.budget import read_budget
 from vsr.runs.checkpoints import step_of
-from vsr.runs.folder import best_weights, newest_weights, read_options, run_root
+from vsr.runs.folder import best_weights, newest_weights, numbered_weights, read_options, run_root
 from vsr.runs.names import MODELS
 from vsr.runs.status import status_of
 from vsr.weights.of_run import run_weights
@@ -45,9 +45,8 @@ def starting_weights(options: Options, earlier_stage: Options | None = None) -> 
         )
     _check_finished(named, before, weights, has_budget=_has_budget(options))
     if options.path.param_key_g != "params":
-        decay = float(run_options(run_root(before)).get("train.ema_decay", 0))
-        if budget := read_budget(run_root(before)):
-            decay = budget.ema_decay(decay)
+        root = run_root(before)
+        decay = decay_of_run(root, float(run_options(root).get("train.ema_decay", 0)))
         warn_of_lagging_average(decay, step_of(weights) or 0, "path.pretrain_network_g.stage: its weights are")
     log.info("path.pretrain_network_g: using %s of the stage %s", weights, named.stage)
     return str(weights)
@@ -67,9 +66,9 @@ def _check_finished(named: StageOptions, before: Options, weights: Path, *, has_
     """Raise ValueError if a stage has not reached the last step that it was started with; warn for best weights."""
     root = run_root(before)
     status = status_of(root, before)
-    if status.step is None or before.train is None or status.stopped_early:
+    done = max(numbered_weights(_models(before)), default=None)  # the weights are taken, with or without their state
+    if done is None or before.train is None or status.stopped_early:
         return
-    done = status.step
     total = status.last_step or done
     stated = int(run_options(root).get("train.total_iter", before.train.total_iter))
     budget = read_budget(root)
@@ -103,7 +102,9 @@ def for_test(options: Options, *, named: bool | None = None) -> Options:
     Raises:
         FileNotFoundError: No checkpoint is named, and the run has no weights.
     """
-    path, models, started = options.path, _models(options), run_options(run_root(options))
+    path = options.path
+    models = _models(options)
+    started = run_options(run_root(options))
     start = path.pretrain_network_g
     trained = best_weights(models) or newest_weights(models)
     if isinstance(start, StageOptions) and (named or (options.train is None and not trained)):

@@ -14,11 +14,14 @@ from vsr import __version__
 from vsr.config import Options
 from vsr.config.schema import ValOptions
 from vsr.data.pairing.report import warn_of_faulty_pairs
+from vsr.engine.identities import identity_of_test
 from vsr.engine.run_folder import ResultsFolder
 from vsr.engine.stages import for_test, run_options
-from vsr.engine.validating.evaluate import EvaluationSet, evaluate, frame_writer
+from vsr.engine.validating.evaluate import EvaluationSet, evaluate
+from vsr.engine.validating.frame_pictures import frame_writer
 from vsr.engine.validating.restored_frames import RestoredFrames, find_restored
-from vsr.models.restoration import OnFrame, RestorationModel
+from vsr.models.restoration import RestorationModel
+from vsr.models.restorer import OnFrame
 from vsr.processes import dist, logs
 from vsr.registry import MODELS
 from vsr.reports.costs import Cost, cost_to_store
@@ -31,6 +34,7 @@ from vsr.reports.saved_frames import read_saved, saved_file
 from vsr.reports.summary import Example, Results
 from vsr.runs.checkpoints import step_of
 from vsr.runs.folder import root_of
+from vsr.runs.identity import write_identity
 from vsr.runs.names import BEST_WEIGHTS, PICTURES, REPORT, TEST_LOG, TOTALS, values_name
 from vsr.runs.origin import digest_of, weights_digest
 from vsr.utils.devices import device_name
@@ -168,6 +172,8 @@ def _test(
         test_set.check_memory(model)
     folder.start(options)  # the test can run now; until here the previous results stay in place
     logs.to_file(root / TEST_LOG)
+    if dist.is_main():
+        write_identity(root, identity_of_test(model, subject.weights))
     warn_of_faulty_pairs({part.key: part.dataset for part in test_sets})
     if subject.budget:
         log.info("the training of these weights was %s", subject.budget)
@@ -216,7 +222,7 @@ def _write_set(model: RestorationModel, part: EvaluationSet, results: Results, s
     examples = [] if model.validates_itself else examples_of(part, model, results, pictures_of(part, root))
     origin = part.origin(model, subject.digest)
     if subject.frames:
-        origin = replace(origin, method="")
+        origin = replace(origin, method="", auto_tile=None)
     return replace(results, examples=examples, origin=origin)
 
 
@@ -318,7 +324,7 @@ def _facts(
             "Checkpoint": f"{subject.weights}{chosen}",
             "Training": subject.budget,
             "Digest of the weights": subject.digest,
-            "Inference": sets[0].origin.method if sets[0].origin else "",
+            "Inference": sets[0].origin.inference if sets[0].origin else "",
             "Device": f"{device_name(model.device)}, {processes}",
             "Time": ", ".join(seconds),
         }

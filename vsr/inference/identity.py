@@ -14,6 +14,7 @@ import torch
 from torch import Tensor, nn
 
 from vsr.interfaces import RECURRENT_STEPS, WINDOW_STEPS
+from vsr.utils.tensor_bytes import tensor_bytes
 
 SMALL_TENSOR = 64  # elements: a plain tensor up to this size is a constant such as a mean colour, a larger one a cache
 # Attributes that do not change the result: PyTorch's bookkeeping, the mode, and the marks of ``accelerate``
@@ -209,12 +210,9 @@ def _content(cell: Any) -> Any:
 
 
 def _weights(network: nn.Module) -> Iterator[Any]:
-    for name, tensor in network.state_dict().items():
-        if not isinstance(tensor, Tensor):
-            continue
-        yield f"{name} {tuple(tensor.shape)} {tensor.dtype}"
-        if not tensor.is_meta:
-            yield tensor.detach().cpu().contiguous().flatten().view(torch.uint8).numpy()
+    for heading, _, content in tensor_bytes(network.state_dict()):
+        yield heading
+        yield content
 
 
 def _hash(parts: Iterable[Any]) -> str:

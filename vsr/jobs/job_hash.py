@@ -10,11 +10,11 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-import torch
 from torch import nn
 
 from vsr.inference import AnyNetwork, NetworkDescriptor
 from vsr.utils.provenance import short_digest
+from vsr.utils.tensor_bytes import tensor_bytes
 
 EXCERPT = "-excerpt"  # ends the hash of a result that has only some seconds of its source
 _WEIGHTS_DIGITS = 16  # at the start of a hash, which depend only on the first network
@@ -102,9 +102,9 @@ def fingerprint(network: AnyNetwork, options: Mapping[str, Any]) -> str:
 def _weights_digest(network: AnyNetwork) -> hashlib.blake2b:
     digest = hashlib.blake2b(type(network).__name__.encode(), digest_size=16)
     if isinstance(network, nn.Module):
-        for name, tensor in network.state_dict().items():
-            digest.update(f"{name} {tuple(tensor.shape)} {tensor.dtype}".encode())
-            digest.update(tensor.detach().cpu().contiguous().flatten().view(torch.uint8).numpy())
+        for heading, _, content in tensor_bytes(network.state_dict()):
+            digest.update(heading.encode())
+            digest.update(content)
     return digest
 
 

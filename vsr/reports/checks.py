@@ -82,7 +82,7 @@ def sources(runs: Sequence[Run]) -> list[str]:
             lines.append(f"{run.name}: frames of another program, from {run.restored_by}")
         elif part and part.origin:
             step = "" if part.step is None else f"step {part.step}"
-            facts = (part.checkpoint or "validation", step, f"digest {part.origin.weights}", part.origin.method)
+            facts = (part.checkpoint or "validation", step, f"digest {part.origin.weights}", part.origin.inference)
             lines.append(f"{run.name}: {', '.join(filter(None, facts))}")
     return lines
 

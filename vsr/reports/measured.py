@@ -10,12 +10,13 @@ from pathlib import Path
 from typing import Any
 
 from vsr.reports.costs import Cost
-from vsr.reports.results import BESIDE, Record, totals, write_csv
+from vsr.reports.results import BESIDE, totals, write_csv
 from vsr.reports.summary import Results
 from vsr.runs.names import MEASURED, values_name
 from vsr.runs.origin import Origin, read_origin
 from vsr.utils.csv_names import from_cell
 from vsr.utils.files import atomic_write, read_json, sha256
+from vsr.utils.records import Record
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -15,14 +15,15 @@ from vsr.reports.measured import Measured, finite, read_about, read_measured
 from vsr.reports.results import decimals_of
 from vsr.reports.saved_frames import SUFFIXES
 from vsr.runs.budget import read_budget
+from vsr.runs.differences import differences
 from vsr.runs.folder import has_started, is_test, read_log, read_options
+from vsr.runs.identity import Identity, read_identity
 from vsr.runs.names import LOG, PICTURES, VALIDATION, values_name
 from vsr.runs.origin import read_origin
 from vsr.runs.status import Status, status_of
 
 log = logging.getLogger(__name__)
 
-OWN = ("name", "path.experiments_root", "path.results_root", "path.resume_state")  # options that always differ
 NOT_CURVES = ("step", "val", "keys", "samples", "origin", "best_again")
 LOWER = ("lpips", "dists", "niqe", "fid", "tof", "loss", "l1", "mae", "epe")  # lower is better, if a run does not say
 
@@ -89,6 +90,11 @@ class Run:
     def step(self) -> int | None:
         """The newest logged step."""
         return max((curve.steps[-1] for curve in (*self.training.values(), *self.validation.values())), default=None)
+
+    @cached_property
+    def identity(self) -> Identity:
+        """What the run is, as far as its folder has recorded it."""
+        return read_identity(self.root)
 
     @cached_property
     def status(self) -> Status:
@@ -291,12 +297,18 @@ def distinct_names(roots: Sequence[Path]) -> list[str]:
 
 def different_options(runs: Sequence[Run]) -> list[tuple[str, list[str]]]:
     """Return the options that differ between runs: key path and the value of each run; '' if a run lacks the key."""
-    flat = [dict(flatten(run.options)) for run in runs if run.options]
-    if len(flat) < len(runs):
-        flat = [dict(flatten(run.options)) for run in runs]
-    keys = dict.fromkeys(key for options in flat for key in options if key not in OWN)
-    rows = [(key, [options.get(key, "") for options in flat]) for key in keys]
+    identities = [Identity(options=run.options) for run in runs if run.options]
+    found = [difference for other in identities[1:] for difference in differences(identities[0], other)]
+    changed = {difference.key for difference in found if difference.affects != "place"}
+    flat = [dict(flatten(run.options)) for run in runs]
+    keys = dict.fromkeys(key for options in flat for key in options)
+    rows = [(key, [options.get(key, "") for options in flat]) for key in keys if _overlaps(key, changed)]
     return [(key, values) for key, values in rows if len(set(values)) > 1]
+
+
+def _overlaps(key: str, others: Iterable[str]) -> bool:
+    """Return whether a key path is one of the others, or lies above or below one: a whole section may differ."""
+    return any(f"{key}.".startswith(f"{other}.") or other.startswith(f"{key}.") for other in others)
 
 
 def metrics_of(runs: Sequence[Run]) -> list[tuple[str, str]]:

@@ -4,14 +4,13 @@ import hashlib
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field, fields
-from typing import Any
-
-import torch
-from torch import Tensor
+from typing import Any, cast
 
 from vsr.config.dump import flatten
+from vsr.utils.tensor_bytes import tensor_bytes
 
 DIGITS = 16  # of a digest
+_STORED_TYPES: dict[str, Any] = {"definitions": dict, "uncounted": dict, "auto_tile": int | None}  # others are text
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -27,6 +26,8 @@ class Origin:
         method: The options of inference that change results, such as tiles; '': none is set.
         section: Digest of everything else that changes the values of the same network, such as the frames per window.
         uncounted: By metric, the number of frames that a run keeps out of its totals since their value was infinite.
+        auto_tile: The side of the tiles that val.auto_tile fell back to; 0: it did not; None: unknown. It is no part of
+            ``definition``: it depends on the free memory, and is not known before a set is measured.
     """
 
     weights: str
@@ -37,6 +38,13 @@ class Origin:
     method: str = ""
     section: str = ""
     uncounted: Mapping[str, int] = field(default_factory=dict)
+    auto_tile: int | None = None
+
+    @property
+    def inference(self) -> str:
+        """The method in words, with the tiles that a lack of memory has forced."""
+        forced = f"tiles of {self.auto_tile} pixels by val.auto_tile" if self.auto_tile else ""
+        return ", ".join(filter(None, (self.method, forced)))
 
     def definition(self, metric: str) -> str:
         """Return a digest that is equal for two values of a run if only their weights differ."""
@@ -46,10 +54,12 @@ class Origin:
 
 def read_origin(stored: Any) -> Origin | None:
     """Return the origin that ``asdict`` has stored; None if it is missing or damaged."""
-    known = {entry.name: dict if entry.name in ("definitions", "uncounted") else str for entry in fields(Origin)}
-    if not isinstance(stored, dict) or not all(isinstance(stored.get(name), kind) for name, kind in known.items()):
+    if not isinstance(stored, dict):
         return None
-    return Origin(**{name: stored[name] for name in known})
+    values = {entry.name: stored.get(entry.name) for entry in fields(Origin)}
+    if not all(isinstance(value, _STORED_TYPES.get(name, str)) for name, value in values.items()):
+        return None
+    return Origin(**cast(dict[str, Any], values))
 
 
 def listed(options: Any) -> str:
@@ -65,9 +75,8 @@ def digest_of(value: Any) -> str:
 def weights_digest(weights: Mapping[str, Any]) -> str:
     """Return a digest of the tensors' shapes and values, which is the same in every file format and naming scheme."""
     digests = []
-    for value in weights.values():
-        if isinstance(value, Tensor):
-            digest = hashlib.sha256(str(tuple(value.shape)).encode())
-            digest.update(value.detach().cpu().contiguous().view(-1).view(torch.uint8).numpy().data)
-            digests.append(digest.hexdigest())
+    for _, tensor, content in tensor_bytes(weights):
+        digest = hashlib.sha256(str(tuple(tensor.shape)).encode())
+        digest.update(content)
+        digests.append(digest.hexdigest())
     return digest_of(sorted(digests))

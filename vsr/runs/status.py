@@ -52,18 +52,16 @@ def status_of(root: Path, options: Options | None = None, *, last_step: int | No
     asked = to_data(options) if options else started
     validation = _validation_state(root)
 
-    step = _saved_step(root)
-    validated = validation.step
-    if step is None or validated is None:
-        logged, logged_validation = _logged_steps(root)
-        if validated is None:
-            validated = logged_validation
-        if step is None:
-            step = logged
+    states = by_step(root / names.STATES)
+    if states and (root / names.BUDGET).exists():
+        complete = [step for step, state in states.items() if names.description_of(state).exists()]
+        step = max(complete, default=None)
+        validated = validation.step
+    else:
+        step, validated = _progress_without_records(root, validation)
 
     has_sets = any(key != "train" for key in asked.get("datasets") or {})
-    has_ended = (root / names.MODELS / names.weights_name(names.LATEST)).exists()
-    is_validated = has_ended or (validated is not None and validated >= (step or 0))
+    is_validated = validated is not None and validated >= (step or 0)
     return Status(
         step=step,
         last_step=last_step or _last_step(root, started or asked, step),
@@ -79,20 +77,20 @@ def _validation_state(root: Path) -> ValidationState:
         return ValidationState()
 
 
-def _saved_step(root: Path) -> int | None:
-    """Return the step of the newest complete state; of the newest weights, if the states were deleted to save space."""
-    complete = [step for step, state in by_step(root / names.STATES).items() if names.description_of(state).exists()]
-    return max(complete or numbered_weights(root / names.MODELS), default=None)
+def _progress_without_records(root: Path, validation: ValidationState) -> tuple[int | None, int | None]:
+    """Return the newest saved and the newest validated step by the weights and the log.
 
-
-def _logged_steps(root: Path) -> tuple[int | None, int | None]:
-    """Return the steps of the log's last entry, and of its last validation."""
-    step = validated = None
+    For runs of BasicSR and of earlier versions, for runs whose states were deleted, and for copies of the logs.
+    """
+    logged = validated = None
     for entry in read_log(root / names.LOG):
-        step = entry["step"]
+        logged = entry["step"]
         if entry.get("val") is not None:
-            validated = step
-    return step, validated
+            validated = logged
+    step = max(numbered_weights(root / names.MODELS), default=logged)
+    if (root / names.MODELS / names.weights_name(names.LATEST)).exists():  # written after the last validation
+        return step, step
+    return step, validated if validation.step is None else validation.step
 
 
 def _last_step(root: Path, options: Mapping[str, Any], step: int | None) -> int | None:

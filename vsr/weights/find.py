@@ -9,7 +9,7 @@ from pathlib import Path
 
 from vsr.runs.names import MODELS
 from vsr.utils.files import cache_root, sha256
-from vsr.weights.hub import fetch_from_hub
+from vsr.utils.hub import fetch_from_hub
 from vsr.weights.of_run import run_weights
 from vsr.weights.published import TABLE, BuiltIn
 from vsr.weights.zoo import FOLDER, Report, advice, fetch, fetch_url, invisible

@@ -1,39 +1,35 @@
 """Sweeps: train one option file with several overrides, on this machine or as a SLURM array."""
 
 import logging
-import re
 import shlex
 import subprocess
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 
 from vsr.config import OptionError, Options, load_options
+from vsr.config.dump import to_data
+from vsr.config.fields import Effect
 from vsr.engine import states
 from vsr.engine.planning.shortening import as_planned
-from vsr.engine.resume import changed_options
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.sweeps.free_gpus import gpu_names
 from vsr.engine.sweeps.processes import RunProcesses, run_on_gpus
 from vsr.engine.sweeps.sweep_file import plan_runs
 from vsr.processes import logs
 from vsr.runs import names
-from vsr.runs.folder import run_root
+from vsr.runs.differences import Difference, differences
+from vsr.runs.folder import newest_weights, run_root
+from vsr.runs.identity import Identity, identity_of_state, read_identity
 from vsr.runs.membership import Membership, write_membership
-from vsr.runs.status import status_of
+from vsr.runs.status import Status, status_of
 from vsr.utils.text import and_more
 
 log = logging.getLogger(__name__)
 
 TRAIN = (sys.executable, "-m", "vsr", "train")
-# Options that a run may change without becoming another one: it continues, or validates again.
-MEASURING = re.compile(r"val\.|datasets\.(val|test)")
-HARMLESS = re.compile(
-    rf"{MEASURING.pattern}|logger\.|dist\.|path\.\w+_root|train\.(total_iter|compile|cudnn_|channels_|checkpoint_)"
-    r"|datasets\.train\.(num_worker_|num_prefetch_|worker_|timeout|cache_)"
-)
 
 
 @dataclass(frozen=True)
@@ -55,29 +51,44 @@ class SweepRun:
             self.root.mkdir(parents=True, exist_ok=True)
             write_membership(self.root, self.membership)
 
+    def status(self) -> Status:
+        """Return how far the run has come on the way to the step that the sweep asks for."""
+        last_step = as_planned(self.options).training.total_iter  # hours fix it only once the run has begun
+        return status_of(self.root, self.options, last_step=last_step)
+
     def finished(self) -> bool:
         """Whether the run has saved and validated its last step, or has stopped early."""
-        _, total = self._planned()
-        return status_of(self.root, self.options, last_step=total).finished
+        return self.status().finished
+
+    def has_work(self) -> bool:
+        """Return whether ``vsr train`` would train the run further, or measure it in another way."""
+        status = self.status()
+        if not status.finished:
+            return True
+        # Another val.early_stop may let the run continue.
+        return bool(self.changes(("measurement", "length") if status.stopped_early else ("measurement",)))
 
     def conflicts(self) -> list[str]:
         """Describe the options with which the run in the folder was trained differently; empty if there is none."""
-        step, changes = self.saved()
-        _, total = self._planned()
-        found = [f"train.total_iter is {total}, below its {step} steps"] if step > total else []
-        return found + [text for key, text in changes.items() if not HARMLESS.match(key)]
+        status = self.status()
+        changes = self.changes(("rates", "result", "seed"))
+        found = [str(change) for change in changes]
+        if status.step and status.last_step and status.step > status.last_step and self._has_weights():
+            found.insert(0, f"train.total_iter is {status.last_step}, below its {status.step} steps")
+        return found
 
-    def saved(self) -> tuple[int, dict[str, str]]:
-        """Return the step of the newest valid state, or 0, and the options that have changed since."""
-        path = states.newest_valid(self.root / names.STATES)
-        state = states.load(path) if path else {}
-        return int(state.get("step", 0)), changed_options(state, self.options)
+    def changes(self, effects: Collection[Effect]) -> list[Difference]:
+        """Return how the sweep's options differ from those that the run in the folder was trained with."""
+        if path := states.newest_valid(self.root / names.STATES):
+            trained = identity_of_state(states.load(path))
+        elif self._has_weights() or self.finished():  # its states were deleted
+            trained = read_identity(self.root)
+        else:
+            return []
+        return differences(trained, Identity(options=to_data(self.options)), effects)
 
-    def _planned(self) -> tuple[Options, int]:
-        """Return the options with the run's numbers of steps, and its last step; hours fix these only once it runs."""
-        planned = as_planned(self.options)
-        assert planned.train is not None
-        return planned, planned.train.total_iter
+    def _has_weights(self) -> bool:
+        return newest_weights(self.root / names.MODELS) is not None
 
 
 def read_sweep(path: Path) -> list[SweepRun]:
@@ -134,10 +145,10 @@ def train_all(runs: Sequence[SweepRun]) -> list[SweepRun]:
     for number, run in enumerate(runs, start=1):
         label = f"run {number} of {len(runs)}: {run.root}"
         run.store_membership()
-        if run.finished() and not any(map(MEASURING.match, run.saved()[1])):
-            log.info("%s is finished", label)
-        else:
+        if run.has_work():
             waiting[label] = run
+        else:
+            log.info("%s is finished", label)
 
     if gpus := gpu_names():
         return _train_on_gpus(waiting, gpus)

@@ -13,7 +13,8 @@ from vsr.data.inventory import compare_inventories
 from vsr.engine import checkpoint
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.states import abandoned
-from vsr.engine.validating.evaluate import EvaluationSet, evaluate, higher_is_better
+from vsr.engine.validating.definitions import higher_is_better
+from vsr.engine.validating.evaluate import EvaluationSet, evaluate
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist
 from vsr.reports.results import Best, format_bests

@@ -48,6 +48,7 @@ def origin_of(part: LoadedSet, model: RestorationModel, weights: str, revision: 
         data=part.fingerprint or "",
         lq=listed(making_of_lq),
         method=listed(_method_options(model)),
+        auto_tile=0 if model.tiling.tile == options.val.tile else model.tiling.tile,
         section=digest_of([section.dataset.type, _content(arguments), len(part.dataset), seed, is_averaged, revision]),
     )
 

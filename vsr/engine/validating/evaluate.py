@@ -17,19 +17,21 @@ from vsr.data.loading.loader import share_of
 from vsr.engine.guards.hangs import HangWatch
 from vsr.engine.guards.stopping import StopRequest
 from vsr.engine.validating.checks import try_first_samples
-from vsr.engine.validating.definitions import METHOD as METHOD
-from vsr.engine.validating.definitions import PLACES as PLACES
-from vsr.engine.validating.definitions import definitions as definitions
-from vsr.engine.validating.definitions import higher_is_better as higher_is_better
-from vsr.engine.validating.definitions import origin_of, warn_of_unapplied_methods
-from vsr.engine.validating.frame_pictures import enlarged_input, output_pictures, pictures_of
-from vsr.engine.validating.frame_pictures import frame_writer as frame_writer
-from vsr.engine.validating.frame_pictures import side_by_side as side_by_side
-from vsr.engine.validating.loaded_set import ClipFrames as ClipFrames
+from vsr.engine.validating.definitions import (
+    definitions,
+    higher_is_better,
+    origin_of,
+    warn_of_unapplied_methods,
+)
+from vsr.engine.validating.frame_pictures import (
+    enlarged_input,
+    output_pictures,
+    pictures_of,
+)
 from vsr.engine.validating.loaded_set import LoadedSet
 from vsr.engine.validating.memory_pictures import memory_pictures
-from vsr.models.restoration import Batch, OnFrame, RestorationModel
-from vsr.models.restorer import Restore
+from vsr.models.restoration import Batch, RestorationModel
+from vsr.models.restorer import OnFrame, Restore
 from vsr.processes import dist
 from vsr.reports.summary import Results
 from vsr.runs.origin import Origin

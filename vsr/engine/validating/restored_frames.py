@@ -14,7 +14,8 @@ from vsr.data.files.picture_files import PicturesAndArrays, frame_names
 from vsr.data.grey import luma, studio_luma
 from vsr.data.sample import to_float
 from vsr.engine.validating.evaluate import EvaluationSet
-from vsr.media.arrays import ARRAY_SUFFIXES, ArrayRules, array_header
+from vsr.media.array_files import ARRAY_SUFFIXES
+from vsr.media.arrays import ArrayRules, array_header
 from vsr.media.images import Frame, natural_key, quick_header
 from vsr.media.reader import count_frames, read_pictures
 from vsr.models.restoration import Batch

@@ -1,15 +1,22 @@
 """Group runs into the variants of an ablation: the runs of a variant differ only in their seed."""
 
 import re
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import Any
 
-from vsr.config.dump import flatten
-from vsr.reports.runs import OWN, Run
+from vsr.config.fields import Effect
+from vsr.reports.runs import Run
+from vsr.runs.differences import Part, differences
 from vsr.runs.folder import root_of
+from vsr.runs.identity import Identity
 from vsr.runs.membership import Membership, read_membership
 from vsr.utils.text import and_more
+
+OF_A_VARIANT: tuple[Effect, ...] = ("rates", "result", "length", "measurement")
+# What a user chooses makes another variant. What befalls a run, such as its steps within train.hours, does not.
+CHOSEN: tuple[Part, ...] = ("options", "code", "start")
 
 
 @dataclass(frozen=True)
@@ -36,7 +43,7 @@ def variants_of(runs: Sequence[Run], baseline: str | None = None) -> list[Varian
     Raises:
         ValueError: No variant has this name.
     """
-    groups = [part for group in _group_by(runs, _settings) for part in _with_distinct_seeds(group)]
+    groups = [part for group in _group_by_variant(runs) for part in _with_distinct_seeds(group)]
     if all(len(group) == 1 for group in groups):
         return []
     variants = _with_distinct_names([Variant(_name_of(group), group) for group in groups])
@@ -57,17 +64,53 @@ def _group_by(runs: Sequence[Run], key: Callable[[Run], Hashable]) -> list[list[
     return list(groups.values())
 
 
-def _settings(run: Run) -> Hashable:
-    """Return what is equal for the runs of one variant."""
-    if membership := _membership(run):
-        return membership.variant, run.is_test
-    if not run.options:
-        return run.root
-    # Paths such as that of the tested weights contain the name of the run.
+def _group_by_variant(runs: Sequence[Run]) -> list[list[Run]]:
+    """Put each run into the first group with all of whose runs it agrees: what is unknown of one proves nothing."""
+    groups: list[list[_Candidate]] = []
+    for run in runs:
+        candidate = _Candidate(run, _membership(run), _without_own_name(run))
+        group = next((group for group in groups if all(map(candidate.agrees_with, group))), None)
+        if group is None:
+            groups.append([candidate])
+        else:
+            group.append(candidate)
+    return [[candidate.run for candidate in group] for group in groups]
+
+
+@dataclass(frozen=True)
+class _Candidate:
+    """A run, and what decides its variant."""
+
+    run: Run
+    membership: Membership | None
+    identity: Identity
+
+    def agrees_with(self, other: "_Candidate") -> bool:
+        """Return whether both runs are seeds of one variant."""
+        if self.membership and other.membership:
+            return self.membership.variant == other.membership.variant and self.run.is_test == other.run.is_test
+        if self.membership or other.membership or not (self.run.options and other.run.options):
+            return False
+        # In runs of earlier versions only the cost shows an edit of the code.
+        if self.run.cost and other.run.cost and self.run.cost != other.run.cost:
+            return False
+        found = differences(self.identity, other.identity, OF_A_VARIANT)
+        return not any(difference.part in CHOSEN for difference in found)
+
+
+def _without_own_name(run: Run) -> Identity:
+    """Return the identity of a run without its name in paths, such as in that of the tested weights."""
     own_folder = re.compile(rf"(?<=[/\\]){re.escape(run.root.name)}(?=[/\\])")
-    ignored = (*OWN, "manual_seed")
-    options = tuple((key, own_folder.sub("", text)) for key, text in flatten(run.options) if key not in ignored)
-    return options, run.cost  # the cost tells most edits of a network's code apart
+
+    def without_name(value: Any) -> Any:
+        if isinstance(value, Mapping):
+            return {key: without_name(entry) for key, entry in value.items()}
+        return own_folder.sub("", value) if isinstance(value, str) else value
+
+    identity = run.identity
+    if identity.start and identity.start.run is None and own_folder.search(str(run.weights)):
+        identity = replace(identity, start=None)  # weights of its own, of which nothing more is known
+    return replace(identity, options=without_name(identity.options), latest_options=without_name(run.options))
 
 
 def _with_distinct_seeds(group: list[Run]) -> list[list[Run]]:

@@ -9,7 +9,7 @@ from typing import Protocol
 
 from vsr.config import LoggerOptions
 from vsr.media.images import Frame
-from vsr.reports.tracking.sender import Sender as Sender
+from vsr.reports.tracking.sender import Sender
 from vsr.reports.tracking.tracker_clients import Client, Mlflow, Start, Trackio, Wandb
 from vsr.reports.tracking.visdom_plots import VisdomPlots
 from vsr.runs.names import TRACKERS

@@ -1,0 +1,64 @@
+"""Find out the identity of a run or a test that is about to start; ``vsr.runs.identity`` stores it."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
+
+from vsr.config import Options
+from vsr.config.dump import to_data
+from vsr.data.inventory import UNKNOWN, Inventory, unpacked
+from vsr.engine.checkpoint import teacher_digest
+from vsr.engine.planning.scaling import samples_a_step
+from vsr.models.restoration import RestorationModel
+from vsr.runs.code import code_of
+from vsr.runs.differences import Difference, differences
+from vsr.runs.identity import DataRecord, Edit, Identity, start_of
+from vsr.runs.origin import digest_of
+
+
+def training_identity(model: RestorationModel, options: Options, data: Mapping[str, Inventory]) -> Identity:
+    """Return the identity of the steps that this process trains, without their start and their past.
+
+    Args:
+        model: Its options have the numbers of steps of the run.
+        options: Of the run, unscaled.
+        data: By the key of each set.
+    """
+    return Identity(
+        options=to_data(options),
+        steps=model.options.training.total_iter,
+        samples=samples_a_step(model.options),
+        data={key: _data_record(inventory) for key, inventory in data.items()},
+        code=code_of(model.network_g),
+        teacher=teacher_digest(model),
+    )
+
+
+def identity_of_test(model: RestorationModel, weights: Path | None) -> Identity:
+    """Return the identity of a test of these weights; None: of the frames of another program."""
+    options = to_data(model.options)
+    if weights is None:
+        return Identity(options=options)
+    return Identity(options=options, code=code_of(model.network_g), start=start_of(weights))
+
+
+def continued(before: Identity, now: Identity, step: int) -> Identity:
+    """Return the identity of a run that had ``before`` up to ``step``, and trains on with ``now``."""
+    now = replace(now, start=before.start)
+    if step == 0:  # nothing was trained in the earlier way
+        return replace(now, edits=before.edits)
+    # A change of the length alone is no edit: the run equals one that had this length from the start.
+    changes = differences(before, now, ("rates", "result", "seed"))
+    edits = [Edit(step, str(change)) for change in changes if not _is_ignored_by_resume(change)]
+    return replace(now, edits=(*(before.edits or ()), *edits) if edits else before.edits)
+
+
+def _is_ignored_by_resume(change: Difference) -> bool:
+    """Return whether an option only says how to load the starting weights."""
+    return change.key.startswith("path.")
+
+
+def _data_record(inventory: Inventory) -> DataRecord:
+    samples, files = unpacked(inventory)
+    sizes = [size for size in files.values() if size != UNKNOWN]
+    return DataRecord(samples=samples, names=digest_of(list(files)), sized=len(sizes), sizes=digest_of(sizes))

@@ -1,0 +1,171 @@
+"""``Identity``: what makes two runs the same experiment. ``vsr.runs.differences`` compares two of them."""
+
+import json
+import logging
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, field, replace
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from vsr.config.dump import TextDumper, stored_options
+from vsr.runs import names
+from vsr.runs.checkpoints import checkpoint_digests
+from vsr.runs.folder import is_of_run, is_test, read_options, root_of
+from vsr.runs.origin import DIGITS, Origin, digest_of, read_origin
+from vsr.runs.status import status_of
+from vsr.utils.files import atomic_write, read_json, sha256
+
+log = logging.getLogger(__name__)
+
+NO_WEIGHTS = "none"  # in place of a digest
+
+
+@dataclass(frozen=True, kw_only=True)
+class DataRecord:
+    """The files of a data set, wherever they lie.
+
+    Args:
+        names: Digest of their names.
+        sized: How many of them have a known size. On a slow drive the time may not suffice for all.
+        sizes: Digest of these sizes.
+    """
+
+    samples: int
+    names: str
+    sized: int
+    sizes: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Start:
+    """The weights that a run started from, or that a test measured.
+
+    Args:
+        digest: Of their content; NO_WEIGHTS: the run started from random ones.
+        run: The identity of the run that trained them, such as a first stage; None: they lie in no run folder.
+    """
+
+    digest: str
+    run: "Identity | None" = None
+
+
+@dataclass(frozen=True)
+class Edit:
+    """A change with which a run was resumed after ``step``, in words."""
+
+    step: int
+    text: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Identity:
+    """What a run or a test is. A part that is None or empty is unknown, as in earlier versions, and differs from none.
+
+    Args:
+        options: With which its newest steps were trained, as plain data.
+        latest_options: With which it was last started, if these may be others: a finished run can be measured again.
+        steps: Its last step, after every scaling.
+        samples: Per step, over all processes.
+        data: By the key of each set.
+        code: Of network_g, see ``code_of``.
+        start: The weights in path.pretrain_network_g.
+        teacher: The digest of the weights of train.teacher.
+        edits: The changes of its training since its first step; (): there were none.
+        measured: How its newest results were measured, by the name of each set.
+    """
+
+    options: Mapping[str, Any]
+    latest_options: Mapping[str, Any] | None = None
+    steps: int | None = None
+    samples: int | None = None
+    data: Mapping[str, DataRecord] = field(default_factory=dict)
+    code: Mapping[str, str] = field(default_factory=dict)
+    start: Start | None = None
+    teacher: str | None = None
+    edits: Sequence[Edit] | None = None
+    measured: Mapping[str, Origin] = field(default_factory=dict)
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the content of identity.json. ``latest_options`` and ``measured`` have files of their own."""
+        start = None
+        if self.start is not None:
+            start = {"digest": self.start.digest, "run": self.start.run.to_json() if self.start.run else None}
+        return {
+            "steps": self.steps,
+            "samples": self.samples,
+            "data": {key: asdict(record) for key, record in self.data.items()},
+            "code": dict(self.code),
+            "start": start,
+            "teacher": self.teacher,
+            "edits": None if self.edits is None else [asdict(edit) for edit in self.edits],
+            # As text, since JSON would turn keys that are numbers into strings.
+            "options": yaml.dump(dict(self.options), Dumper=TextDumper, sort_keys=False),
+        }
+
+    @classmethod
+    def from_json(cls, content: Any) -> "Identity | None":
+        """Read what ``to_json`` has returned; None if it is missing or damaged."""
+        if not content:
+            return None
+        try:
+            start = content["start"]
+            edits = content["edits"]
+            return cls(
+                options=stored_options(content),
+                steps=content["steps"],
+                samples=content["samples"],
+                data={key: DataRecord(**record) for key, record in content["data"].items()},
+                code=dict(content["code"]),
+                start=Start(digest=start["digest"], run=cls.from_json(start["run"])) if start else None,
+                teacher=content["teacher"],
+                edits=None if edits is None else tuple(Edit(**edit) for edit in edits),
+            )
+        except (AttributeError, KeyError, TypeError, ValueError) as error:
+            log.debug("a stored identity is damaged: %r", error)
+            return None
+
+
+def write_identity(root: Path, identity: Identity) -> None:
+    """Write the identity into the folder of a run or a test; call on rank 0 alone."""
+    with atomic_write(root / names.IDENTITY, "w") as file:
+        json.dump(identity.to_json(), file, indent=1)
+
+
+def read_identity(root: Path) -> Identity:
+    """Return all that the folder of a run or a test, of any version, says about its identity."""
+    options = read_options(root)
+    stored = Identity.from_json(read_json(root / names.IDENTITY, dict)) or Identity(options=options)
+    stored = replace(stored, options=stored.options or options)  # BasicSR's states hold none
+    if is_test(root):
+        return replace(stored, latest_options=options, measured=_origins(root))
+    steps = status_of(root).last_step
+    return replace(stored, latest_options=options, steps=steps, measured=_origins(root / names.VALIDATION))
+
+
+def identity_of_state(state: Mapping[str, Any]) -> Identity:
+    """Return the identity of a run up to one of its training states, of any version."""
+    if stored := Identity.from_json(state.get("identity")):
+        return stored
+    samples = state.get("course", {}).get("samples")
+    return Identity(options=stored_options(state), samples=samples, teacher=state.get("teacher"))
+
+
+def start_of(weights: Path | None) -> Start | None:
+    """Return the record of a checkpoint, or of a start from random weights; None if it is no single file."""
+    if weights is None:
+        return Start(digest=NO_WEIGHTS)
+    if not weights.is_file():
+        return None
+    # By the tensors, where the format allows it: the bytes of two files with the same weights may differ.
+    digests = checkpoint_digests(weights)
+    digest = digest_of(sorted(digests)) if digests else sha256(weights)[:DIGITS]
+    return Start(digest=digest, run=read_identity(root_of(weights)) if is_of_run(weights) else None)
+
+
+def _origins(folder: Path) -> dict[str, Origin]:
+    stored = read_json(folder / names.MEASURED, dict).get("origins")
+    if not isinstance(stored, dict):
+        return {}
+    return {name: origin for name, entry in stored.items() if (origin := read_origin(entry))}
