@@ -5,7 +5,7 @@ from kit import history
 from test_forks import OF_COPY, lab  # noqa: F401  (fixture)
 
 from vsr.config import load_options
-from vsr.engine.planning.shortening import as_planned
+from vsr.engine.planning.plan import as_planned
 from vsr.engine.train import train
 
 SHORT = [*OF_COPY, "datasets.val=null", "train.total_iter=8", "train.fraction=0.5"]

@@ -8,7 +8,8 @@ import pytest
 from kit import ROOT
 
 from vsr.config import Options, load_options
-from vsr.engine.planning.scaling import samples_a_step, scale_iterations
+from vsr.engine.planning.plan import as_planned
+from vsr.engine.planning.reference_batch import report_batch, samples_a_step
 
 RECIPE = [
     "train.total_iter=400",
@@ -19,15 +20,15 @@ RECIPE = [
 ]
 
 
-def recipe(tiny: Path, *overrides: str) -> Options:
-    return load_options(tiny, [*RECIPE, *overrides])
+def recipe(tiny: Path, *overrides: str, batch: int = 16) -> Options:
+    return load_options(tiny, [*RECIPE, f"datasets.train.batch_size_per_gpu={batch}", *overrides])
 
 
 def test_half_the_batch_doubles_all_numbers_of_steps(tiny: Path) -> None:
     given = recipe(tiny, "train.scale_iterations=true", "val.val_at=[0, 30]")
     assert given.train is not None
     given = replace(given, train=replace(given.train, net_d_init_iters=20))
-    train = scale_iterations(given, 16).train
+    train = as_planned(given).train
     assert train is not None
     assert train.scheduler is not None
     assert train.freeze is not None
@@ -35,15 +36,15 @@ def test_half_the_batch_doubles_all_numbers_of_steps(tiny: Path) -> None:
     assert train.net_d_init_iters == 40
     assert train.scheduler.args["periods"] == [600, 200]
     assert train.scheduler.args["restart_weights"] == [1, 1]
-    assert scale_iterations(given, 16).val == replace(given.val, val_at=[0, 60])
+    assert as_planned(given).val == replace(given.val, val_at=[0, 60])
 
 
 def test_step_numbers_with_a_special_meaning_are_not_scaled(tiny: Path) -> None:
     scheduler = (
         "train.scheduler={type: MultiStepRestartLR, milestones: [100, 200], restarts: [0], restart_weights: [1]}"
     )
-    train = scale_iterations(
-        recipe(tiny, "train.scale_iterations=true", "train.warmup_iter=-1", "train.freeze=null", scheduler), 64
+    train = as_planned(
+        recipe(tiny, "train.scale_iterations=true", "train.warmup_iter=-1", "train.freeze=null", scheduler, batch=64)
     ).train
     assert train is not None
     assert train.scheduler is not None
@@ -52,8 +53,9 @@ def test_step_numbers_with_a_special_meaning_are_not_scaled(tiny: Path) -> None:
 
 
 def test_by_default_the_factor_is_logged_and_nothing_changes(tiny: Path, caplog: pytest.LogCaptureFixture) -> None:
-    given = recipe(tiny)
-    assert scale_iterations(given, 8) is given
+    given = recipe(tiny, batch=8)
+    report_batch(given)
+    assert as_planned(given) == given
     assert "takes more steps (total_iter: 1600)" in caplog.text
 
 
@@ -61,7 +63,7 @@ def test_by_default_the_factor_is_logged_and_nothing_changes(tiny: Path, caplog:
 def test_each_advice_about_the_reference_batch_gives_it(tiny, caplog, monkeypatch, batch, processes):
     monkeypatch.setattr("vsr.processes.dist.world_size", lambda: processes)
     size = f"datasets.train.batch_size_per_gpu={batch}"
-    scale_iterations(recipe(tiny, size), batch * processes)
+    report_batch(recipe(tiny, size))
     ways = caplog.messages[-1].partition("training use ")[2].partition(". ")[0].split(", or ")
     assert len(ways) == (1 if processes == 3 else 2)
     for way in ways:
@@ -71,11 +73,10 @@ def test_each_advice_about_the_reference_batch_gives_it(tiny, caplog, monkeypatc
 
 def test_with_the_batch_of_the_recipe_nothing_is_logged(tiny: Path, caplog: pytest.LogCaptureFixture) -> None:
     with caplog.at_level(logging.INFO):
-        given = recipe(tiny, "train.scale_iterations=true")
-        assert scale_iterations(given, 32) is given
-        unset = load_options(tiny)
-        assert scale_iterations(unset, 5) is unset
-    assert "reference_batch" not in caplog.text
+        for given in (recipe(tiny, "train.scale_iterations=true", batch=32), load_options(tiny)):
+            report_batch(given)
+            assert as_planned(given) == given
+    assert "samples" not in caplog.text
 
 
 def test_scaling_without_a_reference_batch_is_refused(tiny: Path) -> None:
@@ -88,8 +89,10 @@ def test_nafssr_at_half_its_batch_is_reported_and_scaled(caplog: pytest.LogCaptu
     half = ["datasets.train.batch_size_per_gpu=16"]
     with caplog.at_level(logging.INFO, logger="vsr"):
         given = load_options(file, half)
-        assert scale_iterations(given, 16) is given
-        scaled = scale_iterations(load_options(file, [*half, "train.scale_iterations=true"]), 16)
+        with_scaling = load_options(file, [*half, "train.scale_iterations=true"])
+        report_batch(given)
+        report_batch(with_scaling)
+    scaled = as_planned(with_scaling)
     assert len(caplog.messages) == 2
     assert all("total_iter: 800000" in message for message in caplog.messages)
     assert scaled.train is not None

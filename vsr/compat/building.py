@@ -153,11 +153,10 @@ class BuiltModel(RestorationModel):
     def _prepare_training(self) -> None:
         options = self.options
         own = self.own
-        assert options.train is not None
         average = networks_of(own).get("net_g_ema")
         if average is not None or self.code.independent:
-            self.options = replace(options, train=replace(options.train, ema_decay=0))
-        if self.code.independent and options.train.ema_decay and not self.code.mentions("ema_decay"):
+            self.options = replace(options, train=replace(options.training, ema_decay=0))
+        if self.code.independent and options.training.ema_decay and not self.code.mentions("ema_decay"):
             self._does_not_apply("train.ema_decay", "it keeps no average")
         if self._keeps_optimizers():
             self._take_optimizers()

@@ -15,10 +15,10 @@ import torch
 
 from vsr.config import OptionError, Options, StageOptions, load_options
 from vsr.config.dump import to_data
+from vsr.config.traits import trait_at
 from vsr.engine.guards.stopping import MARKER
 from vsr.engine.planning.hours_to_steps import Unplanned, plan_hours, stored_budget
-from vsr.engine.planning.scaling import samples_a_step, scale_iterations
-from vsr.engine.planning.shortening import check_same_budget
+from vsr.engine.planning.plan import check_same_budget
 from vsr.engine.resume import find_state
 from vsr.engine.run_folder import RunFolder, run_root
 from vsr.engine.stages import is_finished
@@ -30,12 +30,6 @@ from vsr.utils.files import atomic_write
 from vsr.utils.memory import empty_cache
 
 log = logging.getLogger(__name__)
-
-# Overrides that only apply to the last stage: its name, what it starts from, and its discriminator.
-_OF_THE_LAST_STAGE = re.compile(
-    r"name$|path\.(pretrain_|strict_load|param_key|resume_state)|network_d"
-    r"|train\.(optim_d|net_d_|relativistic|r1_reg_weight|gp_weight|gan_opt)"
-)
 
 
 @dataclass(frozen=True)
@@ -87,9 +81,15 @@ def _shared_overrides(overrides: Sequence[str], last_file: str, file: str) -> li
     for override in overrides:
         keys = [key.strip() for key in re.split("[.:]", override.partition("=")[0])]
         lacks_the_part = _has_section(last, keys[:-1]) and not _has_section(earlier, keys[:-1])
-        if not _OF_THE_LAST_STAGE.match(".".join(keys)) and not (earlier and lacks_the_part):
+        if not _is_per_stage(keys) and not (earlier and lacks_the_part):
             shared.append(override)
     return shared
+
+
+def _is_per_stage(keys: list[str]) -> bool:
+    """Return whether an option belongs to one stage: its name, what it starts from, and its discriminator."""
+    is_gan_loss = keys[:2] == ["train", "gan_opt"]  # BasicSR's spelling of train.losses.gan, which has no field
+    return is_gan_loss or trait_at(".".join(keys)).per_stage
 
 
 def _as_written(file: str) -> Any:
@@ -103,17 +103,17 @@ def _as_written(file: str) -> Any:
 
 def _has_section(data: Any, keys: Sequence[str]) -> bool:
     for key in keys:
-        data = data.get(key) if isinstance(data, dict) else None
+        if not isinstance(data, dict):
+            return False
+        data = data.get(key)
     return isinstance(data, dict)
 
 
 def _with_budget_of(options: Options, last: Options) -> Options:
-    assert options.train is not None
-    if last.train is None:
-        return options
-    section = replace(options.train, fit_batch=options.train.fit_batch or last.train.fit_batch)
-    if last.train.hours is not None or last.train.fraction is not None:
-        section = replace(section, hours=last.train.hours, fraction=last.train.fraction)
+    of_last = last.training
+    section = replace(options.training, fit_batch=options.training.fit_batch or of_last.fit_batch)
+    if of_last.hours is not None or of_last.fraction is not None:
+        section = replace(section, hours=of_last.hours, fraction=of_last.fraction)
     return replace(options, train=section)
 
 
@@ -127,21 +127,23 @@ def train_all_stages(
         fresh: Start all of them over; their folders are archived.
         force, began: As for ``train``.
     """
-    began = time.monotonic() if began is None else began
+    if began is None:
+        began = time.monotonic()
     last = stages[-1].options
-    if last.train is None:
-        raise ValueError("train: expected this section in the option file, found none. Add it, or use test.py.")
+    hours = last.training.hours
     device = dist.init(last.dist.timeout)
-    for stage in stages if fresh else stages[-1:]:
-        RunFolder(stage.options, fresh=fresh).close()
+    if fresh:
+        for stage in stages[:-1]:
+            RunFolder(stage.options, fresh=True).close()
+    RunFolder(last, fresh=fresh).close()  # fail now if it is locked or not writable, not after the earlier stages
     if dist.is_main():
         (run_root(last) / MARKER).unlink(missing_ok=True)
 
     first = dist.broadcast_json(_first_needed(stages) if dist.is_main() else None)
     for stage in stages[:first]:
         log.info("--all-stages: skipping %s; the stage after it has its weights", stage.file)
-    if last.train.hours is not None:
-        _share_hours(stages, first, 3600 * last.train.hours, device, began=began, force=force)
+    if hours is not None:
+        _share_hours(stages, first, 3600 * hours, device, began=began, force=force)
 
     for index in range(first, len(stages)):
         stage = stages[index]
@@ -182,20 +184,17 @@ def _share_hours(
                 folder = stack.enter_context(closing(RunFolder(options, fresh=False)))
                 with logs.muted(logging.WARNING):  # the stage logs this again
                     found = find_state(options, folder)
-                    recipe = scale_iterations(options, samples_a_step(options))
                 check_same_budget(options, found, force=force)
-                budget = stored_budget(recipe, root, found[1] if found else None)
+                budget = stored_budget(options, root, found[1] if found else None)
                 if budget is None:
-                    unplanned.append(Unplanned(recipe, root))
+                    unplanned.append(Unplanned(options, root))
                     sharing.append(options.name)
             if budget is not None and last_name in budget.shared_with:
                 seconds -= budget.seconds
                 sharing.append(options.name)
         if unplanned:
             seconds = max(dist.broadcast_json(seconds), 1.0)
-            section = unplanned[0].recipe.train
-            assert section is not None
-            with deterministic(section.deterministic):
+            with deterministic(unplanned[0].stated.training.deterministic):
                 plan_hours(unplanned, seconds, device, began=began, shared_with=sharing)
 
 

@@ -8,7 +8,7 @@ import torch
 from vsr.config import Options
 from vsr.engine.guards.memory import try_largest
 from vsr.engine.planning.batch_fitting import fit_batches
-from vsr.engine.planning.scaling import has_own_step
+from vsr.engine.planning.reference_batch import has_own_step
 from vsr.engine.steps import StepBatches
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist
@@ -40,12 +40,11 @@ def plan_memory(
     Returns:
         What train.fit_batch has chosen; None without it.
     """
-    assert options.train is not None
 
     def build() -> RestorationModel:
         return checked_model(options, data, device)
 
-    if not options.train.fit_batch:
+    if not options.training.fit_batch:
         try_largest(data.left, build)
         return None
     if has_own_step(options):

@@ -105,6 +105,3 @@ def _is_first(store: Store | None) -> bool:
     except RuntimeError as error:  # the process that hosts the store has exited
         log.debug("no state is saved: %s", error)
     return False
-
-
-Rescue = EmergencyCheckpoint  # its name in earlier versions

@@ -42,17 +42,17 @@ class StepBatches:
     """
 
     def __init__(self, options: Options, start: int, draw: int) -> None:
-        assert options.train is not None
         self.start = start
         self.summed_terms: list[str] = []
         self._options = options
         self._draw = draw
-        self._fits_batch = options.train.fit_batch
+        self._fits_batch = options.training.fit_batch
         self.stages = stages_of(options)
         left = [stage for stage in self.stages if stage.last > start] or self.stages[-1:]
         later: list[tuple[Stage, dict[str, Any]]] = []
         for stage in left[1:]:  # fail now, not after days; one set at a time, as an LMDB cannot be opened twice
-            with self.naming(stage), logs.muted(logging.WARNING if later else logging.NOTSET):
+            muted = logging.WARNING if later else logging.NOTSET  # the sets of all stages warn of the same files
+            with self.naming(stage), logs.muted(muted):
                 later.append((stage, self._sample(stage, stage.dataset(options, cached=False))))
         self._stage = left[0]
         self.dataset = self._stage.dataset(options)
@@ -60,7 +60,9 @@ class StepBatches:
 
     def _sample(self, stage: Stage, dataset: Any) -> dict[str, Any]:
         """Return a sample of a stage, and check that the shared memory suffices for its workers."""
-        self._check_loader(stage.with_batch(1) if self._fits_batch else stage, dataset)
+        if self._fits_batch:  # the batch is not chosen yet, and may become as small as this
+            stage = stage.with_batch(1)
+        self._check_loader(stage, dataset)
         return {name: value for name, value in dataset[0, 0].items() if name != "replaced"}
 
     def _check_loader(self, stage: Stage, dataset: Any) -> None:
@@ -87,7 +89,9 @@ class StepBatches:
 
     def naming(self, stage: Stage) -> AbstractContextManager[None]:
         """Return a context that adds the stage to errors, if the run has several."""
-        return prefixed(f"the stage from step {stage.first}") if len(self.stages) > 1 else nullcontext()
+        if len(self.stages) == 1:
+            return nullcontext()
+        return prefixed(f"the stage from step {stage.first}")
 
     def samples_until(self, step: int) -> int:
         """Return the number of samples that all processes take in the steps 1 to ``step``."""

@@ -37,8 +37,7 @@ class Adversary:
     """
 
     def __init__(self, options: Options, name: str, criterion: nn.Module, device: torch.device) -> None:
-        train = options.train
-        assert train is not None
+        train = options.training
         assert options.network_d is not None, "the option rules require both"
         assert train.optim_d is not None, "the option rules require both"
         self.options = train

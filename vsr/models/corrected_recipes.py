@@ -33,22 +33,20 @@ def keep_as_begun(options: Options, state: Mapping[str, Any] | None, *, force: b
 
 
 def _keep_rate_of_net_d(options: Options, stored: Mapping[str, Any]) -> Options:
-    assert options.train is not None
     factor_before = (stored["train"].get("lr_mul") or {}).get(NET_D)
-    if factor_before != 1 or options.train.lr_mul.get(NET_D) != NET_D_FACTOR:
+    if factor_before != 1 or options.training.lr_mul.get(NET_D) != NET_D_FACTOR:
         return options
     log.warning(
         "train.lr_mul.%s: stays 1, as when the run began; new runs use %g, as FMA-Net's authors do. --force changes it",
         NET_D,
         NET_D_FACTOR,
     )
-    return replace(options, train=replace(options.train, lr_mul={**options.train.lr_mul, NET_D: 1.0}))
+    return replace(options, train=replace(options.training, lr_mul={**options.training.lr_mul, NET_D: 1.0}))
 
 
 def _keep_sharpened_real_images(options: Options, stored: Mapping[str, Any]) -> Options:
     """Undo the change from USM of GT for all losses to SharpenGT, which spares the discriminator's real images."""
-    assert options.train is not None
-    augments = options.train.batch_augment
+    augments = options.training.batch_augment
     augments_before = stored["train"].get("batch_augment") or []
     stages_before = stored.get("datasets", {}).get("train", {}).get("degradations") or [{}]
     was_sharpened = stages_before[0].get("type") == "USM" and stages_before[0].get("gt") is True
@@ -64,4 +62,4 @@ def _keep_sharpened_real_images(options: Options, stored: Mapping[str, Any]) -> 
     usm = Component(type="USM", args={key: value for key, value in stages_before[0].items() if key != "type"})
     later_stages = [stage for stage in section.degradations if stage.type != "USM"]
     datasets = {**options.datasets, "train": replace(section, degradations=[usm, *later_stages])}
-    return replace(options, datasets=datasets, train=replace(options.train, batch_augment=augments[:-1]))
+    return replace(options, datasets=datasets, train=replace(options.training, batch_augment=augments[:-1]))

@@ -100,13 +100,12 @@ def check_targets(routes: Mapping[str, Route], entries: Collection[str], where: 
 
 def check_routes(options: Options, routes: Mapping[str, Route], adversarial: str | None) -> None:
     """Raise ValueError if a loss names an output or a target that another option overrules."""
-    assert options.train is not None
     if adversarial is not None and routes[adversarial] != Route():
         raise ValueError(
             f"train.losses.{adversarial}: expected no output or target for an adversarial loss, which judges the "
             "restored images. Remove them."
         )
-    for name in options.train.teacher.losses if options.train.teacher else ():
+    for name in options.training.teacher.losses if options.training.teacher else ():
         if name in routes and routes[name].target != "gt":
             raise ValueError(
                 f"train.losses.{name}.target: expected none, as the teacher is the target of this loss, got "

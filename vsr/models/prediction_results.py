@@ -59,8 +59,8 @@ class Predictor(Protocol):
 
 def results_folder(options: Options, model: Predictor) -> Path:
     """Return the path of a run's results, relative to its folder."""
-    train, prediction = options.train, options.prediction or PredictionOptions()
-    assert train is not None
+    train = options.training
+    prediction = options.prediction or PredictionOptions()
     section, net = options.datasets["train"], options.network_g.args
     data, kind = section.dataset.args, section.dataset.type
     label = DATASETS.get(kind, section.name or kind.removesuffix("Dataset"))
@@ -99,8 +99,7 @@ def _rate(model: Predictor, part: str) -> float | None:
         return None
     groups = model.optimizer.param_groups
     factor = next(group["lr_mul"] for group in groups if any(value is parameter for value in group["params"]))
-    assert model.options.train is not None
-    rate: float = model.options.train.optim_g.args["lr"] * factor
+    rate: float = model.options.training.optim_g.args["lr"] * factor
     return rate
 
 

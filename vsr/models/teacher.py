@@ -35,8 +35,7 @@ class Teacher:
     """
 
     def __init__(self, options: Options, device: torch.device, window: int | None, *, of_pairs: bool = False) -> None:
-        train = options.train
-        assert train is not None
+        train = options.training
         assert train.teacher is not None
         network = train.teacher.network and train.teacher.network.as_option()
         with prefixed("train.teacher"):

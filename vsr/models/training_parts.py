@@ -121,8 +121,7 @@ class TrainingParts(Restorer):
 
     @property
     def _train_options(self) -> TrainOptions:
-        assert self.options.train is not None, "train.py checks that the option file has a train section"
-        return self.options.train
+        return self.options.training
 
     def _prepare_training(self) -> None:
         options = self._train_options

@@ -10,7 +10,7 @@ from kit import validations
 from vsr.config import load_options
 from vsr.engine.guards.unreached import warn_of_unreached
 from vsr.engine.planning.early_finish import REQUEST
-from vsr.engine.planning.shortening import as_planned
+from vsr.engine.planning.plan import as_planned
 from vsr.engine.train import train
 from vsr.registry import MODELS
 

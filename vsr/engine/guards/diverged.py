@@ -23,6 +23,7 @@ log = logging.getLogger(__name__)
 
 FOLDER = "bad_steps"  # in the run folder
 MOST_FILES = 20  # reports that a run writes about skipped steps
+MOST_NAMED = 20  # skipped steps that one warning lists
 
 
 class FaultWatch:
@@ -40,13 +41,19 @@ class FaultWatch:
         folder: Of the run; reports are written to ``bad_steps/step_<n>.json``.
         read_again: Returns this process's batches of an earlier step since this run was started.
 
+    Attributes:
+        has_rolled_back: Whether the run has returned to an earlier state, from which it has to be built again.
+
     Raises:
         ValueError: train.on_divergence.parts contains text that is in no parameter's name.
     """
 
     def __init__(self, model: RestorationModel, folder: RunFolder, read_again: Callable[[int], list[Batch]]) -> None:
-        assert model.options.train is not None
-        self.model, self.folder, self.read_again, self.options = model, folder, read_again, model.options.train
+        self.model = model
+        self.folder = folder
+        self.read_again = read_again
+        self.options = model.options.training
+        self.has_rolled_back = False
         self._noted: list[tuple[int, list[str], dict[str, Tensor]]] = []
         self._bad_before = False  # whether the steps before were bad, too
         watch = model.offsets
@@ -56,8 +63,10 @@ class FaultWatch:
 
     def needs_state(self, start: int) -> bool:
         """Return whether the run may be rolled back but has no state at its current start to return to."""
-        watch = self.options.offset_watch if self.model.offsets.names else None
-        if "roll_back" not in (self.options.on_divergence.action, watch and watch.action):
+        actions: list[str] = [self.options.on_divergence.action]
+        if self.options.offset_watch and self.model.offsets.names:
+            actions.append(self.options.offset_watch.action)
+        if "roll_back" not in actions:
             return False
         return dist.any_process(dist.is_main() and not (self.folder.states / f"{start}.json").exists())
 
@@ -103,7 +112,8 @@ class FaultWatch:
         Raises:
             RuntimeError: The run stops, as configured.
         """
-        noted, self._noted = self._noted, []
+        noted = self._noted
+        self._noted = []
         skipped = torch.stack([terms["skipped"] for _, _, terms in noted]).tolist()  # the same on all processes
         bad = [entry for entry, flag in zip(noted, skipped, strict=True) if flag]
         first = judge_offsets(self.model, self.folder.states, step)
@@ -111,7 +121,9 @@ class FaultWatch:
             return self._roll_back(step, first, "offsets above train.offset_watch.limit")
         in_a_row = int(self.model.bad_steps_in_a_row)
         stops = in_a_row > self.options.max_bad_steps
-        why = self._report(step, bad, batches, stops=stops) if bad else ""
+        why = ""
+        if bad:
+            why = self._report(step, bad, batches, stops=stops)
         self._bad_before = in_a_row > 0
         if not stops:
             return False
@@ -134,8 +146,9 @@ class FaultWatch:
         )
 
     def _fault(self) -> str:
-        more = ", or offsets above train.offset_watch.limit" if self._drops else ""
-        return f"a gradient that is not finite{more}"
+        if self._drops:
+            return "a gradient that is not finite, or offsets above train.offset_watch.limit"
+        return "a gradient that is not finite"
 
     # ---------------------------------------------------------------- cause
 
@@ -144,19 +157,21 @@ class FaultWatch:
         steps = [number for number, _, _ in bad]
         log.warning("%s had %s: the update was skipped", _steps(steps), self._fault())
         broken = not self._drops or any(not math.isfinite(float(terms["grad_norm"])) for _, _, terms in bad)
-        files = len(list((self.folder.root / FOLDER).glob("*.json"))) if dist.is_main() else 0
-        news = broken and not self._bad_before and files < MOST_FILES
-        if not (stops or dist.any_process(dist.is_main() and news)):
+        is_news = False
+        if dist.is_main() and broken and not self._bad_before:
+            is_news = len(list((self.folder.root / FOLDER).glob("*.json"))) < MOST_FILES
+        if not (stops or dist.any_process(is_news)):
             return ""
         last = steps[-1]
         try:
-            found = examine(self.model, batches if last == step else self.read_again(last), last)
+            if last != step:
+                batches = self.read_again(last)
+            found = examine(self.model, batches, last)
         except (OSError, ValueError, RuntimeError) as error:  # a failed report must not stop the run
             log.warning("could not examine step %d: %s", last, error)
             found = {"first_bad": None, "error": str(error)}
         values = [{"step": n, "keys": keys, "terms": _plain_numbers(terms)} for n, keys, terms in bad]
         ranks = dist.gather_json({"rank": dist.rank(), **found, "steps": values})
-        culprit = next((rank for rank in ranks if rank["first_bad"]), None)
         scale = self.model.gradients.scale
         if not stops and scale is not None and float(scale) > 1 and _only_backward(ranks):
             return ""  # float16 finds its loss scale this way
@@ -179,8 +194,7 @@ class FaultWatch:
                     json.dump(content, file, indent=1, allow_nan=False)
             except OSError as error:
                 log.warning("%s: could not write it: %s", path, error)
-        where = f"process {culprit['rank']}: " if culprit and len(ranks) > 1 else ""
-        text = f"step {last}: {where}{describe(culprit['first_bad'] if culprit else None)}; see {path}"
+        text = f"step {last}: {_cause(ranks)}; see {path}"
         log.warning("%s", text)
         return f"; {text}"
 
@@ -188,7 +202,8 @@ class FaultWatch:
 
     def _roll_back(self, step: int, first: int, fault: str) -> bool:
         """Make the newest state from before step ``first`` the run's newest, with lower rates from there on."""
-        options, before = self.options.on_divergence, self.model.roll_backs
+        options = self.options.on_divergence
+        before = self.model.roll_backs
         if len(before) >= options.max_roll_backs:
             times = f"{len(before)} times before (train.on_divergence.max_roll_backs: {options.max_roll_backs})"
             advice = "Lower train.optim_g.lr, and continue with --force."
@@ -203,7 +218,8 @@ class FaultWatch:
             checkpoint.note_roll_backs(Path(target), [*before, entry])
             checkpoint.set_aside(self.folder, to)
         dist.barrier()
-        what = f"of {', '.join(self._parts)}" if self._parts else "of all parameters"
+        self.has_rolled_back = True
+        what = f"of {', '.join(self._parts) or 'all parameters'}"
         log.warning(
             "step %d: %s. Rolling back to step %d (%d of at most %d times); from there the rate %s is multiplied by %g",
             step, fault, to, len(before) + 1, options.max_roll_backs, what, options.lr_mul,
@@ -212,11 +228,22 @@ class FaultWatch:
 
     def _target(self, first: int) -> str | None:
         """Return the newest state from before a step, but not the same one twice in a row if there is an older one."""
-        states, before = self.folder.states, self.model.roll_backs
+        states = self.folder.states
+        before = self.model.roll_backs
         path = checkpoint.newest_valid(states, before=first)
         if path is not None and before and int(path.stem) == before[-1]["to"]:
             path = checkpoint.newest_valid(states, before=before[-1]["to"]) or path
         return None if path is None else str(path)
+
+
+def _cause(ranks: list[dict[str, Any]]) -> str:
+    """Describe the first value that was not finite, in the first process that has found one."""
+    culprit = next((rank for rank in ranks if rank["first_bad"]), None)
+    if culprit is None:
+        return describe(None)
+    if len(ranks) == 1:
+        return describe(culprit["first_bad"])
+    return f"process {culprit['rank']}: {describe(culprit['first_bad'])}"
 
 
 def _only_backward(ranks: list[dict[str, Any]]) -> bool:
@@ -226,8 +253,12 @@ def _only_backward(ranks: list[dict[str, Any]]) -> bool:
 def _steps(steps: list[int]) -> str:
     if len(steps) > 1 and steps[-1] - steps[0] == len(steps) - 1:
         return f"steps {steps[0]} to {steps[-1]}"
-    shown = ", ".join(map(str, steps[:20])) + (f" and {len(steps) - 20} more" if len(steps) > 20 else "")
-    return f"step{'s' if len(steps) > 1 else ''} {shown}"
+    if len(steps) == 1:
+        return f"step {steps[0]}"
+    shown = ", ".join(map(str, steps[:MOST_NAMED]))
+    if len(steps) > MOST_NAMED:
+        shown += f" and {len(steps) - MOST_NAMED} more"
+    return f"steps {shown}"
 
 
 def _plain_numbers(terms: dict[str, Tensor]) -> dict[str, float | str]:

@@ -9,7 +9,7 @@ import torch
 from torch import Tensor
 
 from vsr.config import Options
-from vsr.engine.planning.scaling import has_own_step
+from vsr.engine.planning.reference_batch import has_own_step
 from vsr.engine.planning.size_schedule import Stage
 from vsr.interfaces import spec_of
 from vsr.models.restoration import Batch, RestorationModel
@@ -49,8 +49,7 @@ def try_largest(stages: Sequence[tuple[Stage, Batch]], build: Callable[[], Resto
 
 def _two_steps(model: RestorationModel, stage: Stage, sample: Batch) -> None:
     """Train twice on copies of a sample: only the second step has the optimiser's state in memory."""
-    options = model.options.train
-    assert options is not None
+    options = model.options.training
     batches = [stage.batch_of(sample)] * min(options.accumulate, 2)
     with memory_advice(model, batches, f"{stage.first}, tried in advance"):
         for _ in range(2):
@@ -61,9 +60,10 @@ def _two_steps(model: RestorationModel, stage: Stage, sample: Batch) -> None:
 
 def trial_step(model: RestorationModel, stage: Stage, batches: list[Batch]) -> None:
     """Take the step of a stage that needs most memory: a late one, in which all parts learn."""
-    options = model.options.train
-    assert options is not None
-    every = math.lcm(options.net_d_iters, options.net_d_reg_every) if model.adversary else 1
+    options = model.options.training
+    every = 1
+    if model.adversary:  # a step that also updates network_g, and has the R1 penalty
+        every = math.lcm(options.net_d_iters, options.net_d_reg_every)
     with logs.muted(logging.WARNING):  # the run repeats what applies to it
         model.train_step(batches, math.ceil(stage.last / every) * every)
 
@@ -86,20 +86,20 @@ def memory_advice(model: RestorationModel, batches: list[Batch], step: int | str
 
 def _sizes(model: RestorationModel, batches: list[Batch]) -> str:
     options = model.options
-    assert options.train is not None
     shapes = {name: "x".join(map(str, v.shape)) for name, v in batches[0].items() if isinstance(v, Tensor)}
     parameters = sum(p.numel() for p in model.network_g.parameters())
     of = " and ".join(f"{name} {shape}" for name, shape in shapes.items())
-    network = f"{options.network_g.type}, {parameters:,} parameters, in {options.train.precision}"
+    network = f"{options.network_g.type}, {parameters:,} parameters, in {options.training.precision}"
     return f"the memory of {model.device} does not suffice for batches of {of} ({network}{usage(model.device)})"
 
 
 def _advice(model: RestorationModel) -> str:
     """Return the options that this model class and this data set have, and that reduce the memory."""
-    options = model.options.train
-    assert options is not None
+    options = model.options.training
     own_step = has_own_step(model.options)
-    ways = [] if own_step else _smaller_batches(model.options)
+    ways = []
+    if not own_step:
+        ways += _smaller_batches(model.options)
     if spec_of(model.network_g).checkpointed and not options.checkpoint_activations:
         ways.append("train.checkpoint_activations: true (the same steps, about a third slower)")
     if options.precision == "float32" and not own_step:
@@ -112,18 +112,17 @@ def _advice(model: RestorationModel) -> str:
 
 def _smaller_batches(options: Options) -> list[str]:
     """Return the ways to take the same samples per step in smaller batches."""
-    assert options.train is not None
     section = options.datasets["train"]
     batch = section.batch_size_per_gpu
     has_stages = bool(section.schedule or section.iters)
-    if options.train.fit_batch or (batch == 1 and not has_stages):
+    if options.training.fit_batch or (batch == 1 and not has_stages):
         return []
     ways = ["train.fit_batch: true (finds a batch that fits, and accumulates the recipe's)"]
     if has_stages:
         return ways
     parts = next(divisor for divisor in range(2, batch + 1) if batch % divisor == 0)
-    if batch // parts > 1 or not options.train.batch_augment:  # Mixup refuses a batch of 1
-        accumulate = options.train.accumulate * parts
+    if batch // parts > 1 or not options.training.batch_augment:  # Mixup refuses a batch of 1
+        accumulate = options.training.accumulate * parts
         ways.append(f"datasets.train.batch_size_per_gpu: {batch // parts} with train.accumulate: {accumulate}")
     return ways
 
@@ -135,7 +134,8 @@ def _smaller_samples(options: Options) -> str:
     if section.iters:
         return "smaller sizes for this step in datasets.train.gt_sizes or mini_batch_sizes"
     sizes = {key: section.dataset.args.get(key) for key in ("gt_size", "gt_size_h", "gt_size_w")}
-    if keys := [key for key, size in sizes.items() if size not in (None, "whole")]:
+    keys = [key for key, size in sizes.items() if size not in (None, "whole")]
+    if keys:
         return f"a smaller datasets.train.{' and '.join(keys)}"
     if section.dataset.type == "MixedDataset":
         return "a smaller gt_size in each of datasets.train.datasets"

@@ -4,7 +4,7 @@ import logging
 from pathlib import Path
 
 from vsr.engine import checkpoint
-from vsr.engine.planning.scaling import has_own_step
+from vsr.engine.planning.reference_batch import has_own_step
 from vsr.models.restoration import RestorationModel
 
 log = logging.getLogger(__name__)

@@ -7,6 +7,7 @@ import torch
 from torch import Tensor
 
 from vsr.config import Options
+from vsr.engine.planning.scaling import curve_factor
 from vsr.models.restoration import RestorationModel
 from vsr.registry import NETWORKS
 from vsr.utils.text import and_more
@@ -19,23 +20,28 @@ SAMPLED_STEPS = 10_000  # at which the learning rate is checked
 
 def warn_of_idle_steps(model: RestorationModel, start: int) -> None:
     """Warn if steps after ``start`` cannot change network_g, or lie beyond the end of the schedule."""
-    train = model.options.train
-    assert train is not None
+    train = model.options.training
     total = train.total_iter
     if start >= total:
         return
-    periods = train.scheduler.args.get("periods") if train.scheduler else None
-    periods_end = sum(periods or ()) * (train.fraction or 1)  # a budget stretches the schedule
-    advice = f"Extend train.scheduler to train.total_iter{', and continue with --force' if start else ''}"
-    if idle := steps_at_rate_zero(model.rate, start + 1, total):
-        log.warning(
-            "the learning rate is 0 in steps %d to %d: they change no weight. %s",
-            *idle, advice if train.optim_g.args["lr"] else "Raise train.optim_g.lr",
-        )  # fmt: skip
-    elif periods and round(periods_end) < total:
+    advice = "Extend train.scheduler to train.total_iter"
+    if start:
+        advice += ", and continue with --force"
+
+    idle = steps_at_rate_zero(model.rate, start + 1, total)
+    if idle:
+        if not train.optim_g.args["lr"]:
+            advice = "Raise train.optim_g.lr"
+        log.warning("the learning rate is 0 in steps %d to %d: they change no weight. %s", *idle, advice)
+        return
+
+    if train.scheduler is None or not train.scheduler.args.get("periods"):
+        return
+    periods_end = round(sum(train.scheduler.args["periods"]) * curve_factor(train))
+    if periods_end < total:
         log.warning(
             "train.scheduler.periods end at step %d, before train.total_iter (%d); the rate then stays constant at "
-            "%.3g. %s", round(periods_end), total, model.rate(total), advice,
+            "%.3g. %s", periods_end, total, model.rate(total), advice,
         )  # fmt: skip
 
 
@@ -66,7 +72,8 @@ def warn_of_random_frozen(model: RestorationModel, start: int) -> None:
     seed = model.options.manual_seed
     initial = _equal_when_built(model.options, seed, frozen)
     constant = _equal_when_built(model.options, seed + 1, initial)
-    if names := [name for name in initial if name not in constant]:
+    names = [name for name in initial if name not in constant]
+    if names:
         arguments = [name for name, value in model.options.network_g.args.items() if value is None]
         paths = [f"network_g.{name}" for name in arguments if name.endswith(("_path", "_pretrained"))]
         log.warning(

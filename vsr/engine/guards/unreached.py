@@ -3,12 +3,13 @@
 import logging
 import math
 import sys
-from collections.abc import Iterator, Mapping
+from collections import defaultdict
+from collections.abc import Iterator
 from dataclasses import replace
 
-from vsr.config import Options, TrainOptions
-from vsr.engine.planning.scaling import STEP_ARGUMENTS
-from vsr.engine.planning.shortening import THAWING_KEYS
+from vsr.config import Options
+from vsr.config.steps import step_options
+from vsr.engine.planning.scaling import curve_factor
 from vsr.engine.planning.size_schedule import stages_of
 from vsr.optim.schedules import open_ended
 from vsr.processes import logs
@@ -16,18 +17,27 @@ from vsr.processes import logs
 log = logging.getLogger(__name__)
 
 _ADVICE = "Lower it, or train longer; train.fraction shortens all numbers of steps together"
+_SCHEDULER = "train.scheduler."
+# Each option that counts steps gets a warning. These only have better words than the general ones, or a rule below.
+_CONSEQUENCES = {
+    "train.freeze.until": "the frozen parameters are never trained",
+    "train.warmup_iter": "the learning rate never reaches its full value",
+}
+_WITH_OWN_RULE = (_SCHEDULER, "datasets.train.schedule.", "datasets.train.iters.", "train.net_d_init_iters")
 
 
 def warn_of_unreached(options: Options) -> None:
     """Warn at the start of a run; ``options`` has its numbers of steps, after a budget and after --finish."""
-    assert options.train is not None
-    total = options.train.total_iter
-    for text in (*_unreached(options, total), *_unreached_rates(options.train)):
+    total = options.training.total_iter
+    for text in (*_unreached(options, total), *_unreached_rates(options)):
         log.warning("the run ends at step %d: %s. %s", total, text, _ADVICE)
+
     firsts = [entry.from_step for entry in options.datasets["train"].schedule.values()]
     for first in sorted({first for first in firsts if firsts.count(first) > 1 and first <= total}):
         log.warning("datasets.train.schedule: several stages begin at step %d, so only the last one gets steps", first)
-    if late := [step for step in options.val.val_at if step > total]:
+
+    late = [step for step in options.val.val_at if step > total]
+    if late:
         log.warning("val.val_at: ignored %s, after train.total_iter", ", ".join(map(str, late)))
 
 
@@ -39,23 +49,38 @@ def warn_of_early_stop(options: Options, step: int) -> None:
 
 def _unreached(options: Options, last: int) -> Iterator[str]:
     """Describe each phase that does not end, or does not begin, by step ``last``."""
-    train = options.train
-    assert train is not None
-    thawing = {"train.freeze.until": train.freeze.until if train.freeze else None}
-    if isinstance(own := (options.extra or {}).get("train"), Mapping):
-        thawing |= {f"train.{key}": own.get(key) for key in THAWING_KEYS}
-    for key, step in thawing.items():
-        if isinstance(step, int | float) and step > last:
-            yield f"{key} is {step:.0f}, so the frozen parameters are never trained"
+    yield from _unreached_options(options, last)
+    yield from _unreached_stages(options, last)
+    if options.network_d is not None:
+        yield from _unreached_updates(options, last)
 
-    if late := [step for step in _first_steps(options) if step > last]:
-        key = "schedule" if options.datasets["train"].schedule else "iters"
-        yield f"it never reaches the stage of datasets.train.{key} from step {', '.join(map(str, late))}"
-    if train.warmup_iter > last:
-        yield f"train.warmup_iter is {train.warmup_iter}, so the learning rate never reaches its full value"
 
-    if options.network_d is None:
+def _unreached_options(options: Options, last: int) -> Iterator[str]:
+    """Describe the options, also those of users' classes, that change the training after step ``last``."""
+    for setting in step_options(options):
+        is_moment = setting.trait.steps not in ("interval", "fixed")
+        changes_training = setting.trait.affects in ("rates", "result")
+        if is_moment and changes_training and setting.value > last and not setting.key.startswith(_WITH_OWN_RULE):
+            consequence = _CONSEQUENCES.get(setting.key, "what is planned for that step never happens")
+            key = setting.key.removeprefix("extra.")  # as the file of a fork spells it
+            yield f"{key} is {setting.value:.0f}, so {consequence}"
+
+
+def _unreached_stages(options: Options, last: int) -> Iterator[str]:
+    endless = replace(options, train=replace(options.training, total_iter=sys.maxsize))
+    with logs.muted(logging.WARNING):  # the data have logged their limits
+        late = [str(stage.first) for stage in stages_of(endless) if stage.first > last]
+    if not late:
         return
+    key = "iters"
+    if options.datasets["train"].schedule:
+        key = "schedule"
+    yield f"it never reaches the stage of datasets.train.{key} from step {', '.join(late)}"
+
+
+def _unreached_updates(options: Options, last: int) -> Iterator[str]:
+    """Describe the updates of a GAN that have no step until ``last``."""
+    train = options.training
     last_update = last - last % train.net_d_iters
     if last_update <= train.net_d_init_iters:
         yield (
@@ -66,24 +91,21 @@ def _unreached(options: Options, last: int) -> Iterator[str]:
         yield f"train.net_d_reg_every is {train.net_d_reg_every}, so the R1 penalty is never applied"
 
 
-def _first_steps(options: Options) -> list[int]:
-    """Return the first step of each stage of datasets.train, also after the run's end."""
-    assert options.train is not None
-    endless = replace(options, train=replace(options.train, total_iter=sys.maxsize))
-    with logs.muted(logging.WARNING):  # the data have logged their limits
-        return [stage.first for stage in stages_of(endless)]
-
-
-def _unreached_rates(train: TrainOptions) -> Iterator[str]:
+def _unreached_rates(options: Options) -> Iterator[str]:
     """Describe the changes of the learning rate that come after train.total_iter."""
+    train = options.training
     if train.scheduler is None or open_ended(train.scheduler.as_option()):  # that one ends with the run
         return
-    arguments = train.scheduler.args
-    factor = train.fraction or 1  # a budget stretches the schedule, and leaves its arguments
-    for key in STEP_ARGUMENTS:
-        value = arguments.get(key)  # of a user's own schedule it may be anything
-        entries = value if isinstance(value, list | tuple) else [value]
-        steps = [entry for entry in entries if isinstance(entry, int | float) and math.isfinite(entry)]
-        end = round(factor * (sum(steps) if key == "periods" else max(steps, default=0)))
+    steps_by_argument = defaultdict(list)
+    for setting in step_options(options):
+        is_moment = setting.trait.steps not in ("interval", "fixed")
+        if setting.key.startswith(_SCHEDULER) and is_moment and math.isfinite(setting.value):
+            steps_by_argument[setting.path[2]].append(setting.value)
+
+    for name, steps in steps_by_argument.items():
+        end = max(steps)
+        if name == "periods":  # they follow each other
+            end = sum(steps)
+        end = round(end * curve_factor(train))
         if end > train.total_iter:
-            yield f"train.scheduler.{key} reaches to step {end}, so the rate never completes its curve"
+            yield f"{_SCHEDULER}{name} reaches to step {end}, so the rate never completes its curve"

@@ -49,7 +49,9 @@ def fit_batches(
         model = build()
     dist.wait_for_all()
     machine = dist.broadcast_json(_machine(model.device))
-    known = before["sizes"] if before is not None and before["machine"] == machine else {}
+    known = {}
+    if before is not None and before["machine"] == machine:
+        known = before["sizes"]
     per_batch = _parts_that_see_the_batch(model)
     data.summed_terms, other_terms = _probe_losses(model, data.left[0][1])
 
@@ -104,7 +106,9 @@ def _has_one_size(stage: Stage) -> bool:
 
 
 def _machine(device: torch.device) -> str:
-    memory = torch.cuda.mem_get_info(device)[1] if device.type == "cuda" else 0
+    memory = 0
+    if device.type == "cuda":
+        _, memory = torch.cuda.mem_get_info(device)
     return f"{dist.world_size()} x {device_name(device)} ({memory} bytes)"
 
 
@@ -125,8 +129,7 @@ def _largest_that_fits(
     """Return the largest size that fits on all processes. The search runs uncompiled: each size would take minutes."""
     with model.uncompiled():
         sizes = _sizes_that_fit(model, data, stage, sample, candidates)
-    assert model.options.train is not None
-    if model.options.train.compile not in (False, True, "default"):  # CUDA graphs and autotuning take more memory
+    if model.options.training.compile not in (False, True, "default"):  # CUDA graphs and autotuning take more memory
         while len(sizes) > 1 and not _fits(model, stage, sample, sizes[-1]):
             sizes.pop()
     if not sizes:  # the smallest one may still fit when it is compiled
@@ -144,7 +147,9 @@ def _sizes_that_fit(
     device = model.device
     parameters = sum(parameter.nbytes for parameter in model.network_g.parameters())
     buckets = parameters if dist.world_size() > 1 else 0  # DDP's copy of the gradients, which the trial lacks
-    free = free_memory(device) / (dist.local_world_size() if device.type == "cpu" else 1)
+    free: float = free_memory(device)
+    if device.type == "cpu":  # the processes of a machine share its memory
+        free /= dist.local_world_size()
     limit = _in_use(device) + USABLE * free - buckets
 
     smallest = _try_if_possible(model, stage, sample, candidates[0])
@@ -252,21 +257,22 @@ def _terms_of(name: str, criterion: Any, restored: Tensor, target: Tensor) -> di
 
 def _parts_that_see_the_batch(model: RestorationModel) -> list[str]:
     """Describe what makes the result of a sample depend on the other samples of its batch."""
-    assert model.options.train is not None
     parts = [
         f"the batch norms of {name}"
         for name, network in model.trained_networks().items()
         if any(isinstance(module, _BatchNorm) for module in network.modules())
     ]
     parts += [type(augment).__name__ for augment in model.batch_augments if augment.mixes]
-    if model.options.train.relativistic:
+    if model.options.training.relativistic:
         parts.append("the relativistic GAN loss")
     return parts
 
 
 def _parts_that_see_the_order(model: RestorationModel) -> list[str]:
     """Describe what depends on the process that takes a batch, or on the number of batches that a process takes."""
-    parts = ["the random numbers of train.batch_augment"] if model.batch_augments else []
+    parts = []
+    if model.batch_augments:
+        parts.append("the random numbers of train.batch_augment")
     for name, network in model.trained_networks().items():
         if any("Drop" in type(module).__name__ for module in network.modules()):
             parts.append(f"the random numbers of any dropout in {name}")
@@ -290,5 +296,6 @@ def _describe(stage: Stage, model: RestorationModel, per_batch: list[str]) -> No
             size, stage.recipe_batch, ", and ".join(per_batch),
         )  # fmt: skip
     is_like_the_recipe = size == stage.recipe_batch and stage.batches == dist.world_size()
-    if not is_like_the_recipe and (parts := _parts_that_see_the_order(model)):
+    parts = _parts_that_see_the_order(model)
+    if parts and not is_like_the_recipe:
         log.info("train.fit_batch: %s differ from those on the recipe's processes", ", and ".join(parts))

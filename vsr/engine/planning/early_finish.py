@@ -11,7 +11,6 @@ from dataclasses import replace
 from pathlib import Path
 
 from vsr.config import Options
-from vsr.engine.planning.scaling import with_scheduler_arguments
 from vsr.engine.run_folder import run_root
 from vsr.engine.states import by_step
 from vsr.optim.schedules import WarmupStableDecayLR, open_ended
@@ -26,18 +25,19 @@ POLL = 1.0  # seconds between two looks for the request: the folder may be on a 
 
 
 def _schedule(options: Options) -> WarmupStableDecayLR | None:
-    assert options.train is not None
-    scheduler = options.train.scheduler
-    return open_ended(scheduler.as_option()) if scheduler else None
+    scheduler = options.training.scheduler
+    if scheduler is None:
+        return None
+    return open_ended(scheduler.as_option())
 
 
 def end_with_decay(options: Options, last_step: int) -> Options:
     """Return the options of a run whose WarmupStableDecayLR ends with ``last_step``; other runs stay as they are."""
-    assert options.train is not None
-    if _schedule(options) is None:
+    train = options.training
+    if train.scheduler is None or _schedule(options) is None:
         return options
-    options = replace(options, train=replace(options.train, total_iter=last_step))
-    return with_scheduler_arguments(options, {"total_iter": last_step})
+    scheduler = replace(train.scheduler, args={**train.scheduler.args, "total_iter": last_step})
+    return replace(options, train=replace(train, total_iter=last_step, scheduler=scheduler))
 
 
 def request_finish(options: Options) -> bool:
@@ -46,10 +46,11 @@ def request_finish(options: Options) -> bool:
     Raises:
         ValueError: The run has another scheduler, or has not begun.
     """
-    if options.train is None or _schedule(options) is None:
-        scheduler = options.train.scheduler.type if options.train and options.train.scheduler else "none"
+    if _schedule(options) is None:
+        scheduler = options.training.scheduler
+        name = scheduler.type if scheduler else "none"
         raise ValueError(
-            f"--finish: expected train.scheduler of the type WarmupStableDecayLR, got {scheduler}. To end this run "
+            f"--finish: expected train.scheduler of the type WarmupStableDecayLR, got {name}. To end this run "
             "without a decay, stop it by Ctrl-C: it saves its weights."
         )
     root = run_root(options)
@@ -80,16 +81,15 @@ def answer_request(options: Options, root: Path, start: int) -> None:
         root: The run folder.
         start: Steps done.
     """
-    assert options.train is not None
     if not _is_open(root):
         return
     schedule = _schedule(options)
-    if schedule is None or not 0 < start < schedule.stable_steps(options.train.total_iter):
+    if schedule is None or not 0 < start < schedule.stable_steps(options.training.total_iter):
         drop_open_request(root)
         log.info("--finish: ignored, as the run is not at its constant learning rate")
         return
     with atomic_write(root / REQUEST, "w") as file:
-        file.write(f"{max(start, options.train.warmup_iter)}\n")  # the warm-up is completed first
+        file.write(f"{max(start, options.training.warmup_iter)}\n")  # the warm-up is completed first
 
 
 def drop_open_request(root: Path) -> None:
@@ -127,10 +127,11 @@ class FinishRequest:
     """
 
     def __init__(self, options: Options, root: Path) -> None:
-        assert options.train is not None
         schedule = _schedule(options)
         self._root = root
-        self._stable_steps = schedule.stable_steps(options.train.total_iter) if schedule else 0
+        self._stable_steps = 0  # another schedule cannot end on request
+        if schedule is not None:
+            self._stable_steps = schedule.stable_steps(options.training.total_iter)
         self._next_look = 0.0
 
     def asked(self, step: int) -> bool:

@@ -1,138 +1,110 @@
-"""Multiply the numbers of steps in the options, and compare the samples of a step with the recipe's."""
+"""Scale a recipe by train.scale_iterations, train.fraction and train.hours.
+
+Each option says at its field how it counts steps, and ``vsr.config.steps.scale_steps`` multiplies them all. This module
+chooses the factors, and the intervals of logs, saves and validations.
+"""
 
 import logging
+import math
 from dataclasses import replace
-from typing import Any
+from functools import partial
 
-from vsr.config import Component, Options
-from vsr.processes import dist
-from vsr.registry import MODELS
+from vsr.config import Options, TrainOptions
+from vsr.config.steps import STRETCH, scale_count, scale_steps, unscaled_keys
+from vsr.engine.planning.early_finish import end_with_decay
+from vsr.engine.planning.reference_batch import batch_factor, has_own_step
+from vsr.engine.planning.reference_batch import samples_a_step as samples_a_step
+from vsr.reports.budget import Budget
 
 log = logging.getLogger(__name__)
 
-# Arguments of schedulers that are numbers of steps, alone or in lists.
-STEP_ARGUMENTS = ("periods", "milestones", "restarts", "T_max", "total_iter")
+LOG_LINES = 100  # a shortened run logs more often if it would have fewer
+# A fraction shortens the intervals of validations and saves to no fewer steps than these, unless the run would have
+# fewer than so many of them: one validation takes as long as hundreds of steps.
+SHORTEST_INTERVAL = 500
+FEWEST_INTERVALS = 4
 
 
-def samples_a_step(options: Options) -> int:
-    """Return the number of samples per step over all processes, apart from a schedule."""
-    train = options.train
-    assert train is not None
-    of_one_process = options.datasets["train"].batch_size_per_gpu * train.accumulate
-    if train.fit_batch:
-        return train.reference_batch or of_one_process
-    return of_one_process * dist.world_size()
+def recipe_steps(options: Options) -> int:
+    """Return the steps of the whole recipe with this run's batch: train.total_iter after train.scale_iterations."""
+    steps: int = scale_count(options.training.total_iter, batch_factor(options))
+    return steps
 
 
-def has_own_step(options: Options) -> bool:
-    """Return whether the model class was written for BasicSR and steps its optimisers itself: it cannot accumulate."""
-    defines = getattr(MODELS.get(options.model_type), "defines", None)
-    return defines is not None and bool(defines("optimize_parameters"))
+def budget_by_fraction(options: Options) -> Budget:
+    """Return the budget of train.fraction; without it that of the whole recipe."""
+    fraction = options.training.fraction
+    whole = recipe_steps(options)
+    return Budget(recipe_steps=whole, steps=scale_count(whole, fraction or 1), fraction=fraction)
 
 
-def scale_iterations(options: Options, samples: int) -> Options:
-    """Return the options with their numbers of training steps scaled to ``samples`` per step.
+def scaled(options: Options, budget: Budget) -> Options:
+    """Return the options of a file with the numbers of steps that its run uses.
 
-    Without ``train.reference_batch`` they stay unchanged. With it the difference is logged, and
-    ``train.scale_iterations`` applies it to the numbers of ``scale_steps`` and to the scheduler's periods, milestones
-    and restarts. The intervals of validation and checkpoints stay unchanged, because they are chosen by time.
-
-    Args:
-        options: From the option file.
-        samples: Per step, over all processes.
+    In the result ``train.fraction`` is the factor of the budget, also for hours: model classes with schedules of their
+    own read it.
     """
-    train = options.train
-    if train is None or train.reference_batch is None or train.reference_batch == samples:
-        return options
-    if not train.scale_iterations:
-        log.warning(
-            "a step takes %d samples, but the recipe is meant for %d (train.reference_batch). %s",
-            samples, train.reference_batch, _advice(options, train.reference_batch, samples),
-        )  # fmt: skip
-        return options
-    factor = train.reference_batch / samples
-    log.info(
-        "train.scale_iterations: %d samples per step instead of %d: numbers of steps are multiplied by %.4g "
-        "(total_iter: %d instead of %d)",
-        samples, train.reference_batch, factor, scale_count(train.total_iter, factor), train.total_iter,
-    )  # fmt: skip
-    scaled = scale_steps(options, factor)
+    if batch_factor(options) != 1:  # the intervals stay: they were chosen by time, and a step takes as long as before
+        options = scale_steps(options, batch_factor(options))
+
+    if budget.option:
+        factor = budget.steps / budget.recipe_steps
+        options = scale_steps(options, factor, interval=partial(_interval, budget), stretch_curve=True)
+        ema_decay = budget.ema_decay(options.training.ema_decay)
+        options = replace(options, train=replace(options.training, fraction=factor, hours=None, ema_decay=ema_decay))
+    return end_with_decay(options, budget.last_step)
+
+
+def _interval(budget: Budget, key: str, steps: int) -> int:
+    """Scale the steps between logs, saves or validations, but not so far that these take most of the time."""
+    in_proportion: int = scale_count(steps, budget.steps / budget.recipe_steps)
+    if key == "logger.print_freq":  # each line waits for the GPU, so lines become only as frequent as a curve needs
+        return min(steps, max(in_proportion, budget.steps // LOG_LINES))
+
+    if budget.hours is None:
+        shortest = min(steps, SHORTEST_INTERVAL, math.ceil(budget.steps / FEWEST_INTERVALS))
+    else:
+        measured = {"val.val_freq": budget.min_val_freq, "logger.save_checkpoint_freq": budget.min_save_freq}
+        shortest = measured.get(key, 1)
+    return max(in_proportion, shortest)
+
+
+def curve_factor(train: TrainOptions) -> float:
+    """Return the steps of a run for each step in the arguments of its schedule; 1 unless the curve is stretched."""
     if train.scheduler is None:
-        return scaled
-    counts = {key: scale_count(value, factor) for key, value in train.scheduler.args.items() if key in STEP_ARGUMENTS}
-    return with_scheduler_arguments(scaled, counts)
+        return 1
+    steps, in_arguments = train.scheduler.args.get(STRETCH, (1, 1))
+    return float(steps / in_arguments)
 
 
-def _advice(options: Options, reference: int, samples: int) -> str:
-    """Return the options that give the recipe's samples per step on these processes."""
-    assert options.train is not None
-    ways = [] if has_own_step(options) else ["train.fit_batch: true"]
-    if by_hand := _batch_by_hand(options, reference):
-        ways.append(by_hand)
-    if reference < dist.world_size() or not ways:
-        ways = [f"a number of processes that divides {reference}"]
-    text = f"For the recipe's training use {', or '.join(ways)}"
-    if samples > reference:  # fewer steps with a larger batch end lower
-        return text
-    total = scale_count(options.train.total_iter, reference / samples)
-    return f"{text}. train.scale_iterations: true keeps this batch, and takes more steps (total_iter: {total})"
+def describe_scaling(stated: Options, options: Options, budget: Budget) -> None:
+    """Log what ``scaled`` has made of the stated options, and warn of numbers of steps that it could not scale."""
+    if budget.note():
+        log.info("this run is %s", budget.note())
+        if budget.option:
+            _describe_budget(stated, options)
+
+    total = stated.training.total_iter
+    if budget.steps == total:
+        return
+    if has_own_step(stated):
+        log.info("%s gets the steps of this run as current_iter: numbers in its code do not follow", stated.model_type)
+    unscaled = unscaled_keys(stated)
+    if unscaled:
+        log.warning(
+            "%s: unchanged, as only your code knows their meaning. If they count steps, multiply them by %.4g",
+            ", ".join(unscaled), budget.steps / total,
+        )  # fmt: skip
 
 
-def _batch_by_hand(options: Options, reference: int) -> str | None:
-    """Return the batch and accumulation with which a step takes ``reference`` samples; None if there are none."""
-    assert options.train is not None
-    section = options.datasets["train"]
-    per_process, rest = divmod(reference, dist.world_size())
-    if rest:
-        return None
-    largest = per_process if has_own_step(options) else section.batch_size_per_gpu
-    batch = max(size for size in range(1, largest + 1) if per_process % size == 0)
-    changes = []
-    if batch != section.batch_size_per_gpu:
-        if section.schedule or section.mini_batch_sizes:  # the later stages have batches of their own
-            return None
-        changes.append(f"datasets.train.batch_size_per_gpu: {batch}")
-    if per_process // batch != options.train.accumulate:
-        changes.append(f"train.accumulate: {per_process // batch}")
-    return " with ".join(changes)
+def _describe_budget(stated: Options, options: Options) -> None:
+    intervals = f"it saves every {options.logger.save_checkpoint_freq} steps"
+    if options.val.val_freq is not None:
+        intervals += f", and validates every {options.val.val_freq}"
+    log.info("the learning rates and all numbers of steps follow: %s", intervals)
 
-
-def scale_count(value: Any, factor: float) -> Any:
-    """Multiply a number of steps, or a list of them. None, 0 and -1 stay: they mean 'at once' or 'never'."""
-    if isinstance(value, list | tuple):
-        return [scale_count(entry, factor) for entry in value]
-    if value is None or value <= 0:
-        return value
-    return max(1, round(value * factor))
-
-
-def scale_steps(options: Options, factor: float) -> Options:
-    """Multiply total_iter, warmup_iter, net_d_init_iters, freeze.until, the stages of datasets.train and val.val_at."""
-    train = options.train
-    assert train is not None
-    train = replace(
-        train,
-        total_iter=scale_count(train.total_iter, factor),
-        warmup_iter=scale_count(train.warmup_iter, factor),
-        net_d_init_iters=scale_count(train.net_d_init_iters, factor),
-    )
-    if train.freeze is not None:
-        train = replace(train, freeze=replace(train.freeze, until=scale_count(train.freeze.until, factor)))
-
-    section = options.datasets["train"]
-    schedule = {
-        name: replace(entry, from_step=scale_count(entry.from_step - 1, factor) + 1)
-        for name, entry in section.schedule.items()
-    }
-    section = replace(section, schedule=schedule, iters=scale_count(section.iters, factor))
-    val = replace(options.val, val_at=scale_count(options.val.val_at, factor))
-    return replace(options, train=train, datasets={**options.datasets, "train": section}, val=val)
-
-
-def with_scheduler_arguments(options: Options, arguments: dict[str, Any]) -> Options:
-    """Return the options with these arguments in train.scheduler, which must exist."""
-    train = options.train
-    assert train is not None
-    assert train.scheduler is not None
-    scheduler = Component(type=train.scheduler.type, args={**train.scheduler.args, **arguments})
-    return replace(options, train=replace(train, scheduler=scheduler))
+    if options.training.ema_decay != stated.training.ema_decay:
+        log.info(
+            "train.ema_decay: %.4g instead of %g, which would average over too much of so short a run",
+            options.training.ema_decay, stated.training.ema_decay,
+        )  # fmt: skip

@@ -14,7 +14,7 @@ from vsr.config.schema import ScheduleEntry
 from vsr.data.build import dataset_of
 from vsr.data.cropped import CroppedDataset
 from vsr.data.sample import collated
-from vsr.engine.planning.scaling import samples_a_step
+from vsr.engine.planning.reference_batch import samples_a_step
 
 log = logging.getLogger(__name__)
 
@@ -52,9 +52,13 @@ class Stage:
 
     def dataset(self, options: Options, *, cached: bool = True) -> Any:
         """Build the training set of this stage; unless ``cached``, without cache_data."""
-        section = self.section if cached else _with_arguments(self.section, {"cache_data": False})
+        section = self.section
+        if not cached:
+            section = _with_arguments(section, {"cache_data": False})
         dataset = dataset_of(options, "train", section)
-        return CroppedDataset(dataset, self.crop, options.scale, options.manual_seed) if self.crop else dataset
+        if self.crop is None:
+            return dataset
+        return CroppedDataset(dataset, self.crop, options.scale, options.manual_seed)
 
     def values(self, sample: Mapping[str, Any]) -> int:
         """Return the number of LQ values in a batch of such samples: a measure of the memory of a step."""
@@ -83,18 +87,21 @@ def values_of(sample: Mapping[str, Any], name: str) -> int:
 
 def stages_of(options: Options) -> list[Stage]:
     """Return the stages that a run reaches, in order; without a schedule there is one."""
-    assert options.train is not None
-    section, total = options.datasets["train"], options.train.total_iter
+    section = options.datasets["train"]
+    total = options.training.total_iter
     stages = [Stage(1, total, section, None)]
     for entry in sorted([*section.schedule.values(), *_progressive(section)], key=lambda entry: entry.from_step):
         if entry.from_step > total:
             break
-        size, crop = entry.gt_size, stages[-1].crop
-        if size is not None:
-            crop = (size, size) if isinstance(size, int) else (size[0], size[1])
+        crop = stages[-1].crop  # an entry without gt_size keeps the one before it
+        if isinstance(entry.gt_size, int):
+            crop = (entry.gt_size, entry.gt_size)
+        elif entry.gt_size is not None:
+            crop = (entry.gt_size[0], entry.gt_size[1])
         section = _with_arguments(section, {"gt_size": crop, "num_frame": entry.num_frame})
         section = replace(section, batch_size_per_gpu=entry.batch_size_per_gpu or section.batch_size_per_gpu)
-        stages[-1:] = [replace(stages[-1], last=entry.from_step - 1), Stage(entry.from_step, total, section, crop)]
+        stages[-1] = replace(stages[-1], last=entry.from_step - 1)
+        stages.append(Stage(entry.from_step, total, section, crop))
     return [_with_samples(stage, options) for stage in stages if stage.first <= stage.last]
 
 
@@ -114,9 +121,12 @@ def _progressive(section: DatasetOptions) -> list[ScheduleEntry]:
             log.warning("datasets.train.%s: limited to %s, %d, as in Restormer", key, name, limit)
         return [min(value, limit or value) for value in values] or [None] * len(section.iters)
 
-    gt_size = section.dataset.args.get("gt_size")
-    largest = min(gt_size) if isinstance(gt_size, list) else gt_size
-    sizes = limited("gt_sizes", section.gt_sizes, "gt_size", None if largest == "whole" else largest)
+    largest = section.dataset.args.get("gt_size")
+    if isinstance(largest, list):
+        largest = min(largest)
+    elif largest == "whole":
+        largest = None
+    sizes = limited("gt_sizes", section.gt_sizes, "gt_size", largest)
     batches = limited("mini_batch_sizes", section.mini_batch_sizes, "batch_size_per_gpu", section.batch_size_per_gpu)
     return [
         ScheduleEntry(from_step=first, gt_size=size, batch_size_per_gpu=batch)

@@ -15,6 +15,7 @@ import numpy as np
 import torch
 
 from vsr.config import Options
+from vsr.config.steps import step_options
 from vsr.engine.building import checked_model, plan_memory
 from vsr.engine.guards.memory import memory_advice
 from vsr.engine.guards.stopping import StopRequest
@@ -84,9 +85,7 @@ def measure_speed(options: Options, weights: str | None, device: torch.device, r
         device: To train on.
         root: The run folder, whose disk is timed.
     """
-    train = options.train
-    assert train is not None
-    set_tf32(train.tf32)
+    set_tf32(options.training.tf32)
     if options.logger.use_tb_logger and dist.is_main():
         with contextlib.suppress(Exception):  # the log reports a broken TensorBoard
             summary_writer_class()  # takes seconds, which then count as spent
@@ -104,13 +103,14 @@ def measure_speed(options: Options, weights: str | None, device: torch.device, r
 
         steps = _time_training(model, data, root, (1 - VALIDATION_SHARE) * seconds)
         start += steps.start
-        validation = 0.0
+        validation = save = 0.0
         with _scratch_folder(root) as scratch:
             for val_set in val_sets:
                 first, later = _time_validations(model, val_set, scratch, VALIDATION_SHARE * seconds / len(val_sets))
                 validation += later
                 start += max(first - later, 0)
-            save = _time_save(model, scratch) if dist.is_main() else 0.0
+            if dist.is_main():
+                save = _time_save(model, scratch)
     if model.compiled:
         torch.compiler.reset()  # its graphs hold memory
 
@@ -121,8 +121,7 @@ def measure_speed(options: Options, weights: str | None, device: torch.device, r
 
 def _time_training(model: RestorationModel, data: StepBatches, root: Path, seconds: float) -> Timing:
     """Time the steps of all stages; where they wait for data, once more with the samples that a cache may hold now."""
-    assert model.options.train is not None
-    total = model.options.train.total_iter
+    total = model.options.training.total_iter
     step = start = cold = 0.0
     cold_steps = 0
     for stage, sample in data.left:
@@ -158,12 +157,15 @@ def _time_stage(model: RestorationModel, stage: Stage, batches: Iterator[list[Ba
 
 
 def _phases(options: Options, stage: Stage) -> list[range]:
-    """Divide the steps of a stage where their cost changes: parameters thaw, or network_g joins network_d."""
-    train = options.train
-    assert train is not None
-    changes = {train.net_d_init_iters + 1}
-    if train.freeze is not None and train.freeze.until is not None:
-        changes.add(train.freeze.until)
+    """Divide the steps of a stage where their cost may change, as when parameters thaw."""
+    changes = set()
+    for setting in step_options(options):
+        if setting.trait.affects != "result" or setting.path[0] == "datasets":  # those have made the stages
+            continue
+        if setting.trait.steps in ("first", "next"):
+            changes.add(int(setting.value))
+        elif setting.trait.steps == "count":
+            changes.add(int(setting.value) + 1)
     firsts = [stage.first, *sorted(step for step in changes if stage.first < step <= stage.last)]
     return [range(first, end) for first, end in zip(firsts, [*firsts[1:], stage.last + 1], strict=True)]
 
@@ -261,7 +263,10 @@ def _time_validation(model: RestorationModel, val_set: EvaluationSet, folder: Pa
         return on_frame
 
     began = time.perf_counter()
-    val_set.measure(model, writer_of(val_set.name) if model.options.val.save_img else None, stop=deadline)
+    on_frame = None
+    if model.options.val.save_img:
+        on_frame = writer_of(val_set.name)
+    val_set.measure(model, on_frame, stop=deadline)
     val_set.save_outputs(model, writer_of, stop=deadline)
     return time.perf_counter() - began + deadline.seconds_left
 

@@ -49,7 +49,6 @@ class Validation:
         progress: TrainLog,
         stop: StopRequest,
     ) -> None:
-        assert options.train is not None
         self.options = options
         self.model = model
         self.sets = sets
@@ -57,7 +56,7 @@ class Validation:
         self.progress = progress
         self.stop = stop
         self.stopped_at: int | None = None
-        self._train = options.train
+        self._train = options.training
         self._best = BestWeights(model, sets, folder)
         self._state = ValidationState()  # as it was last read or stored
         self._is_unwritten = False  # True: storing it has failed, so the file is outdated
@@ -279,12 +278,11 @@ class Validation:
 
 def should_validate(options: Options, step: int) -> bool:
     """Return whether a run validates after ``step``; step 0 is before the first one."""
-    assert options.train is not None
     if all(key == "train" for key in options.datasets):
         return False
     val = options.val
     is_regular = step > 0 and val.val_freq is not None and step % val.val_freq == 0
-    return is_regular or step in val.val_at or step == options.train.total_iter
+    return is_regular or step in val.val_at or step == options.training.total_iter
 
 
 def _log_entry(results: Results, step: int) -> dict[str, Any]:

@@ -1,0 +1,176 @@
+"""Turn the options and the run folder into a ``RunPlan``: what will run. Start at ``plan_run``."""
+
+import logging
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any
+
+import torch
+
+from vsr.config import Component, Options
+from vsr.config.dump import stored_options
+from vsr.config.effects import differences
+from vsr.engine.planning.early_finish import answer_request, ended_at
+from vsr.engine.planning.hours_to_steps import Unplanned, plan_hours, stored_budget
+from vsr.engine.planning.reference_batch import batch_factor, report_batch, samples_a_step
+from vsr.engine.planning.scaling import budget_by_fraction, describe_scaling, scaled
+from vsr.engine.run_folder import run_root
+from vsr.engine.stages import starting_weights
+from vsr.models.corrected_recipes import keep_as_begun
+from vsr.processes import dist, logs
+from vsr.registry import SCHEDULERS
+from vsr.reports.budget import Budget, budget_from, read_budget
+
+log = logging.getLogger(__name__)
+
+State = Mapping[str, Any]  # the content of a training state
+Found = tuple[str, State]  # the path and the content of the state that a run resumes from
+
+
+@dataclass(frozen=True, kw_only=True)
+class Launch:
+    """How a run was started: the arguments of ``train``, and the device of this process."""
+
+    device: torch.device
+    force: bool
+    began: float
+    earlier_stage: Options | None
+
+
+@dataclass(frozen=True, kw_only=True)
+class RunPlan:
+    """What one start of a run will do; the same on all processes.
+
+    Args:
+        options: What runs: all numbers of steps are those of this run. The model, the data and the loop read them.
+        stated: The options before scaling. They are only stored and compared, because they repeat the run.
+        budget: The length of the run, and its cause.
+        start: Steps done.
+        draw: Number of the next sample in the run's stream.
+    """
+
+    options: Options
+    stated: Options
+    budget: Budget
+    start: int
+    draw: int
+
+    @property
+    def last_step(self) -> int:
+        """The step with which the run finishes, unless val.early_stop ends it."""
+        return self.budget.last_step
+
+    def saves_after(self, step: int) -> bool:
+        """Return whether the run saves its state after ``step``."""
+        return step % self.options.logger.save_checkpoint_freq == 0 or step == self.last_step
+
+
+def plan_run(stated: Options, root: Path, found: Found | None, launch: Launch) -> RunPlan:
+    """Plan a run, and log how it differs from its recipe. All processes call it.
+
+    Args:
+        stated: A checked option file with a section train.
+        root: The run folder, which this process has locked. It may hold a measured budget, and a request of --finish.
+        found: The state to resume from; None for a new run.
+
+    Raises:
+        ValueError: The run has begun with another budget.
+    """
+    state = None
+    start = draw = 0
+    if found is not None:
+        _, state = found
+        start = int(state["step"])
+        draw = int(state["draw"])
+
+    stated = keep_as_begun(stated, state, force=launch.force)
+    check_same_budget(stated, found, force=launch.force)
+    report_batch(stated)
+    budget = _choose_budget(stated, root, state, launch)
+    budget = _end_on_request(stated, budget, root, start)
+
+    options = scaled(stated, budget)
+    describe_scaling(stated, options, budget)
+    if state is not None and not launch.force:
+        options = _with_stored_schedule(options, stated, state)
+    return RunPlan(options=options, stated=stated, budget=budget, start=start, draw=draw)
+
+
+def as_planned(stated: Options) -> Options:
+    """Return the options with the numbers of steps of their run, without measuring, logging or writing anything.
+
+    Hours that no run has turned into steps yet count as the whole recipe.
+    """
+    root = run_root(stated)
+    budget = budget_by_fraction(stated)
+    stored = read_budget(root)
+    if stored is not None and stored.hours is not None and stored.hours == stated.training.hours:
+        budget = replace(stored, recipe_steps=budget.recipe_steps)
+    return scaled(stated, replace(budget, ended_at=ended_at(stated, root, budget.steps)))
+
+
+def check_same_budget(stated: Options, found: Found | None, *, force: bool) -> None:
+    """Raise ValueError if a run would continue with another train.fraction or train.hours, unless ``force`` is set."""
+    if found is None or force:
+        return
+    path, state = found
+    now = replace(budget_by_fraction(stated), hours=stated.training.hours)
+    before = budget_from(state.get("budget")) or replace(now, fraction=None, hours=None)
+    if (before.fraction or 1, before.hours) == (now.fraction or 1, now.hours):
+        return
+    raise ValueError(
+        f"{path}: expected the budget that the run has begun with, {before.option or 'none'}, got "
+        f"{now.option or 'none'}. Give the same one (--fraction, --hours), continue to the end of the new one by "
+        "--force, or start over with --fresh."
+    )
+
+
+def _choose_budget(stated: Options, root: Path, state: State | None, launch: Launch) -> Budget:
+    """Return the budget of train.fraction or train.hours. Hours are measured only once in a run's life."""
+    hours = stated.training.hours
+    if hours is None:
+        return budget_by_fraction(stated)
+    stored = stored_budget(stated, root, state)
+    if stored is not None:
+        return stored
+
+    weights = None
+    if state is None:
+        with logs.muted(logging.WARNING):  # the run logs this again
+            weights = starting_weights(stated, launch.earlier_stage)
+    (budget,) = plan_hours([Unplanned(stated, root, weights)], 3600 * hours, launch.device, began=launch.began)
+    return budget
+
+
+def _end_on_request(stated: Options, budget: Budget, root: Path, start: int) -> Budget:
+    """Return the budget with the last step that ``vsr train --finish`` has asked for, now or in an earlier start."""
+    last_step = None
+    if dist.is_main():  # on a shared disk the other processes might not see the request yet
+        answer_request(scaled(stated, budget), root, start)
+        last_step = ended_at(stated, root, budget.steps)
+    return replace(budget, ended_at=dist.broadcast_json(last_step))
+
+
+def _with_stored_schedule(options: Options, stated: Options, state: State) -> Options:
+    """Keep the rates of a run that began when train.scale_iterations did not yet scale the schedules of users."""
+    scheduler = options.training.scheduler
+    if scheduler is None or scheduler.type in SCHEDULERS.table or batch_factor(stated) == 1:
+        return options
+    course = state.get("course", {})
+    stored = course.get("scheduler")
+    if stored is None or stored == scheduler.as_option():
+        return options
+
+    # If the user has changed the schedule or its factor, the resume reports that.
+    before = stored_options(state)
+    same_reference = before.get("train", {}).get("reference_batch") == stated.training.reference_batch
+    if not same_reference or course["samples"] != samples_a_step(stated) or differences(before, stated, ["rates"]):
+        return options
+    log.warning(
+        "train.scheduler: keeps the rates that the run began with; in new runs %s follows train.scale_iterations. "
+        "--force changes it",
+        scheduler.type,
+    )
+    arguments = {key: value for key, value in stored.items() if key != "type"}
+    return replace(options, train=replace(options.training, scheduler=Component(type=stored["type"], args=arguments)))

@@ -1,0 +1,155 @@
+"""Start a run: plan it, build and check its data sets and its model, and resume. Start at ``start_run``."""
+
+import logging
+from dataclasses import dataclass
+from typing import Any
+
+from vsr.config import Options
+from vsr.config.signatures import arguments
+from vsr.data.inventory import inventories
+from vsr.data.overlap import shared_frames
+from vsr.data.pairing.report import warn_of_faulty_pairs
+from vsr.engine import checkpoint
+from vsr.engine.building import checked_model, plan_memory
+from vsr.engine.guards.sanity_checks import warn_of_idle_steps, warn_of_random_frozen
+from vsr.engine.guards.stopping import MARKER
+from vsr.engine.guards.unreached import warn_of_unreached
+from vsr.engine.planning.early_finish import REQUEST
+from vsr.engine.planning.plan import Launch, RunPlan, plan_run
+from vsr.engine.resume import find_state, start_from
+from vsr.engine.run_folder import RunFolder, write_options
+from vsr.engine.steps import StepBatches
+from vsr.engine.validating.checks import check_validation
+from vsr.engine.validating.evaluate import EvaluationSet
+from vsr.models.restoration import RestorationModel
+from vsr.optim.schedules import open_ended
+from vsr.processes import dist
+from vsr.reports.budget import write_budget
+from vsr.utils.precision import set_tf32
+
+log = logging.getLogger(__name__)
+
+SELECTING_KEYS = ("clips", "exclude_clips", "val_partition", "frames", "meta_info_file")  # of data sets
+
+
+@dataclass(frozen=True, kw_only=True)
+class StartedRun:
+    """A run that is ready for the step after ``plan.start``.
+
+    It does not hold the state that it has resumed from, which is a second copy of the weights and of the optimiser.
+    """
+
+    plan: RunPlan
+    model: RestorationModel
+    data: StepBatches
+    val_sets: list[EvaluationSet]
+
+
+def start_run(options: Options, folder: RunFolder, launch: Launch) -> StartedRun:
+    """Plan the run of an option file, build it, and load its newest state or its starting weights."""
+    found = find_state(options, folder)
+    plan = plan_run(options, folder.root, found, launch)
+    folder.budget = plan.budget
+    if found is not None:
+        _, state = found
+        folder.fitted = state.get("fit_batch")
+
+    run = _build(plan, folder, launch)
+    start_from(run.model, plan.stated, folder, found, force=launch.force, earlier_stage=launch.earlier_stage)
+    check_validation(run.model, run.val_sets, folder, is_finished=plan.start >= plan.last_step)
+    _record_start(plan, folder)
+    _describe(run, folder)
+    return run
+
+
+def _build(plan: RunPlan, folder: RunFolder, launch: Launch) -> StartedRun:
+    """Build the data sets and the model, and check them against each other."""
+    options = plan.options
+    set_tf32(options.training.tf32)
+    data = StepBatches(options, plan.start, plan.draw)
+    val_sets = [EvaluationSet(key, options) for key in options.datasets if key != "train"]
+    datasets = {"train": data.dataset, **{part.key: part.dataset for part in val_sets}}
+    folder.data = inventories(datasets)
+    warn_of_faulty_pairs(datasets)
+
+    folder.fitted = plan_memory(options, data, launch.device, folder.fitted)
+    model = checked_model(options, data, launch.device)
+    for val_set in val_sets:
+        model.check_sample(val_set.first_sample(model), f"datasets.{val_set.key}", train=False)
+        val_set.check_memory(model)
+        _check_disjoint(data.dataset, val_set, options)
+    dist.wait_for_all()
+    return StartedRun(plan=plan, model=model, data=data, val_sets=val_sets)
+
+
+def _check_disjoint(train_set: Any, val_set: EvaluationSet, options: Options) -> None:
+    """Raise ValueError if validation and training share frames."""
+    shared = shared_frames(train_set, val_set.dataset)
+    if not shared:
+        return
+    advice = "Put them into separate folders"
+    known = {name for name, _, _ in arguments("DATASETS", options.datasets["train"].dataset.type)}
+    keys = [key for key in SELECTING_KEYS if key in known]
+    if keys:
+        advice += f", or select others in datasets.train by {', '.join(keys)}"
+    raise ValueError(
+        f"datasets.{val_set.key}: expected frames that datasets.train does not hold, but they share {shared}. {advice}."
+    )
+
+
+def _record_start(plan: RunPlan, folder: RunFolder) -> None:
+    """Write the options into the run folder, after they have been checked against the data and the states."""
+    if dist.is_main():
+        checkpoint.drop_latest(folder)
+        checkpoint.set_aside(folder, plan.start)
+        write_options(folder.root, plan.stated)
+        write_budget(folder.root, plan.budget)
+        (folder.root / MARKER).unlink(missing_ok=True)
+
+
+def _describe(run: StartedRun, folder: RunFolder) -> None:
+    """Log network, data and schedule, and warn of what the run will not achieve."""
+    plan = run.plan
+    model = run.model
+    parameters = sum(parameter.numel() for parameter in model.network_g.parameters())
+    log.info("network_g: %s, %s parameters, on %s", plan.options.network_g.type, f"{parameters:,}", model.device)
+    _describe_data(run.data, plan.last_step)
+    if plan.start >= plan.last_step:
+        advice = _how_to_continue(plan, folder)
+        log.info("this run is already finished: %s to continue it, or start over with --fresh", advice)
+        return
+
+    if len(run.data.stages) > 1:
+        for stage, sample in run.data.left:
+            log.info("schedule: %s", stage.describe(sample))
+    warn_of_unreached(plan.options)
+    warn_of_idle_steps(model, plan.start)
+    if dist.is_main():
+        warn_of_random_frozen(model, plan.start)
+
+
+def _describe_data(data: StepBatches, last_step: int) -> None:
+    stage, _ = data.left[0]
+    section = stage.section
+    batch = f"batch {section.batch_size_per_gpu}"
+    accumulate = stage.batches / dist.world_size()
+    if accumulate > 1:
+        batch += f" x {accumulate:.4g} (accumulate)"
+    epochs = data.draw_after(last_step) / (len(data.dataset) * section.dataset_enlarge_ratio)
+    log.info(
+        "data: %d samples x %d; %d processes x %s = %d samples per step; %.1f epochs in %d steps",
+        len(data.dataset), section.dataset_enlarge_ratio, dist.world_size(), batch, stage.samples, epochs, last_step,
+    )  # fmt: skip
+
+
+def _how_to_continue(plan: RunPlan, folder: RunFolder) -> str:
+    scheduler = plan.options.training.scheduler
+    if plan.budget.ended_at:
+        return f"delete {folder.root / REQUEST} (and add --force)"
+    if plan.budget.option:
+        return f"raise {plan.budget.option.partition(':')[0]} (with --force)"
+    if scheduler is None:
+        return "raise train.total_iter"
+    if open_ended(scheduler.as_option()):
+        return "raise train.total_iter (with --force)"
+    return "raise train.total_iter and the steps of train.scheduler (with --force)"
