@@ -17,7 +17,7 @@ from vsr.cli.launch import train_main
 from vsr.config import load_options
 from vsr.engine import checkpoint
 from vsr.engine.checkpoint import newest_valid
-from vsr.engine.guards.stopping import MARKER, StopRequest
+from vsr.engine.guards.stopping import StopRequest
 from vsr.engine.train import train
 
 pytestmark = pytest.mark.fault
@@ -58,9 +58,9 @@ def test_a_signal_while_a_state_is_written_waits_for_it(
     assert in_child(training) == 0
     assert newest_valid(root / "training_states") == root / "training_states" / "4.state"
     assert sorted(history(root)) == [1, 2, 3, 4]
-    assert (root / MARKER).is_file()
+    assert (root / "PREEMPTED").is_file()
     train(load_options(tiny))  # it makes up for the validation of step 4, too
-    assert not (root / MARKER).exists()
+    assert not (root / "PREEMPTED").exists()
     assert logged_steps(root) == list(range(1, 9))
     assert_same_run(tmp_path / "experiments" / "whole", root, 8)
 

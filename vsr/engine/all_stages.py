@@ -16,16 +16,17 @@ import torch
 from vsr.config import OptionError, Options, StageOptions, load_options
 from vsr.config.dump import to_data
 from vsr.config.traits import trait_at
-from vsr.engine.guards.stopping import MARKER
 from vsr.engine.planning.hours_to_steps import Unplanned, plan_hours, stored_budget
 from vsr.engine.planning.plan import check_same_budget
 from vsr.engine.resume import find_state
-from vsr.engine.run_folder import RunFolder, run_root
+from vsr.engine.run_folder import RunFolder
 from vsr.engine.stages import is_finished
 from vsr.engine.train import Outcome, train
 from vsr.models.algorithms import deterministic
 from vsr.processes import dist, logs
-from vsr.reports.budget import read_budget
+from vsr.runs.budget import read_budget
+from vsr.runs.folder import run_root
+from vsr.runs.names import PREEMPTED, STATES, state_name
 from vsr.utils.files import atomic_write
 from vsr.utils.memory import empty_cache
 
@@ -137,7 +138,7 @@ def train_all_stages(
             RunFolder(stage.options, fresh=True).close()
     RunFolder(last, fresh=fresh).close()  # fail now if it is locked or not writable, not after the earlier stages
     if dist.is_main():
-        (run_root(last) / MARKER).unlink(missing_ok=True)
+        (run_root(last) / PREEMPTED).unlink(missing_ok=True)
 
     first = dist.broadcast_json(_first_needed(stages) if dist.is_main() else None)
     for stage in stages[:first]:
@@ -161,7 +162,7 @@ def _first_needed(stages: Sequence[RecipeStage]) -> int:
     """Return the index of the last stage that can train: it has a state, or the stage before it is finished."""
     for index in range(len(stages) - 1, 0, -1):
         options = stages[index].options
-        has_state = options.path.resume_state or any((run_root(options) / "training_states").glob("*.state"))
+        has_state = options.path.resume_state or any((run_root(options) / STATES).glob(state_name("*")))
         if has_state or is_finished(stages[index - 1].options):
             return index
     return 0
@@ -200,7 +201,7 @@ def _share_hours(
 
 def _mark_as_preempted(last: Options, stopped: RecipeStage) -> None:
     """Show in the folder of the last stage, where a batch script looks, that an earlier one was stopped."""
-    marker = run_root(last) / MARKER
+    marker = run_root(last) / PREEMPTED
     if dist.is_main() and not marker.exists():
         with contextlib.suppress(OSError), atomic_write(marker, "w") as file:
             json.dump({"stage": stopped.file}, file)

@@ -12,9 +12,7 @@ from vsr.data.pairing.report import warn_of_faulty_pairs
 from vsr.engine import checkpoint
 from vsr.engine.building import checked_model, plan_memory
 from vsr.engine.guards.sanity_checks import warn_of_idle_steps, warn_of_random_frozen
-from vsr.engine.guards.stopping import MARKER
 from vsr.engine.guards.unreached import warn_of_unreached
-from vsr.engine.planning.early_finish import REQUEST
 from vsr.engine.planning.plan import Launch, RunPlan, plan_run
 from vsr.engine.resume import find_state, start_from
 from vsr.engine.run_folder import RunFolder, write_options
@@ -24,7 +22,8 @@ from vsr.engine.validating.evaluate import EvaluationSet
 from vsr.models.restoration import RestorationModel
 from vsr.optim.schedules import open_ended
 from vsr.processes import dist
-from vsr.reports.budget import write_budget
+from vsr.runs.budget import write_budget
+from vsr.runs.names import FINISH_REQUEST, PREEMPTED
 from vsr.utils.precision import set_tf32
 
 log = logging.getLogger(__name__)
@@ -104,7 +103,7 @@ def _record_start(plan: RunPlan, folder: RunFolder) -> None:
         checkpoint.set_aside(folder, plan.start)
         write_options(folder.root, plan.stated)
         write_budget(folder.root, plan.budget)
-        (folder.root / MARKER).unlink(missing_ok=True)
+        (folder.root / PREEMPTED).unlink(missing_ok=True)
 
 
 def _describe(run: StartedRun, folder: RunFolder) -> None:
@@ -145,7 +144,7 @@ def _describe_data(data: StepBatches, last_step: int) -> None:
 def _how_to_continue(plan: RunPlan, folder: RunFolder) -> str:
     scheduler = plan.options.training.scheduler
     if plan.budget.ended_at:
-        return f"delete {folder.root / REQUEST} (and add --force)"
+        return f"delete {folder.root / FINISH_REQUEST} (and add --force)"
     if plan.budget.option:
         return f"raise {plan.budget.option.partition(':')[0]} (with --force)"
     if scheduler is None:

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from vsr.config import Options
-from vsr.data.loading.bad_samples import REPORT, BadSamples
+from vsr.data.loading.bad_samples import BadSamples
 from vsr.data.loading.loader import build_train_loader
 from vsr.data.loading.sampler import TrainSampler
 from vsr.data.sample import prefixed
@@ -18,6 +18,7 @@ from vsr.engine.planning.size_schedule import Stage, stages_of, values_of
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.processes import dist, logs
 from vsr.reports.tracking.log import TrainLog
+from vsr.runs.names import BAD_SAMPLES
 from vsr.utils.memory import empty_cache
 
 log = logging.getLogger(__name__)
@@ -155,7 +156,7 @@ class StepBatches:
         """
         if stage is not self._stage:
             self._enter(stage, sample)
-        bad = BadSamples(root / REPORT, stage.section.max_bad_samples)
+        bad = BadSamples(root / BAD_SAMPLES, stage.section.max_bad_samples)
         return self._groups(model, stage, range(stage.first, stage.first + 10**9), bad, period)
 
     def _work_after(self, number: int) -> float:

@@ -7,7 +7,7 @@ from contextlib import closing
 
 from vsr.config import Options
 from vsr.config.dialects.forks import warn_of_left_out
-from vsr.data.loading.bad_samples import REPORT, BadSamples
+from vsr.data.loading.bad_samples import BadSamples
 from vsr.engine import checkpoint
 from vsr.engine.guards.diverged import FaultWatch
 from vsr.engine.guards.hangs import HangWatch
@@ -25,6 +25,7 @@ from vsr.models.algorithms import deterministic
 from vsr.processes import dist, logs
 from vsr.reports.ema_lag import warn_of_lagging_average
 from vsr.reports.tracking.log import TrainLog
+from vsr.runs.names import BAD_SAMPLES, TRAIN_LOG
 
 __all__ = ["Outcome", "train"]
 
@@ -58,7 +59,7 @@ def train(
     began = began or time.monotonic()
     launch = Launch(device=dist.init(options.dist.timeout), force=force, began=began, earlier_stage=earlier_stage)
     with closing(RunFolder(options, fresh=fresh)) as folder, deterministic(is_deterministic):
-        logs.to_file(folder.root / "train.log")
+        logs.to_file(folder.root / TRAIN_LOG)
         log.info("run folder: %s", folder.root)
         warn_of_left_out(options)
         while True:
@@ -76,7 +77,7 @@ def _train(run: StartedRun, folder: RunFolder) -> Outcome:
     with (
         closing(StopRequest()) as stop,
         closing(HangWatch(options.dist.timeout)) as hangs,
-        closing(BadSamples(folder.root / REPORT, options.datasets["train"].max_bad_samples)) as bad_samples,
+        closing(BadSamples(folder.root / BAD_SAMPLES, options.datasets["train"].max_bad_samples)) as bad_samples,
         closing(TrainLog(options.logger, folder.root, step, plan.last_step)) as progress,
         closing(data.steps(model, bad_samples, progress, hangs)) as steps,
         EmergencyCheckpoint(checkpoint.Saver(folder, model, plan.stated), step, data.draw_after) as checkpoints,

@@ -34,9 +34,9 @@ from vsr.network_spec import extra_inputs_of
 from vsr.optim import build_optimizer, build_schedule, load_by_name, state_by_name
 from vsr.optim.optional import ScheduleFree
 from vsr.processes import dist, logs
+from vsr.runs.folder import is_of_run
 from vsr.utils.records import Record
 from vsr.weights.load import build_network, fill, for_inference, read_weights
-from vsr.weights.of_run import is_of_run
 
 log = logging.getLogger(__name__)
 

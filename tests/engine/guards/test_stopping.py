@@ -14,7 +14,7 @@ from kit import assert_same_run, history, kill, launch, run, wait_for_steps
 
 from vsr.config import load_options
 from vsr.engine.checkpoint import newest_valid
-from vsr.engine.guards.stopping import MARKER, StopRequest
+from vsr.engine.guards.stopping import StopRequest
 from vsr.engine.train import train
 from vsr.models.restoration import RestorationModel
 
@@ -54,16 +54,16 @@ def test_a_run_that_gets_a_stop_signal_saves_at_once_and_resumes_later(
     assert found == status, output
     done = max(history(root))
     assert newest_valid(root / "training_states") == root / "training_states" / f"{done}.state"
-    assert (root / MARKER).is_file() == (number != signal.SIGINT)
+    assert (root / "PREEMPTED").is_file() == (number != signal.SIGINT)
     if number != signal.SIGINT and world == 1:
-        assert json.loads((root / MARKER).read_text())["step"] == done
+        assert json.loads((root / "PREEMPTED").read_text())["step"] == done
     for name in ("parts", "whole"):
         if world == 1:
             train(load_options(tiny, [f"name={name}", *LONG]))
         else:
             status, output = run("train.py", "-opt", str(tiny), "--set", f"name={name}", *LONG, world=world)
             assert status == 0, output
-    assert not (root / MARKER).exists()
+    assert not (root / "PREEMPTED").exists()
     assert_same_run(tmp_path / "experiments" / "whole", root, 12)
 
 

@@ -9,7 +9,6 @@ from kit import validations
 
 from vsr.config import load_options
 from vsr.engine.guards.unreached import warn_of_unreached
-from vsr.engine.planning.early_finish import REQUEST
 from vsr.engine.planning.plan import as_planned
 from vsr.engine.train import train
 from vsr.registry import MODELS
@@ -54,7 +53,7 @@ def frozen_until(tiny, step):
 def test_a_run_that_finish_ends_during_a_freeze_says_so(tiny, tmp_path, caplog):
     overrides = ["train.total_iter=100", "train.scheduler={type: WarmupStableDecayLR}", frozen_until(tiny, 50)]
     (tmp_path / "experiments/tiny").mkdir(parents=True)
-    (tmp_path / "experiments/tiny" / REQUEST).write_text("2\n")  # the decay begins after step 2
+    (tmp_path / "experiments/tiny/FINISH").write_text("2\n")  # the decay begins after step 2
     train(load_options(tiny, [*overrides, "datasets.val="]))
     assert "the run ends at step 3: train.freeze.until is 50" in caplog.text
 

@@ -17,11 +17,11 @@ from vsr.models.examine import describe, examine
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.optim import check_parts
 from vsr.processes import dist
+from vsr.runs.names import BAD_STEPS, bad_step_name, description_of, state_name
 from vsr.utils.files import atomic_write
 
 log = logging.getLogger(__name__)
 
-FOLDER = "bad_steps"  # in the run folder
 MOST_FILES = 20  # reports that a run writes about skipped steps
 MOST_NAMED = 20  # skipped steps that one warning lists
 
@@ -68,7 +68,8 @@ class FaultWatch:
             actions.append(self.options.offset_watch.action)
         if "roll_back" not in actions:
             return False
-        return dist.any_process(dist.is_main() and not (self.folder.states / f"{start}.json").exists())
+        description = description_of(self.folder.states / state_name(start))
+        return dist.any_process(dist.is_main() and not description.exists())
 
     def rolled_back(
         self, step: int, batches: list[Batch], terms: dict[str, Tensor], *, logged: bool, saves: bool
@@ -159,7 +160,7 @@ class FaultWatch:
         broken = not self._drops or any(not math.isfinite(float(terms["grad_norm"])) for _, _, terms in bad)
         is_news = False
         if dist.is_main() and broken and not self._bad_before:
-            is_news = len(list((self.folder.root / FOLDER).glob("*.json"))) < MOST_FILES
+            is_news = len(list((self.folder.root / BAD_STEPS).glob(bad_step_name("*")))) < MOST_FILES
         if not (stops or dist.any_process(is_news)):
             return ""
         last = steps[-1]
@@ -175,7 +176,7 @@ class FaultWatch:
         scale = self.model.gradients.scale
         if not stops and scale is not None and float(scale) > 1 and _only_backward(ranks):
             return ""  # float16 finds its loss scale this way
-        path = self.folder.root / FOLDER / f"step_{last}.json"
+        path = self.folder.root / BAD_STEPS / bad_step_name(last)
         factors = [group["lr_mul"] for group in self.model.optimizer.param_groups]
         content = {
             "step": last,

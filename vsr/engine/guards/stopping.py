@@ -11,12 +11,12 @@ from types import FrameType
 from typing import Any, TypeVar
 
 from vsr.processes import dist
+from vsr.runs.names import PREEMPTED
 from vsr.utils.files import atomic_write
 
 log = logging.getLogger(__name__)
 
 Item = TypeVar("Item")
-MARKER = "PREEMPTED"  # file in the folder of a run that a scheduler has stopped, until it continues
 _SIGNALS = ("SIGINT", "SIGTERM", "SIGUSR1", "SIGHUP", "SIGBREAK")
 
 
@@ -71,7 +71,7 @@ class StopRequest:
         log.warning("stopped by %s after step %d; the state is saved, the same command continues", name, step)
         if dist.is_main():
             try:
-                with atomic_write(folder / MARKER, "w") as file:
+                with atomic_write(folder / PREEMPTED, "w") as file:
                     json.dump({"step": step, "signal": name, "time": time.strftime("%Y-%m-%d %H:%M:%S")}, file)
             except OSError as error:  # the marker is optional; the state is saved
                 log.warning("%s", error)

@@ -11,16 +11,15 @@ from dataclasses import replace
 from pathlib import Path
 
 from vsr.config import Options
-from vsr.engine.run_folder import run_root
-from vsr.engine.states import by_step
 from vsr.optim.schedules import WarmupStableDecayLR, open_ended
 from vsr.processes import dist
+from vsr.runs.folder import by_step, run_root
+from vsr.runs.names import FINISH_REQUEST, LOCK, STATES
 from vsr.utils.files import atomic_write
 from vsr.utils.locks import LockedError, NoLocksError, lock_file
 
 log = logging.getLogger(__name__)
 
-REQUEST = "FINISH"
 POLL = 1.0  # seconds between two looks for the request: the folder may be on a network drive
 
 
@@ -56,16 +55,16 @@ def request_finish(options: Options) -> bool:
     root = run_root(options)
     is_single = os.environ.get("WORLD_SIZE", "1") == "1"  # several processes would find the locks of each other
     is_training = is_single and _is_locked(root)
-    if not is_training and not by_step(root / "training_states"):
+    if not is_training and not by_step(root / STATES):
         raise ValueError(f"--finish: expected a run that has begun, found no state in {root}. Check the name.")
     if dist.is_main():
-        (root / REQUEST).touch()
+        (root / FINISH_REQUEST).touch()
     return is_training
 
 
 def _is_locked(root: Path) -> bool:
     try:
-        lock_file(root / ".lock").close()
+        lock_file(root / LOCK).close()
     except LockedError:
         return True
     except (NoLocksError, FileNotFoundError):
@@ -88,23 +87,23 @@ def answer_request(options: Options, root: Path, start: int) -> None:
         drop_open_request(root)
         log.info("--finish: ignored, as the run is not at its constant learning rate")
         return
-    with atomic_write(root / REQUEST, "w") as file:
+    with atomic_write(root / FINISH_REQUEST, "w") as file:
         file.write(f"{max(start, options.training.warmup_iter)}\n")  # the warm-up is completed first
 
 
 def drop_open_request(root: Path) -> None:
     """Remove a request that came during the decay: it must not cut the run short if that is extended later."""
     if _is_open(root):
-        (root / REQUEST).unlink()
+        (root / FINISH_REQUEST).unlink()
 
 
 def _is_open(root: Path) -> bool:
-    return (root / REQUEST).is_file() and _stable_steps(root) is None
+    return (root / FINISH_REQUEST).is_file() and _stable_steps(root) is None
 
 
 def _stable_steps(root: Path) -> int | None:
     try:
-        return max(1, int((root / REQUEST).read_text(encoding="utf-8")))
+        return max(1, int((root / FINISH_REQUEST).read_text(encoding="utf-8")))
     except (OSError, ValueError):
         return None
 

@@ -17,8 +17,8 @@ from vsr.config.fields import EFFECTS
 from vsr.engine.planning.scaling import budget_by_fraction, recipe_steps, scaled
 from vsr.engine.planning.speed_trial import Timing, measure_speed
 from vsr.processes import dist
-from vsr.reports.budget import Budget, budget_from, read_budget, write_budget
-from vsr.reports.origin import digest_of
+from vsr.runs.budget import Budget, budget_from, read_budget, write_budget
+from vsr.runs.origin import digest_of
 from vsr.utils.memory import empty_cache
 from vsr.utils.progress import duration_text
 

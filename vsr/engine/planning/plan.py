@@ -15,12 +15,12 @@ from vsr.engine.planning.early_finish import answer_request, ended_at
 from vsr.engine.planning.hours_to_steps import Unplanned, plan_hours, stored_budget
 from vsr.engine.planning.reference_batch import batch_factor, report_batch, samples_a_step
 from vsr.engine.planning.scaling import budget_by_fraction, describe_scaling, scaled
-from vsr.engine.run_folder import run_root
 from vsr.engine.stages import starting_weights
 from vsr.models.corrected_recipes import keep_as_begun
 from vsr.processes import dist, logs
 from vsr.registry import SCHEDULERS
-from vsr.reports.budget import Budget, budget_from, read_budget
+from vsr.runs.budget import Budget, budget_from, read_budget
+from vsr.runs.folder import run_root
 
 log = logging.getLogger(__name__)
 

@@ -14,7 +14,7 @@ from vsr.config.steps import STRETCH, scale_count, scale_steps, unscaled_keys
 from vsr.engine.planning.early_finish import end_with_decay
 from vsr.engine.planning.reference_batch import batch_factor, has_own_step
 from vsr.engine.planning.reference_batch import samples_a_step as samples_a_step
-from vsr.reports.budget import Budget
+from vsr.runs.budget import Budget
 
 log = logging.getLogger(__name__)
 

@@ -20,7 +20,7 @@ from vsr.models import restorer
 from vsr.models.own_code import warning_of_raw_weights
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist
-from vsr.reports.best import ValidationState, read_state
+from vsr.runs.validations import ValidationState, read_state
 from vsr.utils.memory import out_of_memory
 
 log = logging.getLogger(__name__)

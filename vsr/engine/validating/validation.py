@@ -19,12 +19,13 @@ from vsr.engine.validating.evaluate import EvaluationSet, evaluate
 from vsr.engine.validating.frame_pictures import frame_writer
 from vsr.models.restoration import OnFrame, RestorationModel
 from vsr.processes import dist
-from vsr.reports.best import STATE_FILE, BestValue, ValidationState, read_state, since_improvement
 from vsr.reports.costs import Cost, cost_to_store
 from vsr.reports.ema_lag import warn_of_lagging_average
 from vsr.reports.measured import finite, write_newest
 from vsr.reports.summary import Results
 from vsr.reports.tracking.log import TrainLog
+from vsr.runs.names import VALIDATION, VALIDATION_STATE
+from vsr.runs.validations import BestValue, ValidationState, read_state, since_improvement
 from vsr.utils.devices import device_name
 from vsr.utils.files import atomic_write
 
@@ -194,7 +195,7 @@ class Validation:
 
     def _write_frame_values(self, found: Sequence[Results], step: int) -> None:
         device = device_name(self.model.device)
-        write_newest(self.folder.root / "validation", found, device=device, step=step, cost=self._cost)
+        write_newest(self.folder.root / VALIDATION, found, device=device, step=step, cost=self._cost)
 
     @functools.cached_property
     def _cost(self) -> Cost:
@@ -258,7 +259,7 @@ class Validation:
         self._state = state
         self._is_unwritten = False
         try:
-            with atomic_write(self.folder.root / STATE_FILE, "w") as file:
+            with atomic_write(self.folder.root / VALIDATION_STATE, "w") as file:
                 json.dump(state.to_json(), file)
         except OSError as error:
             self._is_unwritten = True
@@ -270,7 +271,7 @@ class Validation:
             try:
                 self._state = read_state(self.folder.root)
             except (ValueError, OSError) as error:
-                log.warning("%s: ignored, as it could not be read: %s", self.folder.root / STATE_FILE, error)
+                log.warning("%s: ignored, as it could not be read: %s", self.folder.root / VALIDATION_STATE, error)
                 self._state = ValidationState()
         self._state = ValidationState.from_json(dist.broadcast_json(self._state.to_json()))
         return self._state
