@@ -55,7 +55,8 @@ def read_stages(
         ValueError: A stage has invalid options, or two have the same run folder.
     """
     stages = [last]
-    while isinstance(named := stages[0].options.path.pretrain_network_g, StageOptions):
+    named = last.options.path.pretrain_network_g
+    while isinstance(named, StageOptions):
         try:
             with logs.muted(logging.INFO):
                 options = load_options(named.stage, _shared_overrides(overrides, last.file, named.stage))
@@ -71,6 +72,7 @@ def read_stages(
                 f"{run_root(options)} again in {named.stage}. Give them different names."
             )
         stages.insert(0, RecipeStage(named.stage, _with_budget_of(options, last.options)))
+        named = options.path.pretrain_network_g
     return stages
 
 

@@ -16,6 +16,7 @@ from vsr.engine.guards.unreached import warn_of_unreached
 from vsr.engine.planning.plan import Launch, RunPlan, plan_run
 from vsr.engine.resume import find_state, start_from
 from vsr.engine.run_folder import RunFolder, write_options
+from vsr.engine.states import set_aside
 from vsr.engine.steps import StepBatches
 from vsr.engine.validating.checks import check_validation
 from vsr.engine.validating.evaluate import EvaluationSet
@@ -100,7 +101,7 @@ def _record_start(plan: RunPlan, folder: RunFolder) -> None:
     """Write the options into the run folder, after they have been checked against the data and the states."""
     if dist.is_main():
         checkpoint.drop_latest(folder)
-        checkpoint.set_aside(folder, plan.start)
+        set_aside(folder, plan.start)
         write_options(folder.root, plan.stated)
         write_budget(folder.root, plan.budget)
         (folder.root / PREEMPTED).unlink(missing_ok=True)

@@ -14,8 +14,8 @@ from vsr.config import Options, PredictionOptions
 from vsr.interfaces import Array, Metric, outputs_of, spec_of
 from vsr.models.prediction_options import check_prediction
 from vsr.models.prediction_results import LOSS, PredictionResults, against_baselines, write_pictures
-from vsr.models.restoration import Batch, OnFrame, RestorationModel
-from vsr.models.restorer import Restore, Totals
+from vsr.models.restoration import Batch, RestorationModel
+from vsr.models.restorer import OnFrame, Restore, Totals
 from vsr.models.terms import Term
 from vsr.ops import accelerated
 from vsr.ops.warp import flow_warp

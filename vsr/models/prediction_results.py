@@ -27,8 +27,6 @@ from vsr.config import Component, Options, PredictionOptions
 from vsr.interfaces import outputs_of
 from vsr.media.images import Frame, write_image
 from vsr.models.restorer import Totals
-from vsr.models.weight_pictures import WORDS_HEIGHT as WORDS_HEIGHT
-from vsr.models.weight_pictures import WORDS_WIDTH as WORDS_WIDTH
 from vsr.models.weight_pictures import drawn_indices, slot_pictures
 from vsr.optim import state_by_name
 from vsr.utils.files import atomic_write

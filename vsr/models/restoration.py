@@ -19,9 +19,6 @@ from vsr.models.gradients import check_gradients, check_learns
 from vsr.models.own_code import replaces, warn_of_own_step
 from vsr.models.parallel import averaging, averaging_afterwards, check_equal_weights, parallel
 from vsr.models.restorer import Batch as Batch
-from vsr.models.restorer import OnFrame as OnFrame
-from vsr.models.restorer import Pictures as Pictures
-from vsr.models.restorer import Restorer as Restorer
 from vsr.models.terms import Term, describe_terms
 from vsr.models.training_parts import TrainingParts
 from vsr.ops import accelerated, synchronized

@@ -11,7 +11,8 @@ from torch import Tensor
 from vsr.config import Options
 from vsr.interfaces import Metric, outputs_of
 from vsr.models.extra_inputs import per_view
-from vsr.models.restoration import Batch, Pictures, RestorationModel
+from vsr.models.restoration import Batch, RestorationModel
+from vsr.models.restorer import Pictures
 from vsr.registry import MODELS
 
 log = logging.getLogger(__name__)

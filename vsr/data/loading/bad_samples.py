@@ -16,7 +16,6 @@ log = logging.getLogger(__name__)
 
 REPLACEMENTS = 10  # attempts per sample; if all fail, more than a few files are damaged
 SHOWN = 20  # errors that are logged individually
-REPORT = "bad_samples.txt"  # in the run folder: one error per line, from all processes
 
 
 class ReplacingDataset(Wrapper):

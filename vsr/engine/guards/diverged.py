@@ -10,9 +10,9 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from vsr.engine import checkpoint
 from vsr.engine.guards.offsets import judge_offsets
 from vsr.engine.run_folder import RunFolder
+from vsr.engine.states import newest_valid, note_roll_backs, set_aside
 from vsr.models.examine import describe, examine
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.optim import check_parts
@@ -216,8 +216,8 @@ class FaultWatch:
         to = int(Path(target).stem)
         if dist.is_main():
             entry = {"at": step, "to": to, "lr_mul": options.lr_mul, "parts": self._parts}
-            checkpoint.note_roll_backs(Path(target), [*before, entry])
-            checkpoint.set_aside(self.folder, to)
+            note_roll_backs(Path(target), [*before, entry])
+            set_aside(self.folder, to)
         dist.barrier()
         self.has_rolled_back = True
         what = f"of {', '.join(self._parts) or 'all parameters'}"
@@ -231,9 +231,9 @@ class FaultWatch:
         """Return the newest state from before a step, but not the same one twice in a row if there is an older one."""
         states = self.folder.states
         before = self.model.roll_backs
-        path = checkpoint.newest_valid(states, before=first)
+        path = newest_valid(states, before=first)
         if path is not None and before and int(path.stem) == before[-1]["to"]:
-            path = checkpoint.newest_valid(states, before=before[-1]["to"]) or path
+            path = newest_valid(states, before=before[-1]["to"]) or path
         return None if path is None else str(path)
 
 

@@ -3,8 +3,8 @@
 import logging
 from pathlib import Path
 
-from vsr.engine import checkpoint
 from vsr.engine.planning.reference_batch import has_own_step
+from vsr.engine.states import newest_valid
 from vsr.models.restoration import RestorationModel
 
 log = logging.getLogger(__name__)
@@ -29,11 +29,15 @@ def judge_offsets(model: RestorationModel, states: Path, step: int) -> int:
     if not beyond or options is None:
         return 0
     layer, value = next(iter(beyond.items()))
-    others = f" (and {len(beyond) - 1} more layers)" if len(beyond) > 1 else ""
-    dropped = "; these steps are skipped" if options.action == "skip" else ""
+    others = dropped = ""
+    if len(beyond) > 1:
+        others = f" (and {len(beyond) - 1} more layers)"
+    if options.action == "skip":
+        dropped = "; these steps are skipped"
+
     source = "from an earlier state (path.resume_state) by --force"
     if options.action == "stop":  # only then, because checking the states reads all of them
-        good = checkpoint.newest_valid(states, before=first)
+        good = newest_valid(states, before=first)
         source = "again from the start (--fresh): there is no state from before that step"
         if good:
             source = f"from {good} (path.resume_state) by --force"

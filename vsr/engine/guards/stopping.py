@@ -67,7 +67,9 @@ class StopRequest:
         """
         if self._noted == signal.SIGINT:
             raise KeyboardInterrupt
-        name = signal.Signals(self._noted).name if self._noted else "a signal to another process"
+        name = "a signal to another process"
+        if self._noted:
+            name = signal.Signals(self._noted).name
         log.warning("stopped by %s after step %d; the state is saved, the same command continues", name, step)
         if dist.is_main():
             try:

@@ -23,7 +23,8 @@ from vsr.engine.planning.size_schedule import Stage
 from vsr.engine.steps import StepBatches
 from vsr.engine.validating.evaluate import EvaluationSet
 from vsr.engine.validating.frame_pictures import frame_writer
-from vsr.models.restoration import Batch, OnFrame, RestorationModel
+from vsr.models.restoration import Batch, RestorationModel
+from vsr.models.restorer import OnFrame
 from vsr.processes import dist, logs
 from vsr.utils.precision import set_tf32
 from vsr.utils.tensorboard import summary_writer_class

@@ -14,7 +14,8 @@ from vsr.data.sample import prefixed
 from vsr.engine.validating.loaded_set import LoadedSet
 from vsr.inference import AHEAD, BEHIND
 from vsr.media.images import write_image
-from vsr.models.restoration import Batch, OnFrame, RestorationModel
+from vsr.models.restoration import Batch, RestorationModel
+from vsr.models.restorer import OnFrame
 from vsr.models.samples import frame_keys
 from vsr.reports.file_names import frame_file
 from vsr.reports.saved_frames import save_frame

@@ -17,7 +17,8 @@ from vsr.engine.validating import verdict
 from vsr.engine.validating.best_weights import BestWeights, Remeasured, note_infinite_values
 from vsr.engine.validating.evaluate import EvaluationSet, evaluate
 from vsr.engine.validating.frame_pictures import frame_writer
-from vsr.models.restoration import OnFrame, RestorationModel
+from vsr.models.restoration import RestorationModel
+from vsr.models.restorer import OnFrame
 from vsr.processes import dist
 from vsr.reports.costs import Cost, cost_to_store
 from vsr.reports.ema_lag import warn_of_lagging_average
