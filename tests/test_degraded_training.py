@@ -11,7 +11,7 @@ from kit import assert_same_run, write_frames
 
 from vsr.cli.launch import train_main
 from vsr.config import Component, OptionError, load_options
-from vsr.config.manual import json_schema
+from vsr.config.editor_schema import json_schema
 from vsr.config.schema import DatasetOptions
 from vsr.data.build import build_dataset
 from vsr.engine.train import train

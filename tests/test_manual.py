@@ -10,7 +10,7 @@ from kit import ROOT
 
 from vsr.config import dump_options, load_options
 from vsr.config.__main__ import manual
-from vsr.config.manual import json_schema
+from vsr.config.editor_schema import json_schema
 from vsr.config.reader import plain, read_file
 
 FILES = sorted(path.relative_to(ROOT).as_posix() for path in (ROOT / "options").rglob("*.yml"))

@@ -10,7 +10,6 @@ from typing import Any
 from vsr.config import schema
 from vsr.config.annotations import describe, section_of
 from vsr.config.check import COMMON_KEYS, table_named
-from vsr.config.editor_schema import json_schema as json_schema  # imported from here by programs for version 0.1.0
 from vsr.config.fields import default_of, trait_in, trait_of
 from vsr.config.reader import one, show
 from vsr.config.signatures import arguments, comments, documented_arguments, first_paragraph, with_trait

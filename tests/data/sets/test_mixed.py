@@ -10,7 +10,7 @@ import torch
 from kit import final_state, history
 
 from vsr.config import OptionError, dump_options, load_options
-from vsr.config.manual import json_schema
+from vsr.config.editor_schema import json_schema
 from vsr.config.reader import plain, read_file
 from vsr.data.loading.sampler import TrainSampler
 from vsr.data.sets.mixed import MixedDataset
