@@ -104,6 +104,7 @@ def _record_start(plan: RunPlan, folder: RunFolder) -> None:
         set_aside(folder, plan.start)
         write_options(folder.root, plan.stated)
         write_budget(folder.root, plan.budget)
+        folder.write_identity()
         (folder.root / PREEMPTED).unlink(missing_ok=True)
 
 
