@@ -96,12 +96,11 @@ def page() -> str:
 def _train_row(path: Path) -> list[str]:
     options = load(path)
     title, labelled = header(path)
-    assert options.train is not None, f"{path} has no section train"
     named = options.path.pretrain_network_g
     stage = f"`{Path(named.stage).name}`" if isinstance(named, StageOptions) else "-"
     patch = _patch(options.datasets["train"])
-    batch = str(options.train.reference_batch)
-    steps = f"{options.train.total_iter:,}"
+    batch = str(options.training.reference_batch)
+    steps = f"{options.training.total_iter:,}"
     return [_link(path), title, _sets(options), patch, batch, steps, stage, labelled["Expected"]]
 
 

@@ -16,7 +16,7 @@ from material import write_material
 from matplotlib.figure import Figure
 
 from vsr.engine.sweeps.sweep import read_sweep
-from vsr.reports.tracking.log import read_log
+from vsr.runs.folder import read_log
 
 HERE = Path(__file__).parent
 
