@@ -14,7 +14,7 @@ from vsr.config.dialects.renames import MOVES
 from vsr.config.dialects.unread import SECTIONS
 from vsr.config.dump import to_data
 from vsr.processes import dist
-from vsr.runs.names import BEST_WEIGHTS
+from vsr.runs.names import BEST_WEIGHTS, MODELS, PICTURES, STATES
 
 log = logging.getLogger(__name__)
 
@@ -162,7 +162,7 @@ def _without_better(section: Mapping[str, Any]) -> dict[str, Any]:
 def _folders(options: Options, train: bool) -> dict[str, str]:
     key = "experiments_root" if train else "results_root"
     root = Path(getattr(options.path, key), options.name)
-    folders = {name: str(root / name) for name in ("models", "training_states", "visualization")}
+    folders = {name: str(root / name) for name in (MODELS, STATES, PICTURES)}  # BasicSR's keys are these names, too
     return {key: str(root), "log": str(root), "root": options.basicsr or ".", **folders}
 
 
