@@ -10,7 +10,7 @@ vsr.weights
 vsr.archs       vsr.data      vsr.losses  vsr.metrics  vsr.optim  vsr.inference  vsr.runs   (never each other)
 vsr.ops         vsr.config    vsr.media
 vsr.processes
-vsr.interfaces  vsr.registry  vsr.utils
+vsr.interfaces  vsr.registry  vsr.utils  vsr.runs.names
 
 Within vsr.data: build, sets, degradations, loading, files, and below them what all of these use.
 """
@@ -32,6 +32,7 @@ LAYERS = {
     "propagation": -1,  # the loop of RecurrentNetwork
     "interfaces": 0,
     "registry": 0,  # imports nothing of vsr; its `suggest` serves every error message
+    "runs.names": 0,  # the names of a run's files; it imports nothing of vsr
     "utils": 1,
     "_legacy.chunk_methods": 1,  # vsr.inference runs users' old networks with it
     "processes": 2,

@@ -1,76 +1,101 @@
+"""Charts: their data, and what a browser draws of them."""
+
+import html
+import json
 import math
 import re
-import xml.etree.ElementTree as ElementTree
+from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
+from browser import Page, chromium_page, needs_chromium
 
-from vsr.reports.pages.chart import BOTTOM, HEIGHT, LEFT, MOST_POINTS, RIGHT, TOP, WIDTH, chart, nice_ticks
-
-
-def lines(svg: str, name: str) -> list[list[tuple[float, float]]]:
-    """Return the points of each piece of a curve; the parser refuses what is no XML."""
-    pieces = [p.get("points") for p in ElementTree.fromstring(svg).iter("polyline") if p.get("class") == f"line {name}"]
-    return [[tuple(map(float, point.split(","))) for point in piece.split()] for piece in pieces]
+from vsr.reports.pages.chart import MOST_POINTS, Chart, Line, chart_html, clip_starts, thinned, with_fewer_points
+from vsr.reports.pages.report_page import END_OF_PAGE, start_page
 
 
-def test_points_lie_where_the_axes_say() -> None:
-    """Values 20, 25, 30 on ticks 20 to 30: top, middle and bottom of the field, at thirds of its width."""
-    svg = chart({"restored": [20.0, 25.0, 30.0]}, ["c"] * 3, y_label="psnr", x_label="frame")
-    field, high = (WIDTH - LEFT - RIGHT) / 3, HEIGHT - TOP - BOTTOM
-    ((a, b, c),) = lines(svg, "restored")
-    assert a == pytest.approx((LEFT + field / 2, TOP + high), abs=0.06)
-    assert b == pytest.approx((LEFT + field * 1.5, TOP + high / 2), abs=0.06)
-    assert c == pytest.approx((LEFT + field * 2.5, TOP), abs=0.06)
-    texts = [t.text for t in ElementTree.fromstring(svg).iter("text")]
-    assert {"20", "30", "psnr", "frame", "restored"} <= set(texts)
+@pytest.fixture(scope="module")
+def browser(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Page]:
+    with chromium_page(tmp_path_factory.mktemp("profile")) as page:
+        yield page
 
 
-def test_a_line_breaks_between_clips_and_where_a_value_is_not_finite() -> None:
-    values = [1.0, 2.0, math.inf, 3.0, 4.0, 5.0]
-    svg = chart({"restored": values, "bicubic": [math.nan] * 5 + [1.0]}, list("aaaabb"), y_label="y", x_label="frame")
-    assert [len(piece) for piece in lines(svg, "restored")] == [2, 1, 2]
-    assert [len(piece) for piece in lines(svg, "bicubic")] == [1]
-    assert {"a", "b", "frames, by clip"} <= {t.text for t in ElementTree.fromstring(svg).iter("text")}
+def show(browser: Page, folder: Path, chart: Chart) -> None:
+    (folder / "page.html").write_text(start_page("") + chart_html(chart) + END_OF_PAGE, encoding="utf-8")
+    browser.open(folder / "page.html", width=800, height=600)
+
+
+def pieces(browser: Page) -> list[list[int]]:
+    """Return for each line the number of points in each of its uninterrupted pieces."""
+    paths = browser.value("[...document.querySelectorAll('path')].map(path => path.getAttribute('d'))")
+    return [[piece.count("L") + 1 for piece in path.split("M")[1:]] for path in paths]
+
+
+def places(browser: Page, selector: str) -> list[list]:
+    """Return the text and the centre of elements on the screen."""
+    return browser.value(
+        f"[...document.querySelectorAll('{selector}')].map(each => [each.textContent, each.getBoundingClientRect()])"
+        ".map(([text, box]) => [text, box.x + box.width / 2, box.y + box.height / 2])"
+    )
+
+
+@needs_chromium
+@pytest.mark.slow
+def test_points_lie_where_the_axes_say_and_show_their_values(browser: Page, tmp_path: Path) -> None:
+    show(browser, tmp_path, Chart("psnr", [Line("<mine>", [0, 1, 2], [20.0, 24.0, 30.0])], labels=["a", "b", "c"]))
+    ticks = {text: (x, y) for text, x, y in places(browser, "text")}
+    dots = [(x, y) for _, x, y in places(browser, "circle")]
+    assert dots[1] == pytest.approx((ticks["1"][0], ticks["24"][1]), abs=2)
+    assert [y for _, y in dots] == pytest.approx([ticks[value][1] for value in ("20", "24", "30")], abs=2)
+    browser.call("Input.dispatchMouseEvent", type="mouseMoved", x=dots[1][0], y=dots[1][1])
+    assert browser.value("document.querySelector('.tip').innerText").split() == ["b", "<mine>", "24"]
+
+
+@needs_chromium
+@pytest.mark.slow
+def test_a_line_breaks_between_clips_and_where_a_value_is_not_finite(browser: Page, tmp_path: Path) -> None:
+    lines = [
+        Line("restored", range(6), [1.0, 2.0, math.inf, 3.0, 4.0, 5.0]),
+        Line("bicubic", range(6), [math.nan] * 4 + [None, 1.0]),
+    ]
+    show(browser, tmp_path, Chart("psnr", lines, clips=clip_starts("aaaabb")))
+    assert pieces(browser) == [[2, 1, 2], [1]]
+    assert {"a", "b"} <= {text for text, _, _ in places(browser, "text")}
+
+
+@needs_chromium
+@pytest.mark.slow
+@pytest.mark.parametrize("value", [0.0, 30.1, -2.5, 1e-7])
+def test_a_flat_line_has_ticks_above_and_below_also_when_smoothed(browser: Page, tmp_path: Path, value: float) -> None:
+    show(browser, tmp_path, Chart("loss", [Line("run", range(50), [value] * 50)], noisy=True))
+    browser.value("chartGroups.forEach(group => group.set({smooth: 0.9}))")
+    heights = [y for _, _, y in places(browser, ".grid")]
+    (_, _, height), *_ = places(browser, "circle")
+    assert min(heights) < height < max(heights)
 
 
 def test_values_that_are_all_not_finite_give_no_chart() -> None:
-    assert chart({"restored": [math.inf, math.nan]}, ["", ""], y_label="psnr", x_label="image") == ""
-    assert chart({"restored": []}, [], y_label="psnr", x_label="image") == ""
+    assert chart_html(Chart("psnr", [Line("restored", [0, 1], [math.inf, math.nan])])) == ""
+    assert chart_html(Chart("psnr", [])) == ""
 
 
 def test_long_sets_are_drawn_as_means_of_neighbours_and_say_so() -> None:
-    count = 25 * MOST_POINTS
-    values = [30.0 + (i % 25) for i in range(count)]  # the mean of each 25 is 42
-    svg = chart({"restored": values}, [""] * count, y_label="psnr", x_label="image")
-    (points,) = lines(svg, "restored")
-    assert len(points) == MOST_POINTS
-    assert len({y for _, y in points}) == 1
-    assert "image (means of 25)" in svg
-    assert len(svg) < 60_000
-    assert "<circle" not in svg
+    frames = range(25 * MOST_POINTS)
+    values = [30.0 + frame % 25 for frame in frames]  # the mean of each 25 is 42
+    text = chart_html(
+        with_fewer_points(Chart("psnr", [Line("restored", frames, values)], labels=list(map(str, frames))))
+    )
+    (line,) = json.loads(html.unescape(re.search('data-chart="(.*?)"', text)[1]))["lines"]
+    assert line["y"] == [42.0] * MOST_POINTS
+    assert "<h4>psnr (means of 25)" in text
+    assert len(text) < 20_000
 
 
-def test_every_frame_of_a_short_set_has_its_value_logged() -> None:
-    svg = chart({"restored": [30.125]}, [""], y_label="psnr", x_label="image")
-    assert re.search("<title>image 0, restored: 30.125", svg)
+def test_thinning_skips_missing_values() -> None:
+    xs, ys = thinned(range(1, 2001), [1.0, 3.0, None, math.inf] * 500)
+    assert (xs[:2], xs[-1], ys[:2]) == ([2, 4], 2000, [2.0, None])
 
 
-@pytest.mark.parametrize(
-    ("low", "high", "expected"),
-    [
-        (20.0, 30.0, [20, 22, 24, 26, 28, 30]),
-        (27.53, 27.94, [27.5, 27.6, 27.7, 27.8, 27.9, 28.0]),
-        (0.0, 0.3, [0.0, 0.1, 0.2, 0.3]),
-        (-1.0, 1.0, [-1.0, -0.5, 0.0, 0.5, 1.0]),
-        (0.0, 1e6, [0, 2e5, 4e5, 6e5, 8e5, 1e6]),
-    ],
-)
-def test_ticks_are_round_numbers_around_the_values(low: float, high: float, expected: list[float]) -> None:
-    assert nice_ticks(low, high, 5) == pytest.approx(expected)
-
-
-@pytest.mark.parametrize("value", [0.0, 30.0, -2.5, 1e-7, 1e9])
-def test_a_flat_line_has_room_above_and_below(value: float) -> None:
-    ticks = nice_ticks(value, value, 5)
-    assert ticks[0] < value < ticks[-1]
-    assert len(ticks) >= 3
+def test_the_borders_of_very_many_clips_are_not_marked() -> None:
+    assert clip_starts("aabbba") == [("a", 0), ("b", 2), ("a", 5)]
+    assert clip_starts([str(number) for number in range(100)]) == []

@@ -55,6 +55,12 @@ def test_the_slider_moves_and_the_page_fits_a_phone(photos: list[tuple[Path, Pat
         page.drag((left + 0.9 * width, middle), (left + 0.1 * width, middle))
         assert [is_blue(0.25), is_blue(0.75)] == [False, False]
 
+        page.value("document.querySelector('[data-zoom=\"8\"]').click()")
+        shift = "new DOMMatrix(document.querySelector('img').style.transform).e"
+        before = page.value(shift)
+        page.drag((left + 0.8 * width, middle), (left + 0.8 * width - 40, middle))  # far from the slider's edge
+        assert page.value(shift) == pytest.approx(before - 40, abs=1)
+
 
 def test_some_frames_of_a_clip_are_shown(tmp_path: Path) -> None:
     for folder, side in (("in", 4), ("out", 8)):

@@ -10,7 +10,7 @@ from browser import chromium_page, needs_chromium
 from run_folders import write_run
 
 from vsr.cli.main import main
-from vsr.reports.pages import page, pictures
+from vsr.reports.pages import pictures
 
 
 @pytest.fixture
@@ -37,7 +37,7 @@ def test_curves_and_pictures_react_and_the_page_fits_a_phone(runs: list[str], tm
         shown.value("window.onerror = message => { document.title = `error: ${message}`; }")
         assert shown.value("document.documentElement.scrollWidth") == 360
         assert shown.value("document.querySelector('td').textContent") == "<b>&a"
-        drawn = "document.querySelectorAll('#curves-validation path:not(.beside)').length"
+        drawn = "document.querySelectorAll('#curves-validation path:not(.level)').length"
         assert shown.value(drawn) == 2
         shown.value("document.querySelector('[data-run]').click()")
         assert shown.value(drawn) == 1
@@ -45,18 +45,21 @@ def test_curves_and_pictures_react_and_the_page_fits_a_phone(runs: list[str], tm
         assert shown.value("[...document.querySelectorAll('#curves-validation text')].at(-2).textContent") == "0.02"
         shown.value("document.querySelector('tr[data-frame=\"clip/2\"]').click()")
         assert shown.value("document.querySelector('[name=frame]').value") == "clip/2"
-        assert shown.value("document.querySelectorAll('.window img').length") == 2
+        assert shown.value("document.querySelectorAll('.stage img').length") == 2
         shown.value("document.querySelector('[data-zoom=\"8\"]').click()")
-        shifts = shown.value("[...document.querySelectorAll('.window img')].map(image => image.style.transform)")
+        shifts = shown.value("[...document.querySelectorAll('.stage img')].map(image => image.style.transform)")
         assert len(set(shifts)) == 1  # the same part of both
         assert not shifts[0].endswith("scale(1)")
         shown.value("document.querySelector('[data-mode=slider]').click()")
-        assert shown.value("document.querySelectorAll('.window').length") == 1
-        edge = "document.querySelector('.edge').style.left"
-        x, y = shown.value("(b => [b.x + b.width / 2, b.y + 20])(document.querySelector('.window')"
+        assert shown.value("document.querySelectorAll('.stage').length") == 1
+        edge = "document.querySelector('.stage').style.getPropertyValue('--at')"
+        x, y = shown.value("(b => [b.x + b.width / 2, b.y + 20])(document.querySelector('.stage')"
                            ".getBoundingClientRect())")  # fmt: skip
         shown.drag((x, y), (x - 60, y))
         assert float(shown.value(edge).removesuffix("%")) < 45
+        before = float(shown.value(edge).removesuffix("%"))
+        shown.call("Input.dispatchKeyEvent", type="keyDown", key="ArrowRight")
+        assert float(shown.value(edge).removesuffix("%")) == pytest.approx(before + 2)
         assert not shown.value("document.title").startswith("error")
 
 
@@ -84,7 +87,7 @@ def test_a_browser_finds_the_pictures_beside_the_page(
     assert main(["compare", *runs, "-o", str(tmp_path / "page.html")]) == 0
     with chromium_page(tmp_path / "profile") as shown:
         shown.open(tmp_path / "page.html", width=1000, height=640)
-        images = "[...document.querySelectorAll('.window img')]"
+        images = "[...document.querySelectorAll('.stage img')]"
         widths = f"Promise.all({images}.map(image => image.decode().then(() => image.naturalWidth)))"
         assert shown.value(widths) == [60, 60]
 
@@ -112,8 +115,3 @@ def test_a_comparison_replaces_only_an_unchanged_page_of_its_runs(runs: list[str
     page.write_text("mine", encoding="utf-8")
     assert main(["compare", *runs, "-o", str(page)]) == 1
     assert page.read_text(encoding="utf-8") == "mine"
-
-
-def test_long_curves_are_thinned_to_means() -> None:
-    xs, ys = page.thinned(range(1, 2001), [1.0, 3.0, None, None] * 500)
-    assert (xs[:2], xs[-1], ys[:2]) == ([2, 4], 2000, [2.0, None])

@@ -2,6 +2,7 @@
 
 import base64
 import hashlib
+import json
 import re
 from html.parser import HTMLParser
 from pathlib import Path
@@ -10,9 +11,9 @@ import cv2
 import numpy as np
 import pytest
 
-from vsr.reports.pages.report import SetReport, pick_examples, write_report
+from vsr.reports.pages.report import pick_examples, write_report
 from vsr.reports.results import Record
-from vsr.reports.summary import Example
+from vsr.reports.summary import Example, Results
 
 VOID = {"meta", "img", "input", "br"}
 
@@ -71,7 +72,7 @@ def report(path: Path, **changes) -> Page:
         "definitions": {"psnr": "PSNR, RGB, crop 4", "lpips": "LPIPS"},
         "higher_is_better": {"psnr": True, "lpips": False},
     }
-    write_report(path / "report.html", title="run", facts={"Network": "EDVR"}, sets=[SetReport(**values | changes)])
+    write_report(path / "report.html", title="run", facts={"Network": "EDVR"}, sets=[Results(**values | changes)])
     return Page(path / "report.html")
 
 
@@ -90,11 +91,11 @@ def test_the_table_holds_means_baseline_gain_and_definitions(tmp_path: Path) -> 
 def test_the_totals_of_several_sets_are_in_one_table_at_the_top(tmp_path: Path) -> None:
     base = [Record(r.key, {"psnr": 28.0}) for r in records(5)]
     sets = [
-        SetReport(name="REDS4", records=records(5), baseline=base, definitions={"psnr": "PSNR, RGB"}),
-        SetReport(name="Vid4", records=records(3), baseline=base[:3], definitions={"psnr": "PSNR, RGB"}),
+        Results(name="REDS4", records=records(5), baseline=base, definitions={"psnr": "PSNR, RGB"}),
+        Results(name="Vid4", records=records(3), baseline=base[:3], definitions={"psnr": "PSNR, RGB"}),
     ]
 
-    def top(*sets: SetReport) -> list[str]:
+    def top(*sets: Results) -> list[str]:
         write_report(tmp_path / "r.html", title="run", facts={}, sets=sets)
         text = Page(tmp_path / "r.html").text
         return text[: text.index("REDS4: 5") if "REDS4: 5" in text else text.index("5 frames of")].split()
@@ -104,7 +105,7 @@ def test_the_totals_of_several_sets_are_in_one_table_at_the_top(tmp_path: Path) 
     assert " ".join(top(*sets)).startswith(f"run run {expected}")
     assert " ".join(top(*sets)).count("31.000 28.000 +3.000") == 1
     assert "All" not in top(sets[0])
-    alone = SetReport(name="Vid4", records=records(3))  # compared with nothing: no column of a baseline for any set
+    alone = Results(name="Vid4", records=records(3))  # compared with nothing: no column of a baseline for any set
     assert " ".join(top(sets[0], alone)).startswith("run run All sets set psnr lpips REDS4 32.000 0.2800 Vid4 31.000")
 
 
@@ -112,7 +113,8 @@ def test_a_baseline_has_its_name_in_the_table(tmp_path: Path) -> None:
     page = report(tmp_path, beside="copy")
     assert "copy: the last input frame, as if nothing moved; gain: restored minus copy" in page.text
     assert "bicubic" not in page.text
-    assert page.all("polyline", **{"class": "line copy"})
+    chart = json.loads(page.all("div", **{"class": "chart"})[0]["data-chart"])
+    assert [(line["name"], line["y"][0]) for line in chart["lines"]] == [("restored", 30), ("copy", 28)]
 
 
 def test_a_negative_gain_is_marked(tmp_path: Path) -> None:
@@ -154,7 +156,6 @@ def test_small_pictures_are_embedded_exactly_and_in_rgb(tmp_path: Path) -> None:
     for name, expected in (("input", before), ("restored", after), ("ground truth", target)):
         assert images[name][0] == "png"
         assert np.array_equal(images[name][1], expected), name
-    assert page.all("input", type="range")
     assert [a["data-right"] for a in page.all("button") if "data-right" in a] == ["restored", "truth"]
     assert "psnr 30.000 (bicubic 28.000)" in page.text
 
@@ -176,7 +177,7 @@ def test_names_are_escaped_as_text(tmp_path: Path) -> None:
     frames = [Record(f"{evil}/{i}", {evil: 1.0 + i}) for i in range(3)]
     example = Example(label=evil, key=f"{evil}/0", metrics={evil: 1.0}, before=picture(0), after=picture(1))
     values = {"name": evil, "records": frames, "baseline": frames, "definitions": {evil: evil}, "examples": [example]}
-    write_report(tmp_path / "evil.html", title=evil, facts={evil: evil}, sets=[SetReport(**values)])
+    write_report(tmp_path / "evil.html", title=evil, facts={evil: evil}, sets=[Results(**values)])
     page = Page(tmp_path / "evil.html")
     assert len(page.all("script")) == 1
     assert page.text.count(evil) >= 8

@@ -51,7 +51,9 @@ class MovedModules(importlib.abc.MetaPathFinder, importlib.abc.InspectLoader):
     ) -> ModuleSpec | None:
         if fullname in MOVED:
             return importlib.util.spec_from_loader(fullname, self)
-        spec = PathFinder.find_spec(fullname, path) if fullname in RENAMED or fullname in BECAME_PACKAGES else None
+        if fullname not in RENAMED and fullname not in BECAME_PACKAGES:
+            return None
+        spec = PathFinder.find_spec(fullname, path)
         if spec is not None and isinstance(spec.loader, SourceFileLoader):
             spec.loader = WithOldNames(fullname, spec.loader.path)
         return spec

@@ -64,7 +64,9 @@ class _OldSink:
     """Completes an object with ``has``, ``free`` and ``write`` to a ``Sink``."""
 
     def __init__(self, target: Any, name: str, bits: int, features: Path | None, space: Any) -> None:
-        self.has, self.free, self.write = target.has, target.free, target.write
+        self.has = target.has
+        self.free = target.free
+        self.write = target.write
         self.name = name
         self.bits = bits
         self.features = features

@@ -200,7 +200,10 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
     "vsr.reports": {"sweep": "vsr.engine.sweeps.sweep"},
     "vsr.reports.pages.comparison": {"Clip": ":Frames"},
     "vsr.reports.pages.originals": {"Source": ":PictureSeries"},
-    "vsr.reports.pages.report": {"LARGEST_PNG": "vsr.reports.pages.report_page:LARGEST_PNG"},
+    "vsr.reports.pages.report": {
+        "LARGEST_PNG": "vsr.reports.pages.slider:LARGEST_PNG",
+        "SetReport": "vsr.reports.summary:Results",
+    },
     "vsr.reports.tables.table": {"Format": "vsr.reports.tables.table_text:Format"},
     "vsr.reports.tracking.log": {"read_log": "vsr.runs.folder:read_log"},
     "vsr.reports.tracking.visdom_plots": {"WAITING": "vsr.reports.tracking.sender:WAITING"},

@@ -1,113 +1,123 @@
-"""A small line chart as SVG."""
+"""Line charts of all pages. A ``Chart`` says what is shown, and ``chart.js`` draws it in the browser."""
 
-import itertools
+import dataclasses
+import json
 import math
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Sequence
+from dataclasses import dataclass
 from html import escape
+from typing import NamedTuple
 
-WIDTH, HEIGHT = 900, 260
-LEFT, RIGHT, TOP, BOTTOM = 58, 12, 30, 44  # margins
 MOST_POINTS = 1000  # per line; neighbours are averaged above that
-MOST_DOTS = 60  # up to this many frames, each gets a dot with its value as a tooltip
-MOST_CLIP_NAMES = 12
+MOST_CLIPS = 48  # the borders of more clips would hide the lines
+COLOURS = 8  # of chart.css
 
 
-def chart(curves: Mapping[str, Sequence[float]], clips: Sequence[str], *, y_label: str, x_label: str) -> str:
-    """Draw lines over the frames of a set, with a mark where a clip begins.
+@dataclass(frozen=True)
+class Line:
+    """One curve of a chart.
 
     Args:
-        curves: One value per frame, by name; the names are also CSS classes. A line is interrupted
-            where a value is not finite, and between clips.
-        clips: The clip of each frame.
-        y_label, x_label: Axis labels; ``x_label`` in the singular.
-
-    Returns:
-        An ``<svg>`` element; empty if no value is finite.
+        x: Rising.
+        y: None or a value that is not finite interrupts the line.
+        colour: Number of a colour; lines may share one.
+        run: On the page of ``vsr compare``, the number of the run whose checkbox and clock apply to the line.
     """
-    finite = [v for values in curves.values() for v in values if math.isfinite(v)]
-    if not finite:
+
+    name: str
+    x: Sequence[float]
+    y: Sequence[float | None]
+    colour: int = 0
+    dashed: bool = False
+    run: int | None = None
+
+
+class Level(NamedTuple):
+    """A named horizontal line, such as the PSNR of bicubic enlargement."""
+
+    name: str
+    value: float
+
+
+class ClipStart(NamedTuple):
+    name: str
+    frame: int
+
+
+@dataclass(frozen=True)
+class Chart:
+    """Lines over a common axis.
+
+    Args:
+        unit: What x counts, in the singular.
+        noisy: The reader may smooth the lines, and choose a logarithmic scale.
+        labels: The names of x = 0, 1, 2 ..., such as the keys of frames.
+        clips: Marked and named in the chart; the lines are interrupted between them.
+    """
+
+    title: str
+    lines: Sequence[Line]
+    unit: str = "step"
+    level: Level | None = None
+    noisy: bool = False
+    labels: Sequence[str] = ()
+    clips: Sequence[ClipStart] = ()
+
+
+def clip_starts(clips: Sequence[str]) -> list[ClipStart]:
+    """Return where clips begin, given the clip of each frame; nothing for a single clip, or for very many."""
+    starts = [ClipStart(clip, i) for i, clip in enumerate(clips) if i == 0 or clip != clips[i - 1]]
+    return starts if 1 < len(starts) <= MOST_CLIPS else []
+
+
+def thinned(xs: Sequence[float], ys: Sequence[float | None]) -> tuple[list[float], list[float | None]]:
+    """Return a line of at most MOST_POINTS: the means of neighbours, each at the x of the last of them."""
+    size = max(math.ceil(len(xs) / MOST_POINTS), 1)
+    parts = [slice(start, start + size) for start in range(0, len(xs), size)]
+    means = []
+    for part in parts:
+        known = [y for y in ys[part] if y is not None and math.isfinite(y)]
+        means.append(_shown(math.fsum(known) / len(known)) if known else None)
+    return [xs[part][-1] for part in parts], means
+
+
+def with_fewer_points(chart: Chart) -> Chart:
+    """Return a chart of thinned lines whose title says so; the chart itself if its lines are short."""
+    size = math.ceil(max(len(line.x) for line in chart.lines) / MOST_POINTS)
+    if size <= 1:
+        return chart
+    lines = []
+    for line in chart.lines:
+        x, y = thinned(line.x, line.y)
+        lines.append(dataclasses.replace(line, x=x, y=y))
+    return dataclasses.replace(chart, title=f"{chart.title} (means of {size})", lines=lines, labels=())
+
+
+def chart_html(chart: Chart, *, group: str = "", legend: bool = False) -> str:
+    """Return a chart for a page; empty if no value is finite.
+
+    Args:
+        group: Charts of one group share their cursor and zoom.
+        legend: Name the lines beside the title.
+    """
+    lines = [{**vars(line), "x": list(line.x), "y": list(map(_shown, line.y))} for line in chart.lines]
+    if all(y is None for line in lines for y in line["y"]):
         return ""
-    ticks = nice_ticks(min(finite), max(finite), 5)
-    spacing = ticks[1] - ticks[0]
-    places = max(0, -math.floor(math.log10(spacing) + 1e-9))
-
-    def y(value: float) -> float:
-        return round(TOP + (HEIGHT - TOP - BOTTOM) * (ticks[-1] - value) / (ticks[-1] - ticks[0]), 1)
-
-    parts = [
-        f'<svg viewBox="0 0 {WIDTH} {HEIGHT}" role="img" aria-label="{escape(y_label)} of each {escape(x_label)}">'
-    ]
-    for tick in ticks:
-        parts.append(f'<line class="grid" x1="{LEFT}" x2="{WIDTH - RIGHT}" y1="{y(tick)}" y2="{y(tick)}"/>')
-        parts.append(f'<text x="{LEFT - 8}" y="{y(tick) + 4}" text-anchor="end">{tick:.{places}f}</text>')
-    parts.append(f'<text class="name" x="{LEFT}" y="16">{escape(y_label)}</text>')
-    parts += _frame_axis(clips, x_label)
-    for i, (name, values) in enumerate(curves.items()):
-        left = LEFT + 9 * len(y_label) + 30 + 110 * i
-        parts.append(f'<line class="line {escape(name)}" x1="{left}" x2="{left + 28}" y1="12" y2="12"/>')
-        parts.append(f'<text x="{left + 34}" y="16">{escape(name)}</text>')
-        for run in _runs(values, clips):
-            points = " ".join(f"{_x(frame, len(clips))},{y(value)}" for frame, value in run)
-            parts.append(f'<polyline class="line {escape(name)}" points="{points}"/>')
-        for frame, value in enumerate(values if len(clips) <= MOST_DOTS else ()):
-            if math.isfinite(value):
-                text = f"{x_label} {frame}, {name}: {value:.{places + 2}f}"
-                parts.append(
-                    f'<circle class="dot {escape(name)}" cx="{_x(frame, len(clips))}" cy="{y(value)}" r="2.5">'
-                    f"<title>{escape(text)}</title></circle>"
-                )
-    return "".join([*parts, "</svg>"])
-
-
-def nice_ticks(low: float, high: float, count: int) -> list[float]:
-    """Return about ``count`` round numbers, at least two, evenly spaced, that enclose ``low`` to ``high``."""
-    if not high - low > 1e-9 * max(abs(low), abs(high)):  # add a margin around a flat line
-        room = 0.01 * abs(low) or 1.0
-        low, high = low - room, high + room
-    power = 10.0 ** math.floor(math.log10((high - low) / count))
-    spacing = next(s * power for s in (1, 2, 5, 10) if s * power * count >= (high - low) * (1 - 1e-9))
-    first, last = math.floor(low / spacing + 1e-9), math.ceil(high / spacing - 1e-9)
-    return [i * spacing for i in range(first, last + 1)]
-
-
-def _x(frame: float, total: int) -> float:
-    return round(LEFT + (WIDTH - LEFT - RIGHT) * (frame + 0.5) / total, 1)
-
-
-def _runs(values: Sequence[float], clips: Sequence[str]) -> Iterator[list[tuple[float, float]]]:
-    """Yield the uninterrupted pieces of a line as (frame, value); for long sets, means of neighbours."""
-    step = math.ceil(len(clips) / MOST_POINTS)
-    numbered = zip(itertools.count(), values, clips)
-    for (_, drawn), run in itertools.groupby(numbered, lambda point: (point[2], math.isfinite(point[1]))):
-        points = [(frame, value) for frame, value, _ in run]
-        if drawn:
-            parts = [points[i : i + step] for i in range(0, len(points), step)]
-            yield [(sum(f for f, _ in part) / len(part), sum(v for _, v in part) / len(part)) for part in parts]
-
-
-def _frame_axis(clips: Sequence[str], x_label: str) -> list[str]:
-    """Label the axis with clip names if they fit, else with frame numbers."""
-    total, base = len(clips), HEIGHT - BOTTOM
-    starts = [i for i in range(total) if i == 0 or clips[i] != clips[i - 1]]
-    parts = [
-        f'<line class="clip" x1="{_x(i - 0.5, total)}" x2="{_x(i - 0.5, total)}" y1="{TOP}" y2="{base}"/>'
-        for i in (starts[1:] if len(starts) <= 4 * MOST_CLIP_NAMES else ())
-    ]
-    if 1 < len(starts) <= MOST_CLIP_NAMES:
-        for start, end in itertools.pairwise([*starts, total]):
-            room = max(int((_x(end, total) - _x(start, total)) / 7.5), 2)
-            name = clips[start] if len(clips[start]) <= room else clips[start][: room - 1] + "…"
-            centre = (_x(start, total) + _x(end - 1, total)) / 2
-            parts.append(f'<text x="{centre:.1f}" y="{base + 16}" text-anchor="middle">{escape(name)}</text>')
-    else:
-        for tick in nice_ticks(0, max(total - 1, 1), 10):
-            if tick == int(tick) and tick < total:
-                parts.append(f'<text x="{_x(tick, total)}" y="{base + 16}" text-anchor="middle">{tick:.0f}</text>')
-    step = math.ceil(total / MOST_POINTS)
-    text = (
-        x_label
-        + ("s, by clip" if 1 < len(starts) <= MOST_CLIP_NAMES else "")
-        + (f" (means of {step})" if step > 1 else "")
+    data = json.dumps({**vars(chart), "lines": lines}, separators=(",", ":"))
+    names = "".join(f"<span>{chip(line.colour)}{escape(line.name)}</span>" for line in chart.lines if legend)
+    title = escape(chart.title)
+    return (
+        f'<div class="chart" data-group="{escape(group)}" data-chart="{escape(data)}">'
+        f'<h4>{title}{names}</h4><svg role="img" aria-label="{title}"></svg>'
+        '<noscript><p class="faint">This chart needs JavaScript.</p></noscript></div>\n'
     )
-    middle = (LEFT + WIDTH - RIGHT) / 2
-    return [*parts, f'<text x="{middle}" y="{HEIGHT - 8}" text-anchor="middle">{escape(text)}</text>']
+
+
+def chip(colour: int) -> str:
+    """Return a small square in a colour of the lines."""
+    return f'<i class="chip" style="--colour: var(--colour{colour % COLOURS})"></i>'
+
+
+def _shown(value: float | None) -> float | None:
+    """Round a value to the digits that a curve can show; JSON has no NaN and no infinity."""
+    return float(f"{value:.6g}") if value is not None and math.isfinite(value) else None

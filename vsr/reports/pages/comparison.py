@@ -12,8 +12,9 @@ import numpy as np
 
 from vsr.media.images import Frame, to_8_bits
 from vsr.media.photo_files import Photo, Pixels, over_white, read_photo
-from vsr.reports.pages.report_page import END_OF_PAGE, HINT, Layer, figure, start_page
+from vsr.reports.pages.report_page import END_OF_PAGE, start_page
 from vsr.reports.pages.side_by_side import PLAIN, enlarge
+from vsr.reports.pages.slider import HINT, Layer, figure
 from vsr.utils.files import atomic_write
 
 MOST = 8  # pictures on a page

@@ -10,7 +10,8 @@ from vsr.data.fingerprint import spread
 from vsr.data.pairing.aligned import REJECTED_FOLDER, AlignedShot, Example, Fit
 from vsr.data.pairing.geometry import resized, within
 from vsr.media.images import read_image, to_8_bits
-from vsr.reports.pages.report_page import END_OF_PAGE, HINT, Layer, figure, start_page
+from vsr.reports.pages.report_page import END_OF_PAGE, start_page
+from vsr.reports.pages.slider import HINT, Layer, figure
 from vsr.utils.files import atomic_write
 
 SHOWN = 8  # kept pairs on the page, and as many rejected ones

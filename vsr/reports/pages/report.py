@@ -5,8 +5,9 @@ from collections.abc import Mapping, Sequence
 from html import escape
 from pathlib import Path
 
-from vsr.reports.pages.chart import chart
-from vsr.reports.pages.report_page import END_OF_PAGE, HINT, Layer, figure, start_page, wide_table
+from vsr.reports.pages.chart import Chart, Line, chart_html, clip_starts, with_fewer_points
+from vsr.reports.pages.report_page import END_OF_PAGE, start_page, wide_table
+from vsr.reports.pages.slider import HINT, Layer, figure
 from vsr.reports.results import (
     BESIDE,
     Record,
@@ -23,7 +24,6 @@ from vsr.reports.summary import Example, Results
 from vsr.utils.files import atomic_write
 
 MOST_OPEN_ROWS = 25  # clips that are listed at once; longer lists are folded
-SetReport = Results  # its old name
 
 
 def pick_examples(records: Sequence[Record], metric: str, higher_is_better: bool = True) -> list[tuple[str, str]]:
@@ -33,8 +33,12 @@ def pick_examples(records: Sequence[Record], metric: str, higher_is_better: bool
     the first, the middle and the last frame are returned.
     """
     measured = [r for r in records if not math.isnan(r.metrics.get(metric, math.nan))]
-    labels = ("best", "median", "worst") if measured else ("first", "middle", "last")
-    ranked = sorted(measured, key=lambda r: r.metrics[metric], reverse=higher_is_better) if measured else list(records)
+    if measured:
+        labels = ("best", "median", "worst")
+        ranked = sorted(measured, key=lambda r: r.metrics[metric], reverse=higher_is_better)
+    else:
+        labels = ("first", "middle", "last")
+        ranked = list(records)
     if len(ranked) < 3:
         return [(label, r.key) for label, r in zip(labels[::2], ranked, strict=False)]
     return [(label, r.key) for label, r in zip(labels, (ranked[0], ranked[len(ranked) // 2], ranked[-1]), strict=True)]
@@ -43,8 +47,7 @@ def pick_examples(records: Sequence[Record], metric: str, higher_is_better: bool
 def write_report(path: str | Path, *, title: str, facts: Mapping[str, str], sets: Sequence[Results]) -> None:
     """Write the page: facts, the totals of all sets, and for each its table, its first metric's curve and its examples.
 
-    The file loads nothing from elsewhere, and its content security policy forbids it. The
-    page also works without JavaScript: the pictures are then placed below each other.
+    The file loads nothing from elsewhere, and its content security policy forbids it.
 
     Args:
         path: Of the HTML file. It is written atomically.
@@ -114,9 +117,7 @@ def _lines(
     kind: str, shown: Sequence[Row], names: Sequence[str], beside: str | None, higher_is_better: Mapping[str, bool]
 ) -> tuple[str, list[str]]:
     """Return the head and the rows of a table: per metric the value and, if compared, the baseline's and the gain."""
-    places = {
-        n: decimals_of(v for r in shown for m in (r.restored, r.baseline) if (v := m.get(n)) is not None) for n in names
-    }
+    places = {name: _decimals(shown, name) for name in names}
     span = ' colspan="3" class="group"' if beside else ' class="first"'
     head = f"<tr><th>{kind}</th>" + "".join(f"<th{span}>{escape(n)}</th>" for n in names) + "</tr>"
     if beside:
@@ -130,11 +131,22 @@ def _lines(
             if beside:
                 cells.append(f"<td>{_number(row.baseline.get(name), places[name])}</td>")
                 gain = row.gain(name)
-                improved = (gain or 0) * (1 if higher_is_better.get(name, True) else -1)
-                mark = ' class="good"' if improved > 0 else ' class="bad"' if improved < 0 else ""
+                mark = _gain_class(gain, higher_is_better.get(name, True))
                 cells.append(f"<td{mark}>{_number(gain, places[name], sign=True)}</td>")
         body.append(f"<tr>{''.join(cells)}</tr>\n")
     return head, body
+
+
+def _decimals(shown: Sequence[Row], metric: str) -> int:
+    values = [side.get(metric) for row in shown for side in (row.restored, row.baseline)]
+    return decimals_of(value for value in values if value is not None)
+
+
+def _gain_class(gain: float | None, higher_is_better: bool) -> str:
+    """Return the attribute that colours a gain green or red."""
+    if not gain:
+        return ""
+    return ' class="good"' if (gain > 0) == higher_is_better else ' class="bad"'
 
 
 def _definitions(part: Results, names: Sequence[str]) -> str:
@@ -153,18 +165,16 @@ def _other_curves(part: Results, names: Sequence[str]) -> str:
 
 def _curve(part: Results, name: str) -> str:
     """Draw a metric over the frames: restored, and the baseline if it was measured."""
-    beside = {record.key: record.metrics for record in part.baseline or ()}
-    curves = {"restored": [record.metrics.get(name, math.nan) for record in part.records]}
-    if beside:
-        curves[part.beside] = [beside.get(record.key, {}).get(name, math.nan) for record in part.records]
-    video = is_video(part.records)
-    clips = [record.clip for record in part.records]
-    svg = chart(curves, clips, y_label=name, x_label="frame" if video else "image")
-    return (
-        f'<h3>{escape(name)} of each {"frame" if video else "image"}</h3>\n<div class="wide">{svg}</div>\n'
-        if svg
-        else ""
-    )
+    keys = [record.key for record in part.records]
+    frames = range(len(keys))
+    lines = [Line("restored", frames, [record.metrics.get(name) for record in part.records])]
+    if part.baseline:
+        beside = {record.key: record.metrics.get(name) for record in part.baseline}
+        lines.append(Line(part.beside, frames, [beside.get(key) for key in keys], colour=1, dashed=True))
+    unit = "frame" if is_video(part.records) else "image"
+    clips = clip_starts([record.clip for record in part.records])
+    chart = Chart(f"{name} of each {unit}", lines, unit=unit, labels=keys, clips=clips)
+    return chart_html(with_fewer_points(chart), legend=True)
 
 
 def _example(example: Example, beside: str, baseline: Mapping[str, float]) -> str:
@@ -183,4 +193,5 @@ def _example(example: Example, beside: str, baseline: Mapping[str, float]) -> st
 def _number(value: float | None, places: int, *, sign: bool = False) -> str:
     if value is None:
         return "\N{EN DASH}"
-    return f"{value:{'+' if sign else ''}.{places}f}".replace("inf", "∞").replace("-", "\N{MINUS SIGN}")
+    text = f"{value:+.{places}f}" if sign else f"{value:.{places}f}"
+    return text.replace("inf", "∞").replace("-", "\N{MINUS SIGN}")
