@@ -11,7 +11,7 @@ from vsr.cli.launch import train_main
 from vsr.config import load_options
 from vsr.engine.planning import speed_trial as timing
 from vsr.engine.planning.hours_to_steps import fit_steps
-from vsr.engine.planning.shortening import as_planned
+from vsr.engine.planning.plan import as_planned
 from vsr.engine.planning.size_schedule import stages_of
 from vsr.engine.planning.speed_trial import Timing
 from vsr.engine.train import train

@@ -14,7 +14,7 @@ from tiny_networks import ClipNet
 from vsr.compat.datasets import adapt_dataset
 from vsr.config import OptionError
 from vsr.data.cropped import CroppedDataset
-from vsr.engine.planning.scaling import scale_iterations
+from vsr.engine.planning.plan import as_planned
 from vsr.engine.planning.size_schedule import stages_of
 from vsr.engine.train import train
 from vsr.models.restoration import RestorationModel
@@ -199,7 +199,7 @@ def test_mistakes_in_a_schedule_are_named(tiny: Path, overrides: tuple[str, ...]
 def test_scale_iterations_moves_the_boundaries(tiny: Path) -> None:
     for keys, firsts in (((SCHEDULE,), [1, 7, 13]), (RESTORMER, [1, 5])):
         options = options_of(tiny, *keys, "train.reference_batch=4", "train.scale_iterations=true")
-        assert [stage.first for stage in stages_of(scale_iterations(options, 2))] == firsts
+        assert [stage.first for stage in stages_of(as_planned(options))] == firsts
 
 
 def test_the_log_has_the_end_of_each_stage_and_counts_later_stages_by_their_size(

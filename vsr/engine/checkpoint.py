@@ -13,7 +13,7 @@ import torch
 
 from vsr.config import Options, dump_options, hash_options
 from vsr.engine.basicsr_runs import last_step_of_basicsr
-from vsr.engine.planning.scaling import samples_a_step
+from vsr.engine.planning.reference_batch import samples_a_step
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.states import has_description
 from vsr.models.restoration import RestorationModel

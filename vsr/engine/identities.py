@@ -8,7 +8,7 @@ from vsr.config import Options
 from vsr.config.dump import to_data
 from vsr.data.inventory import UNKNOWN, Inventory, unpacked
 from vsr.engine.checkpoint import teacher_digest
-from vsr.engine.planning.scaling import samples_a_step
+from vsr.engine.planning.reference_batch import samples_a_step
 from vsr.models.restoration import RestorationModel
 from vsr.runs.code import code_of
 from vsr.runs.differences import Difference, differences

@@ -12,7 +12,7 @@ from vsr.data.degradations.blur import note_on_earlier_bd
 from vsr.data.inventory import compare_inventories
 from vsr.engine import basicsr_runs, checkpoint
 from vsr.engine.identities import continued, training_identity
-from vsr.engine.planning.scaling import samples_a_step
+from vsr.engine.planning.reference_batch import samples_a_step
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.stages import starting_weights
 from vsr.engine.states import choose_state, load

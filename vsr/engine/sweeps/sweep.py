@@ -13,7 +13,7 @@ from vsr.config import OptionError, Options, load_options
 from vsr.config.dump import to_data
 from vsr.config.fields import Effect
 from vsr.engine import states
-from vsr.engine.planning.shortening import as_planned
+from vsr.engine.planning.plan import as_planned
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.sweeps.free_gpus import gpu_names
 from vsr.engine.sweeps.processes import RunProcesses, run_on_gpus
