@@ -12,8 +12,8 @@ import numpy as np
 import pytest
 
 from vsr.reports.pages.report import pick_examples, write_report
-from vsr.reports.results import Record
 from vsr.reports.summary import Example, Results
+from vsr.utils.records import Record
 
 VOID = {"meta", "img", "input", "br"}
 

@@ -5,7 +5,6 @@ from dataclasses import replace
 import pytest
 
 from vsr.reports.results import (
-    Record,
     decimals_of,
     format_sets,
     format_table,
@@ -17,6 +16,7 @@ from vsr.reports.results import (
     write_sets_csv,
 )
 from vsr.utils.csv_names import from_cell
+from vsr.utils.records import Record
 
 CLIPS = [
     Record("a/0", {"psnr": 30.0, "ssim": 0.9}),

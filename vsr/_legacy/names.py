@@ -88,6 +88,7 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
         "frame_file": "vsr.reports.file_names:frame_file",
         "frame_writer": "vsr.engine.validating.frame_pictures:frame_writer",
         "side_by_side": "vsr.engine.validating.frame_pictures:side_by_side",
+        "told": ":with_progress",
     },
     "vsr.inference.chunks": {"chunks": "vsr._legacy.functions:chunks"},
     "vsr.inference.exact": {"PassingNetwork": "vsr.inference.recurrent:Loop"},
@@ -165,10 +166,14 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
         "VideoJob": "vsr._legacy.jobs:VideoJob",
         "scale_of": "vsr.jobs.chain:scale_of",
     },
-    "vsr.media.arrays": {"unread_array_format": "vsr.media.array_files:unread_array_format"},
+    "vsr.media.arrays": {
+        "ARRAY_SUFFIXES": "vsr.media.array_files:ARRAY_SUFFIXES",
+        "unread_array_format": "vsr.media.array_files:unread_array_format",
+    },
     "vsr.media.encoding.segments": {"appearing": "vsr.utils.files:replacing"},
     "vsr.media.images": {"upright": "vsr.media.image_decoding:upright"},
     "vsr.models": {"weights": "vsr.weights"},
+    "vsr.models.average": {"follow": ":update_ema"},
     "vsr.models.fmanet_options": {"expand_protocol": "vsr.config.protocols:expand_protocol"},
     "vsr.models.prediction_results": {
         "WORDS_HEIGHT": "vsr.models.weight_pictures:WORDS_HEIGHT",
@@ -196,6 +201,7 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
     "vsr.prepare.stereo_files": {"MULTIPLE": "vsr.data.files.disparity:MULTIPLE"},
     "vsr.prepare.subimages": {"grid_arguments": "vsr.cli.data.shared:grid_arguments"},
     "vsr.prepare.vimeo90k": {"MAX_SAID": ":MAX_NAMED"},
+    "vsr.processes.dist": {"die_with_parent": "vsr.processes.orphans:die_with_parent"},
     "vsr.processes.work_queue": {"claim_parts": ":claim_segments"},
     "vsr.reports": {"sweep": "vsr.engine.sweeps.sweep"},
     "vsr.reports.pages.comparison": {"Clip": ":Frames"},
@@ -208,6 +214,7 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
     "vsr.reports.tracking.log": {"read_log": "vsr.runs.folder:read_log"},
     "vsr.reports.tracking.visdom_plots": {"WAITING": "vsr.reports.tracking.sender:WAITING"},
     "vsr.runs.validations": {"STATE_FILE": "vsr.runs.names:VALIDATION_STATE"},
+    "vsr.utils.memory": {"give_back": ":empty_cache"},
     "vsr.weights.find": {
         "BEST_WEIGHTS": "vsr.runs.names:BEST_WEIGHTS",
         "best_weights": "vsr.runs.folder:best_weights",
@@ -218,6 +225,7 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
         "HubFile": "vsr.utils.hub:HubFile",
         "OPTIONS": "vsr.utils.hub:OPTIONS",
         "WEIGHTS": "vsr.utils.hub:WEIGHTS",
+        "fetch_from_hub": "vsr.utils.hub:fetch_from_hub",
         "parse_address": "vsr.utils.hub:parse_address",
     },
 }

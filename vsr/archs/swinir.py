@@ -11,8 +11,8 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr.archs.blocks import DropPath as DropPath
 from vsr.archs.blocks import (
+    DropPath,
     Upsample,
     channel_mean,
     check_images,

@@ -9,7 +9,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr.archs import blocks, ecbsr, swinir
+from vsr.archs import blocks, ecbsr
 from vsr.archs.blocks import Upsample as Upsample
 from vsr.losses.perceptual import PerceptualLoss
 from vsr.ops import warp
@@ -105,7 +105,7 @@ def deform_conv2d(
     return modulated_deform_conv2d(input, offset, mask, weight, bias, stride, padding, dilation, *groups)
 
 
-class DropPath(swinir.DropPath):
+class DropPath(blocks.DropPath):
     """Stochastic depth, with the arguments of timm's class."""
 
     def __init__(self, drop_prob: float | None = 0.0, scale_by_keep: bool = True) -> None:

@@ -31,7 +31,7 @@ from vsr.jobs.picture_files import PictureFiles
 from vsr.jobs.pipes import PipeSink, opened_pipe
 from vsr.jobs.sizes import Size
 from vsr.jobs.video import DamagedSegmentError, Segments, remove_joined_parts
-from vsr.media.arrays import ARRAY_SUFFIXES
+from vsr.media.array_files import ARRAY_SUFFIXES
 from vsr.media.encoding.encoders import CONTAINERS
 from vsr.media.encoding.pipes import PipeSource, Y4mWriter
 from vsr.media.encoding.writer import plan_output

@@ -18,8 +18,7 @@ from vsr.jobs.names import absolute, distinct, is_pattern, is_pipe, lengthened, 
 from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.picture_files import NPY, PictureFiles
 from vsr.jobs.work_folder import is_work_folder
-from vsr.media.array_files import unread_array_format
-from vsr.media.arrays import ARRAY_SUFFIXES
+from vsr.media.array_files import ARRAY_SUFFIXES, unread_array_format
 from vsr.media.encoding.encoders import CONTAINERS
 from vsr.media.images import UNREAD_IMAGE_SUFFIXES
 from vsr.media.opening import is_animated

@@ -15,8 +15,8 @@ from vsr.jobs.feed import Feed, Trial
 from vsr.jobs.job_hash import JobHash, earlier_hashes, hash_job
 from vsr.jobs.options import FileOptions, stated_bands
 from vsr.jobs.picture_files import NPY, PictureFiles, holds_bands
+from vsr.media.array_files import ARRAY_SUFFIXES
 from vsr.media.array_settings import ArraySettings
-from vsr.media.arrays import ARRAY_SUFFIXES
 from vsr.media.photo_files import FORMATS
 from vsr.utils.text import amount
 

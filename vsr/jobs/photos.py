@@ -24,7 +24,8 @@ from vsr.jobs.origins import file_ids
 from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.photo_channels import FLOAT_BYTES, PhotoOptions, PhotoRestorer
 from vsr.jobs.photo_channels import restore_photo as restore_photo
-from vsr.media.arrays import ARRAY_SUFFIXES, ArrayHeader
+from vsr.media.array_files import ARRAY_SUFFIXES
+from vsr.media.arrays import ArrayHeader
 from vsr.media.image_headers import Header
 from vsr.media.photo_files import FORMATS, QUALITY, Photo, check_quality, check_room, losses
 from vsr.processes import dist

@@ -10,10 +10,10 @@ import numpy as np
 
 from vsr.data.files.tiff_kinds import is_tiff_array
 from vsr.interfaces import Array
-from vsr.media.array_files import unread_array_format
+from vsr.media.array_files import ARRAY_SUFFIXES, unread_array_format
 from vsr.media.array_settings import ArraySettings
 from vsr.media.array_writing import from_unit_range, result_type, write_into
-from vsr.media.arrays import ARRAY_SUFFIXES, ArrayHeader, ArrayRules, array_header, read_array, to_unit_range
+from vsr.media.arrays import ArrayHeader, ArrayRules, array_header, read_array, to_unit_range
 from vsr.media.image_headers import Header
 from vsr.media.photo_files import QUALITY, Photo, encode_photo, format_of, photo_header, read_photo
 from vsr.utils.levels import three_bands

@@ -24,7 +24,7 @@ from vsr.jobs.options import FileOptions
 from vsr.jobs.origins import file_ids
 from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.photos import FATAL, Outcome, restore_photo_files
-from vsr.media.arrays import ARRAY_SUFFIXES
+from vsr.media.array_files import ARRAY_SUFFIXES
 from vsr.media.encoding.encoders import CONTAINERS
 from vsr.media.photo_files import FORMATS, format_of
 from vsr.network_spec import extra_inputs_of

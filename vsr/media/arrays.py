@@ -13,7 +13,6 @@ from typing import Any, Literal, NamedTuple
 import numpy as np
 
 from vsr.media.array_content import Array
-from vsr.media.array_files import ARRAY_SUFFIXES as ARRAY_SUFFIXES
 from vsr.media.array_files import ArrayFile, NpyFile, open_array
 from vsr.media.geo_tags import GeoTag
 

@@ -33,6 +33,3 @@ def take_average(average: nn.Module, network: nn.Module, optimizer: ScheduleFree
 def _copy_buffers(average: nn.Module, network: nn.Module) -> None:
     for mine, theirs in zip(average.buffers(), network.buffers(), strict=True):
         mine.copy_(theirs)
-
-
-follow = update_ema  # its name in earlier versions

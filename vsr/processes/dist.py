@@ -25,7 +25,6 @@ from torch.distributed.rendezvous import rendezvous
 
 from vsr.processes import network_interface as interfaces
 from vsr.processes.orphans import by_torchrun, die_with_torchrun
-from vsr.processes.orphans import die_with_parent as die_with_parent
 from vsr.processes.rendezvous import meet
 from vsr.utils.devices import choose_device
 

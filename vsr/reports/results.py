@@ -8,7 +8,7 @@ from pathlib import Path
 
 from vsr.utils.csv_names import to_cell
 from vsr.utils.files import atomic_write
-from vsr.utils.records import Record as Record
+from vsr.utils.records import Record
 from vsr.utils.text import aligned, amount, and_more
 
 WIDTH = 100  # columns of the screen
@@ -97,15 +97,21 @@ def how(records: Sequence[Record], names: Iterable[str]) -> str:
     unmeasured = sum(not record.metrics for record in records)
     if unmeasured:
         text += f"; {unmeasured} not measured (no ground truth, no val.metrics, or no metric has a value)"
-    for name in names:
-        values = [record.metrics[name] for record in records if name in record.metrics]
-        infinite, undefined = sum(map(math.isinf, values)), sum(map(math.isnan, values))
-        lacking = _lacking(records, name)
-        text += f"; {name} has no value in {_named(lacking)}, which is not counted" if lacking else ""
-        text += f"; {name} is infinite in {infinite} of {len(values)}" if infinite else ""
-        text += ", which the totals do not count" if 0 < infinite < len(values) else ""
-        text += f"; {name} is NaN in {undefined} of {len(values)}" if undefined else ""
-    return text
+    return "; ".join([text, *(remark for name in names for remark in _remarks(records, name))])
+
+
+def _remarks(records: Sequence[Record], metric: str) -> list[str]:
+    """Describe where a metric is missing, infinite or NaN."""
+    values = [record.metrics[metric] for record in records if metric in record.metrics]
+    remarks = []
+    if lacking := _lacking(records, metric):
+        remarks.append(f"{metric} has no value in {_named(lacking)}, which is not counted")
+    if infinite := sum(map(math.isinf, values)):
+        consequence = ", which the totals do not count" if infinite < len(values) else ""
+        remarks.append(f"{metric} is infinite in {infinite} of {len(values)}{consequence}")
+    if undefined := sum(map(math.isnan, values)):
+        remarks.append(f"{metric} is NaN in {undefined} of {len(values)}")
+    return remarks
 
 
 def how_beside(baseline: Sequence[Record] | None, names: Iterable[str], beside: str) -> str:
@@ -239,10 +245,11 @@ def write_csv(
         ends = {title: value for title, value in ends.items() if value}
         writer.writerow(["key", "clip", "frame", *map(to_cell, names), *others, *ends])
         for record in records:
-            clip, frame = record.clip, record.key.removeprefix(f"{record.clip}/")
+            frame = record.key.removeprefix(f"{record.clip}/")
             values = [record.metrics.get(name, "") for name in names]
-            values += [measured.get(record.key, {}).get(name, "") for name in names] if others else []
-            writer.writerow([*map(to_cell, (record.key, clip, frame)), *values, *ends.values()])
+            if others:
+                values += [measured.get(record.key, {}).get(name, "") for name in names]
+            writer.writerow([*map(to_cell, (record.key, record.clip, frame)), *values, *ends.values()])
 
 
 def write_sets_csv(path: str | Path, sets: Sequence[Row], beside: str | None = None) -> None:
@@ -255,7 +262,8 @@ def write_sets_csv(path: str | Path, sets: Sequence[Row], beside: str | None = N
         writer.writerow(["set", *map(to_cell, names), *others, *compared_with])
         for row in sets:
             compared = [row.baseline.get(name, "") for name in names] if others else []
-            compared += [row.reference or ""] if compared_with else []
+            if compared_with:
+                compared.append(row.reference or "")
             writer.writerow([to_cell(row.label), *(row.restored.get(name, "") for name in names), *compared])
 
 
@@ -295,14 +303,19 @@ def _explained(
 
 def _columns(metric: str, shown: Sequence[Row], beside: str | None) -> list[list[str]]:
     """Return the columns of one metric with headings: its values and, if compared, the baseline's and the gain."""
-    restored, baseline = [r.restored.get(metric) for r in shown], [r.baseline.get(metric) for r in shown]
+    restored = [row.restored.get(metric) for row in shown]
+    baseline = [row.baseline.get(metric) for row in shown]
     places = decimals_of(v for v in [*restored, *baseline] if v is not None)
-    columns = [[_shorten(metric), *("-" if v is None else f"{v:.{places}f}" for v in restored)]]
+    columns = [[_shorten(metric), *_cells(restored, f".{places}f")]]
     if beside is not None:
         gains = [row.gain(metric) for row in shown]
-        columns.append([beside, *("-" if v is None else f"{v:.{places}f}" for v in baseline)])
-        columns.append(["gain", *("-" if v is None else f"{v:+.{places}f}" for v in gains)])
+        columns.append([beside, *_cells(baseline, f".{places}f")])
+        columns.append(["gain", *_cells(gains, f"+.{places}f")])
     return columns
+
+
+def _cells(values: Sequence[float | None], form: str) -> list[str]:
+    return ["-" if value is None else format(value, form) for value in values]
 
 
 def lay_out(columns: Sequence[Sequence[str]]) -> list[str]:

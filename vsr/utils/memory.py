@@ -125,6 +125,3 @@ def empty_cache() -> None:
         torch.xpu.empty_cache()
     if torch.backends.mps.is_available():
         torch.mps.empty_cache()
-
-
-give_back = empty_cache  # its earlier name

@@ -19,7 +19,11 @@ class Progress:
     """
 
     def __init__(self, what: str, total: int | None, *, unit: str = "images", done: int = 0) -> None:
-        self._what, self._total, self._unit, self._done, self._new = what, total, unit, done, 0
+        self._what = what
+        self._total = total
+        self._unit = unit
+        self._done = done
+        self._new = 0  # steps of this run and process, from which the rate follows
         self._start = time.monotonic()
         self._logged_at = self._start - SECONDS_BETWEEN_LINES * 4 / 5  # the first line comes sooner
 
@@ -30,9 +34,12 @@ class Progress:
         if now - self._logged_at > SECONDS_BETWEEN_LINES:
             self._logged_at = now
             rate = self._new / (now - self._start)
-            done, of, left = self._done + self._new, "", ""
+            done = self._done + self._new
+            of = left = ""
             if self._total is not None:
-                of, left = f" of {self._total}", f", {duration_text(max(0, self._total - done) / rate)} left"
+                remaining = max(0, self._total - done)
+                of = f" of {self._total}"
+                left = f", {duration_text(remaining / rate)} left"
             log.info("%s: %d%s %s, %s per second%s%s", self._what, done, of, self._unit, _rate(rate), more, left)
 
     def others(self, all_done: int) -> None:

@@ -8,7 +8,8 @@ from vsr.registry import suggest
 
 def some(names: Collection[object], count: int = 3) -> str:
     """Return the first names: 'a, b, c, ...'."""
-    return ", ".join(map(str, islice(names, count))) + (", ..." if len(names) > count else "")
+    first = ", ".join(map(str, islice(names, count)))
+    return f"{first}, ..." if len(names) > count else first
 
 
 def and_more(names: Collection[object], count: int = 10) -> str:

@@ -9,7 +9,6 @@ from pathlib import Path
 from vsr.config.base import read_chain
 from vsr.config.reader import read_file, show
 from vsr.utils.hub import REPOSITORY, hub_library, short_reason
-from vsr.utils.hub import fetch_from_hub as fetch_from_hub
 
 
 def refuse_imports(options: Path) -> None:

@@ -15,7 +15,7 @@ from typing import NamedTuple, TypeAlias
 
 from vsr.data.files.roots import existing, stem
 from vsr.data.files.spelling import check_listable, spelled_as
-from vsr.media.arrays import ARRAY_SUFFIXES
+from vsr.media.array_files import ARRAY_SUFFIXES
 from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES
 from vsr.utils.files import read_text
 

@@ -15,7 +15,8 @@ from vsr.data.augment import Region
 from vsr.data.files.png_crops import decode_crop
 from vsr.data.files.reading import Reading
 from vsr.data.files.tiff_kinds import is_tiff_array
-from vsr.media.arrays import ARRAY_SUFFIXES, ArrayHeader, ArrayRules, Crop, array_header, read_array, to_unit_range
+from vsr.media.array_files import ARRAY_SUFFIXES
+from vsr.media.arrays import ArrayHeader, ArrayRules, Crop, array_header, read_array, to_unit_range
 from vsr.media.image_decoding import decode_pixels
 from vsr.media.image_headers import PNG
 from vsr.media.images import Frame, check_header, checked_header, image_size, quick_header, read_bytes, read_image

@@ -18,7 +18,7 @@ from torch.utils.data import DataLoader, Dataset, get_worker_info
 from vsr.data import worker_status as activity
 from vsr.data.loading import worker_start
 from vsr.data.sample import prefixed
-from vsr.processes import dist
+from vsr.processes import orphans
 from vsr.utils.allocator import keep_freed_memory
 
 log = logging.getLogger(__name__)
@@ -207,7 +207,7 @@ def _prepare(notes: activity.Activity, worker: int, *, die_with_parent: bool) ->
 
     notes.note_as(worker)
     if die_with_parent:
-        dist.die_with_parent()
+        orphans.die_with_parent()
     cv2.setNumThreads(0)
     torch.set_num_threads(1)
     keep_freed_memory()

@@ -8,20 +8,10 @@ from pathlib import Path
 from vsr.reports.pages.chart import Chart, Line, chart_html, clip_starts, with_fewer_points
 from vsr.reports.pages.report_page import END_OF_PAGE, start_page, wide_table
 from vsr.reports.pages.slider import HINT, Layer, figure
-from vsr.reports.results import (
-    BESIDE,
-    Record,
-    Row,
-    decimals_of,
-    how,
-    how_beside,
-    is_video,
-    measured_in,
-    metric_names,
-    rows,
-)
+from vsr.reports.results import BESIDE, Row, decimals_of, how, how_beside, is_video, measured_in, metric_names, rows
 from vsr.reports.summary import Example, Results
 from vsr.utils.files import atomic_write
+from vsr.utils.records import Record
 
 MOST_OPEN_ROWS = 25  # clips that are listed at once; longer lists are folded
 
