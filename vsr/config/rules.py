@@ -13,6 +13,7 @@ from vsr.config.reader import Node, show
 from vsr.config.schema import Component, Options
 from vsr.config.traits import out_of_range, top_level, walk
 from vsr.registry import suggest
+from vsr.runs.names import TOTALS
 
 MAX_NAME = 200  # bytes: file systems allow 255, and archived run folders get a suffix
 
@@ -75,7 +76,7 @@ def _sets(facts: Facts, checker: Checker) -> None:
     if facts.get("train") and facts.get("datasets") is not None and "train" not in sets and not misnamed:
         text = "expected a data set 'train' for the section train, got none. Add datasets.train."
         checker.add(facts.where("datasets"), text)
-    seen = {"report": "report.csv"}  # the file with the totals of all sets
+    seen = {TOTALS.removesuffix(".csv"): TOTALS}  # the file with the totals of all sets
     for key in [key for key in sets if key != "train"]:
         name = facts.get("datasets", key, "name") or key
         if name in seen:

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from vsr.config.reader import Mark, Node, OptionError, parse, show
+from vsr.runs.names import BEST_WEIGHTS, MODELS
 from vsr.utils.files import read_text
 from vsr.utils.pasted import pasted_hint
 
@@ -144,7 +145,7 @@ class _Reader:
         }
         log.info("%s: the run folder is %s/%s", self.mark("training", "save_dir"), folder, name)
         if stage == 2:
-            before = f"{folder}/FMANet_stage1/models/net_g_best.pth"
+            before = f"{folder}/FMANet_stage1/{MODELS}/{BEST_WEIGHTS}"
             sections["path"] |= {"pretrain_network_g": before, "strict_load_g": False}
             log.info("%s: stage 2 starts from the best weights of stage 1, %s", self.mark("training", "stage"), before)
         if sections["network_g"].get("in_channels") == 1:
