@@ -13,7 +13,6 @@ from vsr.config import Options, TrainOptions
 from vsr.config.steps import STRETCH, scale_count, scale_steps, unscaled_keys
 from vsr.engine.planning.early_finish import end_with_decay
 from vsr.engine.planning.reference_batch import batch_factor, has_own_step
-from vsr.engine.planning.reference_batch import samples_a_step as samples_a_step
 from vsr.runs.budget import Budget
 
 log = logging.getLogger(__name__)
