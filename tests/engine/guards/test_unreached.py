@@ -83,6 +83,21 @@ def test_a_diverged_run_without_a_psnr_is_compared_on_training_samples(tiny, cap
     assert "far WORSE than the input: PSNR on 4 training samples" in caplog.text
 
 
+@pytest.mark.parametrize(
+    "network",
+    [
+        "{type: MSRResNet, num_feat: 4, num_block: 1, upscale: 2}",
+        "{type: WindowNet, num_frame: 3, width: 8}",
+        pytest.param("{type: BasicVSR, num_feat: 4, num_block: 1, scale: 2}", marks=pytest.mark.slow),
+    ],
+)
+def test_a_diverged_run_on_whole_clips_is_compared_with_any_kind_of_network(tiny, clips, caplog, network):
+    on_clips = f"type: VideoRecurrentTrainDataset, dataroot_gt: {clips}/train, num_frame: 3, gt_size: 32"
+    data = f"datasets.train={{{on_clips}, batch_size_per_gpu: 1, num_worker_per_gpu: 0}}"
+    train(load_options(tiny, [*DIVERGES, "datasets.val=", data, f"network_g={network}"]))
+    assert "far WORSE than the input: PSNR on 4 training samples" in caplog.text
+
+
 @pytest.mark.parametrize("overrides", [["val.metrics={psnr: {type: calculate_psnr}}"], ["datasets.val="]])
 def test_a_run_that_is_only_as_good_as_its_input_gets_no_warning(tmp_path, caplog, overrides):
     caplog.set_level("INFO")

@@ -96,6 +96,8 @@ def _on_training_samples(model: RestorationModel, dataset: Any) -> Comparison | 
         enlarged = _enlarged(batch)
         if enlarged is None:
             return None
+        if batch["gt"].dim() == 5:  # without names of frames, a clip would be taken for the window around one frame
+            batch = {"frames": range(batch["gt"].shape[1]), **batch}
         with model.uncompiled():
             restored = model.restore_at_precision(batch)
         if restored.shape != enlarged.shape:
