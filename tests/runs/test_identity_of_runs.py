@@ -88,6 +88,8 @@ def test_an_edit_counts_from_the_first_step_that_is_trained_with_it(tiny, monkey
     trained(tiny, "train.ema_decay=0.5", "val.metrics.psnr.crop_border=1")  # it is finished, and only validates
     assert "the code of network_g (tiny_networks.WindowNet) was edited" in caplog.text
     assert set(found(first, read_identity(root)).values()) == {"measurement"}
+    shown = read_run(root)  # by tables and pages
+    assert (shown.option("train.ema_decay"), shown.option("val.metrics.psnr.crop_border")) == ("0.9", "1")
 
     trained(tiny, "train.total_iter=2")
     now = read_identity(root)

@@ -100,7 +100,8 @@ def finish_save(folder: RunFolder) -> Path | None:
             if archive.testzip() is not None:
                 return None
         content = torch.load(path, map_location="cpu", weights_only=True)
-        model, adversary = content["model"], content["model"]["adversary"]
+        model = content["model"]
+        adversary = model["adversary"]
     except Exception as error:  # torch.load raises many kinds
         log.debug("%s: cannot be completed: %s", path, error)
         return None

@@ -50,7 +50,9 @@ def continued(before: Identity, now: Identity, step: int) -> Identity:
     # A change of the length alone is no edit: the run equals one that had this length from the start.
     changes = differences(before, now, ("rates", "result", "seed"))
     edits = [Edit(step, str(change)) for change in changes if not _is_ignored_by_resume(change)]
-    return replace(now, edits=(*(before.edits or ()), *edits) if edits else before.edits)
+    if not edits:
+        return replace(now, edits=before.edits)  # they stay unknown in a run of an earlier version
+    return replace(now, edits=(*(before.edits or ()), *edits))
 
 
 def _is_ignored_by_resume(change: Difference) -> bool:

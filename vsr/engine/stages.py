@@ -37,7 +37,8 @@ def starting_weights(options: Options, earlier_stage: Options | None = None) -> 
             f"path.pretrain_network_g.stage: expected the option file of another run than this one "
             f"({options.name}), got {named.stage}. Give them different names."
         )
-    weights = (best_weights if named.weights == "best" else newest_weights)(_models(before))
+    find = best_weights if named.weights == "best" else newest_weights
+    weights = find(_models(before))
     if weights is None:
         raise FileNotFoundError(
             f"path.pretrain_network_g.stage: expected {named.weights} weights of {named.stage} in {_models(before)}, "

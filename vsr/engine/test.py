@@ -284,9 +284,11 @@ def examples_of(part: EvaluationSet, model: RestorationModel, results: Results, 
     Saved frames are read back; frames that were not saved, which is rare, are restored again.
     """
     values = {record.key: record.metrics for record in results.records}
-    examples = []
     first = next(iter(results.definitions), None)
-    for label, key in pick_examples(results.records, first, results.higher_is_better[first]) if first else []:
+    if not first:
+        return []
+    examples = []
+    for label, key in pick_examples(results.records, first, results.higher_is_better[first]):
         restored = _read_saved(pictures, part, key)
         before, after, target = part.pictures(model, key, restored)
         examples.append(Example(label=label, key=key, metrics=values[key], before=before, after=after, target=target))

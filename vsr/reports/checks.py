@@ -17,23 +17,29 @@ log = logging.getLogger(__name__)
 
 def differences(runs: Sequence[Run], set_name: str, metric: str) -> list[str]:
     """Return in what the values of a metric on a set differ besides the network; empty: they compare."""
-    found = [(run, part) for run in runs if (part := run.latest(set_name, metric))]
-    exact = all(run.definition(set_name, metric) for run, _ in found)
-    aspects: dict[str, list[object]] = {
-        "definition": [r.definition(set_name, metric) if exact else r.described.get(metric) for r, _ in found],
-        "totals": [part.origin.totals if part.origin else run.option("val.totals") for run, part in found],
-        "files": [part.data for _, part in found],
-        "LQ": [part.origin and part.origin.lq for _, part in found],
-        "frames counted": [_counted(run.measured.get(set_name), metric) for run, _ in found],
-    }
-    known = {
-        name: [(r.name, v) for (r, _), v in zip(found, values, strict=True) if v] for name, values in aspects.items()
-    }
-    return [
-        f"{name} ({'; '.join(f'{run}: {value}' for run, value in values)})"
-        for name, values in known.items()
-        if len({value for _, value in values}) > 1
-    ]
+    latest = [(run, run.latest(set_name, metric)) for run in runs]
+    found = [(run, part) for run, part in latest if part is not None]
+    # An exact definition and a description from the options never read alike.
+    are_exact = all(run.definition(set_name, metric) for run, _ in found)
+    known: dict[str, list[tuple[str, object]]] = {}  # by aspect: the name and the value of each run that has one
+    for run, part in found:
+        aspects = {
+            "definition": run.definition(set_name, metric) if are_exact else run.described.get(metric),
+            "totals": part.origin.totals if part.origin else run.option("val.totals"),
+            "files": part.data,
+            "LQ": part.origin and part.origin.lq,
+            "frames counted": _counted(run.measured.get(set_name), metric),
+        }
+        for aspect, value in aspects.items():
+            known.setdefault(aspect, [])
+            if value:
+                known[aspect].append((run.name, value))
+    lines = []
+    for aspect, values in known.items():
+        if len({value for _, value in values}) > 1:
+            by_run = "; ".join(f"{name}: {value}" for name, value in values)
+            lines.append(f"{aspect} ({by_run})")
+    return lines
 
 
 def ranked(
@@ -41,7 +47,9 @@ def ranked(
 ) -> tuple[list[tuple[float, int | None] | None], object, int]:
     """Return ``bests_of``, but no best value of all runs if their values do not compare."""
     found, best, places = bests_of(runs, set_name, metric)
-    return found, None if differences(runs, set_name, metric) else best, places
+    if differences(runs, set_name, metric):
+        best = None
+    return found, best, places
 
 
 def caveats(runs: Sequence[Run], metrics: Iterable[tuple[str, str]]) -> list[str]:
@@ -90,7 +98,10 @@ def sources(runs: Sequence[Run]) -> list[str]:
 def own_test(run: Run) -> Run | None:
     """Return the test of a training run; None if it has none, or one of other than its best or newest weights."""
     folder = test_folder(run)
-    if folder is None or not (test := read_run(folder, run.name)).measured:
+    if folder is None:
+        return None
+    test = read_run(folder, run.name)
+    if not test.measured:
         return None
     models = run.root / MODELS
     files = [path for path in (best_weights(models), newest_weights(models)) if path]
@@ -116,8 +127,14 @@ def results_of(run: Run, weights: Path, digest: str, step: int | None) -> Run:
             return test
         log.warning("%s: ignored, as it measured other weights than %s", folder, weights)
     found = [*run.validations, *run.measured.items()]  # the newest validation has the values of the baseline, too
-    own = {name: part for name, part in found if (part.origin.weights == digest if part.origin else part.step == step)}
-    return replace(run, measured=own if step is not None else {}, validation={}, course={})
+    own = {name: part for name, part in found if step is not None and _is_of_weights(part, digest, step)}
+    return replace(run, measured=own, validation={}, course={})
+
+
+def _is_of_weights(part: Measured, digest: str, step: int) -> bool:
+    if part.origin is None:  # earlier versions stored no digest
+        return part.step == step
+    return part.origin.weights == digest
 
 
 def _tests(test: Run, run: Run, digests: Collection[str], names: Collection[str] | None) -> bool:
@@ -134,9 +151,15 @@ def _outdated(test: Run) -> str:
     """Return a remark if a run has replaced the best weights that a test measured."""
     tested = Path(test.option("path.pretrain_network_g") or "")
     measured = {part.origin.weights for part in test.measured.values() if part.origin and part.checkpoint}
-    digests = checkpoint_digests(tested) if measured and tested.name == BEST_WEIGHTS else set()
-    return f"outdated, as {tested.name} has changed since this test" if digests and not measured & digests else ""
+    if not measured or tested.name != BEST_WEIGHTS:
+        return ""
+    digests = checkpoint_digests(tested)
+    if digests and measured.isdisjoint(digests):
+        return f"outdated, as {tested.name} has changed since this test"
+    return ""
 
 
 def _counted(part: Measured | None, metric: str) -> int:
-    return sum(not math.isinf(record.metrics.get(metric, math.inf)) for record in part.records) if part else 0
+    if part is None:
+        return 0
+    return sum(not math.isinf(record.metrics.get(metric, math.inf)) for record in part.records)

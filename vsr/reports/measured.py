@@ -113,9 +113,12 @@ def read_measured(folder: Path, *, pooled: bool = False) -> dict[str, Measured]:
         folder: Of a test, or ``validation`` in a run folder.
         pooled: Totals are means over all frames; ``measured.json`` overrides this.
     """
-    about, found = read_about(folder), {}
-    pooled = about.get("totals", "frames" if pooled else "clips") == "frames"
-    seconds, step = about.get("seconds"), about.get("step")
+    about = read_about(folder)
+    if "totals" in about:
+        pooled = about["totals"] == "frames"
+    seconds = about.get("seconds")
+    step = about.get("step")
+    found = {}
     origins = about["origins"] if isinstance(about.get("origins"), dict) else {}
     for path in sorted(folder.glob(values_name("*"))):
         if isinstance(seconds, dict) and path.stem not in seconds:
@@ -126,6 +129,10 @@ def read_measured(folder: Path, *, pooled: bool = False) -> dict[str, Measured]:
             if (lines.fieldnames or [])[:3] != ["key", "clip", "frame"]:
                 continue
             records, baseline, beside, data = _read(lines, pooled=pooled)
+        if origin is not None:
+            data = data or origin.data
+            if origins[path.stem].get("csv") != sha256(path):  # the table was edited or replaced
+                origin = None
         found[path.stem] = Measured(
             records=records,
             baseline=totals(baseline, dict.fromkeys(name for record in baseline for name in record.metrics)),
@@ -134,8 +141,8 @@ def read_measured(folder: Path, *, pooled: bool = False) -> dict[str, Measured]:
             seconds=seconds.get(path.stem) if isinstance(seconds, dict) else None,
             device=str(about.get("device", "")),
             step=step if type(step) is int else None,
-            data=data or (origin.data if origin else ""),
-            origin=origin if origin and origins[path.stem].get("csv") == sha256(path) else None,
+            data=data,
+            origin=origin,
             checkpoint=str(about.get("checkpoint", "")),
         )
     return found
@@ -151,12 +158,15 @@ def _read(lines: "csv.DictReader[str]", *, pooled: bool) -> tuple[list[Record], 
     data = ""
     for line in lines:
         data = line.get("fingerprint") or data
-        key, image = from_cell(line["key"]), not line["clip"]
+        key = from_cell(line["key"])
+        image = not line["clip"]
         for target, start in ((records, ""), (baseline, f"{beside} ")):
             values = {from_cell(name): _number(line.get(f"{start}{name}")) for name in own}
             known = {name: value for name, value in values.items() if value is not None}
             target.append(Record(key, known, image=image, pooled=pooled))
-    return records, baseline if beside else [], beside, data
+    if not beside:
+        baseline = []
+    return records, baseline, beside, data
 
 
 def _number(cell: str | None) -> float | None:

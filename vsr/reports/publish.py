@@ -19,6 +19,7 @@ from vsr.reports.runs import Run
 from vsr.reports.tables.markup import markdown, markdown_code
 from vsr.reports.tables.table import make_table
 from vsr.runs.checkpoints import checkpoint_entries, step_of
+from vsr.runs.folder import has_started
 from vsr.runs.names import MODELS, OPTIONS, REPORT
 from vsr.runs.origin import weights_digest
 from vsr.utils.files import atomic_write, temporary_beside
@@ -63,10 +64,12 @@ def publish(run: Run, folder: Path, *, licence: str, weights: Path | None = None
     """
     if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
         raise ValueError(f"{folder}: expected a new or an empty folder, got one with files. Choose another one.")
-    if not run.options:
+    if not run.options or not has_started(run.root):
         raise ValueError(f"{run.root}: expected a run folder with options.yml, found none. Name a training run.")
-    source, folder = find_weights(weights or run.root), folder.resolve()
-    step = step_of(source) if source.parent.resolve() == (run.root / MODELS).resolve() else None
+    folder = folder.resolve()
+    source = find_weights(weights or run.root)
+    is_own = source.parent.resolve() == (run.root / MODELS).resolve()
+    step = step_of(source) if is_own else None
     entries = checkpoint_entries(source) if step is not None else {}
     raw = run.option("val.weights") == "raw" and "params" in entries  # publish the weights that were validated
     if "params_ema" in entries and not raw:
@@ -115,9 +118,11 @@ def shared(options: Mapping[str, Any]) -> dict[str, Any]:
 
 def _cut(path: str, place: str = "") -> str:
     """Replace the folders of a full path or an address by ``place``; drop an address's query, which may be a token."""
-    if re.match(r"hf://", path):
-        return path.partition("?")[0]
-    return _ABSOLUTE.sub(place, path.partition("?")[0] if re.match(r"\w+://", path) else path)
+    if re.match(r"\w+://", path):
+        path = path.partition("?")[0]
+    if path.startswith("hf://"):
+        return path
+    return _ABSOLUTE.sub(place, path)
 
 
 def model_card(
@@ -140,40 +145,61 @@ def model_card(
         step: Of the weights; None: unknown.
         folder: Name of the published folder; None: that of the run.
     """
-    folder = folder or run.name
-    folder = shlex.quote(f"./{folder}" if folder.startswith("-") else folder)
-    network, scale = options["network_g"]["type"], options.get("scale", 1)
-    does = f"restores {'videos' if options['model_type'] == 'VideoModel' else 'pictures'}"
-    does += f" at {scale} times their size" if scale > 1 else ""
-    files = "in.mp4 out.mp4" if options["model_type"] == "VideoModel" else "in.png out.png"
-    if options.get("color") == "bands":
-        files = "in.npy out.npy"
-    needs = ", ".join(markdown_code(module) for module in options.get("imports") or ())
-    length = f" The training was {markdown(run.budget_note)}." if run.budget_note and step is not None else ""
+    network = options["network_g"]["type"]
     front = {"license": licence, "library_name": "vsr", "tags": ["image-restoration", network]}
-    lines = [
-        "---", yaml.safe_dump(front, sort_keys=False).rstrip(), "---", "",
-        f"# {markdown(run.name)}", "",
-        f"{markdown(network)} {does}. Trained with vsr {__version__}{'' if step is None else f', {step} steps'}; "
-        f"weights: {markdown_code(weights.name)}.{length}", "",
-        "## Use", "",
-        "```", f"vsr restore {files} --weights {folder}", "```", "",
-        f"`--weights` names this folder; `{EXAMPLE}` does the same from Python."
-        + (f" The modules {needs} must be importable." if needs else "")
-        + (" Set `basicsr` in options.yml to the full path of its fork." if options.get("basicsr") else ""), "",
-        "## Results", "",
-        _results(results), *(["", "Each clip, curves and pictures: [report.html](report.html)."] if report else []), "",
-        "## Training data", "",
-        *_data(options), "",
-        "## Licence", "",
-        f"The weights: {markdown(licence)}. The data sets have their own licences.",
-    ]  # fmt: skip
+    summary = f"{markdown(network)} {_purpose(options)}. Trained with vsr {__version__}"
+    if step is not None:
+        summary += f", {step} steps"
+    summary += f"; weights: {markdown_code(weights.name)}."
+    if step is not None and run.budget_note:
+        summary += f" The training was {markdown(run.budget_note)}."
+
+    paragraphs = [f"---\n{yaml.safe_dump(front, sort_keys=False)}---", f"# {markdown(run.name)}", summary]
+    paragraphs += ["## Use", *_usage(options, folder or run.name)]
+    paragraphs += ["## Results", _results(results)]
+    if report:
+        paragraphs.append(f"Each clip, curves and pictures: [{REPORT}]({REPORT}).")
+    paragraphs += ["## Training data", "\n".join(_data(options))]
+    paragraphs += ["## Licence", _licences(run, licence)]
+    return "\n\n".join(paragraphs) + "\n"
+
+
+def _purpose(options: Mapping[str, Any]) -> str:
+    material = "videos" if options["model_type"] == "VideoModel" else "pictures"
+    scale = options.get("scale", 1)
+    if scale > 1:
+        return f"restores {material} at {scale} times their size"
+    return f"restores {material}"
+
+
+def _usage(options: Mapping[str, Any], folder: str) -> list[str]:
+    """Return two paragraphs: the command that uses the published folder, and what it needs."""
+    if folder.startswith("-"):  # it would be read as a flag
+        folder = f"./{folder}"
+    suffix = "mp4" if options["model_type"] == "VideoModel" else "png"
+    if options.get("color") == "bands":
+        suffix = "npy"
+    command = f"vsr restore in.{suffix} out.{suffix} --weights {shlex.quote(folder)}"
+
+    needs = f"`--weights` names this folder; `{EXAMPLE}` does the same from Python."
+    if options.get("imports"):
+        needs += f" The modules {', '.join(map(markdown_code, options['imports']))} must be importable."
+    if options.get("basicsr"):
+        needs += f" Set `basicsr` in {OPTIONS} to the full path of its fork."
+    return [f"```\n{command}\n```", needs]
+
+
+def _licences(run: Run, licence: str) -> str:
+    text = f"The weights: {markdown(licence)}. The data sets have their own licences."
     started = (run.options.get("path") or {}).get("pretrain_network_g")
-    if started:
-        name = _cut(str(started.get("stage") if isinstance(started, Mapping) else started))
-        name = name if name.startswith("hf://") else PureWindowsPath(name).name
-        lines += [f"Training started from {markdown_code(name)}, whose licence also applies."]
-    return "\n".join([*lines, ""])
+    if not started:
+        return text
+    if isinstance(started, Mapping):
+        started = started.get("stage")
+    name = _cut(str(started))
+    if not name.startswith("hf://"):
+        name = PureWindowsPath(name).name  # which also splits at slashes
+    return f"{text}\nTraining started from {markdown_code(name)}, whose licence also applies."
 
 
 def _results(results: Run | None) -> str:
@@ -189,12 +215,17 @@ def _data(options: Mapping[str, Any]) -> list[str]:
     section = (options.get("datasets") or {}).get("train") or {}
     lines = []
     for part in [section, *(section.get("datasets") or [])]:
-        made = part.get("degradations")
-        kinds = ", ".join(str(each.get("type")) for each in made if isinstance(each, Mapping)) if made else ""
+        words = [markdown(str(each)) for each in (part.get("name"), part.get("type")) if each]
         files = part.get("dataroot_gt") or part.get("dataroot")
-        names = [markdown(str(each)) for each in (part.get("name"), part.get("type")) if each]
-        text = ", ".join([*names, *([markdown_code(str(files))] if files else [])])
-        lines += [f"- {text}{f'; LQ made by {markdown(kinds)}' if kinds else ''}"] if text else []
+        if files:
+            words.append(markdown_code(str(files)))
+        if not words:
+            continue
+        line = f"- {', '.join(words)}"
+        kinds = [str(stage.get("type")) for stage in part.get("degradations") or () if isinstance(stage, Mapping)]
+        if kinds:
+            line += f"; LQ made by {markdown(', '.join(kinds))}"
+        lines.append(line)
     return lines or ["Not stated."]
 
 

@@ -16,7 +16,7 @@ from vsr.reports.results import decimals_of
 from vsr.reports.saved_frames import SUFFIXES
 from vsr.runs.budget import read_budget
 from vsr.runs.differences import differences
-from vsr.runs.folder import has_started, is_test, read_log, read_options
+from vsr.runs.folder import has_started, is_test, read_log
 from vsr.runs.identity import Identity, read_identity
 from vsr.runs.names import LOG, PICTURES, VALIDATION, values_name
 from vsr.runs.origin import read_origin
@@ -51,7 +51,7 @@ class Run:
     Args:
         name: Label among the other runs.
         root: Its folder.
-        options: The complete option file, as dicts and lists; empty if there is none.
+        options: All those of its identity, as dicts and lists; empty if they are unknown.
         training: Logged values of training steps, by name: losses, 'lr', 'time' (seconds per step) ...
         validation: Validation curves by set and metric.
         measured: Values of each frame, by set, from the test or the newest validation.
@@ -64,6 +64,7 @@ class Run:
         cost: Of the measured network; None: an earlier version stored the results.
         restored_by: For a test of another program's frames: where they were.
         budget_note: How the length of the training differs from its recipe's; '': it does not.
+        identity: What the run is, as far as its folder has recorded it.
     """
 
     name: str
@@ -81,6 +82,7 @@ class Run:
     cost: Cost | None = None
     restored_by: str = ""
     budget_note: str = ""
+    identity: Identity = field(default_factory=lambda: Identity(options={}))
 
     def option(self, key: str) -> str | None:
         """Return the option with this key path as text; None if it is not set."""
@@ -90,11 +92,6 @@ class Run:
     def step(self) -> int | None:
         """The newest logged step."""
         return max((curve.steps[-1] for curve in (*self.training.values(), *self.validation.values())), default=None)
-
-    @cached_property
-    def identity(self) -> Identity:
-        """What the run is, as far as its folder has recorded it."""
-        return read_identity(self.root)
 
     @cached_property
     def status(self) -> Status:
@@ -131,7 +128,9 @@ class Run:
     @cached_property
     def hours(self) -> Curve:
         """Hours of training at the logged steps, without validation."""
-        hours, before, seconds = Curve(), 0, 0.0
+        hours = Curve()
+        before = 0
+        seconds = 0.0
         time = self.training.get("time", Curve())
         for step, each in zip(time.steps, time.values, strict=True):
             seconds += (each or 0.0) * (step - before)
@@ -151,7 +150,10 @@ class Run:
     def definition(self, set_name: str, metric: str) -> str | None:
         """Return the exact definition of the newest value of a metric on a set, if it was stored."""
         part = self.latest(set_name, metric)
-        return (part.origin.definitions if part and part.origin else self.definitions).get(metric) if part else None
+        if part is None:
+            return None
+        definitions = part.origin.definitions if part.origin else self.definitions
+        return definitions.get(metric)
 
     def best(self, set_name: str, metric: str) -> tuple[float, int | None] | None:
         """Return the best value of a metric on a set and its step; for a test its total. None: not measured.
@@ -168,10 +170,13 @@ class Run:
 
     def redefined_at(self, set_name: str, metric: str) -> int | None:
         """Return the step from which the curve of a metric has its newest definition; None: it has no other one."""
-        last, curve = self.latest(set_name, metric), self.validation.get((set_name, metric), Curve())
+        last = self.latest(set_name, metric)
+        curve = self.validation.get((set_name, metric), Curve())
         parts = [part for part in self.course.get(set_name, ()) if metric in part.totals]
         other = max((part.step or 0 for part in parts if last and not _alike(part, last, metric)), default=None)
-        return None if other is None else next((step for step in curve.steps if step > other), None)
+        if other is None:
+            return None
+        return next((step for step in curve.steps if step > other), None)
 
     def pictures(self, set_name: str) -> dict[int | None, Path]:
         """Return the folders of a set's restored frames by step, in order; the step of a test is None.
@@ -211,7 +216,8 @@ def read_run(root: Path, name: str | None = None) -> Run:
     course: dict[str, list[Measured]] = {}
     samples = None
     for entry in read_log(root / LOG):
-        step, val = entry["step"], entry.get("val")
+        step = entry["step"]
+        val = entry.get("val")
         samples = entry.get("samples", samples)
         if val is not None:
             parts = [_logged(each) for each in (entry.get("best_again"), entry) if isinstance(each, dict)]
@@ -227,10 +233,12 @@ def read_run(root: Path, name: str | None = None) -> Run:
                 training.setdefault(key, Curve()).add(step, value)
             else:
                 validation.setdefault((str(val), key), Curve()).add(step, value)
-    options = read_options(root)
+    identity = read_identity(root)
+    options = identity.options
     pooled = (options.get("val") or {}).get("totals") == "frames"
     where = root / VALIDATION if (root / VALIDATION).is_dir() else root
-    measured, about = read_measured(where, pooled=pooled), read_about(where)
+    measured = read_measured(where, pooled=pooled)
+    about = read_about(where)
     if not (training or validation or measured or options):
         raise ValueError(
             f"{root}: expected the folder of a run or of a test, with log.jsonl, options.yml or csv files, found none "
@@ -241,6 +249,7 @@ def read_run(root: Path, name: str | None = None) -> Run:
         name=name or root.resolve().name,
         root=root,
         options=options,
+        identity=identity,
         training=training,
         validation=validation,
         measured=measured,
@@ -325,7 +334,8 @@ def bests_of(runs: Sequence[Run], set_name: str, metric: str) -> tuple[list[tupl
     """Return each run's best value and step (see ``Run.best``), the best of all runs, and the decimals to print."""
     found = [run.best(set_name, metric) for run in runs]
     known = [value for value, _ in filter(None, found)]
-    best = (max if higher_is_better(runs, metric) else min)(filter(math.isfinite, known), default=None)
+    choose = max if higher_is_better(runs, metric) else min
+    best = choose(filter(math.isfinite, known), default=None)
     return found, best, decimals_of(known)
 
 
@@ -342,7 +352,10 @@ def worst_frames(runs: Sequence[Run], set_name: str, metric: str) -> list[str]:
             if (value := finite(record.metrics.get(metric))) is not None:
                 values.setdefault(record.key, []).append(value)
     higher = higher_is_better(runs, metric)
-    return sorted(sorted(values, key=natural_key), key=lambda key: min(values[key]) if higher else -max(values[key]))
+    keys = sorted(values, key=natural_key)  # the order of equal values
+    if higher:
+        return sorted(keys, key=lambda key: min(values[key]))
+    return sorted(keys, key=lambda key: -max(values[key]))
 
 
 def definitions_of(runs: Sequence[Run], metrics: Iterable[str]) -> list[str]:
@@ -385,5 +398,8 @@ def _samples(options: Mapping[str, Any], logged: int | None) -> int | None:
     section = (options.get("datasets") or {}).get("train") or {}
     if section.get("mini_batch_sizes") or any("batch_size" in key for key, _ in flatten(section.get("schedule"))):
         return None
-    batch, accumulate = section.get("batch_size_per_gpu"), (options.get("train") or {}).get("accumulate", 1)
-    return logged or (batch * accumulate if type(batch) is int and type(accumulate) is int else None)
+    if logged:
+        return logged
+    batch = section.get("batch_size_per_gpu")
+    accumulate = (options.get("train") or {}).get("accumulate", 1)
+    return batch * accumulate if type(batch) is int and type(accumulate) is int else None

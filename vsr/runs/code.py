@@ -47,7 +47,8 @@ def keep_sources() -> None:
 def code_of(network: nn.Module) -> dict[str, str]:
     """Return the digests of a network's definitions; it may be on the meta device. Those without source are missing."""
     classes = {base for layer in network.modules() for base in type(layer).__mro__ if _counts(base.__module__)}
-    files = {module: file for module in {kind.__module__ for kind in classes} if (file := _parse(module))}
+    parsed = {module: _parse(module) for module in {kind.__module__ for kind in classes}}
+    files = {module: file for module, file in parsed.items() if file is not None}
 
     forms: dict[str, list[str]] = defaultdict(list)  # a list, as two packages may have a file of one name
     waiting = []

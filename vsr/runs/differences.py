@@ -8,13 +8,12 @@ from typing import Any, Literal
 from vsr.config import effects as of_options
 from vsr.config.fields import EFFECTS, Effect
 from vsr.runs.code import edited_definitions
-from vsr.runs.identity import DataRecord, Identity
+from vsr.runs.identity import TRAINING, DataRecord, Identity
 from vsr.runs.origin import Origin, digest_of, listed
 from vsr.utils.text import and_more
 
 Part = Literal["options", "steps", "samples", "data", "code", "start", "teacher", "edits", "measured"]  # of an Identity
 
-TRAINING: tuple[Effect, ...] = ("rates", "result", "length", "seed")  # the effects that change the weights
 STARTING_WEIGHTS = "path.pretrain_network_g"
 
 
@@ -55,9 +54,7 @@ def differences(before: Identity, now: Identity, effects: Collection[Effect] = E
 
 
 def _of_options(before: Identity, now: Identity) -> list[Difference]:
-    others = [effect for effect in EFFECTS if effect not in TRAINING]
-    found = of_options.differences(before.options, now.options, TRAINING)
-    found += of_options.differences(before.latest_options or before.options, now.latest_options or now.options, others)
+    found = of_options.differences(before.options, now.options)
     return [
         Difference(part="options", key=each.key, before=each.before, now=each.now, affects=each.affects)
         for each in found

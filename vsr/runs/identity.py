@@ -10,6 +10,8 @@ from typing import Any
 import yaml
 
 from vsr.config.dump import TextDumper, stored_options
+from vsr.config.effects import effect_of
+from vsr.config.fields import Effect
 from vsr.runs import names
 from vsr.runs.checkpoints import checkpoint_digests
 from vsr.runs.folder import is_of_run, is_test, read_options, root_of
@@ -19,6 +21,7 @@ from vsr.utils.files import atomic_write, read_json, sha256
 
 log = logging.getLogger(__name__)
 
+TRAINING: tuple[Effect, ...] = ("rates", "result", "length", "seed")  # the effects that change the weights
 NO_WEIGHTS = "none"  # in place of a digest
 
 
@@ -64,8 +67,7 @@ class Identity:
     """What a run or a test is. A part that is None or empty is unknown, as in earlier versions, and differs from none.
 
     Args:
-        options: With which its newest steps were trained, as plain data.
-        latest_options: With which it was last started, if these may be others: a finished run can be measured again.
+        options: With which its newest steps were trained, and its results measured, as plain data.
         steps: Its last step, after every scaling.
         samples: Per step, over all processes.
         data: By the key of each set.
@@ -77,7 +79,6 @@ class Identity:
     """
 
     options: Mapping[str, Any]
-    latest_options: Mapping[str, Any] | None = None
     steps: int | None = None
     samples: int | None = None
     data: Mapping[str, DataRecord] = field(default_factory=dict)
@@ -88,7 +89,7 @@ class Identity:
     measured: Mapping[str, Origin] = field(default_factory=dict)
 
     def to_json(self) -> dict[str, Any]:
-        """Return the content of identity.json. ``latest_options`` and ``measured`` have files of their own."""
+        """Return the content of identity.json. ``measured`` has a file of its own."""
         start = None
         if self.start is not None:
             start = {"digest": self.start.digest, "run": self.start.run.to_json() if self.start.run else None}
@@ -135,13 +136,35 @@ def write_identity(root: Path, identity: Identity) -> None:
 
 def read_identity(root: Path) -> Identity:
     """Return all that the folder of a run or a test, of any version, says about its identity."""
-    options = read_options(root)
-    stored = Identity.from_json(read_json(root / names.IDENTITY, dict)) or Identity(options=options)
-    stored = replace(stored, options=stored.options or options)  # BasicSR's states hold none
+    latest = read_options(root)
+    stored = Identity.from_json(read_json(root / names.IDENTITY, dict)) or Identity(options=latest)
+    options = latest or stored.options
+    if stored.options and latest:  # BasicSR's states hold none
+        options = _as_trained(stored.options, latest, "", latest)
     if is_test(root):
-        return replace(stored, latest_options=options, measured=_origins(root))
-    steps = status_of(root).last_step
-    return replace(stored, latest_options=options, steps=steps, measured=_origins(root / names.VALIDATION))
+        return replace(stored, options=options, measured=_origins(root))
+    return replace(stored, options=options, steps=status_of(root).last_step, measured=_origins(root / names.VALIDATION))
+
+
+def _as_trained(
+    trained: Mapping[str, Any], latest: Mapping[str, Any], prefix: str, options: Mapping[str, Any]
+) -> dict[str, Any]:
+    """Return a section of options.yml, with the options of training as they were at the newest state.
+
+    A finished run that is started with other options rewrites that file and may validate again, but trains no step.
+    """
+    section = {}
+    for name in {**latest, **trained}:
+        old = trained.get(name)
+        new = latest.get(name)
+        if old != new and isinstance(old, Mapping) and isinstance(new, Mapping):
+            section[name] = _as_trained(old, new, f"{prefix}{name}.", options)
+            continue
+        is_untrained_change = old != new and effect_of(f"{prefix}{name}", options) in TRAINING
+        source = trained if is_untrained_change else latest
+        if name in source:
+            section[name] = source[name]
+    return section
 
 
 def identity_of_state(state: Mapping[str, Any]) -> Identity:

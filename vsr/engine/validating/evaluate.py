@@ -264,6 +264,3 @@ def _frames_in(batch: object) -> int:
     if isinstance(batch, Mapping) and "frames" in batch:  # a whole clip
         return len(batch["frames"])
     return 1
-
-
-told = with_progress  # its name in version 0.1.0

@@ -110,7 +110,7 @@ def _without_own_name(run: Run) -> Identity:
     identity = run.identity
     if identity.start and identity.start.run is None and own_folder.search(str(run.weights)):
         identity = replace(identity, start=None)  # weights of its own, of which nothing more is known
-    return replace(identity, options=without_name(identity.options), latest_options=without_name(run.options))
+    return replace(identity, options=without_name(identity.options))
 
 
 def _with_distinct_seeds(group: list[Run]) -> list[list[Run]]:
