@@ -85,8 +85,7 @@ def build(name: str, device: torch.device, *settings: str, reduced: bool) -> tup
         shape, small = REDUCED[name]
         settings = (*settings, *(f"network_g.{setting}" for setting in small))
     options = load_options(ROOT / "options" / "train" / f"{training.recipe}.yml", settings)
-    assert options.train is not None
-    set_tf32(options.train.tf32)
+    set_tf32(options.training.tf32)
     model: RestorationModel = MODELS.build({"type": options.model_type}, options=options, device=device)
     sides = [options.scale * side for side in shape[-2:]]
     frames = shape[:-3] if training.all_frames or len(shape) == 4 else shape[:1]
