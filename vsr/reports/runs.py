@@ -233,7 +233,7 @@ def read_run(root: Path, name: str | None = None) -> Run:
                 training.setdefault(key, Curve()).add(step, value)
             else:
                 validation.setdefault((str(val), key), Curve()).add(step, value)
-    identity = read_identity(root)
+    identity = read_identity(root, level=logging.WARNING)
     options = identity.options
     pooled = (options.get("val") or {}).get("totals") == "frames"
     where = root / VALIDATION if (root / VALIDATION).is_dir() else root

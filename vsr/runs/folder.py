@@ -39,10 +39,10 @@ def is_test(root: Path) -> bool:
     return not ((root / names.LOG).exists() or (root / names.STATES).exists())
 
 
-def read_options(root: Path) -> dict[str, Any]:
+def read_options(root: Path, *, level: int = logging.DEBUG) -> dict[str, Any]:
     """Return the options with which a run was last started, as plain data; empty if they are missing or damaged.
 
-    They are not checked: the run may be from another version.
+    They are not checked: the run may be from another version. ``level`` is that of the log line about a damaged file.
     """
     path = root / names.OPTIONS
     if not path.is_file():
@@ -50,7 +50,7 @@ def read_options(root: Path) -> dict[str, Any]:
     try:
         options: dict[str, Any] = plain(read_file(path))
     except (OptionError, OSError) as error:
-        log.warning("%s: ignored, as it cannot be read: %s", path, error)
+        log.log(level, "%s: ignored, as it cannot be read: %s", path, error)
         return {}
     return options
 

@@ -134,9 +134,12 @@ def write_identity(root: Path, identity: Identity) -> None:
         json.dump(identity.to_json(), file, indent=1)
 
 
-def read_identity(root: Path) -> Identity:
-    """Return all that the folder of a run or a test, of any version, says about its identity."""
-    latest = read_options(root)
+def read_identity(root: Path, *, level: int = logging.DEBUG) -> Identity:
+    """Return all that the folder of a run or a test, of any version, says about its identity.
+
+    ``level`` is that of the log line about a damaged options.yml.
+    """
+    latest = read_options(root, level=level)
     stored = Identity.from_json(read_json(root / names.IDENTITY, dict)) or Identity(options=latest)
     options = latest or stored.options
     if stored.options and latest:  # BasicSR's states hold none
