@@ -1,6 +1,7 @@
 """``variant.json`` in a run folder: the place of the run in its sweep."""
 
 import json
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
@@ -10,17 +11,21 @@ from vsr.utils.files import atomic_write, read_json
 
 @dataclass(frozen=True, kw_only=True)
 class Membership:
-    """The place of a run in a sweep with seeds. The run folder stores it, so that tables need no sweep file.
+    """The place of a run in a sweep. The run folder stores it, so that tables need no sweep file.
 
     Args:
         variant: Its name.
         number: Of the variant in the sweep, from 0.
         baseline: Whether the other variants are compared with this one.
+        varied: The key paths that the sweep file sets for any of its variants; None: unknown, as in earlier versions.
+        equal_time: Whether the sweep has asked for the same time instead of the same steps.
     """
 
     variant: str
     number: int
     baseline: bool
+    varied: Sequence[str] | None = None
+    equal_time: bool = False
 
 
 def write_membership(root: Path, membership: Membership) -> None:
@@ -33,6 +38,13 @@ def read_membership(root: Path) -> Membership | None:
     """Return the stored variant of a run; None if it is missing or damaged."""
     stored = read_json(root / names.MEMBERSHIP, dict)
     try:
-        return Membership(variant=str(stored["variant"]), number=int(stored["number"]), baseline=stored["baseline"])
+        varied = stored.get("varied")
+        return Membership(
+            variant=str(stored["variant"]),
+            number=int(stored["number"]),
+            baseline=stored["baseline"],
+            varied=None if varied is None else tuple(map(str, varied)),
+            equal_time=bool(stored.get("equal_time")),
+        )
     except (KeyError, TypeError, ValueError):
         return None
