@@ -21,10 +21,11 @@ CHOSEN: tuple[Part, ...] = ("options", "code", "start")
 
 @dataclass(frozen=True)
 class Variant:
-    """A name, and one run for each seed."""
+    """A name, and one run for each seed; ``compare_variants`` adds the mean hours of their training."""
 
     name: str
     runs: Sequence[Run]
+    hours: float | None = None
 
 
 def _membership(run: Run) -> Membership | None:
