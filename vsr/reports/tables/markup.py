@@ -2,19 +2,12 @@
 
 import re
 
-_LATEX = {
-    "\\": r"\textbackslash{}", "~": r"\textasciitilde{}", "^": r"\textasciicircum{}", "<": r"\textless{}",
-    ">": r"\textgreater{}", "|": r"\textbar{}", '"': r"\texttt{\char34}", "`": r"\textasciigrave{}",
-    "[": "{[}", "]": "{]}", "*": "{*}",  # after the end of a row they would be its arguments
-    "-": "-{}",  # two would become a dash
-}  # fmt: skip
+from vsr.reports.tables.latex_text import latex
+
+__all__ = ["latex", "markdown", "markdown_code"]
+
 # An underscore between letters or digits means nothing in Markdown.
 _MARKDOWN = re.compile(r"[\\`*\[\]<>|~$&#]|(?<![^\W_])_|_(?![^\W_])|^[-+=]")
-
-
-def latex(text: str) -> str:
-    """Return text for LaTeX, on one line."""
-    return re.sub(r"[\\~^<>|\"`\[\]*&%$#_{}]|-(?=-)", lambda found: _LATEX.get(found[0], f"\\{found[0]}"), _line(text))
 
 
 def markdown(text: str) -> str:
