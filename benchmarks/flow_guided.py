@@ -3,7 +3,7 @@
 python benchmarks/flow_guided.py flow                       the flow alone, against LKVSR's; seconds
 python benchmarks/flow_guided.py study --seeds 0 1 2        the memory study's option file
 python benchmarks/flow_guided.py pans                       the same network on faster pans, with cuts in the test
-python benchmarks/flow_guided.py edvr_m                     EDVR-M's size and Adam, on those pans
+python benchmarks/flow_guided.py edvr_m                     EDVR-M's channels and blocks, 300 steps on those pans
 
 Run it from the root of the clone. All frames have noise of 20 levels. A clip of pans has three frames of 32 x 32 LQ
 pixels, so its end frames have a neighbour twice as far; 'pans_5' moves by up to 5 LQ pixels a frame along each axis.
@@ -15,6 +15,7 @@ import argparse
 import statistics
 import sys
 import time
+from collections.abc import Iterable
 from pathlib import Path
 
 import numpy as np
@@ -43,8 +44,8 @@ VARIANTS = {
 }
 EDVR_M = [
     "network_g.num_feat=64", "network_g.deformable_groups=8", "network_g.num_extract_block=5",
-    "network_g.num_reconstruct_block=10", "train.optim_g={type: Adam, lr: 4e-4, betas: [0.9, 0.99]}",
-    "train.total_iter=500", "train.scheduler.total_iter=500",
+    "network_g.num_reconstruct_block=10", "datasets.train.gt_size=64", "train.optim_g.lr=4e-3",
+    "train.total_iter=300", "train.scheduler.total_iter=300",
 ]  # fmt: skip
 
 
@@ -67,15 +68,16 @@ def write_pans(folder: Path, photos: list[np.ndarray], count: int, speed: int | 
             save(folder / f"{number:03d}/{position}.png", frame)
 
 
-def on_pans(part: str) -> list[str]:
-    """Write the pans, and return the overrides that train on them and test on those of ``part``."""
+def on_pans(part: str, tests: Iterable[str] = TESTS) -> list[str]:
+    """Write the pans, and return the overrides that train on them and test on these sets of ``part``."""
     photos = {name: list(each.values()) for name, each in photos_by_part().items()}
     if not (PANS / part).exists():
         write_pans(PANS / "train", photos["train"], 480, TESTS["pans_5"])
         for name, speed in TESTS.items():
             write_pans(PANS / part / name, photos[part], 24, speed)
     overrides = [f"datasets.train.dataroot_gt={PANS}/train", "datasets.train.gt_size=96"]
-    for key, name in zip(("val", "val_2", "val_3", "val_4"), TESTS, strict=True):
+    for number, name in enumerate(tests, 1):
+        key = "val" if number == 1 else f"val_{number}"
         source = f"name: {name}, type: VideoTestDataset, dataroot_gt: {PANS / part / name}"
         overrides.append(f"datasets.{key}={{{source}, degradations: {NOISY}, num_frame: 3, num_worker_per_gpu: 0}}")
     return overrides
@@ -97,8 +99,10 @@ def compare(arguments: argparse.Namespace) -> None:
     if arguments.task == "study":
         write_material()
         overrides = [f"datasets.val.dataroot_gt=datasets/studies/clips/{arguments.part}"]
+    elif arguments.task == "pans":
+        overrides = on_pans(arguments.part)
     else:
-        overrides = on_pans(arguments.part) + (EDVR_M if arguments.task == "edvr_m" else [])
+        overrides = on_pans(arguments.part, ["pans_5"]) + EDVR_M
     results = {
         variant: [
             trained(

@@ -202,3 +202,11 @@ def test_a_guided_network_becomes_an_onnx_model_for_any_size(tmp_path):
     x = window(network, 40)
     (found,) = session.run(None, {session.get_inputs()[0].name: x.numpy()})
     torch.testing.assert_close(torch.from_numpy(found), network(x), atol=1e-5, rtol=0)
+
+
+@pytest.mark.slow
+@pytest.mark.long
+def test_a_guided_network_becomes_an_onnx_model_in_half_precision(tmp_path):
+    pytest.importorskip("onnxruntime")
+    report = export_onnx(guided().eval(), tmp_path / "a.onnx", (16, 16), precision="float16")
+    assert report.checked_by.startswith("onnxruntime")

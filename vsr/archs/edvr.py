@@ -20,7 +20,6 @@ from vsr.archs.blocks import (
     residual_blocks,
 )
 from vsr.archs.head import OutputLayers
-from vsr.archs.head import last_step as last_step
 from vsr.archs.matching_flow import matching_flow
 from vsr.interfaces import WindowNetwork, frames_if_guided
 from vsr.ops.deform_conv import ModulatedDeformConv2dPack

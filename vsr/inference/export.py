@@ -243,6 +243,7 @@ def onnx_translations() -> dict[Callable[..., Any], Callable[..., Any]]:
         x: Any, offset: Any, mask: Any, weight: Any, bias: Any, stride: Any, padding: Any, dilation: Any,
         groups: int, deform_groups: int,
     ) -> Any:  # fmt: skip
+        offset = opset19.CastLike(offset, x)  # ONNX has one type for all; a flow makes offsets float32
         return opset19.DeformConv(
             x, weight, offset, bias, mask, strides=stride, pads=[*padding, *padding], dilations=dilation,
             group=groups, offset_group=deform_groups,
