@@ -10,6 +10,7 @@ from vsr.media.images import Frame
 
 WORDS_HEIGHT, WORDS_WIDTH = 16, 168  # size in pixels of the text below a picture of weights
 YELLOW = (240, 200, 60)
+LEAST_SPAN = 1e-4  # of the colours of a map: smaller differences are rounding errors
 ARROW_SPACING = 6  # pixels of the weights
 
 
@@ -23,19 +24,23 @@ def slot_pictures(weights: Tensor, size: tuple[int, int]) -> list[Frame]:
     """Draw the weights (m,) or (m, h, w) of one sample: a picture for each slot, with a text about its scale.
 
     A single weight per slot is drawn as a bar from 0 to 1, with a line at the value for equal weights of all filled
-    slots. Weights per pixel are drawn as a map from dark (0) to bright (the maximum of all slots). Pictures have the
-    height and width ``size``, enlarged by an integer factor until the text fits.
+    slots. Weights per pixel are drawn as a map from dark (the minimum of all filled slots) to bright (their maximum).
+    Pictures have the height and width ``size``, enlarged by an integer factor until the text fits.
     """
     factor = math.ceil(WORDS_WIDTH / size[1])
     size = size[0] * factor, size[1] * factor
     slots = _array(weights)
-    top = max(slots.max(), 1e-12)
-    filled = (slots.reshape(len(slots), -1).max(1) > 0).sum()
-    line = 1 / max(filled, 1)
+    filled = slots[slots.reshape(len(slots), -1).max(1) > 0]
+    line = 1 / max(len(filled), 1)
+    low, high = (float(filled.min()), float(filled.max())) if len(filled) else (0.0, 0.0)
+    span = max(high - low, LEAST_SPAN)
+    places = 3 if span >= 0.01 else 4
     pictures = []
     for values in slots:
         if values.ndim:
-            pictures.append(_with_words(_map(values / top, size), f"0 to {top:.3f}, mean {values.mean():.3f}"))
+            shades = 0.5 + (values - (low + high) / 2) / span
+            words = f"{low:.{places}f} to {high:.{places}f}, mean {values.mean():.{places}f}"
+            pictures.append(_with_words(_map(shades, size), words))
         else:
             pictures.append(_with_words(_bar(float(values), line, size), f"{values:.3f}, line {line:.3f}, 0 to 1"))
     return pictures
@@ -84,7 +89,7 @@ def _bar(value: float, line: float, size: tuple[int, int]) -> Frame:
 
 def _map(values: np.ndarray, size: tuple[int, int]) -> Frame:
     """Draw values in [0, 1] (h, w), each as a block."""
-    colours = cv2.applyColorMap((255 * np.clip(values, 0, 1)).astype(np.uint8), cv2.COLORMAP_VIRIDIS)
+    colours = cv2.applyColorMap((255 * np.clip(values, 0, 1)).round().astype(np.uint8), cv2.COLORMAP_VIRIDIS)
     blocks = cv2.resize(colours, size[::-1], interpolation=cv2.INTER_NEAREST)
     picture: Frame = cv2.cvtColor(blocks, cv2.COLOR_BGR2RGB)
     return picture
