@@ -14,6 +14,7 @@ from vsr.data.files.picture_files import PicturesAndArrays, frame_names
 from vsr.data.grey import luma, studio_luma
 from vsr.data.sample import to_float
 from vsr.engine.validating.evaluate import EvaluationSet
+from vsr.engine.validating.time_shift import ShiftWatch
 from vsr.media.array_files import ARRAY_SUFFIXES
 from vsr.media.arrays import ArrayRules, array_header
 from vsr.media.images import Frame, natural_key, quick_header
@@ -68,6 +69,7 @@ class RestoredFrames:
         self.views = VIEWS if stereo else ("",)
         self.to_grey = studio_luma if test_set.section.dataset.args.get("color") == "y" else luma
         self.places: dict[str, tuple[Path, int | None]] = {}  # by key: the file, and the number of a video's frame
+        self.shift_watch = ShiftWatch()
         self._video: Video | None = None
         self._files = PicturesAndArrays(test_set.results_reading)
 
@@ -110,6 +112,9 @@ class RestoredFrames:
             if self._files.keeps_bands and "gt" in batch and len(frames[-1]) != pictures.shape[-3]:
                 expected = amount(pictures.shape[-3], "band")
                 raise ValueError(f"{self.places[key][0]}: expected {expected} like GT, got {len(frames[-1])}.")
+        if "gt" in batch and "interval" not in batch:  # a poor prediction resembles earlier frames by its nature
+            for key, frame, gt in zip(keys, frames, pictures.reshape(-1, *pictures.shape[-3:]), strict=True):
+                self.shift_watch.add(key, frame, gt)
         return torch.stack(frames)[None]
 
     def _read(self, key: str, height: int, width: int, *, grey: bool) -> Tensor:
