@@ -68,6 +68,7 @@ class _Part:
     height: float
 
 
+CONTINUED = _Part([r"Table \thetable, continued\par\smallskip"], 1)
 Group = Sequence[LatexColumn]  # columns that stay side by side, such as a mean and its difference
 
 
@@ -81,16 +82,19 @@ def latex_table(names: Sequence[str], groups: Sequence[Group], caption: Sequence
         )
     wrapped_names = [wrapped(name, NAME_WIDTH) for name in names]
     room = PAGE_WIDTH - 2 * PADDING - max(map(width_of, ["Method", *itertools.chain(*wrapped_names)]))
-    if _width(groups) > room:
-        groups = [[replace(column, stacked=True) for column in group] for group in groups]
+    groups = sorted(groups, key=lambda group: bool(group[0].set_name))  # all costs stay together
+    stacked = [[replace(column, stacked=True) for column in group] for group in groups]
+    blocks = min(_blocks(groups, room), _blocks(stacked, room), key=len)
 
     lengths = itertools.accumulate(map(len, caption))
     in_caption = max(1, sum(length <= CAPTION_LENGTH for length in lengths))
     parts = [_caption(caption[:in_caption])]
-    for columns in _blocks(groups, room):
+    for columns in blocks:
         parts += _tabulars(wrapped_names, columns)
     parts += [_notes(caption[start : start + MOST_NOTES]) for start in range(in_caption, len(caption), MOST_NOTES)]
-    return "\n".join([r"% \usepackage{booktabs}", *map(_float, _pages(parts, PAGE_LINES))])
+    first, *further = _pages(parts, PAGE_LINES)
+    floats = [_float(first), *(_float([CONTINUED, *page]) for page in further)]
+    return "\n".join([r"% \usepackage{booktabs}", *floats])
 
 
 def _width(groups: Sequence[Group]) -> float:

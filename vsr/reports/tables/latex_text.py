@@ -4,7 +4,7 @@ import itertools
 import re
 import unicodedata
 
-EM = 9.0  # points; a little more than that of \footnotesize, as the widths are estimates
+EM = 8.7  # points; a little more than that of \footnotesize, as the widths are estimates
 
 _SPECIAL = {
     "\\": r"\textbackslash{}", "~": r"\textasciitilde{}", "^": r"\textasciicircum{}", "<": r"\textless{}",
@@ -102,7 +102,7 @@ def _from_parts(character: str) -> str | None:
         return None
     command = latex(letters)
     if letters.isascii():
-        for accent in filter(None, map(_ACCENTS.get, parts)):
+        for accent in filter(None, map(_ACCENTS.get, reversed(parts))):  # TeX sets accents above first
             base = r"\i" if command == "i" and accent not in "cd" else command  # an accent above replaces the dot
             command = f"\\{accent}{{{base}}}"
     return command
