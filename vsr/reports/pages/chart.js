@@ -90,7 +90,8 @@ class Chart {
     return this.data.lines.flatMap(line => {
       const x = axis ? line.x.map(each => axis.of(line, each)) : line.x;
       if (hiddenRuns.has(line.run) || !x.some(Number.isFinite)) return [];
-      return [{...line, x, drawn: smooth && this.data.noisy ? smoothed(line.y, smooth) : line.y}];
+      const asDrawn = values => smooth && this.data.noisy ? smoothed(values, smooth) : values;
+      return [{...line, x, drawn: asDrawn(line.y), band: line.band.map(asDrawn)}];
     });
   }
 
@@ -100,7 +101,8 @@ class Chart {
     let [first, last] = this.group.range || [Math.min(...ends), Math.max(...ends)];
     if (!(last > first)) [first, last] = [first - 0.5, first + 0.5];
     const isSeen = (x, y) => y !== null && x >= first && x <= last;
-    const seen = this.lines.flatMap(line => line.drawn.filter((y, i) => isSeen(line.x[i], y)));
+    const seenOf = line => [line.drawn, ...line.band].flatMap(values => values.filter((y, i) => isSeen(line.x[i], y)));
+    const seen = this.lines.flatMap(seenOf);
     this.toX = null;
     if (!seen.length) return false;
     if (level) seen.push(level[1]);
@@ -130,6 +132,7 @@ class Chart {
     const x = LEFT - 3, inner = width - RIGHT + 3 - x;
     const field = add(svg, 'svg', {x, width: inner, height: HEIGHT, viewBox: `${x} 0 ${inner} ${HEIGHT}`});
     this.drawMarks(field);
+    this.lines.filter(line => line.band.length).forEach(line => this.drawBand(field, line));
     this.lines.forEach(line => this.drawLine(field, line));
     this.cursor = add(field, 'line', {class: 'cursor', y1: TOP, y2: HEIGHT - BOTTOM, visibility: 'hidden'});
     this.selected = add(field, 'rect', {class: 'range', y: TOP, height: HEIGHT - TOP - BOTTOM, visibility: 'hidden'});
@@ -167,15 +170,30 @@ class Chart {
     });
   }
 
-  drawLine(field, line) {
-    const starts = this.data.clips.map(([, frame]) => frame), style = colour(line.colour);
+  stretches(line, values) {  // the points in pixels, in a list for each stretch without a gap or a new clip
+    const starts = this.data.clips.map(([, frame]) => frame);
     const clipOf = i => firstFrom(starts, line.x[i] + 0.5);
-    const path = values => values.map((y, i) => {
-      if (y === null) return '';
-      const point = `${this.toX(line.x[i]).toFixed(1)} ${this.toY(y).toFixed(1)}`;
+    const found = [];
+    values.forEach((y, i) => {
+      if (y === null) return;
       const continues = i > 0 && values[i - 1] !== null && clipOf(i - 1) === clipOf(i);
-      return continues ? `L${point}` : `M${point}h0`;  // h0: a single point is drawn, too
-    }).join('');
+      if (!continues) found.push([]);
+      found.at(-1).push(`${this.toX(line.x[i]).toFixed(1)} ${this.toY(y).toFixed(1)}`);
+    });
+    return found;
+  }
+
+  drawBand(field, line) {
+    const [lows, highs] = line.band.map(edge => this.stretches(line, edge));
+    lows.forEach((low, i) => {
+      add(field, 'polygon', {style: colour(line.colour), points: [...low, ...highs[i].reverse()].join(' ')});
+    });
+  }
+
+  drawLine(field, line) {
+    const style = colour(line.colour);
+    const stretch = ([first, ...rest]) => `M${first}h0${rest.map(point => `L${point}`).join('')}`;  // h0 draws one point
+    const path = values => this.stretches(line, values).map(stretch).join('');
     if (line.drawn !== line.y) add(field, 'path', {class: 'raw', style, d: path(line.y)});
     add(field, 'path', {class: line.dashed ? 'dashed' : '', style, d: path(line.drawn)});
     if (line.x.length > MOST_DOTS) return;

@@ -6,11 +6,18 @@ import math
 from collections.abc import Sequence
 from dataclasses import dataclass
 from html import escape
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 MOST_POINTS = 1000  # per line; neighbours are averaged above that
 MOST_CLIPS = 48  # the borders of more clips would hide the lines
 COLOURS = 8  # of chart.css
+
+
+class Band(NamedTuple):
+    """The lower and the upper edge of an area around a line, at the same x."""
+
+    low: Sequence[float | None]
+    high: Sequence[float | None]
 
 
 @dataclass(frozen=True)
@@ -22,6 +29,7 @@ class Line:
         y: None or a value that is not finite interrupts the line.
         colour: Number of a colour; lines may share one.
         run: On the page of ``vsr compare``, the number of the run whose checkbox and clock apply to the line.
+        seeds: For a mean, the numbers of its runs; it has the mean of their clocks.
     """
 
     name: str
@@ -30,6 +38,14 @@ class Line:
     colour: int = 0
     dashed: bool = False
     run: int | None = None
+    band: Band | None = None
+    seeds: Sequence[int] = ()
+
+    def with_fewer_points(self) -> "Line":
+        """Return the line and its band with at most MOST_POINTS, see ``thinned``."""
+        x, y = thinned(self.x, self.y)
+        band = Band(*(thinned(self.x, edge)[1] for edge in self.band)) if self.band else None
+        return dataclasses.replace(self, x=x, y=y, band=band)
 
 
 class Level(NamedTuple):
@@ -86,10 +102,7 @@ def with_fewer_points(chart: Chart) -> Chart:
     size = math.ceil(max(len(line.x) for line in chart.lines) / MOST_POINTS)
     if size <= 1:
         return chart
-    lines = []
-    for line in chart.lines:
-        x, y = thinned(line.x, line.y)
-        lines.append(dataclasses.replace(line, x=x, y=y))
+    lines = [line.with_fewer_points() for line in chart.lines]
     return dataclasses.replace(chart, title=f"{chart.title} (means of {size})", lines=lines, labels=())
 
 
@@ -100,7 +113,7 @@ def chart_html(chart: Chart, *, group: str = "", legend: bool = False) -> str:
         group: Charts of one group share their cursor and zoom.
         legend: Name the lines beside the title.
     """
-    lines = [{**vars(line), "x": list(line.x), "y": list(map(_shown, line.y))} for line in chart.lines]
+    lines = [_data_of(line) for line in chart.lines]
     if all(y is None for line in lines for y in line["y"]):
         return ""
     data = json.dumps({**vars(chart), "lines": lines}, separators=(",", ":"))
@@ -116,6 +129,11 @@ def chart_html(chart: Chart, *, group: str = "", legend: bool = False) -> str:
 def chip(colour: int) -> str:
     """Return a small square in a colour of the lines."""
     return f'<i class="chip" style="--colour: var(--colour{colour % COLOURS})"></i>'
+
+
+def _data_of(line: Line) -> dict[str, Any]:
+    band = [list(map(_shown, edge)) for edge in line.band or ()]
+    return {**vars(line), "x": list(line.x), "y": list(map(_shown, line.y)), "band": band}
 
 
 def _shown(value: float | None) -> float | None:

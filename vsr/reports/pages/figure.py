@@ -9,32 +9,27 @@ from pathlib import Path
 
 import cv2
 import numpy as np
-from matplotlib import rc_context
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 from matplotlib.patches import Rectangle
 
 from vsr.media.images import Frame, read_image
 from vsr.reports.checks import differences
+from vsr.reports.pages.figure_files import figure_files, save_figure
 from vsr.reports.pages.originals import originals
 from vsr.reports.pages.pictures import saved_picture, shown_picture
 from vsr.reports.results import decimals_of
 from vsr.reports.runs import Run, frames_of, metrics_of, worst_frames
-from vsr.utils.files import atomic_write
 from vsr.utils.records import Record
 from vsr.utils.text import and_more
 
 log = logging.getLogger(__name__)
 
-CREATOR = "vsr compare"  # in the metadata of both files; only such files are replaced
-METADATA = {"png": {"Software": CREATOR}, "pdf": {"Creator": CREATOR, "CreationDate": None}}
 WIDTH = 7.0  # inches: the two columns of a page
 GAP = 0.04  # inches between pictures
 LABEL = 0.30  # inches below a picture, for two lines
 FONT_SIZE = 7.5
-DPI = 300
 MOST_IN_ONE_ROW = 3  # crops; more are set in two rows
-STYLE = {"pdf.fonttype": 42, "text.parse_math": False}  # publishers refuse Type 3 fonts; a $ in a name stays text
 
 
 @dataclass(frozen=True)
@@ -70,12 +65,7 @@ def write_figure(path: Path, runs: Sequence[Run], *, frame: str | None = None, b
     Raises:
         ValueError: The frame or the box does not exist, a run has not saved the frame, or another file is in the way.
     """
-    stem = path.with_suffix("") if path.suffix.lower() in (".png", ".pdf") else path
-    files = {kind: stem.with_name(f"{stem.name}.{kind}") for kind in METADATA}
-    for file in files.values():
-        if file.exists() and not (file.is_file() and CREATOR.encode() in file.read_bytes()):
-            raise ValueError(f"{file}: expected a new file or an earlier figure, got something else. Name another one.")
-
+    figure_files(path)  # refuses before the frames are read
     set_name, key = _choose_frame(runs, frame)
     panels = _panels(runs, set_name, key)
     whole = panels[-1].picture  # the ground truth, if there is one
@@ -84,13 +74,7 @@ def write_figure(path: Path, runs: Sequence[Run], *, frame: str | None = None, b
     log.info("figure: --frame %s/%s --box %d %d %d %d; values are those of the whole frame",
              set_name, key, box.left, box.top, box.width, box.height)  # fmt: skip
 
-    stem.parent.mkdir(parents=True, exist_ok=True)
-    with rc_context(STYLE):  # type: ignore[arg-type]
-        figure = _draw(Panel(key, whole, set_name), panels, box)
-        for kind, file in files.items():
-            with atomic_write(file) as out:
-                figure.savefig(out, format=kind, dpi=DPI, metadata=METADATA[kind])
-    return list(files.values())
+    return save_figure(path, lambda: _draw(Panel(key, whole, set_name), panels, box))
 
 
 def _choose_frame(runs: Sequence[Run], frame: str | None) -> tuple[str, str]:

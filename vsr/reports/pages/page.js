@@ -15,7 +15,10 @@ function controlCurves(group, runs) {
       name: x => `${short(Math.round(x))} samples`,
     },
     hours: {
-      of: (line, step) => between(...runs[line.run].hours, step),
+      of: (line, step) => {
+        const clocks = line.seeds.length ? line.seeds : [line.run];
+        return clocks.reduce((sum, run) => sum + between(...runs[run].hours, step), 0) / clocks.length;
+      },
       name: x => x < 1 ? `${(60 * x).toFixed(1)} min` : `${x.toFixed(2)} h`,
     },
   };
@@ -33,7 +36,8 @@ function controlCurves(group, runs) {
 
 // The same frame of several runs, side by side or under a slider; zoom and place are the same in all.
 class Pictures {
-  constructor(set) {
+  constructor(set, runs) {
+    this.runs = runs;
     this.set = set;
     this.root = document.querySelector(`[data-pictures="${set.number}"]`);
     this.views = this.root.querySelector('.views');
@@ -75,7 +79,7 @@ class Pictures {
     sources.forEach((of, i) => {
       const found = this.source(of);
       if (i) label.append(' | ');
-      if (of.run !== null) label.append(chip(of.run));
+      if (of.run !== null) label.append(chip(this.runs[of.run].colour));
       label.append(make('b', {}, of.name), ' ', make('span', {class: 'faint'}, this.describe(of, found)));
       const layer = make('div', {class: isPair && i === 0 ? 'layer input' : 'layer'});
       if (found) layer.append(make('img', {src: found.url, alt: `${this.frame.value}, ${of.name}`}));
@@ -104,7 +108,7 @@ class Pictures {
 document.addEventListener('DOMContentLoaded', () => {
   const data = JSON.parse(document.querySelector('#data').textContent);
   if (chartGroups.has('curves')) controlCurves(chartGroups.get('curves'), data.runs);
-  const pictures = data.pictures.map(set => new Pictures(set));
+  const pictures = data.pictures.map(set => new Pictures(set, data.runs));
   document.querySelectorAll('[data-frames]').forEach(section => {
     const shown = pictures[section.dataset.frames];  // a set may have no pictures
     const look = key => shown?.choose(key) && shown.root.scrollIntoView({block: 'nearest'});
@@ -115,7 +119,7 @@ document.addEventListener('DOMContentLoaded', () => {
   });
   document.querySelectorAll('[data-run]').forEach(box => box.addEventListener('change', () => {
     const unchecked = [...document.querySelectorAll('[data-run]:not(:checked)')];
-    const hiddenRuns = new Set(unchecked.map(each => Number(each.dataset.run)));
+    const hiddenRuns = new Set(unchecked.flatMap(each => each.dataset.run.split(' ').map(Number)));
     chartGroups.forEach(group => group.set({hiddenRuns}));
   }));
 });

@@ -2,8 +2,7 @@
 
 import json
 import logging
-import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from html import escape
 from pathlib import Path
 from typing import Any
@@ -11,7 +10,8 @@ from typing import Any
 from vsr.reports.checks import caveats, ranked
 from vsr.reports.file_names import archived_name
 from vsr.reports.measured import finite
-from vsr.reports.pages.chart import Chart, Level, Line, chart_html, chip, clip_starts, thinned
+from vsr.reports.pages.chart import Chart, chart_html, chip, clip_starts, thinned
+from vsr.reports.pages.curves import HOW_TO_READ, Curves
 from vsr.reports.pages.pictures import SetOfPictures
 from vsr.reports.pages.report_page import END_OF_PAGE, asset, start_page, wide_table
 from vsr.reports.pages.slider import zoom_buttons
@@ -59,22 +59,23 @@ def write_page(path: Path, runs: Sequence[Run], pictures: Sequence[SetOfPictures
     """
     sets = dict.fromkeys(name for run in runs for name in run.measured)
     picture_numbers = {part.name: number for number, part in enumerate(pictures)}
+    variants = variants_of(runs)
+    curves = Curves(runs, variants)
     data = {
-        "runs": [_about(run) for run in runs],
+        "runs": [_about(run, curves.colour(number)) for number, run in enumerate(runs)],
         "pictures": [{"number": number, **part.data()} for number, part in enumerate(pictures)],
     }
-    variants = variants_of(runs)
     title = " and ".join(run.name for run in runs) if len(runs) < 3 else f"{len(runs)} runs"
     embedded = json.dumps(data, separators=(",", ":")).replace("<", "\\u003c")
     text = "".join([
         start_page(title, script=SCRIPT, style=STYLE, images="data: file: 'self'", refresh=refresh),
-        _choice_of_runs(runs),
+        _choice_of_runs(curves),
         variants_table(variants) if variants else "",
-        best_table(runs, bold=not variants),
-        _curves({VALIDATION: _validation_charts(runs), **_training_charts(runs)}),
+        best_table(runs, bold=not variants, curves=curves),
+        _curves(curves),
         *(_pictures(number, part) for number, part in enumerate(pictures)),
-        *(_frames(runs, name, picture_numbers.get(name)) for name in sets),
-        _options(runs),
+        *(_frames(curves, name, picture_numbers.get(name)) for name in sets),
+        _options(curves),
         f"{DATA}{embedded}</script>\n{END_OF_PAGE}",
     ])  # fmt: skip
     with atomic_write(path) as file:
@@ -136,18 +137,20 @@ def variants_table(variants: Sequence[Variant]) -> str:
     ])  # fmt: skip
 
 
-def best_table(runs: Sequence[Run], *, bold: bool = True) -> str:
+def best_table(runs: Sequence[Run], *, bold: bool = True, curves: Curves | None = None) -> str:
     """Return a table of the best value of each metric, and the metrics' definitions.
 
     Args:
         bold: Mark the best run. Among seeds that would only mark luck.
+        curves: They have the colours of the runs; None: each run has its own.
     """
+    curves = curves or Curves(runs, ())
     metrics = metrics_of(runs)
     head = "<tr><th>run</th><th>step</th>" + "".join(f"<th>{escape(m)}<br>{escape(name)}</th>" for name, m in metrics)
     columns = [ranked(runs, *pair) for pair in metrics]
     lines = []
     for number, run in enumerate(runs):
-        cells = [f"<td>{chip(number)}{escape(run.name)}</td><td>{_progress(run)}</td>"]
+        cells = [f"<td>{_with_chip(curves, number)}</td><td>{_progress(run)}</td>"]
         for found, best, places in columns:
             own = found[number]
             if own is None:
@@ -170,40 +173,19 @@ def _progress(run: Run) -> str:
     return f"{run.step} of {run.total}" if run.total else str(run.step)
 
 
-def _about(run: Run) -> dict[str, Any]:
-    return {"name": run.name, "samples": run.samples, "hours": thinned(run.hours.steps, run.hours.values)}
+def _about(run: Run, colour: int) -> dict[str, Any]:
+    hours = thinned(run.hours.steps, run.hours.values)
+    return {"name": run.name, "colour": colour, "samples": run.samples, "hours": hours}
 
 
-def _lines(runs: Sequence[Run], curves: Sequence[Curve | None]) -> list[Line]:
-    """Return a line for each run that has a curve."""
-    lines = []
-    for number, (run, curve) in enumerate(zip(runs, curves, strict=True)):
-        if curve and curve.steps:
-            steps, values = thinned(curve.steps, curve.values)
-            lines.append(Line(run.name, steps, values, colour=number, run=number))
-    return lines
+def _with_chip(curves: Curves, run: int) -> str:
+    """Return the name of the run with this number, after a square in its colour."""
+    return f"{chip(curves.colour(run))}{escape(curves.runs[run].name)}"
 
 
-def _validation_charts(runs: Sequence[Run]) -> list[Chart]:
-    charts = []
-    names = dict.fromkeys([*metrics_of(runs), *(pair for run in runs for pair in run.validation)])
-    for name, metric in names:
-        lines = _lines(runs, [run.validation.get((name, metric)) for run in runs])
-        charts.append(Chart(f"{metric}, {name}", lines, level=_baseline(runs, name, metric)))
-    return charts
-
-
-def _baseline(runs: Sequence[Run], set_name: str, metric: str) -> Level | None:
-    """Return the value of the unprocessed input, from the first run that has measured it."""
-    for run in runs:
-        part = run.measured.get(set_name)
-        if part and math.isfinite(part.baseline.get(metric, math.nan)):
-            return Level(part.beside, part.baseline[metric])
-    return None
-
-
-def _training_charts(runs: Sequence[Run]) -> dict[str, list[Chart]]:
+def _training_charts(curves: Curves) -> dict[str, list[Chart]]:
     """Return the charts of losses, of learning rate and speed, and all others, by section."""
+    runs = curves.runs
     charts: dict[str, list[Chart]] = {LOSSES: [], COURSE: [], MORE: []}
     for name in dict.fromkeys(name for run in runs for name in run.training):
         if name == "total" and all(only_loss(run) for run in runs):
@@ -211,11 +193,11 @@ def _training_charts(runs: Sequence[Run]) -> dict[str, list[Chart]]:
         if name == "time":
             known = all(run.samples for run in runs if name in run.training)
             title = "speed, samples per second" if known else "speed, steps per second"
-            curves = [_speed(run, known=known) for run in runs]
+            values = [_speed(run, known=known) for run in runs]
         else:
             title = TITLES.get(name, name)
-            curves = [run.training.get(name) for run in runs]
-        charts[_section_of(name)].append(Chart(title, _lines(runs, curves), noisy=name != "lr"))
+            values = [run.training.get(name) for run in runs]
+        charts[_section_of(name)].append(Chart(title, curves.over_steps(values), noisy=name != "lr"))
     return charts
 
 
@@ -247,16 +229,18 @@ def _frame_values(run: Run, set_name: str, metric: str) -> dict[str, float | Non
     return {record.key: finite(record.metrics.get(metric)) for record in part.records} if part else {}
 
 
-def _choice_of_runs(runs: Sequence[Run]) -> str:
-    boxes = "".join(
-        f'<label><input type="checkbox" data-run="{number}" checked>{chip(number)}{escape(run.name)}</label>'
-        for number, run in enumerate(runs)
-    )
+def _choice_of_runs(curves: Curves) -> str:
+    """Return the legend: a checkbox for each variant, or for each run."""
+    boxes = ""
+    for colour, group in enumerate(curves.groups):
+        runs = " ".join(map(str, group.runs))
+        boxes += f'<label><input type="checkbox" data-run="{runs}" checked>{chip(colour)}{escape(group.label)}</label>'
     return f'<div class="panel runs hint">{boxes}</div>\n'
 
 
-def _curves(sections: Mapping[str, Sequence[Chart]]) -> str:
+def _curves(curves: Curves) -> str:
     """Return the charts over the steps with their controls; empty if there is nothing to draw."""
+    sections = {VALIDATION: list(curves.validation_charts().values()), **_training_charts(curves)}
     axes = "".join(
         f'<button type="button" data-axis="{axis}" aria-pressed="{pressed}">{axis}</button>'
         for axis, pressed in (("steps", "true"), ("samples", "false"), ("hours", "false"))
@@ -275,6 +259,8 @@ def _curves(sections: Mapping[str, Sequence[Chart]]) -> str:
             parts.append(f"{heading}{charts}\n")
     if not parts:
         return ""
+    if curves.has_seeds:
+        parts.insert(0, f'<p class="faint">{escape(HOW_TO_READ)}</p>\n')
     return (
         '<h2>Curves</h2>\n<noscript><p class="faint">Curves and pictures need JavaScript.</p></noscript>\n'
         f'<div class="panel hint" id="curves-panel"><span class="group">{axes}</span>\n'
@@ -313,22 +299,20 @@ def _pictures(number: int, part: SetOfPictures) -> str:
     )
 
 
-def _frames(runs: Sequence[Run], name: str, pictures: int | None) -> str:
+def _frames(curves: Curves, name: str, pictures: int | None) -> str:
     """Return the first metric of a set as a curve over its frames, and the table of the worst frames.
 
     Args:
         pictures: The number of the set's pictures, if it has some. A click on a frame shows it there.
     """
+    runs = curves.runs
     metric = next((metric for part, metric in metrics_of(runs) if part == name), None)
     keys = frames_of(runs, name)
     if metric is None or len(keys) < 2:
         return ""
     values = [_frame_values(run, name, metric) for run in runs]
-    lines = [
-        Line(run.name, range(len(keys)), [own.get(key) for key in keys], colour=number, run=number)
-        for number, (run, own) in enumerate(zip(runs, values, strict=True))
-        if own
-    ]
+    frames = list(range(len(keys)))
+    lines = curves.lines([Curve(frames, [own.get(key) for key in keys]) if own else None for own in values])
     clip_of = {record.key: record.clip for run in runs if name in run.measured for record in run.measured[name].records}
     clips = clip_starts([clip_of.get(key, "") for key in keys])
     chart = Chart(f"{metric} of each frame, {name}", lines, unit="frame", labels=keys, clips=clips)
@@ -336,7 +320,7 @@ def _frames(runs: Sequence[Run], name: str, pictures: int | None) -> str:
     for key in worst_frames(runs, name, metric)[:MOST_WORST]:
         cells = "".join(_number_cell(own.get(key)) for own in values)
         rows.append(f'<tr data-frame="{escape(key)}"><td>{escape(key)}</td>{cells}</tr>')
-    names = "".join(f"<th>{chip(number)}{escape(run.name)}</th>" for number, run in enumerate(runs))
+    names = "".join(f"<th>{_with_chip(curves, number)}</th>" for number in range(len(runs)))
     table = _table(f"<tr><th>frame</th>{names}</tr>", rows)
     return (
         f'<section data-frames="{"" if pictures is None else pictures}">\n<h2>Frames of {escape(name)}</h2>\n'
@@ -348,13 +332,14 @@ def _number_cell(value: float | None) -> str:
     return f"<td>{NONE}</td>" if value is None else f"<td>{value:.{decimals_of([value])}f}</td>"
 
 
-def _options(runs: Sequence[Run]) -> str:
+def _options(curves: Curves) -> str:
+    runs = curves.runs
     rows = different_options(runs)
     if len(runs) < 2:
         return ""
     if not rows:
         return '<h2>Options that differ</h2>\n<p class="faint">None: the runs have the same options.</p>\n'
-    names = "".join(f'<th class="text">{chip(number)}{escape(run.name)}</th>' for number, run in enumerate(runs))
+    names = "".join(f'<th class="text">{_with_chip(curves, number)}</th>' for number in range(len(runs)))
     lines = [
         f'<tr><td class="key">{escape(key)}</td>'
         + "".join(f'<td class="text">{escape(value) or NONE}</td>' for value in values)
