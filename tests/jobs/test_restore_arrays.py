@@ -17,6 +17,11 @@ from vsr.weights.load import build_network
 RANDOM = np.random.default_rng(0)
 
 
+def assert_same_kind_and_close(found, expected, atol=0):
+    assert (found.dtype, found.shape) == (expected.dtype, expected.shape)
+    np.testing.assert_allclose(found, expected, atol=atol)
+
+
 @pytest.fixture(autouse=True)
 def _short_segments(tmp_path, monkeypatch):
     monkeypatch.setattr(clips, "SEGMENT", 4)
@@ -63,9 +68,9 @@ def test_arrays_of_a_folder_keep_their_format_type_and_range(tmp_path):
     outcome = vsr.restore(Picker(5, [4, 3, 2, 1, 0]), "in", "out", range=(-1000, 3000), compare=True)
     expected = doubled(values[..., ::-1])
     np.testing.assert_array_equal(np.load("out/a.npy"), expected.astype("i2"), strict=True)
-    np.testing.assert_allclose(np.load("out/b.npy"), expected.astype("f8"), atol=1e-3, strict=True)
+    assert_same_kind_and_close(np.load("out/b.npy"), expected.astype("f8"), atol=1e-3)
     planes = expected.transpose(2, 0, 1).astype("f4")
-    np.testing.assert_allclose(tifffile.imread("out/c.tif"), planes, atol=1e-3, strict=True)
+    assert_same_kind_and_close(tifffile.imread("out/c.tif"), planes, atol=1e-3)
     [(failed, reason)] = outcome.failed.items()
     assert (failed.name, "Widen --range" in reason) == ("too_high.npy", True)
     assert "16x12 \N{RIGHTWARDS ARROW} 32x24" in (tmp_path / "out_compared.html").read_text(encoding="utf-8")
@@ -98,8 +103,8 @@ def test_a_network_for_rgb_restores_one_band_of_floats_as_grey():
     tifffile.imwrite("one.tif", clip[0, ..., 0])
     vsr.restore(Picker(3, [0, 1, 2]), "clip.npy")
     vsr.restore(Picker(3, [0, 1, 2]), "one.tif")
-    np.testing.assert_allclose(np.load("clip_restored.npy"), doubled(clip), atol=1e-6, strict=True)
-    np.testing.assert_allclose(tifffile.imread("one_restored.tif"), doubled(clip)[0, ..., 0], atol=1e-6, strict=True)
+    assert_same_kind_and_close(np.load("clip_restored.npy"), doubled(clip), atol=1e-6)
+    assert_same_kind_and_close(tifffile.imread("one_restored.tif"), doubled(clip)[0, ..., 0], atol=1e-6)
 
 
 def test_a_clip_array_continues_after_a_stop(tmp_path):
@@ -144,7 +149,7 @@ def test_another_range_is_another_job():
         vsr.restore(Picker(1, [0]), "a.npy", lq_range=(0, 1000), range=(0, high))
         assert np.load("a_restored.npy").max() == expected
     vsr.restore(Picker(1, [0]), "a.npy", lq_range=(0, 1000), range=(0, 1))  # integers could not hold it
-    np.testing.assert_allclose(np.load("a_restored.npy"), np.full((16, 16), 0.1, np.float32), strict=True)
+    assert_same_kind_and_close(np.load("a_restored.npy"), np.full((16, 16), 0.1, np.float32))
 
 
 def test_the_range_and_the_axes_come_from_the_run_folder(tmp_path):

@@ -96,6 +96,8 @@ def hub(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Hub]:
     }
     for name, value in settings.items():
         monkeypatch.setattr(constants, name, value)
+    template = settings["HUGGINGFACE_CO_URL_TEMPLATE"]  # old versions of the package use a copy
+    monkeypatch.setattr("huggingface_hub.file_download.HUGGINGFACE_CO_URL_TEMPLATE", template, raising=False)
     monkeypatch.setenv("HF_TOKEN", "right")
     monkeypatch.setattr(zoo, "cache_root", lambda: tmp_path / "cache")  # with VSR_CACHE the kernels would be rebuilt
     with serving(server):

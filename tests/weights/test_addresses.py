@@ -61,7 +61,10 @@ def test_a_wrong_url_and_a_web_page_are_reported_and_not_cached(hub: Hub) -> Non
     ],
 )
 def test_an_address_is_read_as_the_package_of_the_hub_reads_it(address: str) -> None:
-    expected = pytest.importorskip("huggingface_hub.utils").parse_hf_uri(address)
+    utils = pytest.importorskip("huggingface_hub.utils")
+    if not hasattr(utils, "parse_hf_uri"):
+        pytest.skip("this version of huggingface_hub reads no such addresses")
+    expected = utils.parse_hf_uri(address)
     found = parse_address(address)
     assert (found.repo_type, found.repo_id) == (expected.type, expected.id)
     assert (found.revision, found.filename) == (expected.revision, expected.path_in_repo)
