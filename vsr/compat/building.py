@@ -25,9 +25,9 @@ from vsr.compat.options import Opt
 from vsr.compat.own_code import OwnCode
 from vsr.compat.saved_attributes import bare, networks_of
 from vsr.config import Options
+from vsr.config.steps import STRETCH
 from vsr.interfaces import Metric
 from vsr.models.restoration import RestorationModel
-from vsr.optim.schedules import STRETCH
 from vsr.weights.files import read_file
 from vsr.weights.find import local_path
 from vsr.weights.load import fill, read_weights

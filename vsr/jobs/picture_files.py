@@ -65,7 +65,8 @@ class PictureFiles:
         photo = read_photo(path, limit=limit)
         if not self.arrays.bands:
             return photo
-        form = ArrayHeader(*photo.pixels.shape, frames=None, dtype=photo.pixels.dtype, layout="hwc")
+        height, width, bands = photo.pixels.shape
+        form = ArrayHeader(height, width, bands, frames=None, dtype=photo.pixels.dtype, layout="hwc")
         return Photo(to_unit_range(photo.pixels, path, rules), array=form)
 
     def encode(self, name: str | Path, photo: Photo, *, quality: int = QUALITY) -> bytes:
@@ -107,8 +108,8 @@ class PictureFiles:
         if like is None:
             return PictureFiles(ArraySettings(axes="hwc"))
         ends = self.arrays.range if self.keeps_values(name, like) else None
-        axes = "chw" if "chw" in like.layout else "hwc"
-        return PictureFiles(dataclasses.replace(self.arrays, bands=True, range=ends, lq_range=None, axes=axes))
+        settings = dataclasses.replace(self.arrays, bands=True, range=ends, lq_range=None)
+        return PictureFiles(dataclasses.replace(settings, axes="chw" if "chw" in like.layout else "hwc"))
 
     def shown(self, picture: Array) -> Array:
         """Return three bands of a picture, uint8 (h, w, 3)."""

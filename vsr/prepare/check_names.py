@@ -89,8 +89,8 @@ def search(section: DatasetOptions, scale: int, *, train: bool, tell: OnProblem)
         sharp |= {gt: lq for _, (gt, lq) in _paired(one, other, template, tell, kind="a sharp LQ") if gt and lq}
     if gt and lq and "filename_tmpl" in parameters_of(entry):  # GT and LQ are matched by name
         for one, other in zip(gt, lq, strict=False):
-            pairs = _paired(one, other, template, tell)
-            images += [Image(key, Pair(*files, (0, 0)), reader, in_clip) for key, files in pairs]
+            matched = _paired(one, other, template, tell)
+            images += [Image(key, Pair(*files, (0, 0)), reader, in_clip) for key, files in matched]
         gt = []
         lq = []
     for files in (*gt, *(files for roots in found.values() for files in roots)):

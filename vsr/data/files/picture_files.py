@@ -41,7 +41,7 @@ class Source(NamedTuple):
 
 
 class _Bands(NamedTuple):
-    count: int
+    number: int
     path: str  # the first file that was seen
 
 
@@ -207,9 +207,9 @@ class PicturesAndArrays(OrdinaryPictures):
             return
         if self._bands is None:
             self._bands, self.pixel_bytes = _Bands(count, path), 0
-        if count != self._bands.count:
+        if count != self._bands.number:
             raise ValueError(
-                f"{path}: expected {amount(self._bands.count, 'band')} like {self._bands.path}, got {count}. "
+                f"{path}: expected {amount(self._bands.number, 'band')} like {self._bands.path}, got {count}. "
                 "Give all files the same bands, or move one of the two away."
             )
         self.pixel_bytes = max(self.pixel_bytes, count * value_bytes)
