@@ -64,7 +64,8 @@ def test_frame_by_frame_the_results_are_the_same(
     counts: list[int] = []  # the frames that the progress is shown of
     monkeypatch.setattr(evaluate, "with_progress", lambda items, name, count: (counts.append(count), items)[1])
     part, model, records, frames = measure(tiny, clips, network, f"val.chunk={chunk}")
-    assert read == [(clip, i) for clip, length in enumerate(part.dataset.clips.lengths) for i in range(length)]
+    each_frame = [(clip, i) for clip, length in enumerate(part.dataset.clips.lengths) for i in range(length)]
+    assert read == [(0, 0), *each_frame]  # the depth of the first frame decides the rounding
     read.clear()
     key = records[2].key
     pictures = part.pictures(model, key, frames[key])
@@ -73,7 +74,7 @@ def test_frame_by_frame_the_results_are_the_same(
     read.clear()
     monkeypatch.setattr(VideoModel, "streams", False)
     part, model, expected, whole = measure(tiny, clips, network)
-    assert read == [0, 1]
+    assert read == [(0, 0), 0, 1]
     assert counts == [len(records)] * 2
     assert [record.key for record in records] == [record.key for record in expected]
     for one, other in zip(records, expected, strict=True):
