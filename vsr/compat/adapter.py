@@ -19,6 +19,7 @@ from vsr.compat.own_code import call
 from vsr.compat.saved_attributes import SavedAttributes, bare, networks_of
 from vsr.compat.validation import OwnValidation, keeping_modes
 from vsr.config import Options
+from vsr.config.sections.datasets import validation_keys
 from vsr.interfaces import spec_of
 from vsr.models.restoration import Batch
 from vsr.optim.optional import Skipping
@@ -66,7 +67,7 @@ class PortedModel(BuiltModel):
 
     def check_step(self, step: int, start: int) -> None:
         super().check_step(step, start)
-        if len(self.options.datasets) == 1:  # otherwise the validation may still read some
+        if not validation_keys(self.options.datasets):  # otherwise the validation may still read some
             self._report_unread()
 
     def accumulate(self, batches: list[Batch], step: int) -> dict[str, Tensor]:

@@ -76,6 +76,9 @@ def _sets(facts: Facts, checker: Checker) -> None:
     if facts.get("train") and facts.get("datasets") is not None and "train" not in sets and not misnamed:
         text = "expected a data set 'train' for the section train, got none. Add datasets.train."
         checker.add(facts.where("datasets"), text)
+    if facts.get("datasets", "train", "test_only"):
+        text = "expected this key in a validation or test set, got it in the training set. Remove it."
+        checker.add(facts.where("datasets", "train", "test_only"), text)
     seen = {TOTALS.removesuffix(".csv"): TOTALS}  # the file with the totals of all sets
     for key in [key for key in sets if key != "train"]:
         name = facts.get("datasets", key, "name") or key
@@ -273,9 +276,14 @@ def _validation(facts: Facts, checker: Checker) -> None:
             text = f"expected false for model_type {model_type}, which has no clips, got true. Remove it."
             checker.add(facts.where("val", clips), text)
     sets = [key for key in entries(facts.get("datasets")) if key != "train"]
+    held_out = [key for key in sets if facts.get("datasets", key, "test_only")]
+    sets = [key for key in sets if key not in held_out]
     for key, known in (("set", sets), ("metric", list(entries(facts.get("val", "metrics"))))):
         name = facts.get("val", "best", key)
-        if name is not None and name not in known:
+        if key == "set" and name in held_out:
+            text = f"expected a validation set, got {show(name)}, which has test_only. Name another, or remove one key."
+            checker.add(facts.where("val", "best", key), text)
+        elif name is not None and name not in known:
             kind = {"set": "data sets to validate", "metric": "metrics in val.metrics"}[key]
             names = f"one of {', '.join(known)}" if known else f"null, as there are no {kind}"
             text = f"expected {names}, got {show(name)}.{suggest(name, known)}"

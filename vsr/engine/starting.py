@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from vsr.config import Options
+from vsr.config.sections.datasets import validation_keys
 from vsr.config.signatures import arguments
 from vsr.data.inventory import inventories
 from vsr.data.overlap import shared_frames
@@ -67,7 +68,7 @@ def _build(plan: RunPlan, folder: RunFolder, launch: Launch) -> StartedRun:
     options = plan.options
     set_tf32(options.training.tf32)
     data = StepBatches(options, plan.start, plan.draw)
-    val_sets = [EvaluationSet(key, options) for key in options.datasets if key != "train"]
+    val_sets = [EvaluationSet(key, options) for key in validation_keys(options.datasets)]
     datasets = {"train": data.dataset, **{part.key: part.dataset for part in val_sets}}
     folder.data = inventories(datasets)
     warn_of_faulty_pairs(datasets)
@@ -78,8 +79,26 @@ def _build(plan: RunPlan, folder: RunFolder, launch: Launch) -> StartedRun:
         model.check_sample(val_set.first_sample(model), f"datasets.{val_set.key}", train=False)
         val_set.check_memory(model)
         _check_disjoint(data.dataset, val_set, options)
+    _check_held_out(data.dataset, val_sets, options)
     dist.wait_for_all()
     return StartedRun(plan=plan, model=model, data=data, val_sets=val_sets)
+
+
+def _check_held_out(train_set: Any, val_sets: list[EvaluationSet], options: Options) -> None:
+    """Check that the sets with test_only are untouched: now, not after the training. Their data may be missing yet."""
+    for key in [key for key, section in options.datasets.items() if section.test_only]:
+        try:
+            test_set = EvaluationSet(key, options)
+        except (ValueError, OSError) as error:
+            log.warning("%s. Training does not need datasets.%s, but `vsr test` will", str(error).rstrip("."), key)
+            continue
+        _check_disjoint(train_set, test_set, options)
+        for val_set in val_sets:
+            if shared := shared_frames(val_set.dataset, test_set.dataset):
+                log.warning(
+                    "datasets.%s: has test_only, but the run validates on its frames: it and datasets.%s share %s",
+                    key, val_set.key, shared,
+                )  # fmt: skip
 
 
 def _check_disjoint(train_set: Any, val_set: EvaluationSet, options: Options) -> None:

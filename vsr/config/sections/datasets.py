@@ -48,6 +48,8 @@ class DatasetOptions:
     degradations: list[Component] = component("DEGRADATIONS", "result", default=list)
     # Name in logs, results and TensorBoard; empty: the key of this section.
     name: str = option("", "measurement")
+    # Only `vsr test` measures this set: training does not validate on it, and does not select weights by it.
+    test_only: bool = option(False, "measurement")
     # Expected fingerprint of the images, as `vsr data check` prints it; other images cause a warning. null: no check.
     fingerprint: str | None = option(None, "logs")
     # Samples per process and batch; validation always uses 1.
@@ -74,6 +76,11 @@ class DatasetOptions:
     on_bad_sample: Literal["stop", "skip"] = option("stop", "result")
     # Unreadable samples that on_bad_sample: skip tolerates; one more stops the run.
     max_bad_samples: int = option(100, "result", least=0)
+
+
+def validation_keys(datasets: Mapping[str, DatasetOptions]) -> list[str]:
+    """Return the keys of the sets that training validates on."""
+    return [key for key, section in datasets.items() if key != "train" and not section.test_only]
 
 
 @dataclass(frozen=True, kw_only=True)

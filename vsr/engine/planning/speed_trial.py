@@ -15,6 +15,7 @@ import numpy as np
 import torch
 
 from vsr.config import Options
+from vsr.config.sections.datasets import validation_keys
 from vsr.config.steps import step_options
 from vsr.engine.building import checked_model, plan_memory
 from vsr.engine.guards.memory import memory_advice
@@ -93,7 +94,7 @@ def measure_speed(options: Options, weights: str | None, device: torch.device, r
     began = time.perf_counter()
     with logs.muted(logging.WARNING):  # the run logs all this again
         data = StepBatches(options, 0, 0)
-        val_sets = [EvaluationSet(key, options) for key in options.datasets if key != "train"]
+        val_sets = [EvaluationSet(key, options) for key in validation_keys(options.datasets)]
         plan_memory(options, data, device)
         model = checked_model(options, data, device)
         for val_set in val_sets:
