@@ -19,7 +19,9 @@ log = logging.getLogger(__name__)
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_launch(parser)
     parser.add_argument("--fresh", action="store_true", help="start over; the earlier run's folder is archived")
-    parser.add_argument("--force", action="store_true", help="continue although learning rates or budget differ")
+    parser.add_argument(
+        "--force", action="store_true", help="continue although rates, budget or an earlier stage differ"
+    )
     budget = parser.add_mutually_exclusive_group()
     budget.add_argument("--fraction", type=float, help="shorten or stretch the recipe by this factor (train.fraction)")
     budget.add_argument("--hours", type=float, help="shorten or stretch the recipe to this time (train.hours)")

@@ -13,6 +13,7 @@ from vsr.config.dialects.basicsr import MODEL_TYPES, refuse_absent, translate
 from vsr.config.dialects.dependent import move_down
 from vsr.config.dialects.edvr_2019 import gpus_of_2019
 from vsr.config.dialects.fmanet_cfg import CFG_ADVICE, is_cfg
+from vsr.config.own_folder import in_own_folder
 from vsr.config.packaged import find_demo_data, option_file
 from vsr.config.protocols import expand_protocol
 from vsr.config.reader import Node, OptionError, read_override
@@ -23,7 +24,8 @@ from vsr.config.schema import Options
 def load_options(path: str | Path, overrides: Sequence[str] = ()) -> Options:
     """Read, translate and check an option file. Data files and checkpoints are not opened.
 
-    A file with ``base: other.yml`` states only what differs from that file, which may have a base, too.
+    A file with ``base: other.yml`` states only what differs from that file, which may have a base, too. The
+    options.yml of a run or a test gets the name and the place of the folder that it lies in.
 
     Args:
         path: A YAML file in the vocabulary of vsr, BasicSR, NAFNet, or EDVR's and mmsr's code of 2019; or FMA-Net's
@@ -53,7 +55,7 @@ def read_options(path: str | Path, overrides: Sequence[str] = ()) -> tuple[Optio
         problems[-1] += CFG_ADVICE
     if problems:
         raise OptionError(problems) from checker.cause
-    return find_demo_data(options), root
+    return in_own_folder(find_demo_data(options), root), root
 
 
 def _merged(path: str | Path, overrides: Sequence[str], problems: list[str], checker: Checker) -> Node:

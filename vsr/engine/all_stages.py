@@ -20,12 +20,15 @@ from vsr.engine.planning.hours_to_steps import Unplanned, plan_hours, stored_bud
 from vsr.engine.planning.plan import check_same_budget
 from vsr.engine.resume import find_state
 from vsr.engine.run_folder import RunFolder
+from vsr.engine.stage_changes import BUDGET_KEYS, described, stage_changes
 from vsr.engine.stages import is_finished
 from vsr.engine.train import Outcome, train
 from vsr.models.algorithms import deterministic
 from vsr.processes import dist, logs
-from vsr.runs.budget import read_budget
+from vsr.runs.budget import read_budget, write_budget
+from vsr.runs.differences import Difference
 from vsr.runs.folder import run_root
+from vsr.runs.identity import Identity, read_identity
 from vsr.runs.names import PREEMPTED, STATES, state_name
 from vsr.utils.files import atomic_write
 from vsr.utils.memory import empty_cache
@@ -35,10 +38,11 @@ log = logging.getLogger(__name__)
 
 @dataclass(frozen=True)
 class RecipeStage:
-    """An option file, and its options with the overrides of the command."""
+    """An option file, and its options with the overrides of the command; an earlier stage lists those that it got."""
 
     file: str
     options: Options
+    overrides: Sequence[str] = ()
 
 
 def read_stages(
@@ -59,7 +63,8 @@ def read_stages(
     while isinstance(named, StageOptions):
         try:
             with logs.muted(logging.INFO):
-                options = load_options(named.stage, _shared_overrides(overrides, last.file, named.stage))
+                shared = _shared_overrides(overrides, last.file, named.stage)
+                options = load_options(named.stage, shared)
         except OptionError as error:
             raise OptionError([f"--all-stages: in the earlier stage {named.stage}:", *error.problems]) from error
         if adapt is not None:
@@ -71,7 +76,7 @@ def read_stages(
                 f"path.pretrain_network_g.stage: expected a run folder of its own for each stage, got "
                 f"{run_root(options)} again in {named.stage}. Give them different names."
             )
-        stages.insert(0, RecipeStage(named.stage, _with_budget_of(options, last.options)))
+        stages.insert(0, RecipeStage(named.stage, _with_budget_of(options, last.options), shared))
         named = options.path.pretrain_network_g
     return stages
 
@@ -82,11 +87,15 @@ def _shared_overrides(overrides: Sequence[str], last_file: str, file: str) -> li
     earlier = _as_written(file)
     shared = []
     for override in overrides:
-        keys = [key.strip() for key in re.split("[.:]", override.partition("=")[0])]
+        keys = _keys_of(override)
         lacks_the_part = _has_section(last, keys[:-1]) and not _has_section(earlier, keys[:-1])
         if not _is_per_stage(keys) and not (earlier and lacks_the_part):
             shared.append(override)
     return shared
+
+
+def _keys_of(override: str) -> list[str]:
+    return [key.strip() for key in re.split("[.:]", override.partition("=")[0])]
 
 
 def _is_per_stage(keys: list[str]) -> bool:
@@ -128,7 +137,11 @@ def train_all_stages(
     Args:
         stages: From ``read_stages``.
         fresh: Start all of them over; their folders are archived.
-        force, began: As for ``train``.
+        force: As for ``train``; and build on a finished stage that was trained in another way.
+        began: As for ``train``.
+
+    Raises:
+        ValueError: A finished stage was trained with another budget, other options or other code.
     """
     if began is None:
         began = time.monotonic()
@@ -143,6 +156,9 @@ def train_all_stages(
         (run_root(last) / PREEMPTED).unlink(missing_ok=True)
 
     first = dist.broadcast_json(_first_needed(stages) if dist.is_main() else None)
+    refusal = dist.broadcast_json(_compare_skipped(stages, first, force=force) if dist.is_main() else None)
+    if refusal:
+        raise ValueError(refusal)
     for stage in stages[:first]:
         log.info("--all-stages: skipping %s; the stage after it has its weights", stage.file)
     if hours is not None:
@@ -155,6 +171,8 @@ def train_all_stages(
         if train(stage.options, force=force, earlier_stage=earlier) is Outcome.STOPPED:
             _mark_as_preempted(last, stage)
             return Outcome.STOPPED
+        if stage is not stages[-1]:
+            _record_as_shared(stage, stages)
         gc.collect()
         empty_cache()
     return Outcome.FINISHED
@@ -163,11 +181,70 @@ def train_all_stages(
 def _first_needed(stages: Sequence[RecipeStage]) -> int:
     """Return the index of the last stage that can train: it has a state, or the stage before it is finished."""
     for index in range(len(stages) - 1, 0, -1):
-        options = stages[index].options
-        has_state = options.path.resume_state or any((run_root(options) / STATES).glob(state_name("*")))
-        if has_state or is_finished(stages[index - 1].options):
+        if _has_begun(stages[index].options) or is_finished(stages[index - 1].options):
             return index
     return 0
+
+
+def _has_begun(options: Options) -> bool:
+    return bool(options.path.resume_state) or any((run_root(options) / STATES).glob(state_name("*")))
+
+
+def _compare_skipped(stages: Sequence[RecipeStage], first: int, *, force: bool) -> str | None:
+    """Warn of each stage before ``first`` that was not trained as it is asked for; return why one is refused.
+
+    A stage that has begun has its starting weights already, so nothing is refused then.
+    """
+    if first == 0:
+        return None
+    has_begun = _has_begun(stages[first].options)
+    if has_begun:
+        trained = _started_from(read_identity(run_root(stages[first].options)))
+    else:
+        trained = read_identity(run_root(stages[first - 1].options))
+
+    for stage in reversed(stages[:first]):
+        if trained is None:  # earlier versions did not record it
+            break
+        changes = stage_changes(trained, stage.options)
+        text = f"{stage.file} was trained in another way than this command asks for: {described(changes)}"
+        if not (force or has_begun or all(_may_be_meant(change, stage, changes) for change in changes)):
+            return (
+                f"--all-stages: expected earlier stages that fit, but {text}. Train all stages again with --fresh, "
+                "which archives their folders, or in another place with --set path.experiments_root=FOLDER; or build "
+                f"on {run_root(stage.options)} as it is with --force."
+            )
+        if changes:
+            log.warning("--all-stages: %s. Building on it; --fresh trains all stages again", text)
+        trained = _started_from(trained)
+    return None
+
+
+def _started_from(identity: Identity) -> Identity | None:
+    return identity.start.run if identity.start else None
+
+
+def _may_be_meant(change: Difference, stage: RecipeStage, changes: Sequence[Difference]) -> bool:
+    """Return whether a change of a finished stage deserves only a warning."""
+    if change.part == "edits":  # the user was warned when the stage was resumed with them
+        return True
+    if change.key in BUDGET_KEYS:  # a short run may build on the whole recipe
+        is_whole = all(each.before is None for each in changes if each.key in BUDGET_KEYS)
+        return is_whole and (stage.options.training.fraction or 1) <= 1
+    if change.affects != "length":
+        return False
+    # The user has trained this stage alone, with a length of their choice, and does not set another one now.
+    budget = read_budget(run_root(stage.options))
+    is_overridden = any(".".join(_keys_of(override)).startswith(change.key) for override in stage.overrides)
+    return not is_overridden and not (budget and budget.shared_with)
+
+
+def _record_as_shared(stage: RecipeStage, stages: Sequence[RecipeStage]) -> None:
+    """Record that a stage has its length from a command for all stages, which may have been a trial."""
+    root = run_root(stage.options)
+    budget = read_budget(root) if dist.is_main() else None
+    if budget is not None and not budget.note() and not budget.shared_with:
+        write_budget(root, replace(budget, shared_with=[each.options.name for each in stages]))
 
 
 def _share_hours(

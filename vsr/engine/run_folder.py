@@ -7,6 +7,7 @@ import re
 import sys
 import tempfile
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -53,6 +54,7 @@ class RunFolder:
         self.fitted: dict[str, Any] | None = None  # the choice of train.fit_batch; stored in the states
         self.identity: Identity | None = None  # of the steps that this process trains; stored in the states
         self.resumed: tuple[int, Identity] | None = None  # the step that it continues from, and the identity up to it
+        self._options = options
         self._lock: contextlib.ExitStack | None = None
         keep_sources()
         if dist.is_main():
@@ -91,8 +93,15 @@ class RunFolder:
 
     def write_identity(self, step: int = 0) -> None:
         """Write the identity after ``step``, by default that before this process trains; call on rank 0 alone."""
-        if identity := self.identity_at(step):
-            write_identity(self.root, identity)
+        identity = self.identity_at(step)
+        if identity is None:
+            return
+        # The folder may have moved since the state. Name and place differ from options.yml only if the user edits that.
+        options = dict(identity.options)
+        if options:
+            options["name"] = self._options.name
+            options["path"] = {**(options.get("path") or {}), "experiments_root": self._options.path.experiments_root}
+        write_identity(self.root, replace(identity, options=options))
 
     def _take_lock(self) -> None:
         self._lock = lock_folder(self.root, "training", "run")

@@ -6,11 +6,14 @@ from pathlib import Path
 
 from vsr.config import Options, StageOptions, load_options
 from vsr.config.dump import flatten
+from vsr.engine.stage_changes import BUDGET_KEYS, described, stage_changes
 from vsr.reports.ema_lag import decay_of_run, warn_of_lagging_average
-from vsr.runs.budget import read_budget
+from vsr.runs.budget import Budget, read_budget
 from vsr.runs.checkpoints import step_of
+from vsr.runs.differences import Difference
 from vsr.runs.folder import best_weights, newest_weights, numbered_weights, read_options, run_root
-from vsr.runs.names import MODELS
+from vsr.runs.identity import read_identity
+from vsr.runs.names import MODELS, OPTIONS
 from vsr.runs.status import status_of
 from vsr.weights.of_run import run_weights
 
@@ -44,7 +47,9 @@ def starting_weights(options: Options, earlier_stage: Options | None = None) -> 
             f"path.pretrain_network_g.stage: expected {named.weights} weights of {named.stage} in {_models(before)}, "
             f"found none. Run that stage first: train.py -opt {named.stage}; or all stages by vsr train --all-stages"
         )
-    _check_finished(named, before, weights, has_budget=_has_budget(options))
+    _check_finished(named, before, weights, options)
+    if earlier_stage is None:  # otherwise the caller has compared it, and may have refused it
+        _warn_of_changes(named, before)
     if options.path.param_key_g != "params":
         root = run_root(before)
         decay = decay_of_run(root, float(run_options(root).get("train.ema_decay", 0)))
@@ -53,8 +58,36 @@ def starting_weights(options: Options, earlier_stage: Options | None = None) -> 
     return str(weights)
 
 
-def _has_budget(options: Options) -> bool:
-    return options.train is not None and (options.train.fraction, options.train.hours) != (None, None)
+def _warn_of_changes(named: StageOptions, before: Options) -> None:
+    """Warn if a stage was not trained as its file says. The user may have meant that, with --set."""
+    if before.train is None:
+        return
+    root = run_root(before)
+    changes = stage_changes(read_identity(root), before)
+    changes = [change for change in changes if not _is_reported_as_length(change)]
+    if changes:
+        log.warning(
+            "path.pretrain_network_g.stage: the weights in %s were not trained as %s says: %s. If that is not "
+            "intended, train both stages again: vsr train --all-stages --fresh, which archives their folders",
+            root, named.stage, described(changes),
+        )  # fmt: skip
+
+
+def _is_reported_as_length(change: Difference) -> bool:
+    """Return whether ``_check_finished`` reports this change."""
+    if change.key == "train.total_iter":
+        return bool(change.before < change.now)
+    return change.key in BUDGET_KEYS and change.before is not None
+
+
+def _shares_budget(options: Options, named: StageOptions, budget: Budget) -> bool:
+    """Return whether a run has the same train.fraction or train.hours as its earlier stage."""
+    train = options.train
+    if train is None or not budget.option:
+        return False
+    if Path(named.stage).name == OPTIONS and train.hours and budget.hours:  # a sweep divides its hours among them
+        return True
+    return (train.fraction, train.hours) == (budget.fraction, budget.hours)
 
 
 def is_finished(options: Options) -> bool:
@@ -63,7 +96,7 @@ def is_finished(options: Options) -> bool:
     return status.finished and newest_weights(_models(options)) is not None
 
 
-def _check_finished(named: StageOptions, before: Options, weights: Path, *, has_budget: bool) -> None:
+def _check_finished(named: StageOptions, before: Options, weights: Path, options: Options) -> None:
     """Raise ValueError if a stage has not reached the last step that it was started with; warn for best weights."""
     root = run_root(before)
     status = status_of(root, before)
@@ -82,8 +115,11 @@ def _check_finished(named: StageOptions, before: Options, weights: Path, *, has_
             f"path.pretrain_network_g={weights}"
         )
     elif budget is not None and budget.note():
-        level = logging.INFO if has_budget else logging.WARNING  # a whole run on top of a trial is probably a mistake
-        log.log(level, "path.pretrain_network_g.stage: %s was %s", named.stage, budget.note())
+        text = f"path.pretrain_network_g.stage: {named.stage} was {budget.note()}"
+        if _shares_budget(options, named, budget):
+            log.info("%s", text)
+        else:  # a long run on top of a trial is probably a mistake
+            log.warning("%s. vsr train --all-stages --fresh trains all stages with one budget", text)
     elif stated < before.train.total_iter:
         log.warning(
             "path.pretrain_network_g.stage: %s has train.total_iter: %d, but its run was shortened to %d steps",

@@ -12,6 +12,7 @@ import cv2
 import numpy as np
 
 from vsr.config.schema import Component, DatasetOptions, Options
+from vsr.config.sections.datasets import validation_keys
 from vsr.data.augment import crop_size, holds
 from vsr.data.build import dataset_of
 from vsr.data.channels import in_groups
@@ -110,7 +111,20 @@ def check_data(options: Options, *, full: bool = False) -> list[SetCheck]:
             result.problem(
                 f"{len(same)} images have the same pixels as images in datasets.train: {name} is {twin} there."
             )
+    _note_validated(results, options, files, pixels)
     return results
+
+
+def _note_validated(
+    results: list[SetCheck], options: Options, files: dict[str, set[str]], pixels: dict[str, dict[bytes, str]]
+) -> None:
+    """Add a note to each set with test_only whose images are also in a validation set."""
+    for result in results:
+        if not options.datasets[result.key].test_only:
+            continue
+        for key in validation_keys(options.datasets):
+            if files[key] & files[result.key] or pixels[key].keys() & pixels[result.key].keys():
+                result.notes.append(f"It has test_only, but shares images with datasets.{key}, which is validated.")
 
 
 def _check_set(

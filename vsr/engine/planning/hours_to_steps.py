@@ -64,6 +64,12 @@ def stored_budget(stated: Options, root: Path, state: Mapping[str, Any] | None) 
     return None
 
 
+def take_budget(stated: Options, root: Path, budget: Budget) -> None:
+    """Give a run that has not begun the steps that train.hours gave another one, in place of measuring its speed."""
+    root.mkdir(parents=True, exist_ok=True)
+    write_budget(root, replace(budget, ended_at=None, measured_for=_digest(stated)))
+
+
 def _read_on_rank_0(root: Path) -> Budget | None:
     """Return the budget in a run folder; on a shared disk the processes might see different files."""
     budget = None

@@ -1,0 +1,101 @@
+"""An options.yml belongs to the folder that it lies in, also after that was renamed, moved, copied or archived."""
+
+import logging
+import os
+from dataclasses import replace
+from pathlib import Path
+
+from vsr.config.dump import stored_options
+from vsr.config.reader import Mark, Node
+from vsr.config.schema import Options
+from vsr.runs import names
+from vsr.utils.files import read_json
+
+log = logging.getLogger(__name__)
+
+RESULTS = "results"  # in a run folder that has left its experiments_root: the results_root of its tests
+
+
+def in_own_folder(options: Options, root: Node) -> Options:
+    """Return the options with the name and the place of the folder whose options.yml has given them their name.
+
+    A name or a place that the user has set, by an override, in a file above, or by editing, starts another run.
+
+    Args:
+        root: The merged nodes of ``options``, which know the file of each key.
+    """
+    file = _file_of(root.where("name"))
+    paths = root.get("path")
+    if file is None or file.name != names.OPTIONS or not isinstance(paths, Node):
+        return options
+    folder = Path(os.path.abspath(file.resolve().parent if file.is_symlink() else file.parent))
+    if folder.resolve() != file.resolve().parent or folder.is_symlink():  # 'link/..', or a link such as 'latest'
+        folder = file.resolve().parent
+    key = _root_option(folder)
+    if key is None or "dist" not in root:  # vsr writes all sections; this file is the user's
+        return options
+
+    recorded = stored_options(read_json(folder / names.IDENTITY, dict))
+    if recorded and options.name not in (recorded.get("name"), folder.name):
+        return options
+    stated = getattr(options.path, key)
+    is_edited = bool(recorded) and stated != (recorded.get("path") or {}).get(key)
+    is_set = is_edited or _file_of(paths.where(key)) != file
+    if Path(stated, options.name).resolve() == folder.resolve():
+        return options
+
+    log.info("%s: belongs to the folder that it lies in, not to %s", file, Path(stated, options.name))
+    places = {}
+    if not is_set and Path(stated).resolve() != folder.parent.resolve():
+        places[key] = _short(folder.parent)
+    if key == "experiments_root" and not is_set and _file_of(paths.where("results_root")) == file:
+        places["results_root"] = results_root_of(folder, options.name, stated, options.path.results_root)
+    path = replace(
+        options.path,
+        experiments_root=places.get("experiments_root", options.path.experiments_root),
+        results_root=places.get("results_root", options.path.results_root),
+    )
+    return replace(options, name=folder.name, path=path)
+
+
+def results_root_of(folder: Path, name: str, experiments_root: str, results_root: str) -> str:
+    """Return the results_root for the tests of a run folder, so that no other folder of its name shares them.
+
+    Args:
+        folder: Where the run lies now.
+        name, experiments_root, results_root: As its options.yml states them.
+    """
+    folder = Path(os.path.abspath(folder))
+    inside = _short(folder / RESULTS)
+    if Path(results_root) == Path(experiments_root, name, RESULTS):  # it has been moved before
+        return inside
+    if Path(experiments_root).resolve() == folder.parent.resolve():
+        return results_root
+
+    # Another working folder, or a copy of the whole project: relative paths begin above experiments_root.
+    depth = len(Path(experiments_root).parts)
+    is_in_project = depth > 0 and folder.parent.parts[-depth:] == Path(experiments_root).parts
+    if is_in_project and not os.path.isabs(results_root):
+        return _short(folder.parents[depth] / results_root)
+    return inside
+
+
+def _file_of(mark: Mark) -> Path | None:
+    """Return the file that has set a key; None for an override."""
+    is_override, file, _ = mark.place
+    return None if is_override else Path(file)
+
+
+def _root_option(folder: Path) -> str | None:
+    """Return the key of ``path`` that places a folder of this kind; None if it holds neither a run nor a test."""
+    has_weights = any((folder / names.MODELS).glob(names.weights_name("*")))
+    if has_weights or (folder / names.STATES).is_dir() or (folder / names.LOG).is_file():
+        return "experiments_root"
+    if (folder / names.MEASURED).is_file():
+        return "results_root"
+    return None
+
+
+def _short(path: Path) -> str:
+    """Return an absolute path relative to the working folder, if it lies in that."""
+    return str(path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path)
