@@ -33,11 +33,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(given: argparse.Namespace) -> int:
     with importing():
         from vsr.cli import launch
+        from vsr.engine.stages import check_repeated_test
         from vsr.engine.test import measure_restored, test
 
     with launch.reporting() as outcome:
         if given.restored is None:
-            test(launch.load(given), named=names_weights(given))
+            options = launch.load(given)
+            check_repeated_test(Path(given.opt), options)
+            test(options, named=names_weights(given))
         else:
             restored = given.restored.expanduser()
             measure_restored(_named_after(restored, _load_with_any_network(given), given), restored)
@@ -60,13 +63,8 @@ def _load_with_any_network(given: argparse.Namespace) -> "Options":
 
 def _named_after(restored: Path, options: "Options", given: argparse.Namespace) -> "Options":
     """Name the results after the frames, unless --set names them; the results of a network stay in place."""
-    from vsr.reports.measured import read_about
+    from vsr.engine.validating.restored_names import results_name
 
     if any(re.match(r"name\s*=", text) for text in given.overrides):
         return options
-    place = restored.resolve()
-    name = place.stem if place.is_file() else place.name
-    earlier = Path(options.path.results_root, name)
-    if name == options.name or (earlier.exists() and not read_about(earlier).get("restored_by")):
-        name += "_restored"
-    return replace(options, name=name)
+    return replace(options, name=results_name(restored, options))

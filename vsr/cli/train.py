@@ -41,7 +41,7 @@ def run(given: argparse.Namespace) -> int:
     began = time.monotonic()  # the imports count towards --hours
     if given.finish and (given.fresh or given.all_stages):
         raise argparse.ArgumentError(None, "--finish ends one run that has begun: remove --fresh and --all-stages")
-    given.overrides = [*given.overrides, *_overrides_of_flags(given)]
+    given.overrides = [*given.overrides, *overrides_of_flags(given)]
     with importing():
         from vsr.cli import launch
         from vsr.engine.all_stages import RecipeStage, read_stages, train_all_stages
@@ -66,7 +66,7 @@ def run(given: argparse.Namespace) -> int:
     return outcome.status
 
 
-def _overrides_of_flags(given: argparse.Namespace) -> list[str]:
+def overrides_of_flags(given: argparse.Namespace) -> list[str]:
     """Return the options that the flags stand for. A budget replaces that of the file, of either kind."""
     overrides = ["train.fit_batch=true"] if given.fit_batch else []
     if given.fraction is not None:

@@ -2,8 +2,9 @@
 
 import logging
 import os
+import re
 from dataclasses import replace
-from pathlib import Path
+from pathlib import Path, PureWindowsPath
 
 from vsr.config.dump import stored_options
 from vsr.config.reader import Mark, Node
@@ -28,15 +29,16 @@ def in_own_folder(options: Options, root: Node) -> Options:
     paths = root.get("path")
     if file is None or file.name != names.OPTIONS or not isinstance(paths, Node):
         return options
-    folder = Path(os.path.abspath(file.resolve().parent if file.is_symlink() else file.parent))
-    if folder.resolve() != file.resolve().parent or folder.is_symlink():  # 'link/..', or a link such as 'latest'
+    folder = Path(os.path.abspath(file.parent))  # as typed: experiments/ may be a link to another drive
+    if folder.resolve() != file.resolve().parent or folder.is_symlink():  # a link to the file, or one such as 'latest'
         folder = file.resolve().parent
     key = _root_option(folder)
     if key is None or "dist" not in root:  # vsr writes all sections; this file is the user's
         return options
 
     recorded = stored_options(read_json(folder / names.IDENTITY, dict))
-    if recorded and options.name not in (recorded.get("name"), folder.name):
+    started_as = recorded.get("name") or _logged_name(folder)
+    if started_as and options.name not in (started_as, folder.name):
         return options
     stated = getattr(options.path, key)
     is_edited = bool(recorded) and stated != (recorded.get("path") or {}).get(key)
@@ -45,17 +47,15 @@ def in_own_folder(options: Options, root: Node) -> Options:
         return options
 
     log.info("%s: belongs to the folder that it lies in, not to %s", file, Path(stated, options.name))
-    places = {}
-    if not is_set and Path(stated).resolve() != folder.parent.resolve():
-        places[key] = _short(folder.parent)
-    if key == "experiments_root" and not is_set and _file_of(paths.where("results_root")) == file:
-        places["results_root"] = results_root_of(folder, options.name, stated, options.path.results_root)
-    path = replace(
-        options.path,
-        experiments_root=places.get("experiments_root", options.path.experiments_root),
-        results_root=places.get("results_root", options.path.results_root),
-    )
-    return replace(options, name=folder.name, path=path)
+    if is_set:
+        return replace(options, name=folder.name)
+    parent = stated if Path(stated).resolve() == folder.parent.resolve() else _short(folder.parent)
+    if key == "results_root":
+        return replace(options, name=folder.name, path=replace(options.path, results_root=parent))
+    results = options.path.results_root
+    if _file_of(paths.where("results_root")) == file:
+        results = results_root_of(folder, options.name, stated, results)
+    return replace(options, name=folder.name, path=replace(options.path, experiments_root=parent, results_root=results))
 
 
 def results_root_of(folder: Path, name: str, experiments_root: str, results_root: str) -> str:
@@ -78,6 +78,16 @@ def results_root_of(folder: Path, name: str, experiments_root: str, results_root
     if is_in_project and not os.path.isabs(results_root):
         return _short(folder.parents[depth] / results_root)
     return inside
+
+
+def _logged_name(folder: Path) -> str | None:
+    """Return the name with which a run of an earlier version, without identity.json, was last started."""
+    try:
+        text = (folder / names.TRAIN_LOG).read_text(encoding="utf-8", errors="replace")
+    except OSError:
+        return None
+    logged = re.findall(r"(?m) run folder: (.+)$", text)
+    return PureWindowsPath(logged[-1]).name if logged else None  # it splits at both kinds of slash
 
 
 def _file_of(mark: Mark) -> Path | None:

@@ -10,9 +10,9 @@ from vsr.engine.stage_changes import BUDGET_KEYS, described, stage_changes
 from vsr.reports.ema_lag import decay_of_run, warn_of_lagging_average
 from vsr.runs.budget import Budget, read_budget
 from vsr.runs.checkpoints import step_of
-from vsr.runs.differences import Difference
-from vsr.runs.folder import best_weights, newest_weights, numbered_weights, read_options, run_root
-from vsr.runs.identity import read_identity
+from vsr.runs.differences import Difference, differences
+from vsr.runs.folder import best_weights, is_test, newest_weights, numbered_weights, read_options, run_root
+from vsr.runs.identity import TRAINING, read_identity, start_of
 from vsr.runs.names import MODELS, OPTIONS
 from vsr.runs.status import status_of
 from vsr.weights.of_run import run_weights
@@ -162,6 +162,30 @@ def for_test(options: Options, *, named: bool | None = None) -> Options:
         log.info("using the run's weights; ignored: path.pretrain_network_g%s. --set names other weights", more)
         path = replace(path, param_key_g=key, strict_load_g=True, bgr_g=None)
     return with_weights(replace(options, path=path), weights)
+
+
+def check_repeated_test(file: Path, options: Options) -> None:
+    """Warn if ``file`` is the options.yml of a test, and its checkpoint has been replaced since then.
+
+    Raises:
+        ValueError: The new weights were trained with other options of network_g, as after --fresh.
+    """
+    weights = options.path.pretrain_network_g
+    if file.name != OPTIONS or not is_test(file.parent) or not isinstance(weights, str):
+        return
+    earlier = read_identity(file.parent)
+    if earlier.start is None or run_options(file.parent).get("path.pretrain_network_g") != weights:
+        return
+    now = start_of(Path(weights))
+    if now is None or now.digest == earlier.start.digest:
+        return
+    changes = differences(earlier.start.run, now.run, TRAINING) if earlier.start.run and now.run else []
+    if of_network := [change for change in changes if change.key.startswith("network_g")]:
+        raise ValueError(
+            f"{file}: expected the weights that this test has measured in {weights}, found those of another network: "
+            f"{described(of_network)}. Test a run by the {OPTIONS} in its own folder."
+        )
+    log.warning("%s: %s holds other weights now than this test has measured", file, weights)
 
 
 def with_weights(options: Options, weights: str) -> Options:
