@@ -81,3 +81,38 @@ def test_stages_in_a_circle_are_refused(tiny):
     tiny.write_text(tiny.read_text().replace("path: {", f"path: {{pretrain_network_g: {{stage: '{tiny}'}}, "))
     with pytest.raises(ValueError, match="a run folder of its own for each stage"):
         stages(tiny)
+
+
+@pytest.mark.slow
+def test_a_finished_stage_of_another_kind_is_refused_and_kept(second, tmp_path, capsys):
+    command = ["-opt", str(second), "--all-stages", "--fraction", "0.125"]
+    assert train_main(command) == 0
+    weights = tmp_path / "experiments/tiny/models/net_g_1.pth"
+    before = weights.read_bytes()
+    for change, text in {
+        "train.fraction=0.25": "train.fraction was 0.125 and is 0.25 now",
+        "network_g.width=4": "network_g.width was 8 and is 4 now",
+        "manual_seed=4": "manual_seed was 3 and is 4 now",
+        "train.losses.pixel.loss_weight=2": "train.losses.pixel.loss_weight was 1",
+        "train.total_iter=24": "train.total_iter was 8 and is 24 now",
+    }.items():
+        capsys.readouterr()
+        assert train_main([*command[:3], "--set", "train.fraction=0.125", "name=real", change]) == 1
+        assert text in "".join(capsys.readouterr())
+    assert weights.read_bytes() == before
+
+    other_seed = [*command, "--set", "name=real", "manual_seed=4"]
+    assert train_main([*other_seed, "--force"]) == 0
+    capsys.readouterr()
+    assert train_main(other_seed) == 0  # the second stage has begun
+    assert "manual_seed was 3 and is 4 now. Building on it" in "".join(capsys.readouterr())
+
+
+@pytest.mark.slow
+def test_a_stage_that_was_shortened_alone_is_taken_but_not_that_of_a_trial(second, tiny):
+    second.write_text(second.read_text().replace("total_iter: 16", "total_iter: 1"))
+    command = ["-opt", str(second), "--all-stages"]
+    assert train_main(["-opt", str(tiny), "--set", "train.total_iter=1"]) == 0
+    assert train_main(command) == 0
+    assert train_main([*command, "--fresh", "--set", "train.total_iter=1"]) == 0
+    assert train_main([*command, "--set", "name=real"]) == 1

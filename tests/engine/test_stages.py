@@ -11,6 +11,7 @@ from vsr.engine.stages import for_test, starting_weights, trained_weights
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.runs.budget import Budget, write_budget
+from vsr.runs.identity import read_identity, write_identity
 from vsr.weights.load import read_weights
 
 STILL = ["train.optim_g.lr=0.0", "train.scheduler=null", "train.total_iter=1"]
@@ -83,3 +84,23 @@ def test_mistakes_in_the_stage_are_reported_like_others(tiny: Path) -> None:
         load_options(tiny, ["path.pretrain_network_g={stgae: x.yml}"])
     with pytest.raises(ValueError, match="expected text or a mapping with stage, weights or null, got 3"):
         load_options(tiny, ["path.pretrain_network_g=3"])
+
+
+def test_a_stage_that_was_not_trained_as_its_file_says_is_reported(tiny, tmp_path, caplog):
+    tiny.write_text(tiny.read_text().replace("total_iter: 8", "total_iter: 1"))
+    train(load_options(tiny))
+    options = load_options(tiny, second(tiny))
+    starting_weights(options)
+    assert "were not trained as" not in caplog.text
+
+    root = tmp_path / "experiments/tiny"
+    identity = read_identity(root)
+    write_identity(root, replace(identity, code=dict.fromkeys(identity.code, "edited")))
+    tiny.write_text(tiny.read_text().replace("manual_seed: 3", "manual_seed: 4"))
+    starting_weights(options)
+    assert "manual_seed was 3 and is 4 now; the code of network_g" in caplog.text
+
+    caplog.clear()
+    (root / "identity.json").unlink()  # as in earlier versions
+    starting_weights(options)
+    assert "manual_seed was 3 and is 4 now. If" in caplog.text
