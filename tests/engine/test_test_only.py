@@ -6,10 +6,10 @@ import numpy as np
 import pytest
 
 from vsr.config import OptionError, load_options
-from vsr.data.files.images import write_image
 from vsr.engine.stages import is_finished
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
+from vsr.media.images import write_image
 from vsr.prepare.check import check_data
 from vsr.runs.folder import read_log
 
