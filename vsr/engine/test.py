@@ -17,6 +17,7 @@ from vsr.data.pairing.report import warn_of_faulty_pairs
 from vsr.engine.identities import identity_of_test
 from vsr.engine.run_folder import ResultsFolder
 from vsr.engine.stages import for_test, run_options
+from vsr.engine.validating.checks import check_val_options
 from vsr.engine.validating.evaluate import EvaluationSet, evaluate
 from vsr.engine.validating.frame_pictures import frame_writer
 from vsr.engine.validating.restored_frames import RestoredFrames, find_restored
@@ -28,7 +29,7 @@ from vsr.reports.costs import Cost, cost_to_store
 from vsr.reports.ema_lag import decay_of_run, warn_of_lagging_average
 from vsr.reports.measured import write_about
 from vsr.reports.pages.report import common_baseline, pick_examples, write_report
-from vsr.reports.results import format_sets, write_csv, write_sets_csv
+from vsr.reports.results import decimals_of, format_sets, write_csv, write_sets_csv
 from vsr.reports.runs import budget_note
 from vsr.reports.saved_frames import read_saved, saved_file
 from vsr.reports.summary import Example, Results
@@ -106,6 +107,11 @@ def measure_restored(options: Options, restored: Path) -> dict[str, list[Record]
     Returns:
         The records of each set that ``restored`` has, by the key of its section.
     """
+    if options.val.compare_alone:
+        raise ValueError(
+            "val.compare_alone: expected false with --restored, which runs no network, got true. "
+            "Add --set val.compare_alone=false."
+        )
     keys = _test_keys(options)
     device = dist.init(options.dist.timeout)
     # The stored options must not name weights or methods that had no part in these frames.
@@ -169,6 +175,7 @@ def _test(
     options = model.options
     root = folder.root
     for test_set in test_sets:
+        check_val_options(test_set, model)
         test_set.check_memory(model)
     folder.start(options)  # the test can run now; until here the previous results stay in place
     logs.to_file(root / TEST_LOG)
@@ -311,6 +318,11 @@ def facts(
     return _facts(model, _of_weights(model, Path(weights)), sets, data)
 
 
+def _alone_fact(results: Results) -> str:
+    values = ", ".join(f"{name} {value:.{decimals_of([value])}f}" for name, value in results.totals_alone.items())
+    return f"{results.name}: {values} with {results.alone_means}"
+
+
 def _facts(
     model: RestorationModel, subject: Subject, sets: Sequence[Results], fingerprints: Mapping[str, str | None]
 ) -> dict[str, str]:
@@ -327,6 +339,7 @@ def _facts(
             "Training": subject.budget,
             "Digest of the weights": subject.digest,
             "Inference": sets[0].origin.inference if sets[0].origin else "",
+            "Alone": "; ".join(_alone_fact(results) for results in sets if results.alone is not None),
             "Device": f"{device_name(model.device)}, {processes}",
             "Time": ", ".join(seconds),
         }

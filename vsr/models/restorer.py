@@ -61,6 +61,7 @@ class Restorer(Model):
     compares_input = False  # also measure the input if val.compare_bicubic is false
     set_key = ""  # key in ``datasets`` of the set that is being restored
     rounding: Rounding | None = None  # of that set; None: each frame decides by its own GT
+    left_out: Collection[str] = ()  # keys of the frames of that set that are restored, but not measured
     output_name = "restored"  # the output of the network that ``restore`` returns; another one to save its pictures
     _checked_bands: tuple[tuple[int, ...], ...] = ()  # the channels of LQ and GT that ``check_bands`` has accepted
     _runners: dict[str, Runner] | None = None  # by output; only during a validation, when the weights do not change
@@ -202,14 +203,14 @@ class Restorer(Model):
             after_gaps: Keys of frames whose predecessors are missing: they are not compared with the frame before.
 
         Returns:
-            One record per frame, in the set's order: the same list on every process, for any number of
-            processes.
+            One record per frame that is not ``left_out``, in the set's order: the same list on every process, for any
+            number of processes.
         """
         self.inference_network.eval()
         records: list[Record] = []
         clips = ClipValues(self.metrics, bands=self.of_bands)
         previous_clip = ""
-        previous: Pictures | None = None  # of the last frame, unless that was not finite
+        previous: Pictures | None = None  # of the last frame, unless that was not finite or not counted
         if restore is None:
             results = self.restored(loader)
         else:
@@ -226,18 +227,21 @@ class Restorer(Model):
                     starts_anew = is_image or key in after_gaps
                     before = None if starts_anew or clip != previous_clip else previous
                     previous_clip = clip
-                    previous = (picture, truth) if is_finite else None
+                    is_counted = key not in self.left_out
+                    previous = (picture, truth) if is_finite and is_counted else None
                     clips.add(key, picture, truth, first=starts_anew or is_predicted)
                     if number < lead:
                         continue
 
+                    if on_frame:
+                        on_frame(key, self._to_save(frame, picture, target, batch))
+                    if not is_counted:
+                        continue
                     if is_finite:
                         values = self._measure(picture, truth, before, {**batch, "key": [key]})
                     else:  # uint8 has no NaN: the frame would be measured as black
                         log.warning("%s: the restored frame has non-finite values; its metrics are NaN", key)
                         values = dict.fromkeys(self._measurable(truth, before), math.nan)
-                    if on_frame:
-                        on_frame(key, self._to_save(frame, picture, target, batch))
                     records.append(Record(key, values, is_image, self.options.val.totals == "frames"))
         return self._gather(records, clips, lead)
 

@@ -165,12 +165,23 @@ def format_table(
         are placed in further blocks below.
     """
     names = metric_names(records, definitions)
-    shown = rows(records, names, baseline)
-    if len(shown) - 1 > MOST_ROWS:
-        shown = shown[-1:]
+    shown = _on_screen(rows(records, names, baseline))
     columns = dict.fromkeys([*names, *definitions])
     heading = f"{name}: {how(records, columns)}{how_beside(baseline, columns, beside)}"
     return "\n".join([heading, *_explained(shown, names, definitions, beside if baseline is not None else None)])
+
+
+def format_alone(
+    name: str, records: Sequence[Record], first: Iterable[str], alone: Sequence[Record], means: str
+) -> str:
+    """Return a table of the network beside the same network without neighbours; ``means`` says what that got."""
+    names = metric_names(records, first)
+    table = _blocks(_on_screen(rows(records, names, alone)), names, "alone")
+    return "\n".join([f"{name}, beside the network alone", *table, f"alone: {means}; gain: restored minus alone"])
+
+
+def _on_screen(every_row: list[Row]) -> list[Row]:
+    return every_row[-1:] if len(every_row) - 1 > MOST_ROWS else every_row
 
 
 def set_row(
@@ -285,6 +296,15 @@ def _explained(
     shown: Sequence[Row], names: Sequence[str], definitions: Mapping[str, str], beside: str | None
 ) -> list[str]:
     """Return the lines of a table, followed by an explanation of its columns; without a baseline ``beside`` is None."""
+    lines = _blocks(shown, names, beside)
+    lines += [f"{metric}: {definitions[metric]}" for metric in names if metric in definitions]
+    if names and beside is not None:
+        lines.append(f"{beside}: {BESIDE[beside]}; gain: restored minus {beside}")
+    return lines
+
+
+def _blocks(shown: Sequence[Row], names: Sequence[str], beside: str | None) -> list[str]:
+    """Return the lines of a table; metrics that do not fit the screen are placed in further blocks below."""
     labels = ["", *(_shorten(row.label) for row in shown)]
     lines: list[str] = []
     table: list[list[str]] = []
@@ -294,11 +314,7 @@ def _explained(
             lines += [*lay_out(table), ""]
             table = []
         table = [*(table or [labels]), *columns]
-    lines += lay_out(table)
-    lines += [f"{metric}: {definitions[metric]}" for metric in names if metric in definitions]
-    if names and beside is not None:
-        lines.append(f"{beside}: {BESIDE[beside]}; gain: restored minus {beside}")
-    return lines
+    return lines + lay_out(table)
 
 
 def _columns(metric: str, shown: Sequence[Row], beside: str | None) -> list[list[str]]:

@@ -6,7 +6,7 @@ from functools import cached_property
 
 import numpy as np
 
-from vsr.reports.results import Row, format_table, set_row, totals
+from vsr.reports.results import Row, format_alone, format_table, set_row, totals
 from vsr.runs.origin import Origin
 from vsr.utils.records import Record
 
@@ -41,6 +41,8 @@ class Results:
         baseline: Records of the unprocessed input; None: no comparison.
         beside: Kind of the baseline, a key of ``vsr.reports.results.BESIDE``.
         others: Records of more baselines, by name (``Restorer.baselines``).
+        alone: Records of the network without neighbours, or without the other view; None: not measured.
+        alone_means: What the network got then.
         reference: Reference of disparity metrics, a key of ``vsr.reports.results.REFERENCES``.
         definitions: Each metric's exact definition, by its name, in the order of the columns.
         higher_is_better: By metric; missing: True.
@@ -54,6 +56,8 @@ class Results:
     baseline: Sequence[Record] | None = None
     beside: str = "bicubic"
     others: Mapping[str, Sequence[Record]] = field(default_factory=dict)
+    alone: Sequence[Record] | None = None
+    alone_means: str = ""
     reference: str | None = None
     definitions: Mapping[str, str] = field(default_factory=dict)
     higher_is_better: Mapping[str, bool] = field(default_factory=dict)
@@ -67,6 +71,11 @@ class Results:
         return totals(self.records, self.definitions)
 
     @cached_property
+    def totals_alone(self) -> dict[str, float]:
+        """The totals of ``alone``; empty if it was not measured."""
+        return totals(self.alone or (), self.definitions)
+
+    @cached_property
     def baselines(self) -> dict[str, dict[str, float]]:
         """The totals of each baseline, by its name; 'input' is ``baseline``."""
         measured = {**({} if self.baseline is None else {"input": self.baseline}), **self.others}
@@ -78,5 +87,8 @@ class Results:
         return set_row(self.name, self.records, self.baseline, self.reference)
 
     def table(self) -> str:
-        """Return the table for the screen."""
-        return format_table(self.name, self.records, self.definitions, self.baseline, self.beside)
+        """Return the table for the screen, and below it the comparison with ``alone``."""
+        table = format_table(self.name, self.records, self.definitions, self.baseline, self.beside)
+        if self.alone is None:
+            return table
+        return f"{table}\n\n{format_alone(self.name, self.records, self.definitions, self.alone, self.alone_means)}"

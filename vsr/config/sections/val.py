@@ -67,12 +67,16 @@ class ValOptions:
     protocol: str | None = named("PROTOCOLS", "measurement", default=None)
     # Total of a data set: the mean of the means of its clips, or the mean of all frames.
     totals: Literal["clips", "frames"] = option("clips", "measurement")
+    # Frames at the start and at the end of each clip that are restored, but not measured, as in older papers.
+    crop_frames: int = option(0, "measurement", least=0)
     # Set and metric that choose the best checkpoint.
     best: BestOptions = option(BestOptions, "measurement")
     # Finish when validation no longer improves; null: at total_iter.
     early_stop: EarlyStopOptions | None = option(None, "length")
     # Also measure the bicubically enlarged LQ as a baseline; at scale 1 the LQ itself.
     compare_bicubic: bool = option(False, "measurement")
+    # Also measure the network with every neighbour replaced by the frame itself, or the other view by the view itself.
+    compare_alone: bool = option(False, "measurement")
     # Clip networks: frames to restore at once, which limits the memory; 0: whole clips.
     chunk: int = option(0, "measurement", least=0)
     # Frames that neighbouring chunks share; with 20 BasicVSR loses less than 0.01 dB.

@@ -23,6 +23,7 @@ from vsr.runs import names
 from vsr.runs.checkpoints import checkpoint_digests, checkpoint_entries, step_of
 from vsr.runs.origin import Origin, weights_digest
 from vsr.runs.validations import BestCheckpoint, BestValue, ValidationState, beats
+from vsr.utils.records import Record
 from vsr.utils.text import some
 
 log = logging.getLogger(__name__)
@@ -91,18 +92,12 @@ class BestWeights:
         So all validations of a run are totals of the same frames: a black frame cannot select the best weights.
         """
         uncounted = {metric: set(keys) for metric, keys in state.uncounted.get(part.name, {}).items()}
-        records = []
-        for record in results.records:
-            counted = {
-                metric: value
-                for metric, value in record.metrics.items()
-                if math.isinf(value) or record.key not in uncounted.get(metric, ())
-            }
-            records.append(replace(record, metrics=counted))
+        records = _counted(results.records, uncounted)
+        alone = None if results.alone is None else _counted(results.alone, uncounted)
         origin = None
         if dist.is_main():
             origin = self._origin(state, part, weights_digest(self.model.inference_network.state_dict()))
-        return replace(results, records=records, origin=origin)
+        return replace(results, records=records, alone=alone, origin=origin)
 
     def _origin(self, state: ValidationState, part: EvaluationSet, weights: str) -> Origin:
         origin = part.origin(self.model, weights, state.revisions.get(part.name, 0))
@@ -130,7 +125,7 @@ class BestWeights:
         if dist.any_process(_shapes(weights) != _shapes(network.state_dict())):
             return None
         with _swapped(network, weights):
-            ((part, results),) = evaluate(self.model, [self.selecting_set], lambda _: None)
+            ((part, results),) = evaluate(self.model, [self.selecting_set], lambda _: None, with_alone=False)
             return self.comparable(state, part, results)
 
     # ---------------------------------------------------------------- before new results compete
@@ -258,6 +253,19 @@ def note_infinite_values(state: ValidationState, results: Results) -> None:
             log.warning(
                 "%s: the run no longer counts %s of %s, which was infinite", results.name, metric, some(infinite)
             )
+
+
+def _counted(records: Sequence[Record], uncounted: Mapping[str, set[str]]) -> list[Record]:
+    """Return the records without the finite values of the frames that are ``uncounted`` for a metric."""
+    kept = []
+    for record in records:
+        counted = {
+            metric: value
+            for metric, value in record.metrics.items()
+            if math.isinf(value) or record.key not in uncounted.get(metric, ())
+        }
+        kept.append(replace(record, metrics=counted))
+    return kept
 
 
 def _shapes(weights: Mapping[str, Tensor]) -> dict[str, tuple[int, ...]]:

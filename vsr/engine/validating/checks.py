@@ -1,6 +1,7 @@
 """Checks before the first step, so that an error which would stop the first validation stops the start of a run."""
 
 import contextlib
+import functools
 import logging
 from collections.abc import Iterator, Sequence
 from typing import Any
@@ -17,11 +18,13 @@ from vsr.engine.validating.loaded_set import LoadedSet
 from vsr.engine.validating.memory_pictures import memory_pictures
 from vsr.interfaces import spec_of
 from vsr.models import restorer
+from vsr.models.alone import check_alone, restore_alone
 from vsr.models.own_code import warning_of_raw_weights
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist
 from vsr.runs.validations import ValidationState, read_state
 from vsr.utils.memory import out_of_memory
+from vsr.utils.seeds import seeded
 
 log = logging.getLogger(__name__)
 
@@ -37,6 +40,10 @@ def check_validation(
         folder: Of the run. A set whose files an earlier validation has read is not read again.
         is_finished: The run has no steps left.
     """
+    if model.options.val.compare_alone and not sets:
+        raise ValueError("val.compare_alone: expected a validation set, got none. Add datasets.val, or remove this.")
+    for part in sets:
+        check_val_options(part, model)
     if is_finished:
         # Only a trial shows which methods a user's ``restore`` applies, and so whether the stored results still hold.
         if restores_itself(model):
@@ -53,6 +60,23 @@ def check_validation(
             check_every_sample(part, model)
         dist.wait_for_all()
         try_first_samples(part, model)
+
+
+def check_val_options(part: LoadedSet, model: RestorationModel) -> None:
+    """Raise ValueError if val.crop_frames or val.compare_alone has no meaning for this model on this set."""
+    val = model.options.val
+    if val.crop_frames and model.validates_itself:
+        raise ValueError(
+            f"val.crop_frames: expected 0 for {model.options.model_type}, which runs its own validation, got "
+            f"{val.crop_frames}. Remove it."
+        )
+    if not val.compare_alone:
+        return
+    with seeded(0):  # a user's data set may draw from the global random numbers
+        sample = part.first_sample(model)
+    check_alone(model, sample, f"datasets.{part.key}")
+    if not model.metrics:
+        raise ValueError("val.compare_alone: expected a metric in val.metrics to compare by, got none. Add one.")
 
 
 def check_every_sample(part: LoadedSet, model: RestorationModel) -> None:
@@ -81,6 +105,8 @@ def try_first_samples(part: LoadedSet, model: RestorationModel) -> None:
     try:
         with _without_warnings_of_frames(), warning_of_raw_weights(model, model.network_g, model.inference_network):
             restorer.Restorer.validate(model, batches)  # not model.validate: a subclass may count validations
+            if model.options.val.compare_alone:
+                restorer.Restorer.validate(model, batches[:1], restore=functools.partial(restore_alone, model))
         for name in model.options.val.save_outputs:
             list(output_pictures(model, batches, name))
     except (RuntimeError, MemoryError) as error:

@@ -13,6 +13,7 @@ from vsr.models.restoration import RestorationModel
 from vsr.registry import METRICS
 from vsr.reports.results import REFERENCES
 from vsr.runs.origin import Origin, digest_of, listed
+from vsr.utils.text import amount
 
 log = logging.getLogger(__name__)
 
@@ -111,10 +112,14 @@ def definitions(model: RestorationModel, sets: Sequence[LoadedSet]) -> Mapping[s
     reference = _disparity_reference(model, sets)
     defined = {}
     for name, metric in model.metrics.items():
-        defined[name] = metric.definition + _of_data(model, metric, sets)
+        defined[name] = metric.definition + _of_frames(model.options.val.crop_frames) + _of_data(model, metric, sets)
         if metric.of_pairs and reference:
             defined[name] += f"; {reference}"
     return defined
+
+
+def _of_frames(cropped: int) -> str:
+    return f", without {amount(cropped, 'frame')} at each end of a clip" if cropped else ""
 
 
 def _of_data(model: RestorationModel, metric: Metric, sets: Sequence[LoadedSet]) -> str:

@@ -5,6 +5,7 @@ import sys
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
+from functools import partial
 from typing import TypeVar
 
 import numpy as np
@@ -30,6 +31,7 @@ from vsr.engine.validating.frame_pictures import (
 )
 from vsr.engine.validating.loaded_set import LoadedSet
 from vsr.engine.validating.memory_pictures import memory_pictures
+from vsr.models.alone import describe_alone, restore_alone
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.restorer import OnFrame, Restore
 from vsr.processes import dist
@@ -97,7 +99,17 @@ class EvaluationSet(LoadedSet):
                 self._has_noted_bands = True
                 log.info("%s: val.compare_bicubic is ignored, as there is no GT with the bands of LQ", self.name)
             return None
+        return self.measure_input(model, stop=stop)
+
+    def measure_input(self, model: RestorationModel, *, stop: StopRequest | None = None) -> list[Record]:
+        """Measure the input, upsampled if necessary, with the model's metrics."""
         return self._measure_once("input", model, lambda batch: self.bicubic(batch, of_pairs=model.of_pairs), stop)
+
+    def alone(self, model: RestorationModel, *, stop: StopRequest | None = None) -> list[Record] | None:
+        """Measure the network without neighbours, or without the other view; None unless val.compare_alone is set."""
+        if not self.options.val.compare_alone:
+            return None
+        return self.measure(model, stop=stop, restore=partial(restore_alone, model))
 
     def baselines(self, model: RestorationModel, *, stop: StopRequest | None = None) -> dict[str, list[Record]]:
         """Measure the baselines that the model class defines, by name."""
@@ -158,9 +170,13 @@ class EvaluationSet(LoadedSet):
         """Load this process's share, and the ``lead`` samples before it, in batches of one; show the progress."""
         model.rounding = self.rounding(model)
         watch = HangWatch(dist.patience())
-        with closing(self.loader(model, lead)) as loader:
-            batches = loader if stop is None else stop.until(loader)
-            yield with_progress(watch.each(batches), self.name, self.count_frames(loader))
+        model.left_out = self.left_out
+        try:
+            with closing(self.loader(model, lead)) as loader:
+                batches = loader if stop is None else stop.until(loader)
+                yield with_progress(watch.each(batches), self.name, self.count_frames(loader))
+        finally:
+            model.left_out = ()
 
     def _lead(self, model: RestorationModel) -> int:
         """Return how many frames before this process's share, from the same clip, the metrics need."""
@@ -206,6 +222,7 @@ def evaluate(
     *,
     stop: StopRequest | None = None,
     restore: Callable[[EvaluationSet], Restore] | None = None,
+    with_alone: bool = True,
 ) -> Iterator[tuple[EvaluationSet, Results]]:
     """Measure a model and its baselines on each set, and summarise the results.
 
@@ -215,6 +232,7 @@ def evaluate(
         on_frame: Returns the function that is called with every restored frame of a set.
         stop: Ends this early if a process is asked to stop; an incomplete set is not yielded.
         restore: Returns the function that restores the batches of a set, instead of the model's network.
+        with_alone: Whether to follow val.compare_alone.
 
     Yields:
         Each set with its results as soon as they are complete, so that they can be written before the next one.
@@ -225,6 +243,7 @@ def evaluate(
         seconds_of_all_processes = (time.perf_counter() - began) * dist.world_size()
         baseline = part.baseline(model, stop=stop)
         other_baselines = part.baselines(model, stop=stop)
+        alone = part.alone(model, stop=stop) if with_alone else None
         if stop is not None and stop.asked():
             return
         results = Results(
@@ -233,6 +252,8 @@ def evaluate(
             baseline=baseline,
             beside=part.beside,
             others=other_baselines,
+            alone=alone,
+            alone_means=describe_alone(model) if alone is not None else "",
             reference=part.reference(model),
             definitions=definitions(model, sets),
             higher_is_better={name: higher_is_better(model.options, model, name) for name in model.metrics},

@@ -51,6 +51,7 @@ class LoadedSet:
         self.methods_checked = False  # see ``warn_of_unapplied_methods``
         self._rounding: Rounding | None = None
         self._warn_of_unused_range()
+        self.left_out = self._cropped_frames(options.val.crop_frames)
 
     def first_sample(self, model: RestorationModel) -> Any:
         """Return the first sample as the model gets it; for a clip that is read frame by frame, one frame."""
@@ -121,6 +122,41 @@ class LoadedSet:
         """Return the keys of the frames whose predecessors are missing."""
         clips = getattr(self.dataset, "clips", None)
         return clips.after_gaps() if isinstance(clips, ClipSet) else ()
+
+    def _cropped_frames(self, count: int) -> frozenset[str]:
+        """Return the keys of the first and last ``count`` frames of each clip; raise ValueError if that leaves none."""
+        if not count:
+            return frozenset()
+        cropped = []
+        for clip, keys in self._frames_by_clip().items():
+            if len(keys) <= 2 * count:
+                raise ValueError(
+                    f"val.crop_frames: expected clips of more than {2 * count} frames, got {len(keys)} in {clip} of "
+                    f"datasets.{self.key}. Lower it, or remove the clip from the set."
+                )
+            cropped += [*keys[:count], *keys[-count:]]
+        return frozenset(cropped)
+
+    def _frames_by_clip(self) -> dict[str, list[str]]:
+        """Return the keys of the frames of each clip, for val.crop_frames."""
+        clips = getattr(self.dataset, "clips", None)
+        if isinstance(clips, ClipSet):
+            return {clip.name: [clip.key(index) for index in range(len(clip))] for clip in clips.clips}
+
+        with seeded(0):  # a user's data set may draw from the global random numbers
+            first = self.dataset[0]
+            if "frames" in first:
+                samples = (self.dataset[index] for index in range(len(self.dataset)))
+                return {each["key"]: [f"{each['key']}/{frame}" for frame in each["frames"]] for each in samples}
+        if first["lq"].dim() != 4 or "interval" in first:
+            raise ValueError(
+                f"val.crop_frames: expected 0 for datasets.{self.key}, whose samples are not the frames of clips, got "
+                f"{self.options.val.crop_frames}. Remove it."
+            )
+        by_clip: dict[str, list[str]] = {}
+        for key in self.dataset.keys:
+            by_clip.setdefault(key.rpartition("/")[0], []).append(key)
+        return by_clip
 
     def count_frames(self, loader: WatchedLoader) -> int:
         """Return the number of frames in all samples of a loader."""

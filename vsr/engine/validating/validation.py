@@ -188,6 +188,7 @@ class Validation:
     def _log_totals(self, results: Results, step: int, remeasured: Remeasured | None) -> None:
         """Write the totals of a set to log.jsonl and the trackers."""
         values = {**results.totals, **self.model.compare(results.name, results.totals, results.baselines)}
+        values |= {f"{name}_alone": value for name, value in results.totals_alone.items()}
         self.progress.scalars({f"val/{results.name}/{name}": value for name, value in values.items()}, step)
         entry = {**_log_entry(results, step), **values}
         if remeasured and remeasured.results.name == results.name:
