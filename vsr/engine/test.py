@@ -21,6 +21,7 @@ from vsr.engine.validating.checks import check_val_options
 from vsr.engine.validating.evaluate import EvaluationSet, evaluate
 from vsr.engine.validating.frame_pictures import frame_writer
 from vsr.engine.validating.restored_frames import RestoredFrames, find_restored
+from vsr.engine.validating.restored_names import place_digest, place_name
 from vsr.models.restoration import RestorationModel
 from vsr.models.restorer import OnFrame
 from vsr.processes import dist, logs
@@ -37,7 +38,7 @@ from vsr.runs.checkpoints import step_of
 from vsr.runs.folder import root_of
 from vsr.runs.identity import write_identity
 from vsr.runs.names import BEST_WEIGHTS, PICTURES, REPORT, TEST_LOG, TOTALS, values_name
-from vsr.runs.origin import digest_of, weights_digest
+from vsr.runs.origin import weights_digest
 from vsr.utils.devices import device_name
 from vsr.utils.records import Record
 from vsr.weights.find import local_path
@@ -55,7 +56,7 @@ class Subject:
         step: Of the weights; None: unknown.
         budget: How their training was shortened or stretched.
         frames: The other program's, by the key of each set.
-        restored_by: The name of their folder or video.
+        restored_by: Where they are, and whether they are shifted in time; for captions.
     """
 
     digest: str
@@ -131,7 +132,7 @@ def measure_restored(options: Options, restored: Path) -> dict[str, list[Record]
             )
         test_sets = [EvaluationSet(key, options) for key in keys]
         frames = find_restored(restored, test_sets, stereo=model.of_pairs)
-        subject = Subject(digest=digest_of(str(restored.resolve())), frames=frames, restored_by=restored.resolve().name)
+        subject = Subject(digest=place_digest(restored), frames=frames, restored_by=place_name(restored))
         try:
             return _test(model, [part for part in test_sets if part.key in frames], subject, folder)
         finally:
@@ -197,6 +198,8 @@ def _test(
     for part, results in evaluate(model, test_sets, save, restore=other_frames if subject.frames else None):
         records[part.key] = list(results.records)
         log.info("\n%s", results.table())
+        if subject.frames and (shift := subject.frames[part.key].shift_watch.warn(results.name)):
+            subject = replace(subject, restored_by=f"{subject.restored_by} (shifted in time: {shift})")
         if not subject.frames:
             part.save_outputs(model, lambda name: frame_writer(root / PICTURES / name, options.val.suffix))
         model.compare(results.name, results.totals, results.baselines)
