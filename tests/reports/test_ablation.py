@@ -89,7 +89,7 @@ def test_equal_variants_seem_to_differ_once_in_twenty_comparisons():
 def test_lower_values_are_better_for_such_metrics_and_one_seed_shows_nothing():
     baseline = {0: 0.30, 1: 0.40, 2: 0.35}
     assert paired_difference({0: 0.20, 1: 0.31, 2: 0.25}, baseline).verdict(higher_is_better=False) is Verdict.BETTER
-    assert paired_difference({0: 0.01, 7: 0.01}, baseline).verdict(higher_is_better=False) is Verdict.NOISE
+    assert paired_difference({0: 0.01, 7: 0.01}, baseline).verdict(higher_is_better=False) is None
     assert paired_difference(baseline, baseline).verdict(higher_is_better=False) is Verdict.NOISE
     assert paired_difference({7: 0.01}, baseline) is None
 

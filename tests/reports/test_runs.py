@@ -29,7 +29,7 @@ def test_the_text_has_best_values_definitions_and_options_that_differ(tmp_path: 
     lines = compare_text(runs).splitlines()
     assert [line.split() for line in lines[1:3]] == [
         ["a", "20/30", "22.000", "at", "20"],
-        ["b", "10/30", "23.500*", "at", "10"],
+        ["b", "10/30", "23.500", "at", "10"],
     ]
     assert "psnr: PSNR, RGB, crop 2" in lines
     assert different_options(runs) == [("train.losses.pixel.type", ["L1Loss", "MSELoss"])]

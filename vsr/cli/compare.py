@@ -7,6 +7,7 @@ examples:
   vsr compare experiments/edvr_l1 experiments/edvr_mse
   vsr compare results/edvr results/basicvsr -o tests.html
   vsr compare experiments/edvr_l1 experiments/edvr_mse --text
+  vsr compare experiments/rates_* --curves curves.pdf
   vsr compare results/edvr results/basicvsr --figure fig.pdf --frame 000/00000042 --box 500 300 96 96
 """
 
@@ -33,6 +34,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="frames per set with pictures, worst first; 0: none (default: %(default)s)",
     )  # fmt: skip
     parser.add_argument("--names", nargs="+", metavar="NAME", help="labels of the runs; default: the folders' names")
+    parser.add_argument("--curves", type=Path, metavar="FILE", help="also write the validation curves as PNG and PDF")
     figure = parser.add_argument_group("the figure for a paper: a frame with a box, and each run's crop with its PSNR")
     figure.add_argument("--figure", type=Path, metavar="FILE", help="write it as PNG and PDF, instead of a page")
     figure.add_argument("--frame", metavar="KEY", help="KEY or SET/KEY; default: the frame with the median value")
@@ -44,7 +46,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(given: argparse.Namespace) -> int:
     from vsr.processes import logs
-    from vsr.reports.runs import read_runs
+    from vsr.reports.runs import read_runs, without_archived
 
     logs.setup()
     if given.pictures < 0:
@@ -55,10 +57,10 @@ def run(given: argparse.Namespace) -> int:
     if not writes_page and given.output != PAGE:
         flag = "--text" if given.text else "--figure"
         logging.getLogger(__name__).warning("ignored: --output, as %s writes no page", flag)
-    runs = read_runs(given.runs)
+    runs = read_runs(without_archived(given.runs))
     if given.names:
         runs = renamed(runs, given.names, "run")
-    show(runs, Path(given.output) if writes_page else None, pictures=given.pictures)
+    show(runs, Path(given.output) if writes_page else None, pictures=given.pictures, curves=given.curves)
     if given.figure:
         from vsr.reports.pages.figure import Box, write_figure
 
@@ -67,8 +69,11 @@ def run(given: argparse.Namespace) -> int:
     return 0
 
 
-def show(runs: "Sequence[Run]", page: Path | None, *, pictures: int = PICTURES) -> None:
-    """Print the comparison of runs; write it to ``page`` as well, with up to ``pictures`` frames of each set."""
+def show(runs: "Sequence[Run]", page: Path | None, *, pictures: int = PICTURES, curves: Path | None = None) -> None:
+    """Print the comparison of runs; write it to ``page`` as well, with up to ``pictures`` frames of each set.
+
+    ``curves`` is a file for the validation curves, which are written as PNG and PDF.
+    """
     from vsr.reports.pages.page import make_room, write_page
     from vsr.reports.pages.pictures import collect
     from vsr.reports.tables.text import compare_text
@@ -79,3 +84,7 @@ def show(runs: "Sequence[Run]", page: Path | None, *, pictures: int = PICTURES) 
         make_room(page, runs)
         write_page(page, runs, collect(runs, page, pictures) if pictures else [])
         print(f"\n{page}")
+    if curves is not None:
+        from vsr.reports.pages.curves_figure import write_curves
+
+        print(*write_curves(curves, runs), sep="\n")

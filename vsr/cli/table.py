@@ -46,13 +46,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(given: argparse.Namespace) -> int:
     from vsr.processes import logs
-    from vsr.reports.runs import read_runs
+    from vsr.reports.runs import read_runs, without_archived
     from vsr.reports.tables.table import make_table
     from vsr.reports.tables.variants import variants_of
     from vsr.utils.devices import choose_device
 
     logs.setup()
-    runs = read_runs([folder for name in given.runs for folder in _folders(Path(name))])
+    runs = read_runs([folder for name in without_archived(given.runs) for folder in _folders(Path(name))])
     variants = variants_of(runs, given.baseline)
     if given.baseline and not variants:
         log.warning("ignored: --baseline, as no two runs differ only in their seed")

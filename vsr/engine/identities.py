@@ -1,5 +1,6 @@
 """Find out the identity of a run or a test that is about to start; ``vsr.runs.identity`` stores it."""
 
+import logging
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
@@ -10,10 +11,13 @@ from vsr.data.inventory import UNKNOWN, Inventory, unpacked
 from vsr.engine.checkpoint import teacher_digest
 from vsr.engine.planning.reference_batch import samples_a_step
 from vsr.models.restoration import RestorationModel
+from vsr.optim.schedules import WarmupStableDecayLR
+from vsr.processes import logs
 from vsr.runs.code import code_of
 from vsr.runs.differences import Difference, differences
-from vsr.runs.identity import DataRecord, Edit, Identity, start_of
+from vsr.runs.identity import DataRecord, Edit, Identity, Start, start_of
 from vsr.runs.origin import digest_of
+from vsr.weights.load import fits_as_stage, read_weights
 
 
 def training_identity(model: RestorationModel, options: Options, data: Mapping[str, Inventory]) -> Identity:
@@ -28,10 +32,23 @@ def training_identity(model: RestorationModel, options: Options, data: Mapping[s
         options=to_data(options),
         steps=model.options.training.total_iter,
         samples=samples_a_step(model.options),
-        data={key: _data_record(inventory) for key, inventory in data.items()},
+        data={key: data_record(inventory) for key, inventory in data.items()},
         code=code_of(model.network_g),
         teacher=teacher_digest(model),
     )
+
+
+def training_start(model: RestorationModel, weights: Path | None) -> Start | None:
+    """Return the record of the weights that a new run has loaded; see ``start_of``."""
+    start = start_of(weights)
+    if start is None or weights is None:
+        return start
+    path = model.options.path
+    if path.strict_load_g:
+        return replace(start, fits=True)
+    with logs.muted(logging.WARNING):  # loading has logged the same
+        tensors = read_weights(weights, path.param_key_g, foreign_bgr=path.bgr_g)
+        return replace(start, fits=fits_as_stage(model.network_g, tensors))
 
 
 def identity_of_test(model: RestorationModel, weights: Path | None) -> Identity:
@@ -47,8 +64,12 @@ def continued(before: Identity, now: Identity, step: int) -> Identity:
     now = replace(now, start=before.start)
     if step == 0:  # nothing was trained in the earlier way
         return replace(now, edits=before.edits)
-    # A change of the length alone is no edit: the run equals one that had this length from the start.
+    # A change of the length alone is no edit: the run equals one that had this length from the start. That does not
+    # hold after the rate has decayed towards the earlier end.
     changes = differences(before, now, ("rates", "result", "seed"))
+    scheduler = (before.options.get("train") or {}).get("scheduler") or {}
+    if step == before.steps and scheduler.get("type") == WarmupStableDecayLR.__name__:
+        changes += [change for change in differences(before, now, ("length",)) if change.part == "steps"]
     edits = [Edit(step, str(change)) for change in changes if not _is_ignored_by_resume(change)]
     if not edits:
         return replace(now, edits=before.edits)  # they stay unknown in a run of an earlier version
@@ -60,7 +81,8 @@ def _is_ignored_by_resume(change: Difference) -> bool:
     return change.key.startswith("path.")
 
 
-def _data_record(inventory: Inventory) -> DataRecord:
+def data_record(inventory: Inventory) -> DataRecord:
+    """Return what an identity keeps of the files of a set."""
     samples, files = unpacked(inventory)
     sizes = [size for size in files.values() if size != UNKNOWN]
     return DataRecord(samples=samples, names=digest_of(list(files)), sized=len(sizes), sizes=digest_of(sizes))

@@ -1,45 +1,25 @@
 """Check that stored results belong to the weights that they are shown for, and that those of several runs compare."""
 
 import logging
-import math
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path, PureWindowsPath
 
+from vsr.reports.comparable import all_pairs, of_measurement, of_training
 from vsr.reports.measured import Measured
 from vsr.reports.runs import Run, bests_of, read_run, test_folder
 from vsr.runs.checkpoints import checkpoint_digests
 from vsr.runs.folder import best_weights, newest_weights
 from vsr.runs.names import BEST_WEIGHTS, MODELS
+from vsr.weights.of_run import trades_metric_for_texture
 
 log = logging.getLogger(__name__)
 
 
 def differences(runs: Sequence[Run], set_name: str, metric: str) -> list[str]:
-    """Return in what the values of a metric on a set differ besides the network; empty: they compare."""
-    latest = [(run, run.latest(set_name, metric)) for run in runs]
-    found = [(run, part) for run, part in latest if part is not None]
-    # An exact definition and a description from the options never read alike.
-    are_exact = all(run.definition(set_name, metric) for run, _ in found)
-    known: dict[str, list[tuple[str, object]]] = {}  # by aspect: the name and the value of each run that has one
-    for run, part in found:
-        aspects = {
-            "definition": run.definition(set_name, metric) if are_exact else run.described.get(metric),
-            "totals": part.origin.totals if part.origin else run.option("val.totals"),
-            "files": part.data,
-            "LQ": part.origin and part.origin.lq,
-            "frames counted": _counted(run.measured.get(set_name), metric),
-        }
-        for aspect, value in aspects.items():
-            known.setdefault(aspect, [])
-            if value:
-                known[aspect].append((run.name, value))
-    lines = []
-    for aspect, values in known.items():
-        if len({value for _, value in values}) > 1:
-            by_run = "; ".join(f"{name}: {value}" for name, value in values)
-            lines.append(f"{aspect} ({by_run})")
-    return lines
+    """Return in what the values of a metric on a set differ besides what the user varied; empty: they compare."""
+    pairs = all_pairs([run for run in runs if run.latest(set_name, metric)])
+    return [*of_training(pairs), *of_measurement(pairs, set_name, metric)]
 
 
 def ranked(
@@ -52,11 +32,18 @@ def ranked(
     return found, best, places
 
 
-def caveats(runs: Sequence[Run], metrics: Iterable[tuple[str, str]]) -> list[str]:
-    """Return a line for each reason to doubt the values of these sets and metrics."""
+def caveats(runs: Sequence[Run], metrics: Iterable[tuple[str, str]], *, compare: bool = True) -> list[str]:
+    """Return a line for each reason to doubt the values of these sets and metrics.
+
+    Args:
+        compare: Also name in what the runs differ. ``compare_variants`` does that for each of its rows.
+    """
     lines = []
+    pairs = all_pairs(runs) if compare else []
+    if found := of_training(pairs):
+        lines.append(f"not comparable, the runs differ in {', '.join(found)}")
     for set_name, metric in metrics:
-        if found := differences(runs, set_name, metric):
+        if found := of_measurement(pairs, set_name, metric):
             lines.append(f"{metric} on {set_name}: not comparable, the runs differ in {', '.join(found)}")
         for run in runs:
             part = run.latest(set_name, metric)
@@ -65,6 +52,9 @@ def caveats(runs: Sequence[Run], metrics: Iterable[tuple[str, str]]) -> list[str
             if since := run.redefined_at(set_name, metric):
                 lines.append(f"{run.name}: {metric} on {set_name} was measured in another way before step {since}")
     lines += [f"{run.name}: {text}" for run in runs if (text := _outdated(run))]
+    stops = [f"{run.name} at step {run.trained.stopped_at:,}" for run in runs if run.trained.stopped_at]
+    if stops:
+        lines.append(f"val.early_stop has ended {', '.join(stops)}")
     return list(dict.fromkeys([*lines, *_budgets(runs)]))
 
 
@@ -104,13 +94,14 @@ def own_test(run: Run) -> Run | None:
     if not test.measured:
         return None
     models = run.root / MODELS
-    files = [path for path in (best_weights(models), newest_weights(models)) if path]
+    best = None if trades_metric_for_texture(run.options, None) else best_weights(models)
+    files = [path for path in (best, newest_weights(models)) if path]
     digests = {digest for path in files for digest in checkpoint_digests(path)}
     if not files:  # only the logs were copied
         digests = {part.origin.weights for _, part in run.validations if part.origin}
     if _tests(test, run, digests, [path.name for path in files] or None):
-        return test
-    log.warning("%s: ignored, as it measured other weights than the best or newest of %s", folder, run.root)
+        return replace(test, trained_by=run, membership=run.membership, budget_note=run.budget_note)
+    log.warning("%s: ignored, as it measured other weights than those that %s hands out", folder, run.root)
     return None
 
 
@@ -157,9 +148,3 @@ def _outdated(test: Run) -> str:
     if digests and measured.isdisjoint(digests):
         return f"outdated, as {tested.name} has changed since this test"
     return ""
-
-
-def _counted(part: Measured | None, metric: str) -> int:
-    if part is None:
-        return 0
-    return sum(not math.isinf(record.metrics.get(metric, math.inf)) for record in part.records)

@@ -3,6 +3,7 @@
 import datetime
 import itertools
 import os
+import re
 from pathlib import Path
 
 from vsr.config.rules import MAX_NAME
@@ -14,6 +15,11 @@ def frame_file(root: Path, suffix: str | None, key: str) -> Path:
     path = root / f"{key}{f'_{suffix}' if suffix else ''}.png"
     name = os.fsencode(path.name)
     return path if len(name) <= 255 else path.with_name(f"{name[:230].decode(errors='ignore')}_{digest_of(key)}.png")
+
+
+def is_archived(folder: Path) -> bool:
+    """Return whether a folder has a name from ``archived_name``, which BasicSR gives too."""
+    return re.search(r"_archived_\d{8}_\d{6}(_\d+)?$", folder.absolute().name) is not None
 
 
 def archived_name(path: Path, *, suffix: str = "") -> Path:

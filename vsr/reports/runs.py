@@ -9,18 +9,23 @@ from pathlib import Path
 from typing import Any
 
 from vsr.config.dump import flatten
+from vsr.config.own_folder import results_root_of
 from vsr.media.images import natural_key
 from vsr.reports.costs import Cost, read_cost
+from vsr.reports.file_names import is_archived
 from vsr.reports.measured import Measured, finite, read_about, read_measured
 from vsr.reports.results import decimals_of
 from vsr.reports.saved_frames import SUFFIXES
-from vsr.runs.budget import read_budget
+from vsr.reports.trainings import Training, budget_note, training_of_run, training_of_test, unchanged_run
 from vsr.runs.differences import differences
-from vsr.runs.folder import has_started, is_test, read_log
+from vsr.runs.folder import has_started, is_test, read_log, root_of
 from vsr.runs.identity import Identity, read_identity
+from vsr.runs.membership import Membership, read_membership
 from vsr.runs.names import LOG, PICTURES, VALIDATION, values_name
 from vsr.runs.origin import read_origin
 from vsr.runs.status import Status, status_of
+from vsr.utils.text import and_more
+from vsr.weights.of_run import trades_metric_for_texture
 
 log = logging.getLogger(__name__)
 
@@ -65,6 +70,8 @@ class Run:
         restored_by: For a test of another program's frames: where they were.
         budget_note: How the length of the training differs from its recipe's; '': it does not.
         identity: What the run is, as far as its folder has recorded it.
+        membership: Its place in a sweep; for a test, that of the run whose weights it has measured.
+        trained_by: For a test that stands for a training run: that run.
     """
 
     name: str
@@ -83,6 +90,8 @@ class Run:
     restored_by: str = ""
     budget_note: str = ""
     identity: Identity = field(default_factory=lambda: Identity(options={}))
+    membership: Membership | None = None
+    trained_by: "Run | None" = None
 
     def option(self, key: str) -> str | None:
         """Return the option with this key path as text; None if it is not set."""
@@ -105,8 +114,8 @@ class Run:
 
     @property
     def seed(self) -> int:
-        """manual_seed of its options."""
-        seed = self.options.get("manual_seed")
+        """manual_seed of its options, or of the run that it stands for."""
+        seed = (self.trained_by or self).options.get("manual_seed")
         return seed if type(seed) is int else 0
 
     @property
@@ -117,8 +126,25 @@ class Run:
     @property
     def weights(self) -> Path | None:
         """The checkpoint that a test measured, or that a run started from."""
-        path = (self.options.get("path") or {}).get("pretrain_network_g")
-        return Path(path) if isinstance(path, str) else None
+        return _weights(self.options)
+
+    @cached_property
+    def trained(self) -> Training:
+        """How the measured weights were trained."""
+        if self.trained_by:
+            return self.trained_by.trained
+        if self.is_test:
+            return training_of_test(self.identity, self.weights, self.membership)
+        return training_of_run(self.root, self.identity, self.status, self.membership)
+
+    @property
+    def training_hours(self) -> float | None:
+        """The time that the measured weights were trained for, without earlier stages; None: unknown."""
+        if self.trained_by:
+            return self.trained_by.training_hours
+        if root := self.is_test and unchanged_run(self.identity, self.weights):
+            return read_run(root).training_hours
+        return self.hours.values[-1] if self.hours.values else None
 
     @property
     def finished(self) -> bool:
@@ -158,11 +184,14 @@ class Run:
     def best(self, set_name: str, metric: str) -> tuple[float, int | None] | None:
         """Return the best value of a metric on a set and its step; for a test its total. None: not measured.
 
-        Only values with the definition of the newest one count.
+        Only values with the definition of the newest one count. A run whose losses trade its metric for texture hands
+        out its last weights, so their value is returned.
         """
         last = self.latest(set_name, metric)
         if last is None:
             return None
+        if trades_metric_for_texture(self.options, None):
+            return last.totals[metric], last.step
         parts = [part for part in self.course.get(set_name, [last]) if _alike(part, last, metric)]
         known = [(part.totals[metric], part.step) for part in parts if metric in part.totals]
         sign = -1 if self.higher_is_better(metric) else 1
@@ -200,6 +229,16 @@ def read_runs(folders: Sequence[str | Path]) -> list[Run]:
     """
     roots = [next((p for p in (Path(f), Path("experiments", f)) if p.is_dir()), Path(f)) for f in folders]
     return [read_run(root, name) for root, name in zip(roots, distinct_names(roots), strict=True)]
+
+
+def without_archived(folders: Sequence[str | Path]) -> list[str | Path]:
+    """Drop the folders that vsr has archived, as a pattern such as experiments/* finds them; keep them if all are."""
+    archived = [folder for folder in folders if is_archived(Path(folder))]
+    if len(archived) == len(folders):
+        return list(folders)
+    if archived:
+        log.warning("not counted, as archived: %s. Rename a folder to count it", and_more(list(map(str, archived))))
+    return [folder for folder in folders if folder not in archived]
 
 
 def read_run(root: Path, name: str | None = None) -> Run:
@@ -245,6 +284,7 @@ def read_run(root: Path, name: str | None = None) -> Run:
             "of them. Name a folder below experiments/ or results/."
         )
     metrics = (options.get("val") or {}).get("metrics") or {}
+    weights = _weights(options)
     return Run(
         name=name or root.resolve().name,
         root=root,
@@ -262,13 +302,13 @@ def read_run(root: Path, name: str | None = None) -> Run:
         cost=read_cost(about.get("cost")),
         restored_by=str(about.get("restored_by", "")),
         budget_note=budget_note(root) or str(about.get("budget", "")),
+        membership=read_membership(root_of(weights) if weights and is_test(root) else root),
     )
 
 
-def budget_note(root: Path) -> str:
-    """Return how the run in this folder was shortened or stretched; '' if it has its recipe's length."""
-    budget = read_budget(root)
-    return budget.note() if budget else ""
+def _weights(options: Mapping[str, Any]) -> Path | None:
+    path = (options.get("path") or {}).get("pretrain_network_g")
+    return Path(path) if isinstance(path, str) else None
 
 
 def _logged(entry: Mapping[str, Any]) -> Measured:
@@ -288,8 +328,11 @@ def _alike(one: Measured, other: Measured, metric: str) -> bool:
 def test_folder(run: Run) -> Path | None:
     """Return the test folder of a training run, or None."""
     root = run.root.resolve()
-    stated = Path((run.options.get("path") or {}).get("results_root") or "results")
-    places = (stated / root.name, root.parent.parent / "results" / root.name)  # the second: both folders were copied
+    path = run.options.get("path") or {}
+    stated = path.get("results_root") or "results"
+    own = results_root_of(root, str(run.options.get("name")), path.get("experiments_root") or "experiments", stated)
+    # In the last two: the run has moved since its test, or both folders were copied.
+    places = (Path(own, root.name), Path(stated, root.name), root.parent.parent / "results" / root.name)
     return next((folder for folder in places if has_started(folder) or any(folder.glob(values_name("*")))), None)
 
 
@@ -311,11 +354,11 @@ def different_options(runs: Sequence[Run]) -> list[tuple[str, list[str]]]:
     changed = {difference.key for difference in found if difference.affects != "place"}
     flat = [dict(flatten(run.options)) for run in runs]
     keys = dict.fromkeys(key for options in flat for key in options)
-    rows = [(key, [options.get(key, "") for options in flat]) for key in keys if _overlaps(key, changed)]
+    rows = [(key, [options.get(key, "") for options in flat]) for key in keys if overlaps(key, changed)]
     return [(key, values) for key, values in rows if len(set(values)) > 1]
 
 
-def _overlaps(key: str, others: Iterable[str]) -> bool:
+def overlaps(key: str, others: Iterable[str]) -> bool:
     """Return whether a key path is one of the others, or lies above or below one: a whole section may differ."""
     return any(f"{key}.".startswith(f"{other}.") or other.startswith(f"{key}.") for other in others)
 

@@ -14,7 +14,7 @@ from vsr.config.effects import effect_of
 from vsr.config.fields import Effect
 from vsr.runs import names
 from vsr.runs.checkpoints import checkpoint_digests
-from vsr.runs.folder import is_of_run, is_test, read_options, root_of
+from vsr.runs.folder import is_of_run, is_test, numbered_weights, read_options, root_of
 from vsr.runs.origin import DIGITS, Origin, digest_of, read_origin
 from vsr.runs.status import status_of
 from vsr.utils.files import atomic_write, read_json, sha256
@@ -48,10 +48,14 @@ class Start:
     Args:
         digest: Of their content; NO_WEIGHTS: the run started from random ones.
         run: The identity of the run that trained them, such as a first stage; None: they lie in no run folder.
+        cut_at: Their step, if that run had not finished, or they are a checkpoint from before its end.
+        fits: Whether a training has loaded all of them, but for whole parts as stages add and drop them; None: unknown.
     """
 
     digest: str
     run: "Identity | None" = None
+    cut_at: int | None = None
+    fits: bool | None = None
 
 
 @dataclass(frozen=True)
@@ -92,7 +96,8 @@ class Identity:
         """Return the content of identity.json. ``measured`` has a file of its own."""
         start = None
         if self.start is not None:
-            start = {"digest": self.start.digest, "run": self.start.run.to_json() if self.start.run else None}
+            run = self.start.run.to_json() if self.start.run else None
+            start = {"digest": self.start.digest, "run": run, "cut_at": self.start.cut_at, "fits": self.start.fits}
         return {
             "steps": self.steps,
             "samples": self.samples,
@@ -119,13 +124,18 @@ class Identity:
                 samples=content["samples"],
                 data={key: DataRecord(**record) for key, record in content["data"].items()},
                 code=dict(content["code"]),
-                start=Start(digest=start["digest"], run=cls.from_json(start["run"])) if start else None,
+                start=_read_start(start) if start else None,
                 teacher=content["teacher"],
                 edits=None if edits is None else tuple(Edit(**edit) for edit in edits),
             )
         except (AttributeError, KeyError, TypeError, ValueError) as error:
             log.debug("a stored identity is damaged: %r", error)
             return None
+
+
+def _read_start(content: Mapping[str, Any]) -> Start:
+    run = Identity.from_json(content["run"])
+    return Start(digest=content["digest"], run=run, cut_at=content.get("cut_at"), fits=content.get("fits"))
 
 
 def write_identity(root: Path, identity: Identity) -> None:
@@ -146,7 +156,9 @@ def read_identity(root: Path, *, level: int = logging.DEBUG) -> Identity:
         options = _as_trained(stored.options, latest, "", latest)
     if is_test(root):
         return replace(stored, options=options, measured=_origins(root))
-    return replace(stored, options=options, steps=status_of(root).last_step, measured=_origins(root / names.VALIDATION))
+    status = status_of(root)
+    steps = status.last_step and max(status.last_step, status.step or 0)  # a smaller budget takes back no step
+    return replace(stored, options=options, steps=steps, measured=_origins(root / names.VALIDATION))
 
 
 def _as_trained(
@@ -187,7 +199,18 @@ def start_of(weights: Path | None) -> Start | None:
     # By the tensors, where the format allows it: the bytes of two files with the same weights may differ.
     digests = checkpoint_digests(weights)
     digest = digest_of(sorted(digests)) if digests else sha256(weights)[:DIGITS]
-    return Start(digest=digest, run=read_identity(root_of(weights)) if is_of_run(weights) else None)
+    if not is_of_run(weights):
+        return Start(digest=digest)
+    return Start(digest=digest, run=read_identity(root_of(weights)), cut_at=_cut_at(weights))
+
+
+def _cut_at(weights: Path) -> int | None:
+    """Return the step of a run's checkpoint, unless it is the best or the last one of a finished run."""
+    root = root_of(weights)
+    status = status_of(root)
+    steps = {path.name: step for step, path in numbered_weights(root / names.MODELS).items()}
+    step = steps.get(weights.name, status.step)
+    return None if status.finished and step == status.step else step
 
 
 def _origins(folder: Path) -> dict[str, Origin]:

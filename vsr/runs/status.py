@@ -60,7 +60,8 @@ def status_of(root: Path, options: Options | None = None, *, last_step: int | No
     else:
         step, validated = _progress_without_records(root, validation)
 
-    has_sets = any(key != "train" for key in asked.get("datasets") or {})
+    sets = asked.get("datasets") or {}
+    has_sets = any(key != "train" and not (section or {}).get("test_only") for key, section in sets.items())
     is_validated = validated is not None and validated >= (step or 0)
     return Status(
         step=step,

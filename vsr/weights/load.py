@@ -346,6 +346,13 @@ def fill(
     return set(fitting)
 
 
+def fits_as_stage(network: nn.Module, weights: Mapping[str, Tensor]) -> bool:
+    """Return whether ``weights`` fit ``network``, but for its scale and for whole parts, as between stages."""
+    weights = _translated(weights, "the checkpoint", network.state_dict().keys())
+    mismatch = compare(network, folded_to_grey(network, weights)[0])
+    return not mismatch.exists or mismatch.is_next_stage()
+
+
 def _fitting(
     network: nn.Module,
     weights: Mapping[str, Tensor],

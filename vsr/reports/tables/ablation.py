@@ -1,11 +1,14 @@
 """Compare the variants of an ablation with its baseline, over several seeds."""
 
+import itertools
 import math
+import statistics
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from vsr.reports.checks import differences, own_test
-from vsr.reports.runs import higher_is_better, metrics_of
+from vsr.reports.checks import own_test
+from vsr.reports.comparable import all_pairs, of_measurement, of_training
+from vsr.reports.runs import Run, higher_is_better, metrics_of
 from vsr.reports.tables.intervals import CONFIDENCE, Difference, Estimate, Verdict, estimate, paired_difference
 from vsr.reports.tables.variants import Variant
 
@@ -47,7 +50,7 @@ class Ablation:
         variants: The baseline first. Their runs are the finished ones, or the tests of these.
         scores: Of each variant, in the same order.
         method: Lines that say how the figures were computed.
-        doubts: A line for each run or value that is not counted.
+        doubts: A line for each run or value that is not counted, and for each mean or verdict that is withheld.
     """
 
     variants: Sequence[Variant]
@@ -76,28 +79,83 @@ class Ablation:
 
 def compare_variants(variants: Sequence[Variant]) -> Ablation:
     """Return each variant's mean over its seeds, and its paired difference to the first variant."""
-    doubts = [f"{run.name}: not counted, as it is unfinished" for v in variants for run in v.runs if not run.finished]
+    doubts = [_unfinished(run) for variant in variants for run in variant.runs if not run.finished]
     finished = [replace(variant, runs=[run for run in variant.runs if run.finished]) for variant in variants]
-    measured = _tests_if_all_have_one(finished)
+    measured = [replace(variant, hours=_mean_hours(variant.runs)) for variant in _tests_if_all_have_one(finished)]
     runs = [run for variant in measured for run in variant.runs]
     columns = metrics_of(runs)
+    higher = {column: higher_is_better(runs, column[1]) for column in columns}
 
-    scores: list[dict[Column, Score]] = [{} for _ in measured]
-    for column in columns:
-        baseline = measured[0]
-        baseline_values = _values(baseline, column)
-        higher = higher_is_better(runs, column[1])
-        for number, variant in enumerate(measured):
-            values = _values(variant, column)
-            doubts += _missing(variant, column, values)
-            if not values:
-                continue
-            score = Score(estimate(values))
-            comparable = variant is not baseline and not differences([*baseline.runs, *variant.runs], *column)
-            if comparable and (difference := paired_difference(values, baseline_values)):
-                score = Score(score.estimate, difference, difference.verdict(higher_is_better=higher))
-            scores[number][column] = score
+    values = []
+    for variant in measured:
+        of_variant, remarks = _values_of_one_experiment(variant, columns)
+        values.append(of_variant)
+        doubts += remarks
+
+    scores = [{column: Score(estimate(by_seed)) for column, by_seed in each.items()} for each in values]
+    for number, variant in enumerate(measured[1:], start=1):
+        shared = [column for column in values[number] if column in values[0]]
+        comparable, remarks = _comparable_columns(variant, measured[0], shared)
+        doubts += remarks
+        for column in comparable:
+            difference = paired_difference(values[number][column], values[0][column])
+            verdict = difference.verdict(higher_is_better=higher[column]) if difference else None
+            scores[number][column] = replace(scores[number][column], difference=difference, verdict=verdict)
+            if verdict is None:
+                doubts.append(f"{variant.name}: no verdict, as it shares fewer than two seeds with {measured[0].name}")
+    doubts = list(dict.fromkeys(doubts))
     return Ablation(variants=measured, columns=columns, scores=scores, method=_method(measured), doubts=doubts)
+
+
+def _unfinished(run: Run) -> str:
+    of_total = f" of {run.total:,}" if run.total else ""
+    return f"{run.name}: not counted, as it is unfinished ({run.status.step or 0:,}{of_total} steps)"
+
+
+def _mean_hours(runs: Sequence[Run]) -> float | None:
+    known = [hours for run in runs if (hours := run.training_hours) is not None]
+    return statistics.fmean(known) if known else None
+
+
+def _values_of_one_experiment(
+    variant: Variant, columns: Sequence[Column]
+) -> tuple[dict[Column, dict[int, float]], list[str]]:
+    """Return the values by column and seed where the seeds may be averaged, and a line for all that is left out."""
+    pairs = all_pairs(variant.runs)
+    if found := of_training(pairs, same_row=True):
+        return {}, [f"{variant.name}: no mean, as its seeds are not comparable: they differ in {', '.join(found)}"]
+    values = {}
+    remarks = []
+    mixed = {column: found for column in columns if (found := of_measurement(pairs, *column))}
+    for column in columns:
+        by_seed = _values(variant, column)
+        remarks += _missing(variant, column, by_seed)
+        if by_seed and column not in mixed:
+            values[column] = by_seed
+    for where, text in _by_reason(mixed):
+        remarks.append(f"{variant.name}: no mean of {where}, as its seeds are not comparable: they differ in {text}")
+    return values, remarks
+
+
+def _comparable_columns(
+    variant: Variant, baseline: Variant, columns: Sequence[Column]
+) -> tuple[list[Column], list[str]]:
+    """Return the columns in which a variant may be compared with the baseline, and why it may not in the others."""
+    pairs = list(itertools.product(baseline.runs, variant.runs))
+    start = f"{variant.name}: not comparable with {baseline.name}"
+    if found := of_training(pairs):
+        return [], [f"{start}, they differ in {', '.join(found)}"]
+    unlike = {column: found for column in columns if (found := of_measurement(pairs, *column))}
+    remarks = [f"{start} in {where}, they differ in {text}" for where, text in _by_reason(unlike)]
+    return [column for column in columns if column not in unlike], remarks
+
+
+def _by_reason(found: Mapping[Column, Sequence[str]]) -> list[tuple[str, str]]:
+    """Return the columns that have the same differences, and these, both in words."""
+    columns: dict[str, list[str]] = {}
+    for (set_name, metric), reasons in found.items():
+        columns.setdefault(", ".join(reasons), []).append(f"{metric} on {set_name}")
+    return [(", ".join(each), text) for text, each in columns.items()]
 
 
 def _tests_if_all_have_one(variants: Sequence[Variant]) -> list[Variant]:
@@ -127,6 +185,11 @@ def _missing(variant: Variant, column: Column, values: Mapping[int, float]) -> l
     return [f"{run.name}: not counted for {metric} on {set_name}, as it has no finite value" for run in lacking]
 
 
+def _steps(variant: Variant) -> str:
+    steps = sorted({run.trained.step or 0 for run in variant.runs})
+    return f"{steps[0]:,}" if len(steps) == 1 else f"{steps[0]:,} to {steps[-1]:,}"
+
+
 def _method(variants: Sequence[Variant]) -> list[str]:
     tested = all(run.is_test for variant in variants for run in variant.runs)
     source = "tests" if tested else "last validations"
@@ -134,6 +197,10 @@ def _method(variants: Sequence[Variant]) -> list[str]:
         f"Mean ± standard deviation of the {source} over the seeds",
         f"Difference to {variants[0].name}: paired by seed, with its {INTERVAL} (Student's t)",
     ]
+    runs = [run for variant in variants for run in variant.runs]
+    if runs and all(run.membership and run.membership.equal_time for run in runs):
+        steps = (f"{variant.name}: {_steps(variant)}" for variant in variants if variant.runs)
+        lines.append(f"The variants had the same time, not the same steps ({'; '.join(steps)})")
     if len(variants) > 2:
         lines.append("Each interval holds by itself: of 20 variants without effect, about one seems to differ")
     return lines

@@ -38,9 +38,11 @@ class Difference:
     margin: float | None
     seeds: int
 
-    def verdict(self, *, higher_is_better: bool) -> Verdict:
-        """Return BETTER or WORSE only if the interval excludes 0."""
-        if self.margin is None or abs(self.mean) <= self.margin:
+    def verdict(self, *, higher_is_better: bool) -> Verdict | None:
+        """Return BETTER or WORSE only if the interval excludes 0; None for one seed, which shows no noise."""
+        if self.margin is None:
+            return None
+        if abs(self.mean) <= self.margin:
             return Verdict.NOISE
         if (self.mean > 0) == higher_is_better:
             return Verdict.BETTER

@@ -6,7 +6,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from vsr.config import load_options
-from vsr.registry import NETWORKS
+from vsr.config.signatures import arguments
+from vsr.registry import DATASETS, NETWORKS
 from vsr.reports.costs import Cost, count_cost
 from vsr.reports.runs import Run
 from vsr.runs.checkpoints import checkpoint_entries
@@ -56,6 +57,19 @@ def row_cost(run: Run, size: Sequence[int] | None) -> RowCost:
         remark = f"{run.name}: no MACs for this size, as {reason}; --size {height} {width} shows the stored ones"
         return RowCost(Cost(stored.parameters), remark=remark)
     return RowCost(stored)
+
+
+def own_size(run: Run) -> tuple[int, int] | None:
+    """Return the height and width that a prediction network was trained or tested for; None for other networks."""
+    if "Prediction" not in str(run.options.get("model_type")):
+        return None
+    for section in (run.options.get("datasets") or {}).values():
+        kind = section.get("type")
+        defaults = {name: default for name, _, default in arguments("DATASETS", kind)} if kind in DATASETS.table else {}
+        height, width = (section.get(side, defaults.get(side)) for side in "HW")
+        if type(height) is int and type(width) is int and min(height, width) > 0:
+            return height, width
+    return None
 
 
 def _builds_measured_network(option: Mapping[str, Any], run: Run) -> bool:

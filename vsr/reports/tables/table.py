@@ -12,14 +12,16 @@ from torch.utils.benchmark import Timer
 from vsr.inference.complexity import complexity
 from vsr.ops import accelerate
 from vsr.reports.checks import caveats, differences, own_test, sources
+from vsr.reports.comparable import all_pairs, of_measurement
 from vsr.reports.results import BESIDE
 from vsr.reports.runs import Run, definitions_of, higher_is_better, metrics_of
 from vsr.reports.tables.ablation import Ablation, Column, compare_variants
 from vsr.reports.tables.quoted import read_quoted
-from vsr.reports.tables.row_costs import row_cost
+from vsr.reports.tables.row_costs import own_size, row_cost
 from vsr.reports.tables.table_text import MACS, PARAMETERS, SPEED, Row, Table, ablation_table
 from vsr.reports.tables.variants import Variant, variants_of
 from vsr.utils.devices import device_name
+from vsr.utils.text import and_more
 from vsr.weights.load import build_network, for_inference
 
 log = logging.getLogger(__name__)
@@ -34,6 +36,7 @@ def make_table(
     device: torch.device | None = None,
     variants: Sequence[Variant] | None = None,
     quoted: Path | None = None,
+    left_out: Sequence[str] = (),
 ) -> Table:
     """Make the table of several runs, with the unprocessed input if it was measured.
 
@@ -44,6 +47,7 @@ def make_table(
         variants: Of these runs, the baseline first; empty: a row for each run. None: runs that differ only in their
             seed share a row.
         quoted: A file with rows from papers, see ``read_quoted``.
+        left_out: For the caption: a line for each run of a sweep that is not among ``runs``.
 
     Raises:
         ValueError: No run has results.
@@ -61,6 +65,8 @@ def make_table(
         shown = [replace(tested(run), validation={}, course={}) for run in runs]
         rows = [_run_row(run, costs) for run in shown]
         notes = sources(shown)
+        if all(run.membership and run.membership.equal_time for run in shown):
+            notes.append("The runs had the same time, not the same steps")
         doubts = [f"{run.name}: no results" for run in shown if not run.measured]
 
     metrics = _by_set(metrics_of(shown))
@@ -69,7 +75,7 @@ def make_table(
     if not metrics:
         raise ValueError(f"{runs[0].root}: expected measured sets (SET.csv), found none. Run `vsr test` first.")
     unranked = [column for column in metrics if differences(shown, *column)]
-    doubts = [*caveats(shown, metrics), *doubts, *costs.remarks]
+    doubts = [*left_out, *caveats(shown, metrics, compare=not variants), *doubts, *costs.remarks]
     for line in doubts:  # CSV has no caption
         log.warning("%s", line)
 
@@ -78,7 +84,8 @@ def make_table(
         from_papers = read_quoted(quoted, metrics)
         rows = [*from_papers, *rows]
         notes += [f"{row.name}: quoted from {row.source}, not measured here" for row in from_papers]
-    if unprocessed := _input_row(shown, unranked):
+    other_tasks = [column for column in unranked if of_measurement(all_pairs(shown), *column)]
+    if unprocessed := _input_row(shown, other_tasks):
         rows.insert(0, unprocessed)
         caption.append(f"{unprocessed.name}: {BESIDE[unprocessed.name]}")
     return Table(
@@ -105,37 +112,50 @@ def tested(run: Run) -> Run:
 
 @dataclass
 class _Costs:
-    """Collects the costs of all rows. The first row that is counted sets the input size of the others."""
+    """Collects the costs of all rows.
 
-    size: Sequence[int] | None
+    Args:
+        asked: The input size for all rows; None: a prediction network has its own, and the others that of the first.
+        sizes: The names of the counted runs, by their input size.
+    """
+
+    asked: Sequence[int] | None
     device: torch.device | None
+    usual: Sequence[int] | None = None
+    sizes: dict[tuple[int, int], list[str]] = field(default_factory=dict)
     remarks: list[str] = field(default_factory=list)
-    counted: bool = False
     timed: bool = False
 
     def of(self, run: Run) -> dict[str, float]:
-        found = row_cost(run, self.size)
+        own = own_size(run)
+        size = self.asked or own or self.usual
+        found = row_cost(run, size)
         if found.remark:
             self.remarks.append(found.remark)
         if found.cost is None:
             return {}
         costs = {PARAMETERS: found.cost.parameters / 1e6}
-        if found.cost.macs is not None:
+        if found.cost.macs is not None and found.cost.size is not None:
             costs[MACS] = found.cost.macs / 1e9
-            self.size = found.cost.size
-            self.counted = True
+            size = found.cost.size
+            self.sizes.setdefault(size, []).append(run.name)
+            if own is None:
+                self.usual = size
         if self.device is not None and found.option is not None:
             try:
-                costs[SPEED] = 1000 * _seconds_per_frame(found.option, self.size, self.device)
+                costs[SPEED] = 1000 * _seconds_per_frame(found.option, size, self.device)
                 self.timed = True
             except (ValueError, RuntimeError) as error:  # such as too little memory
                 log.warning("%s: could not measure the time: %s", run.root, error)
         return costs
 
     def caption(self) -> list[str]:
-        if not self.counted or self.size is None:
+        if not self.sizes:
             return []
-        per_frame = f"per frame, input {self.size[0]}x{self.size[1]}"
+        inputs = [f"{height}x{width}" for height, width in self.sizes]
+        if len(inputs) > 1:
+            inputs = [f"{text} for {and_more(names)}" for text, names in zip(inputs, self.sizes.values(), strict=True)]
+        per_frame = f"per frame, input {'; '.join(inputs)}"
         if not self.timed or self.device is None:
             return [f"MACs: {per_frame}"]
         return [
@@ -146,7 +166,7 @@ class _Costs:
 
 def _run_row(run: Run, costs: _Costs) -> Row:
     values = {(name, metric): total for name, part in run.measured.items() for metric, total in part.totals.items()}
-    return Row(name=run.name, costs=costs.of(run), values=values)
+    return Row(name=run.name, costs=costs.of(run), values=values, hours=run.training_hours)
 
 
 def _variant_rows(ablation: Ablation, costs: _Costs) -> list[Row]:

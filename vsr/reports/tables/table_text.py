@@ -10,7 +10,8 @@ from typing import Literal
 from vsr.reports.results import decimals_of
 from vsr.reports.tables.ablation import Ablation, Column, Score
 from vsr.reports.tables.intervals import Verdict
-from vsr.reports.tables.markup import latex, markdown
+from vsr.reports.tables.latex import LatexColumn, latex_table
+from vsr.reports.tables.markup import markdown
 from vsr.utils.csv_names import to_cell
 from vsr.utils.text import markdown_table
 
@@ -18,6 +19,7 @@ Format = Literal["latex", "markdown", "csv"]
 PARAMETERS = "Params (M)"
 MACS = "MACs (G)"
 SPEED = "Time (ms)"
+HOURS = "Training (h)"
 QUOTED = "(quoted)"
 NONE = "-"
 STATISTICS = ("spread", "difference", "low", "high", "verdict")  # further columns of each metric in CSV
@@ -32,6 +34,7 @@ class Row:
         values: The total of each set and metric; for a variant the mean over its seeds.
         scores: For a variant of an ablation.
         seeds: Number of a variant's runs.
+        hours: Of training; for a variant the mean over its seeds.
         source: For a row that is quoted from a paper.
     """
 
@@ -41,6 +44,7 @@ class Row:
     scores: Mapping[Column, Score] = field(default_factory=dict)
     seeds: int | None = None
     source: str = ""
+    hours: float | None = None
 
     @property
     def label(self) -> str:
@@ -63,6 +67,11 @@ class Table:
     def has_seeds(self) -> bool:
         """Whether the rows are the variants of an ablation."""
         return any(row.seeds is not None for row in self.rows)
+
+    @property
+    def has_hours(self) -> bool:
+        """Whether the time of training is known for a row."""
+        return any(row.hours is not None for row in self.rows)
 
     def text(self, kind: Format) -> str:
         """Return the table in one of three formats."""
@@ -100,7 +109,13 @@ UNITS = {
     PARAMETERS: (Unit(PARAMETERS, 1, 2, smallest=0.1), Unit("Params (K)", 1e3, 1)),
     MACS: (Unit(MACS, 1, 1, smallest=1), Unit("MACs (M)", 1e3, 1, smallest=1e-3), Unit("MACs (K)", 1e6, 1)),
     SPEED: (Unit(SPEED, 1, 1, smallest=1), Unit(SPEED, 1, 3)),
+    HOURS: (
+        Unit(HOURS, 1, 1, smallest=1),
+        Unit("Training (min)", 60, 1, smallest=1 / 60),
+        Unit("Training (s)", 3600, 1),
+    ),
 }
+MOST_PLACES = 6  # in millions, these are single parameters
 
 
 def ablation_table(ablation: Ablation) -> Table:
@@ -108,14 +123,14 @@ def ablation_table(ablation: Ablation) -> Table:
     rows = []
     for variant, scores in zip(ablation.variants, ablation.scores, strict=True):
         means = {column: score.estimate.mean for column, score in scores.items()}
-        rows.append(Row(name=variant.name, values=means, scores=scores, seeds=len(variant.runs)))
+        rows.append(Row(name=variant.name, values=means, scores=scores, seeds=len(variant.runs), hours=variant.hours))
     caption = [*ablation.method, *ablation.verdicts()]
     return Table(rows=rows, costs=(), metrics=ablation.columns, higher={}, caption=caption)
 
 
 def shown_columns(table: Table) -> list[ShownColumn]:
     """Return all columns but that of the names."""
-    columns = [_cost_column(table, cost) for cost in table.costs]
+    columns = [_cost_column(cost, [row.costs.get(cost) for row in table.rows]) for cost in table.costs]
     if table.has_seeds:
         columns.append(
             ShownColumn("Seeds", [Cell(NONE if row.seeds is None else str(row.seeds)) for row in table.rows])
@@ -125,14 +140,21 @@ def shown_columns(table: Table) -> list[ShownColumn]:
             columns += _score_columns(table, column)
         else:
             columns.append(_value_column(table, column))
+    if table.has_hours:
+        columns.append(_cost_column(HOURS, [row.hours for row in table.rows]))
     return columns
 
 
-def _cost_column(table: Table, cost: str) -> ShownColumn:
-    """Return a cost in the largest unit that shows its smallest value."""
-    smallest = min((row.costs[cost] for row in table.rows if row.costs.get(cost)), default=math.inf)
+def _cost_column(cost: str, values: Sequence[float | None]) -> ShownColumn:
+    """Return a cost in the largest unit that shows its smallest value; counts that differ get the digits to show it."""
+    smallest = min(filter(None, values), default=math.inf)
     unit = next(unit for unit in UNITS[cost] if smallest >= unit.smallest)
-    texts = [f"{row.costs[cost] * unit.factor:.{unit.places}f}" if cost in row.costs else NONE for row in table.rows]
+    distinct = {value * unit.factor for value in values if value is not None}
+    places = unit.places
+    is_counted = cost in (PARAMETERS, MACS)  # times always differ
+    while is_counted and places < MOST_PLACES and len({f"{value:.{places}f}" for value in distinct}) < len(distinct):
+        places += 1
+    texts = [NONE if value is None else f"{value * unit.factor:.{places}f}" for value in values]
     return ShownColumn(unit.title, [Cell(text) for text in texts])
 
 
@@ -170,7 +192,8 @@ def _score_columns(table: Table, column: Column) -> list[ShownColumn]:
         rank = int(score.verdict is Verdict.BETTER)
         means.append(Cell(score.mean_text(places), rank))
         differences.append(Cell(score.difference_text(places) or NONE, rank))
-    return [ShownColumn(_title(metric), means, set_name), ShownColumn("difference", differences, set_name)]
+    title = _title(metric)
+    return [ShownColumn(title, means, set_name), ShownColumn(f"{title} difference", differences, set_name)]
 
 
 def _title(metric: str) -> str:
@@ -190,33 +213,16 @@ def _lines(
 
 
 def _latex(table: Table) -> str:
-    columns = shown_columns(table)
-    spans = []
-    rules = []
-    for name in dict.fromkeys(column.set_name for column in columns if column.set_name):
-        numbers = [number for number, column in enumerate(columns, start=2) if column.set_name == name]
-        spans.append(rf"\multicolumn{{{len(numbers)}}}{{c}}{{{latex(name)}}}")
-        rules.append(rf"\cmidrule(lr){{{numbers[0]}-{numbers[-1]}}}")
-    blank = " & " * (1 + sum(not column.set_name for column in columns))
-    titles = ["Method", *(latex(column.title) for column in columns)]
-    rows = _lines(table, columns, latex, ("{}", r"\textbf{{{}}}", r"\underline{{{}}}"))
-    lines = [
-        r"% \usepackage{booktabs}",
-        r"\begin{table}",
-        r"  \centering",
-        rf"  \caption{{{latex('. '.join(table.caption))}.}}",
-        rf"  \begin{{tabular}}{{l{'r' * len(columns)}}}",
-        r"    \toprule",
-        rf"    {blank}{' & '.join(spans)} \\",
-        f"    {' '.join(rules)}",
-        rf"    {' & '.join(titles)} \\",
-        r"    \midrule",
-        *(rf"    {' & '.join(row)} \\" for row in rows),
-        r"    \bottomrule",
-        r"  \end{tabular}",
-        r"\end{table}",
-    ]
-    return "\n".join(lines).replace("±", r"$\pm$")
+    columns = []
+    for shown in shown_columns(table):
+        texts = [cell.text for cell in shown.cells]
+        columns.append(LatexColumn(shown.title, texts, [cell.rank for cell in shown.cells], shown.set_name))
+    groups = []
+    while columns:
+        size = 2 if table.has_seeds and columns[0].set_name else 1  # a mean stays beside its difference
+        groups.append(columns[:size])
+        columns = columns[size:]
+    return latex_table([row.label for row in table.rows], groups, table.caption)
 
 
 def _markdown(table: Table) -> str:
@@ -237,6 +243,8 @@ def _csv(table: Table) -> str:
         titles.append(to_cell(f"{set_name} {metric}"))
         if table.has_seeds:
             titles += [to_cell(f"{set_name} {metric} {statistic}") for statistic in STATISTICS]
+    if table.has_hours:
+        titles.append(HOURS)
 
     file = io.StringIO()
     writer = csv.writer(file, lineterminator="\n")  # it writes None as an empty cell
@@ -250,6 +258,8 @@ def _csv(table: Table) -> str:
             if table.has_seeds:
                 known = _statistics(row.scores.get(column))
                 cells += [known.get(statistic) for statistic in STATISTICS]
+        if table.has_hours:
+            cells.append(row.hours)
         writer.writerow(cells)
     return file.getvalue().rstrip("\n")
 

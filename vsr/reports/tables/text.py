@@ -31,7 +31,7 @@ def compare_text(runs: Sequence[Run]) -> str:
     starred = len(runs) > 1 and any(cell.endswith("*") for column in columns[2::2] for cell in column)
     lines = [*lay_out(columns), *(["*: the best"] if starred else [])]
     lines += definitions_of(runs, (metric for _, metric in metrics))
-    lines += caveats(runs, metrics)
+    lines += caveats(runs, metrics, compare=not variants)
     if len(runs) > 1:
         lines += ["", *_options(runs)]
     if variants:

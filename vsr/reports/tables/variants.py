@@ -9,9 +9,7 @@ from typing import Any
 from vsr.config.fields import Effect
 from vsr.reports.runs import Run
 from vsr.runs.differences import Part, differences
-from vsr.runs.folder import root_of
 from vsr.runs.identity import Identity
-from vsr.runs.membership import Membership, read_membership
 from vsr.utils.text import and_more
 
 OF_A_VARIANT: tuple[Effect, ...] = ("rates", "result", "length", "measurement")
@@ -26,13 +24,6 @@ class Variant:
     name: str
     runs: Sequence[Run]
     hours: float | None = None
-
-
-def _membership(run: Run) -> Membership | None:
-    """Return the stored variant of a run, or of the run whose weights a test measured; None if there is none."""
-    if run.is_test and run.weights is not None:
-        return read_membership(root_of(run.weights))
-    return read_membership(run.root)
 
 
 def variants_of(runs: Sequence[Run], baseline: str | None = None) -> list[Variant]:
@@ -69,7 +60,7 @@ def _group_by_variant(runs: Sequence[Run]) -> list[list[Run]]:
     """Put each run into the first group with all of whose runs it agrees: what is unknown of one proves nothing."""
     groups: list[list[_Candidate]] = []
     for run in runs:
-        candidate = _Candidate(run, _membership(run), _without_own_name(run))
+        candidate = _Candidate(run, _without_own_name(run))
         group = next((group for group in groups if all(map(candidate.agrees_with, group))), None)
         if group is None:
             groups.append([candidate])
@@ -83,14 +74,15 @@ class _Candidate:
     """A run, and what decides its variant."""
 
     run: Run
-    membership: Membership | None
     identity: Identity
 
     def agrees_with(self, other: "_Candidate") -> bool:
         """Return whether both runs are seeds of one variant."""
-        if self.membership and other.membership:
-            return self.membership.variant == other.membership.variant and self.run.is_test == other.run.is_test
-        if self.membership or other.membership or not (self.run.options and other.run.options):
+        ours = self.run.membership
+        theirs = other.run.membership
+        if ours and theirs:
+            return ours.variant == theirs.variant and self.run.is_test == other.run.is_test
+        if ours or theirs or not (self.run.options and other.run.options):
             return False
         # In runs of earlier versions only the cost shows an edit of the code.
         if self.run.cost and other.run.cost and self.run.cost != other.run.cost:
@@ -137,7 +129,7 @@ def _name_without_seed(run: Run) -> str:
 
 
 def _name_of(group: Sequence[Run]) -> str:
-    if membership := _membership(group[0]):
+    if membership := group[0].membership:
         return membership.variant
     return _name_without_seed(group[0])
 
@@ -149,7 +141,7 @@ def _with_distinct_names(variants: Sequence[Variant]) -> list[Variant]:
 
 def _place_in_sweep(variant: Variant) -> int:
     """Return a key that sorts a sweep's baseline first; variants without a sweep keep their order."""
-    membership = _membership(variant.runs[0])
+    membership = variant.runs[0].membership
     if membership is None:
         return 0
     return -1 if membership.baseline else membership.number

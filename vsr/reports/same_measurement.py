@@ -1,0 +1,106 @@
+"""Describe on which task and in which way a value was measured, so that two runs can be compared in that."""
+
+import math
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from vsr.config.effects import differences as option_differences
+from vsr.reports.measured import Measured
+from vsr.reports.runs import Run, overlaps
+from vsr.reports.same_training import Obstacle
+from vsr.runs.origin import digest_of, listed
+
+# Options of val that do not change a value, or whose effect is stored with it.
+NOT_OF_THE_VALUE = ("val_freq", "val_at", "best", "metrics", "protocol", "totals", "compare_bicubic", "auto_tile")
+# These are stored with it as far as they were applied.
+METHOD = ("tile", "tile_overlap", "chunk", "chunk_overlap", "self_ensemble", "flip_seq", "center_frame_only")
+# Beginnings of the arguments of a set that say where its files are.
+PLACES = ("dataroot", "meta_info", "io_backend", "cache_", "name", "filename_tmpl")
+# Arguments that say how a network is fed, and those whose effect is stored with the values.
+NOT_OF_THE_TASK = ("type", "num_frame", "input_size", "padding", "with_flow", "extra", "degradations", "gt_downscale")
+
+
+def measurement_obstacles(one: Run, other: Run, set_name: str, metric: str) -> list[Obstacle]:
+    """Return how two runs differ in what they have measured, and how; empty if one of them lacks the value."""
+    first = one.latest(set_name, metric)
+    second = other.latest(set_name, metric)
+    if first is None or second is None:
+        return []
+    # An exact definition and a description from the options never read alike.
+    are_exact = bool(one.definition(set_name, metric) and other.definition(set_name, metric))
+    ours = _aspects(one, first, set_name, metric, exact=are_exact)
+    theirs = _aspects(other, second, set_name, metric, exact=are_exact)
+    found = [Obstacle(key, str(value), str(theirs[key])) for key, value in ours.items() if value and theirs[key]]
+    found = [each for each in found if each.one != each.other]
+    found += _of_set(one, other, set_name)
+    if not (one.restored_by or other.restored_by):  # how another program has restored is unknown
+        found += _of_val(one, other, has_methods=bool(first.origin and second.origin))
+    return found
+
+
+def _aspects(run: Run, part: Measured, set_name: str, metric: str, *, exact: bool) -> dict[str, object]:
+    """Return what is stored with a value; an aspect that is empty is unknown."""
+    origin = part.origin
+    method = forced = None
+    if origin and not run.restored_by:
+        method = ", ".join(f"val.{option}" for option in origin.method.split(", ")) if origin.method else "plain"
+        forced = "none" if origin.auto_tile == 0 else origin.auto_tile
+    return {
+        "definition": run.definition(set_name, metric) if exact else run.described.get(metric),
+        "totals": origin.totals if origin else run.option("val.totals"),
+        "files": part.data,
+        "LQ": origin and origin.lq,
+        "frames counted": _counted(run.measured.get(set_name), metric),
+        "the method of inference": method,
+        "the tiles that val.auto_tile chose": forced,
+    }
+
+
+def _counted(part: Measured | None, metric: str) -> int:
+    if part is None:
+        return 0
+    return sum(not math.isinf(record.metrics.get(metric, math.inf)) for record in part.records)
+
+
+def _of_val(one: Run, other: Run, *, has_methods: bool) -> Iterator[Obstacle]:
+    sections = [run.options.get("val") for run in (one, other)]
+    if not all(sections) or sections[0] == sections[1]:
+        return
+    skipped = [f"val.{name}" for name in (*NOT_OF_THE_VALUE, *(METHOD if has_methods else ()))]
+    for each in option_differences({"val": sections[0]}, {"val": sections[1]}, ["measurement"]):
+        if not overlaps(each.key, skipped):
+            yield Obstacle(each.key, _text(each.before), _text(each.now))
+
+
+def _of_set(one: Run, other: Run, set_name: str) -> Iterator[Obstacle]:
+    """Yield the arguments of a set that make it another task, such as the size and the interval of prediction."""
+    key, ours = _section(one, set_name)
+    other_key, theirs = _section(other, set_name)
+    if not ours or not theirs:
+        return
+    if ours == theirs:
+        files = [one.identity.data.get(key), other.identity.data.get(other_key)]
+        if files[0] and files[1] and files[0].sized == files[1].sized and files[0] != files[1]:
+            digests = (digest_of([each.names, each.sizes]) for each in files if each)
+            yield Obstacle(f"the content of datasets.{key}", *digests)
+        return
+
+    same_type = ours.get("type") == theirs.get("type")
+    prefix = f"datasets.{key}."
+    for each in option_differences({"datasets": {key: ours}}, {"datasets": {key: theirs}}, ["measurement"]):
+        name = each.key.removeprefix(prefix).partition(".")[0]
+        is_shared = same_type or (name in ours and name in theirs)  # classes have arguments of their own
+        if is_shared and name not in NOT_OF_THE_TASK and not name.startswith(PLACES):
+            yield Obstacle(each.key, _text(each.before), _text(each.now))
+
+
+def _section(run: Run, set_name: str) -> tuple[str, Mapping[str, Any]]:
+    """Return the key and the options of the set with this name; they are empty if they are unknown."""
+    for key, section in (run.options.get("datasets") or {}).items():
+        if key != "train" and isinstance(section, Mapping) and (section.get("name") or key) == set_name:
+            return key, section
+    return "", {}
+
+
+def _text(value: Any) -> str:
+    return listed(value) or "null"

@@ -1,0 +1,236 @@
+"""Find in what the training of two runs differs, besides their seed and what the user has varied."""
+
+import functools
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass, fields, replace
+from pathlib import PureWindowsPath
+from typing import Any, NamedTuple
+
+from vsr.config import DatasetOptions
+from vsr.reports.runs import Run, overlaps
+from vsr.reports.trainings import Training
+from vsr.runs.differences import STARTING_WEIGHTS, Difference, differences
+from vsr.runs.identity import NO_WEIGHTS, TRAINING, Identity, Start
+from vsr.runs.names import BEST_WEIGHTS
+from vsr.runs.origin import listed
+
+STEPS = "the steps of training"
+EARLY_STOP = "val.early_stop"
+LENGTH = ("train.total_iter", "train.fraction", "train.hours")
+NETWORK = ("network_g", "model_type")
+# These say where the starting weights are, and how to read them. The weights themselves are compared.
+LOADING = (STARTING_WEIGHTS, "path.strict_load_g")
+BATCH = (
+    "train.accumulate",
+    "train.reference_batch",
+    "train.scale_iterations",
+    *(f"datasets.train.{name}" for name in ("batch_size_per_gpu", "schedule", "iters", "mini_batch_sizes")),
+)
+# These change what is made of the training files, but not which files there are.
+SAMPLING = tuple(
+    f"datasets.train.{name}" for name in ("gt_size", "use_hflip", "use_rot", *(f.name for f in fields(DatasetOptions)))
+)
+
+
+class Obstacle(NamedTuple):
+    """One thing that keeps two runs from being compared, with the value of each in words."""
+
+    key: str
+    one: str
+    other: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class _Intent:
+    """What the user meant to differ between two runs.
+
+    Args:
+        varied: Key paths. They also hold for the earlier stages.
+        any_option: No sweep says what it varies, so every option is the user's choice, except those of the length.
+        from_scratch: One of them may start from random weights.
+        equal_time: The runs were given the same time, and so other steps.
+    """
+
+    varied: Collection[str] = ()
+    any_option: bool = False
+    from_scratch: bool = False
+    equal_time: bool = False
+
+    def varies(self, *keys: str) -> bool:
+        return any(overlaps(key, self.varied) for key in keys)
+
+
+def training_obstacles(one: Run, other: Run, *, same_row: bool) -> list[Obstacle]:
+    """Return how two runs were trained differently; what either has not recorded is no difference.
+
+    Args:
+        same_row: They are seeds of one variant, so nothing else may differ.
+    """
+    found = list(_of_trainings(one.trained, other.trained, same_row))
+    if one.restored_by or other.restored_by:
+        return found
+    if one.is_test or other.is_test:  # a test runs the code of its own day
+        found += [_obstacle(each) for each in differences(_code_of(one), _code_of(other)) if each.part == "code"]
+    if not any(each.key.startswith("the code of") for each in found):
+        found += _of_parameters(one, other)
+    return found
+
+
+def _code_of(run: Run) -> Identity:
+    return Identity(options={key: run.options.get(key) for key in NETWORK}, code=run.identity.code)
+
+
+def _of_parameters(one: Run, other: Run) -> Iterator[Obstacle]:
+    """Yield an edit of the network that its size shows: runs of earlier versions have no other record of it."""
+    if not (one.cost and other.cost and one.options) or one.cost.parameters == other.cost.parameters:
+        return
+    if _code_of(one).options == _code_of(other).options:
+        sizes = (f"{one.cost.parameters:,} parameters", f"{other.cost.parameters:,} parameters")
+        yield Obstacle("the code of network_g", *sizes)
+
+
+@functools.lru_cache(maxsize=2**14)  # each column of a table asks again
+def _of_trainings(one: Training, other: Training, same_row: bool) -> Sequence[Obstacle]:
+    intent = _intent(one, other, same_row=same_row)
+    return [*_of_progress(one, other), *_of_stage(one.identity, other.identity, intent)]
+
+
+def _intent(one: Training, other: Training, *, same_row: bool) -> _Intent:
+    memberships = [each.membership for each in (one, other) if each.membership]
+    equal_time = sum(membership.equal_time for membership in memberships) == 2
+    if same_row:
+        return _Intent(equal_time=equal_time)
+    known = [membership.varied for membership in memberships if membership.varied is not None]
+    varied = {key.removesuffix(".type") for keys in known for key in keys}  # another type has other arguments
+    is_open = len(known) < 2
+    return _Intent(varied=varied, any_option=is_open, from_scratch=is_open, equal_time=equal_time)
+
+
+def _of_progress(one: Training, other: Training) -> Iterator[Obstacle]:
+    """Yield a difference if the measured weights are from before the planned end; equal time does not excuse it."""
+    is_cut = one.cut_by or other.cut_by
+    if is_cut and one.step and other.step and (one.step, one.cut_by) != (other.step, other.cut_by):
+        yield Obstacle(STEPS, one.progress, other.progress)
+
+    rules = [(each.identity.options.get("val") or {}).get("early_stop") for each in (one, other)]
+    is_varied = any(each.membership and overlaps(EARLY_STOP, each.membership.varied or ()) for each in (one, other))
+    is_known = one.identity.options and other.identity.options
+    if (one.stopped_at or other.stopped_at) and is_known and rules[0] != rules[1] and not is_varied:
+        yield Obstacle(EARLY_STOP, _text(rules[0]), _text(rules[1]))
+
+
+def _of_stage(one: Identity, other: Identity, intent: _Intent) -> Iterator[Obstacle]:
+    """Yield the differences of two runs, and those of the stages before them."""
+    found = differences(replace(one, start=None, measured={}), replace(other, start=None, measured={}), TRAINING)
+    options = [each for each in found if each.part == "options" and each.affects != "seed"]
+    chosen = [each.key for each in options if not overlaps(each.key, (*LENGTH, *LOADING, EARLY_STOP))]
+
+    yield from _of_length(one, other, found, intent)
+    if not intent.any_option:
+        yield from (_obstacle(each) for each in options if each.key in chosen and not intent.varies(each.key))
+    for each in found:
+        if each.part in ("samples", "data", "code", "teacher", "edits") and not _follows_from(each, chosen):
+            yield _obstacle(each)
+
+    if intent.any_option:  # an earlier stage may differ only as this one does
+        is_other_network = "network_g.type" in chosen or "model_type" in chosen
+        intent = replace(intent, varied=[*intent.varied, *chosen], any_option=is_other_network)
+    same_network = not any(overlaps(key, NETWORK) for key in chosen)
+    yield from _of_start(one, other, intent, same_network=same_network)
+
+
+def _follows_from(difference: Difference, chosen: Collection[str]) -> bool:
+    """Return whether a difference is what one of these differing options asks for."""
+    if difference.part == "samples":
+        return any(overlaps(key, BATCH) for key in chosen)
+    if difference.part == "data":
+        return any(overlaps(key, ["datasets.train"]) and not overlaps(key, SAMPLING) for key in chosen)
+    if difference.part == "teacher":
+        return overlaps("train.teacher", chosen)
+    return False  # of networks with other options, only the code that both have was compared
+
+
+def _of_length(one: Identity, other: Identity, found: Sequence[Difference], intent: _Intent) -> Iterator[Obstacle]:
+    if intent.varies(*LENGTH):
+        return
+    options = [_obstacle(each) for each in found if each.key in LENGTH]
+    if one.steps is None or other.steps is None or intent.equal_time:
+        yield from options
+    elif one.steps != other.steps and (options or not _see_equal_samples(one, other)):
+        hours = _train_option(one, "hours")
+        key = f"{STEPS} within train.hours: {hours:g}" if hours and not options else STEPS
+        yield Obstacle(key, f"{one.steps:,}", f"{other.steps:,}")
+        yield from options
+
+
+def _see_equal_samples(one: Identity, other: Identity) -> bool:
+    """Return whether train.scale_iterations has turned other batches into other steps."""
+    is_scaled = any(_train_option(each, "scale_iterations") for each in (one, other))
+    if not (is_scaled and one.steps and one.samples and other.steps and other.samples):
+        return False
+    return abs(one.steps * one.samples - other.steps * other.samples) <= max(one.samples, other.samples)
+
+
+def _train_option(identity: Identity, name: str) -> Any:
+    return (identity.options.get("train") or {}).get(name)
+
+
+def _of_fit(one: Start, other: Start, *, same_network: bool) -> Iterator[Obstacle]:
+    """Yield starting weights that did not fit, unless both runs have lost the same part of them."""
+    is_alike = same_network and (one.fits == other.fits or None in (one.fits, other.fits))
+    if False in (one.fits, other.fits) and not is_alike:
+        words = {True: "fitted", False: "did not fit", None: "unknown"}
+        yield Obstacle(f"whether {STARTING_WEIGHTS} fitted network_g", words[one.fits], words[other.fits])
+
+
+def _of_start(one: Identity, other: Identity, intent: _Intent, *, same_network: bool) -> Iterator[Obstacle]:
+    """Yield how the starting weights differ."""
+    if one.start is None or other.start is None:
+        return
+    yield from _of_fit(one.start, other.start, same_network=same_network)
+    digests = (one.start.digest, other.start.digest)
+    if digests[0] == digests[1] or intent.varies(STARTING_WEIGHTS):
+        return
+    paths = (_start_option(one), _start_option(other))
+    if NO_WEIGHTS in digests:
+        if not intent.from_scratch:
+            yield Obstacle(STARTING_WEIGHTS, *map(_text, paths))
+        return
+
+    other_content = Obstacle(f"the weights in {STARTING_WEIGHTS}", *digests)
+    same_seed = one.options.get("manual_seed") == other.options.get("manual_seed")
+    first, second = one.start.run, other.start.run
+    if first is None or second is None:  # each network, and each seed, may have weights of its own
+        if paths[0] == paths[1]:
+            yield other_content
+        elif same_network and same_seed:
+            yield Obstacle(STARTING_WEIGHTS, *map(_text, paths))
+        return
+
+    for each in _of_stage(first, second, intent):
+        yield each._replace(key=f"{each.key} in the run of {STARTING_WEIGHTS}")
+    if _is_best(paths[0]) != _is_best(paths[1]):
+        yield Obstacle(STARTING_WEIGHTS, *map(_text, paths))
+    elif one.start.cut_at != other.start.cut_at:
+        steps = [f"step {start.cut_at:,}" if start.cut_at else "its end" for start in (one.start, other.start)]
+        yield Obstacle(f"how far the run of {STARTING_WEIGHTS} had come", *steps)
+    elif not differences(first, second, TRAINING) and paths[0] == paths[1]:
+        yield other_content
+
+
+def _start_option(identity: Identity) -> Any:
+    return (identity.options.get("path") or {}).get("pretrain_network_g")
+
+
+def _is_best(option: Any) -> bool:
+    if isinstance(option, dict):
+        return option.get("weights") == "best"
+    return PureWindowsPath(str(option)).name == BEST_WEIGHTS  # which also splits at slashes
+
+
+def _obstacle(difference: Difference) -> Obstacle:
+    return Obstacle(difference.key, _text(difference.before), _text(difference.now))
+
+
+def _text(value: Any) -> str:
+    return listed(value) or "null"
