@@ -52,7 +52,7 @@ def test_frames_of_the_training_are_refused_and_those_of_the_validation_reported
     [
         (["val.best.set=test"], "which has test_only"),
         (["datasets.train.test_only=true"], "got it in the training set"),
-        (["datasets.val=null", "val.early_stop=2"], "expected a validation set and val.val_freq"),
+        (["datasets.val=null", "val.early_stop.patience=2"], "expected a validation set and val.val_freq"),
     ],
 )
 def test_options_that_need_a_validation_refuse_it(tiny, overrides, text):
