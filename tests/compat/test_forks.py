@@ -207,3 +207,13 @@ def test_the_set_of_real_esrgan_reads_an_lmdb_also_in_a_worker(tmp_path: Path) -
         for name in ("kernel1", "kernel2", "sinc_kernel"):  # each has the sum 1
             blurred = basicsr.filter2D(sample["gt"][None, :, :32, :32], sample[name][None])
             torch.testing.assert_close(basicsr.DiffJPEG()(blurred, 90), torch.full_like(blurred, 0.2))
+
+
+def test_a_fork_does_not_validate_on_a_set_with_test_only(lab: Path, caplog: pytest.LogCaptureFixture) -> None:
+    options = of_package("datasets.val.test_only=true")
+    train(options)
+    assert not validations(lab)
+    assert not [
+        record for record in caplog.records if "test_only" in record.message and "datasets.val" in record.message
+    ]
+    assert list(run_test(options)) == ["val"]

@@ -46,7 +46,7 @@ def in_own_folder(options: Options, root: Node) -> Options:
     if Path(stated, options.name).resolve() == folder.resolve():
         return options
 
-    log.info("%s: belongs to the folder that it lies in, not to %s", file, Path(stated, options.name))
+    log.debug("%s: belongs to the folder that it lies in, not to %s", file, Path(stated, options.name))
     if is_set:
         return replace(options, name=folder.name)
     parent = stated if Path(stated).resolve() == folder.parent.resolve() else _short(folder.parent)

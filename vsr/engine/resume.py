@@ -11,7 +11,7 @@ from vsr.config.dump import to_data
 from vsr.data.degradations.blur import note_on_earlier_bd
 from vsr.data.inventory import compare_inventories
 from vsr.engine import basicsr_runs, checkpoint
-from vsr.engine.identities import continued, training_identity
+from vsr.engine.identities import continued, training_identity, training_start
 from vsr.engine.planning.reference_batch import samples_a_step
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.stages import starting_weights
@@ -22,7 +22,7 @@ from vsr.optim.schedules import open_ended
 from vsr.processes import dist, logs
 from vsr.runs import names
 from vsr.runs.differences import Difference, differences
-from vsr.runs.identity import identity_of_state, start_of
+from vsr.runs.identity import identity_of_state
 from vsr.weights.find import local_path
 
 log = logging.getLogger(__name__)
@@ -73,7 +73,7 @@ def start_from(
     identity = training_identity(model, options, folder.data)
     if found is None:
         weights = _load_starting_weights(model, options, folder, earlier_stage)
-        folder.identity = replace(identity, start=start_of(weights), edits=())
+        folder.identity = replace(identity, start=training_start(model, weights), edits=())
         folder.resumed = None
         return
 
