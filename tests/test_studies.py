@@ -9,8 +9,8 @@ import pytest
 from kit import ROOT, history, validations
 
 from vsr.cli.main import run_command
-from vsr.config import load_options
 from vsr.engine.sweeps.sweep import read_sweep
+from vsr.engine.sweeps.sweep_run import numbered
 from vsr.engine.train import train
 from vsr.media.images import read_image
 
@@ -41,9 +41,11 @@ def clone(tmp_path_factory):
 def test_every_variant_trains_and_enters_the_table_and_the_picture(clone, name, monkeypatch, capsys) -> None:
     monkeypatch.chdir(clone)
     sweep = Path("examples/studies") / name / "sweep.yml"
-    if (first_stage := sweep.with_name("stage1.yml")).exists():
-        train(load_options(first_stage))
     runs = read_sweep(sweep)
+    stages = numbered(runs)[len(runs) :]
+    assert [stage.options.name for stage in stages] == (["study_fmanet_stage1"] if name == "fmanet" else [])
+    for stage in stages:
+        train(stage.options)
     for run in runs:
         run.store_membership()
         train(run.options)
@@ -54,7 +56,7 @@ def test_every_variant_trains_and_enters_the_table_and_the_picture(clone, name, 
     assert run_command("table", [str(sweep), "--format", "csv"]) == 0
     table = capsys.readouterr().out
     assert [run.membership.variant for run in runs if run.membership.variant not in table] == []
-    importlib.import_module("run").draw_curves(sweep, Path("curves.png"))
+    assert run_command("sweep", [str(sweep), "-o", f"{name}.html", "--curves", "curves.png"]) == 0
     assert read_image(Path("curves.png")).std() > 0
 
 

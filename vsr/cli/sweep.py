@@ -9,21 +9,33 @@ A sweep file:
     - {train.ema_decay: 0}
   seeds: [0, 1, 2]                    trains each variant with each seed, for error bars
   baseline: {train.optim_g.lr: 2e-4, network_g.num_feat: 64}      default: the first variant
+  all_stages: true                    as --all-stages
+  last_stage_only: [train.optim_g.lr] overrides that the earlier stages do not get
+  test: true                          as --test
 
 Runs train side by side if several GPUs are free, and wait if all are full.
-The same command continues an interrupted sweep. The run folders in experiments/ are named after the differences.
+The same command continues an interrupted or a changed sweep. New run folders are named after the differences.
 
 examples:
   vsr sweep rates.yml
+  vsr sweep rates.yml --all-stages --fraction 0.05 --fit-batch --test
   vsr sweep rates.yml --list
   vsr table rates.yml                 means, differences to the baseline, and whether they are noise
   vsr sweep rates.yml --slurm="--gres=gpu:1 --time=24:00:00"
 """
 
 import argparse
+import logging
 import shlex
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
 
-from vsr.runs.names import OPTIONS
+if TYPE_CHECKING:  # these import PyTorch
+    from vsr.engine.sweeps.sweep_run import SweepRun
+
+log = logging.getLogger(__name__)
 
 STOPPED = "stopped: the same command continues the sweep"
 
@@ -31,43 +43,105 @@ STOPPED = "stopped: the same command continues the sweep"
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("file", metavar="FILE", help="the sweep file (YAML)")
     parser.add_argument("-o", "--output", metavar="PAGE", help="comparison page; default: FILE with .html")
-    parser.add_argument("--fresh", action="store_true", help="archive and repeat runs whose options have changed")
+    parser.add_argument("--curves", type=Path, metavar="FILE", help="also write the validation curves as PNG and PDF")
+    parser.add_argument("--fresh", action="store_true", help="archive and repeat runs that were trained in another way")
+    parser.add_argument(
+        "--set", nargs="+", action="extend", default=[], metavar="KEY=VALUE", dest="overrides",
+        help="change options of all runs: val.tile=256",
+    )  # fmt: skip
+    budget = parser.add_mutually_exclusive_group()
+    budget.add_argument("--fraction", type=float, help="shorten or stretch the recipe by this factor (train.fraction)")
+    budget.add_argument("--hours", type=float, help="give each run this time instead of the same steps (train.hours)")
+    parser.add_argument(
+        "--fit-batch", action="store_true", help="take the recipe's batch on the GPU at hand (train.fit_batch)"
+    )
+    parser.add_argument("--all-stages", action="store_true", help="train the earlier stages of each run, too")
+    parser.add_argument("--test", action="store_true", help="test each run when it has finished, and print the table")
     how = parser.add_mutually_exclusive_group()
     how.add_argument("--list", action="store_true", help="list the runs without training")
-    how.add_argument("--only", type=int, metavar="N", help="train only run N, counted from 1")
+    how.add_argument("--only", type=int, metavar="N", help="train only run N of --list, after the stages that it needs")
     how.add_argument("--slurm", metavar="ARGUMENTS", help="submit an array of jobs, with these arguments for sbatch")
 
 
 def run(given: argparse.Namespace) -> int:
-    from pathlib import Path
-
-    from vsr.cli.compare import show
-    from vsr.cli.main import run_command
+    from vsr.cli.train import overrides_of_flags
+    from vsr.engine.sweeps.flags import Flags, store_flags, stored_flags
     from vsr.engine.sweeps.sweep import check_runs, read_sweep, submit, train_all
+    from vsr.engine.sweeps.sweep_run import numbered
     from vsr.processes import logs
+    from vsr.reports.pages.figure_files import figure_files
     from vsr.reports.pages.page import earlier_page
-    from vsr.reports.runs import read_runs
 
     logs.setup()
     file = Path(given.file)
-    runs, page = read_sweep(file), Path(given.output or file.with_suffix(".html"))
+    page = Path(given.output or file.with_suffix(".html"))
+    flags = Flags(overrides=(*given.overrides, *overrides_of_flags(given)), all_stages=given.all_stages)
+    if (before := stored_flags(file).arguments()) and before != flags.arguments():
+        log.warning("%s: was last started with other flags: %s", file, shlex.join(before))
+    runs = read_sweep(file, flags)
+    if given.test:
+        runs = [replace(each, tests=True) for each in runs]
+    every = numbered(runs)
     if given.list:
-        print(*(f"{number}  {run.root}" for number, run in enumerate(runs, start=1)), sep="\n")
+        print(*(f"{number}  {each.root}" for number, each in enumerate(every, start=1)), sep="\n")
         return 0
     if given.only is not None:
-        if not 1 <= given.only <= len(runs):
-            raise argparse.ArgumentError(None, f"--only: expected 1 to {len(runs)}, got {given.only}.")
-        chosen = runs[given.only - 1]
+        if not 1 <= given.only <= len(every):
+            raise argparse.ArgumentError(None, f"--only: expected 1 to {len(every)}, got {given.only}.")
+        chosen = every[given.only - 1]
         check_runs([chosen], fresh=given.fresh)
-        chosen.store_membership()
-        return run_command("train", chosen.arguments)
+        store_flags(file, flags)
+        return _train_here(chosen)
+
     earlier_page(page)  # refuse another file now, not after the training
+    if given.curves:
+        figure_files(given.curves)
     check_runs(runs, fresh=given.fresh)
+    store_flags(file, flags)
+    if any(each.membership and each.membership.equal_time for each in runs):
+        log.info("the variants get the same time, not the same steps; all seeds of a variant get the same steps")
     if given.slurm is not None:
-        print("submitted: jobs", *submit(file, runs, page, shlex.split(given.slurm)))
+        repeated = [*flags.arguments(), *(["--test"] if given.test else [])]
+        jobs = submit(file, runs, page, shlex.split(given.slurm), flags=repeated, curves=given.curves)
+        print("submitted: jobs", *jobs)
         return 0
     failed = train_all(runs)
-    found = read_runs([run.root for run in runs if (run.root / OPTIONS).is_file()])
-    if found:
-        show(found, page)
-    return 1 if failed else 0
+    status = _summarize(file, runs, page, given.curves)
+    return 1 if failed else status
+
+
+def _train_here(chosen: "SweepRun") -> int:
+    """Do what is left for one run in this process, which a scheduler's signals reach; return the exit status."""
+    from vsr.cli.main import run_command
+    from vsr.engine.sweeps.equal_time import share_steps
+    from vsr.engine.sweeps.sweep import jobs_of
+
+    chosen.store_membership()
+    jobs = jobs_of(chosen)
+    if not jobs:
+        log.info("%s is finished", chosen.root)
+    for job in jobs:
+        share_steps(job.run)
+        status = run_command("test" if job.is_test else "train", job.arguments)
+        if status or not job.run.finished():
+            return status
+    return 0
+
+
+def _summarize(file: Path, runs: "Sequence[SweepRun]", page: Path, curves: Path | None) -> int:
+    """Compare the runs that count, and print the table of their tests; return the exit status."""
+    from vsr.cli.compare import show
+    from vsr.cli.main import run_command
+    from vsr.engine.sweeps.sweep import split_counted
+    from vsr.reports.runs import read_runs
+
+    counted, others = split_counted(runs)
+    for line in others:
+        log.warning("%s", line)
+    if not counted:
+        return 0
+    show(read_runs([each.root for each in counted]), page, curves=curves)
+    if not any(each.tests for each in counted):
+        return 0
+    print()
+    return run_command("table", [str(file)])

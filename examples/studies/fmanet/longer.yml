@@ -1,6 +1,8 @@
 # Is the time of stage 1 better spent on stage 2? Run the study first: the second variant shares its runs.
 opt: examples/studies/fmanet/options.yml
 seeds: [0, 1, 2]
+all_stages: true
+last_stage_only: [manual_seed, train.lr_mul] # so all runs share one stage 1
 runs:
   - name: fmanet_longer
     path.pretrain_network_g: null

@@ -9,7 +9,7 @@ import sys
 import tempfile
 import time
 from collections import deque
-from collections.abc import Generator, Mapping, Sequence
+from collections.abc import Callable, Generator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import IO
 
@@ -105,19 +105,22 @@ class RunProcesses:
             self._stop.close()
 
 
-def run_on_gpus(commands: Mapping[str, Sequence[str]], gpus: Sequence[str]) -> Generator[Ended, None, None]:
+def run_on_gpus(
+    commands: Mapping[str, Sequence[str]], gpus: Sequence[str], is_ready: Callable[[str], bool] = lambda _: True
+) -> Generator[Ended, None, None]:
     """Run commands, by their labels, each on a GPU that has room at that moment; yield them as they end.
 
-    With several GPUs the output of the runs is not shown.
+    With several GPUs the output of the runs is not shown. A command waits until ``is_ready`` accepts its label; it is
+    dropped if that has not happened when all others have ended.
     """
-    waiting = deque(commands)
+    waiting = list(commands)
     usable = list(gpus)
     has_logged_wait = False
     with contextlib.closing(RunProcesses()) as processes:
-        while waiting or processes.active:
-            chosen = _choose(usable, {run.gpu for run in processes.active}) if waiting else []
-            for gpu in chosen[: len(waiting)]:
-                label = waiting.popleft()
+        while (ready := list(filter(is_ready, waiting))) or processes.active:
+            chosen = _choose(usable, {run.gpu for run in processes.active}) if ready else []
+            for label, gpu in zip(ready, chosen, strict=False):
+                waiting.remove(label)
                 log.info("%s, on GPU %s", label, gpu)
                 processes.start(label, commands[label], gpu, quiet=len(gpus) > 1)
             if not processes.active and not has_logged_wait:

@@ -1,98 +1,41 @@
-"""Sweeps: train one option file with several overrides, on this machine or as a SLURM array."""
+"""Sweeps: read the runs that a file asks for, check the folders that hold them, and train the rest."""
 
 import logging
 import shlex
-import subprocess
 import sys
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
-from vsr.config import OptionError, Options, load_options
-from vsr.config.dump import to_data
-from vsr.config.fields import Effect
-from vsr.engine import states
-from vsr.engine.planning.plan import as_planned
+from vsr.config import OptionError, Options, StageOptions, load_options
+from vsr.config.effects import differences
 from vsr.engine.run_folder import RunFolder
+from vsr.engine.stages import starting_weights
+from vsr.engine.sweeps.earlier_stages import with_earlier_stages
+from vsr.engine.sweeps.equal_time import share_steps, with_seeds
+from vsr.engine.sweeps.flags import NO_FLAGS, Flags, stored_flags
+from vsr.engine.sweeps.folders import in_their_folders
 from vsr.engine.sweeps.free_gpus import gpu_names
+from vsr.engine.sweeps.present import Present
 from vsr.engine.sweeps.processes import RunProcesses, run_on_gpus
-from vsr.engine.sweeps.sweep_file import plan_runs
+from vsr.engine.sweeps.slurm import submit
+from vsr.engine.sweeps.sweep_file import override, read_sweep_file
+from vsr.engine.sweeps.sweep_run import SweepRun, numbered, trained_identity
 from vsr.processes import logs
 from vsr.runs import names
-from vsr.runs.differences import Difference, differences
-from vsr.runs.folder import newest_weights, run_root
-from vsr.runs.identity import Identity, identity_of_state, read_identity
-from vsr.runs.membership import Membership, write_membership
-from vsr.runs.status import Status, status_of
+from vsr.runs.folder import has_started
 from vsr.utils.text import and_more
 
+__all__ = ["SweepRun", "check_runs", "counted_runs", "read_sweep", "submit", "train_all"]
 log = logging.getLogger(__name__)
 
 TRAIN = (sys.executable, "-m", "vsr", "train")
+TEST = (sys.executable, "-m", "vsr", "test")
 
 
-@dataclass(frozen=True)
-class SweepRun:
-    """One run: its options, its arguments for ``vsr train``, and its variant if the sweep has seeds."""
-
-    options: Options
-    arguments: list[str]
-    membership: Membership | None = None
-
-    @property
-    def root(self) -> Path:
-        """The run folder."""
-        return run_root(self.options)
-
-    def store_membership(self) -> None:
-        """Write the variant into the run folder, where tables and pages find it."""
-        if self.membership is not None:
-            self.root.mkdir(parents=True, exist_ok=True)
-            write_membership(self.root, self.membership)
-
-    def status(self) -> Status:
-        """Return how far the run has come on the way to the step that the sweep asks for."""
-        last_step = as_planned(self.options).training.total_iter  # hours fix it only once the run has begun
-        return status_of(self.root, self.options, last_step=last_step)
-
-    def finished(self) -> bool:
-        """Whether the run has saved and validated its last step, or has stopped early."""
-        return self.status().finished
-
-    def has_work(self) -> bool:
-        """Return whether ``vsr train`` would train the run further, or measure it in another way."""
-        status = self.status()
-        if not status.finished:
-            return True
-        # Another val.early_stop may let the run continue.
-        return bool(self.changes(("measurement", "length") if status.stopped_early else ("measurement",)))
-
-    def conflicts(self) -> list[str]:
-        """Describe the options with which the run in the folder was trained differently; empty if there is none."""
-        status = self.status()
-        changes = self.changes(("rates", "result", "seed"))
-        found = [str(change) for change in changes]
-        if status.step and status.last_step and status.step > status.last_step and self._has_weights():
-            found.insert(0, f"train.total_iter is {status.last_step}, below its {status.step} steps")
-        return found
-
-    def changes(self, effects: Collection[Effect]) -> list[Difference]:
-        """Return how the sweep's options differ from those that the run in the folder was trained with."""
-        if path := states.newest_valid(self.root / names.STATES):
-            trained = identity_of_state(states.load(path))
-        elif self._has_weights() or self.finished():  # its states were deleted
-            trained = read_identity(self.root)
-        else:
-            return []
-        return differences(trained, Identity(options=to_data(self.options)), effects)
-
-    def _has_weights(self) -> bool:
-        return newest_weights(self.root / names.MODELS) is not None
-
-
-def read_sweep(path: Path) -> list[SweepRun]:
-    """Read a sweep file, and check the options of each run.
+def read_sweep(path: Path, flags: Flags = NO_FLAGS) -> list[SweepRun]:
+    """Read a sweep file, check the options of each run, and find the folder that holds it. Nothing is written.
 
     ``opt`` names the option file or recipe; ``grid`` has lists of values by key path, and every combination is
     trained; ``runs`` is a list of overrides by key path, instead of the grid or for each of its combinations.
@@ -102,126 +45,245 @@ def read_sweep(path: Path) -> list[SweepRun]:
         OptionError: The file or an option of a run is invalid.
         FileNotFoundError: The file does not exist.
     """
+    file = read_sweep_file(path, flags.overrides)
+    all_stages = file.all_stages or flags.all_stages
+    if file.last_stage_only and not all_stages:
+        raise OptionError([f"{path}: expected all_stages: true for last_stage_only, got none. Add it."])
+    present = Present()
     runs: list[SweepRun] = []
-    for planned in plan_runs(path):
+    stages: list[SweepRun] = []
+    stated: list[Options] = []  # with the hours of all stages
+    for planned in file.runs:
         # What reading the options logs is the same for each seed.
         is_further_seed = planned.membership is not None and any(planned.membership == run.membership for run in runs)
         with logs.muted(logging.WARNING if is_further_seed else logging.NOTSET):
             options = load_options(planned.option_file, planned.overrides)
-        runs.append(SweepRun(options, ["-opt", planned.option_file, "--set", *planned.overrides], planned.membership))
-    if len({run.root for run in runs}) < len(runs):
-        raise OptionError([f"{path}: expected distinct names of runs, got one twice. Remove one, or add name."])
-    if any(run.options.train is None for run in runs):
-        raise OptionError([f"{path}: expected opt to have a section train, got none. Name a file for training."])
-    return runs
+            if options.train is None:
+                raise OptionError([f"{path}: expected opt to have a section train, got none. Name a training file."])
+            stated.append(options)
+            arguments = ["-opt", planned.option_file, "--set", *planned.overrides]
+            run = SweepRun(options, arguments, planned.membership, stated_name=planned.stated_name, present=present)
+            if all_stages:
+                run = with_earlier_stages(run, planned, file.last_stage_only, stages)
+        runs.append(replace(run, tests=file.test))
+
+    roots = [run.root for run in (*runs, *stages)]
+    if twice := [root.name for root in roots if roots.count(root) > 1]:
+        raise OptionError([f"{path}: expected distinct names of runs, got {twice[0]} twice. Rename or remove one."])
+    return with_seeds(in_their_folders(_with_comparison(runs, stated)))
+
+
+def _with_comparison(runs: Sequence[SweepRun], stated: Sequence[Options]) -> list[SweepRun]:
+    """Complete each membership with what only the loaded options show: BasicSR's keys have other names in them."""
+    hours = {options.training.hours for options in stated}
+    equal_time = len(hours) == 1 and None not in hours
+    changes = [
+        change for other in stated[1:] for change in differences(stated[0], other, ("rates", "result", "length"))
+    ]
+    completed = []
+    for run in runs:
+        membership = run.membership
+        if membership is not None:
+            varied = dict.fromkeys([*(membership.varied or ()), *(change.key for change in changes)])
+            membership = replace(membership, varied=tuple(varied), equal_time=equal_time)
+        completed.append(replace(run, membership=membership))
+    return completed
+
+
+def counted_runs(path: Path) -> tuple[list[SweepRun], list[str]]:
+    """Return the runs that count for a sweep file with the flags of its last start, and a line on each other one."""
+    flags = stored_flags(path)
+    if flags.arguments():
+        log.info("%s: as it was last started, with %s", path, shlex.join(flags.arguments()))
+    return split_counted(read_sweep(path, flags))
+
+
+def split_counted(runs: Sequence[SweepRun]) -> tuple[list[SweepRun], list[str]]:
+    """Return the runs that are finished as the sweep asks for them, and a line on each other one."""
+    counted = []
+    lines = []
+    for run in runs:
+        if reason := _why_not_counted(run):
+            lines.append(f"{run.options.name}: not counted, as {reason}")
+        else:
+            counted.append(run)
+    return counted, lines
+
+
+def _why_not_counted(run: SweepRun) -> str:
+    if not has_started(run.root):
+        return "it has not started"
+    if conflicts := run.conflicts():
+        return and_more(conflicts, 3)
+    status = run.status()
+    if not status.finished:
+        return f"it is unfinished ({status.step or 0} of {status.last_step} steps)"
+    return and_more(run.outdated_measurement(), 3)
 
 
 def check_runs(runs: Sequence[SweepRun], *, fresh: bool) -> None:
-    """Check that the existing run folders were trained with the sweep's options; ``fresh`` archives the others.
+    """Check that the existing folders of runs and their stages hold what the sweep asks for.
+
+    With ``fresh`` the others are archived.
 
     Raises:
-        ValueError: Some were not, and ``fresh`` is not set.
+        ValueError: Some hold other runs, and ``fresh`` is not set; or a run needs a stage that nothing trains.
     """
-    found = [(run, conflicts) for run in runs if (conflicts := run.conflicts())]
+    found = [(run, conflicts) for run in numbered(runs) if (conflicts := run.conflicts())]
     if found and not fresh:
-        lines = "".join(f"\n  {run.root}: {and_more(conflicts, 3)}" for run, conflicts in found)
+        by_cause: dict[str, list[str]] = {}
+        for run, conflicts in found:
+            by_cause.setdefault(and_more(conflicts, 3), []).append(str(run.root))
+        lines = "".join(f"\n  {and_more(roots, 3)}:\n    {cause}" for cause, roots in by_cause.items())
         raise ValueError(
-            f"expected runs that were trained with the options of this sweep, got others:{lines}\nUndo the change, "
-            "or run the sweep with --fresh, which archives these runs and trains them again."
+            f"expected the runs that this sweep asks for, got {len(found)} that were trained in another way:{lines}\n"
+            "Undo the change, or run the sweep with --fresh, which archives these runs and trains them again. "
+            "--set name=NAME keeps them, and trains into other folders."
         )
+    stale = [run.root for run, _ in found]
+    for run in runs:
+        if run.earlier is None and (run.root in stale or not trained_identity(run.root)):
+            _check_named_stage(run)
     for run, _ in found:
         RunFolder(run.options, fresh=True).close()
+
+
+def _check_named_stage(run: SweepRun) -> None:
+    """Raise ValueError now, and not in each run, if the stage that the option file names cannot be taken."""
+    if not isinstance(run.options.path.pretrain_network_g, StageOptions):
+        return
+    try:
+        with logs.muted(logging.WARNING):  # the run logs this again
+            starting_weights(run.options)
+    except (FileNotFoundError, ValueError) as error:
+        raise ValueError(f"{error}\nOr let the sweep train the stages of each run: vsr sweep --all-stages") from error
+
+
+@dataclass(frozen=True)
+class Job:
+    """The training or the test of a run."""
+
+    run: SweepRun
+    is_test: bool = False
+
+    @property
+    def arguments(self) -> list[str]:
+        """For ``vsr train`` or ``vsr test``."""
+        if not self.is_test:
+            return self.run.arguments
+        # Not the overrides: vsr test would take starting weights among them for those to test.
+        return ["-opt", str(self.run.root / names.OPTIONS), "--set", override("name", self.run.options.name)]
+
+    @property
+    def command(self) -> list[str]:
+        """The command line of its process."""
+        return [*(TEST if self.is_test else TRAIN), *self.arguments]
+
+
+def jobs_of(run: SweepRun) -> list[Job]:
+    """Return what is left to do for a run, in order."""
+    jobs = []
+    if run.has_work():
+        needs_weights = run.earlier is not None and not trained_identity(run.root)
+        jobs = [*jobs_of(run.earlier), Job(run)] if run.earlier and needs_weights else [Job(run)]
+    if run.tests and (jobs or not run.is_tested()):
+        jobs.append(Job(run, is_test=True))
+    return jobs
+
+
+class _Schedule:
+    """The jobs of a sweep by their labels in the log, and which of them can start."""
+
+    def __init__(self, runs: Sequence[SweepRun]) -> None:
+        every = numbered(runs)
+        numbers = {run.root: number for number, run in enumerate(every, start=1)}
+        self.jobs: dict[str, Job] = {}
+        for run in runs:
+            run.store_membership()
+            jobs = jobs_of(run)
+            if not jobs:
+                log.info("run %d of %d: %s is finished", numbers[run.root], len(every), run.root)
+            for job in jobs:
+                label = f"run {numbers[job.run.root]} of {len(every)}: {job.run.root}"
+                self.jobs.setdefault(f"test of {label}" if job.is_test else label, job)
+        self._succeeded: set[str] = set()
+        self._ended: set[str] = set()
+        self._trainings = {job.run.root: label for label, job in self.jobs.items() if not job.is_test}
+
+    def is_ready(self, label: str) -> bool:
+        """Return whether a job has all that it needs from others."""
+        job = self.jobs[label]
+        needed = job.run if job.is_test else job.run.earlier
+        training = self._trainings.get(needed.root) if needed else None
+        if training is not None and training not in self._succeeded:
+            return False
+        if job.is_test or share_steps(job.run):
+            return True
+        # The first seed that can measures the speed.
+        seeds = [self._trainings[root] for root in job.run.seeds if root in self._trainings]
+        return label == next(seed for seed in seeds if seed not in self._ended)
+
+    def end(self, label: str, status: int) -> None:
+        """Record the exit status of a job; warn unless it has done its work."""
+        job = self.jobs[label]
+        self._ended.add(label)
+        if status == 0 and (job.run.is_tested() if job.is_test else job.run.finished()):
+            self._succeeded.add(label)
+            return
+        what = "failed" if status else "stopped before its end"
+        if job.is_test:
+            log.warning("the test of %s %s; the sweep continues", job.run.root, what)
+            return
+        log.warning("%s %s; the sweep continues. See %s", job.run.root, what, job.run.root / names.TRAIN_LOG)
+        for other, waiting in self.jobs.items():
+            if other != label and any(stage.root == job.run.root for stage in waiting.run.stages):
+                log.info("%s is skipped, as it needs that run", other)
+                self._ended.add(other)
+
+    def unfinished_roots(self) -> Iterator[Path]:
+        """Yield the folder of each job that has failed or was skipped."""
+        return (job.run.root for label, job in self.jobs.items() if label not in self._succeeded)
 
 
 def train_all(runs: Sequence[SweepRun]) -> list[SweepRun]:
     """Train each run in a separate process, side by side if several GPUs are free; return those that did not finish.
 
-    Finished runs are skipped, and an interrupted run continues: the same command resumes the sweep.
+    A run follows its earlier stages, and its test follows it. Finished runs are skipped, and an interrupted run
+    continues: the same command resumes the sweep.
 
     Raises:
         KeyboardInterrupt: A signal has stopped the sweep, after the active runs have saved their states.
     """
-    waiting: dict[str, SweepRun] = {}  # by the label in the log
-    for number, run in enumerate(runs, start=1):
-        label = f"run {number} of {len(runs)}: {run.root}"
-        run.store_membership()
-        if run.has_work():
-            waiting[label] = run
-        else:
-            log.info("%s is finished", label)
-
+    schedule = _Schedule(runs)
     if gpus := gpu_names():
-        return _train_on_gpus(waiting, gpus)
-    failed = []
-    for label, run in waiting.items():
-        log.info("%s", label)
-        if not _succeeded(run, _train(run)):
-            failed.append(run)
-    return failed
+        _run_on_gpus(schedule, gpus)
+    else:
+        waiting = dict(schedule.jobs)
+        while label := next(filter(schedule.is_ready, waiting), None):
+            job = waiting.pop(label)
+            log.info("%s", label)
+            schedule.end(label, _execute(job) if job.is_test else _train(job.run))
+    unfinished = set(schedule.unfinished_roots())
+    return [run for run in runs if run.root in unfinished]
 
 
-def _train_on_gpus(waiting: Mapping[str, SweepRun], gpus: Sequence[str]) -> list[SweepRun]:
-    """Give each GPU the next run as soon as it is free; return the runs that did not finish."""
-    commands = {label: [*TRAIN, *run.arguments] for label, run in waiting.items()}
-    failed = set()
-    with closing(run_on_gpus(commands, gpus)) as as_they_end:
+def _run_on_gpus(schedule: _Schedule, gpus: Sequence[str]) -> None:
+    """Give each GPU the next job as soon as it is free."""
+    commands: Mapping[str, list[str]] = {label: job.command for label, job in schedule.jobs.items()}
+    with closing(run_on_gpus(commands, gpus, schedule.is_ready)) as as_they_end:
         for ended in as_they_end:
-            run = waiting[ended.label]
             if ended.status and ended.output:
-                log.warning("%s:\n%s", run.root, ended.output)
-            if not _succeeded(run, ended.status):
-                failed.add(ended.label)
-    return [run for label, run in waiting.items() if label in failed]
-
-
-def _succeeded(run: SweepRun, status: int) -> bool:
-    """Return whether a run that exited with this status is finished; warn if it is not."""
-    if status == 0 and run.finished():
-        return True
-    what = "failed" if status else "stopped before its end"
-    log.warning("%s %s; the sweep continues. See %s", run.root, what, run.root / names.TRAIN_LOG)
-    return False
-
-
-def submit(path: Path, runs: Sequence[SweepRun], page: Path, arguments: Sequence[str]) -> list[str]:
-    """Submit a sweep to SLURM: an array with one task per run, followed by a job that compares them.
-
-    Args:
-        path: The sweep's file.
-        runs: Its runs.
-        page: Of the comparison.
-        arguments: For sbatch, used for both jobs: '--gres=gpu:1'.
-
-    Returns:
-        The job numbers of the two jobs.
-
-    Raises:
-        RuntimeError: sbatch is missing or failed.
-    """
-    vsr = shlex.join([sys.executable, "-m", "vsr"])
-    each = f'{vsr} sweep {shlex.quote(str(path))} --only "$SLURM_ARRAY_TASK_ID"'
-    array = _sbatch([f"--array=1-{len(runs)}", f"--job-name={path.stem}", *arguments], each)
-    roots = shlex.join(str(run.root) for run in runs)
-    compare = f"{vsr} compare {roots} -o {shlex.quote(str(page))}"
-    return [array, _sbatch([f"--dependency=afterany:{array}", f"--job-name={path.stem}_compare", *arguments], compare)]
-
-
-def _sbatch(arguments: Sequence[str], command: str) -> str:
-    """Submit a job that runs a command; return its job number."""
-    try:
-        done = subprocess.run(
-            ["sbatch", "--parsable", *arguments, f"--wrap={command}"], text=True, capture_output=True, check=True
-        )
-    except FileNotFoundError as error:
-        raise RuntimeError("--slurm: expected the command sbatch, found none. Run this on a login node.") from error
-    except subprocess.CalledProcessError as error:
-        raise RuntimeError(f"--slurm: sbatch refused: {error.stderr.strip()}") from error
-    return done.stdout.strip().partition(";")[0]
+                log.warning("%s:\n%s", schedule.jobs[ended.label].run.root, ended.output)
+            schedule.end(ended.label, ended.status)
 
 
 def _train(run: SweepRun) -> int:
-    """Train in a separate process; return its exit status."""
+    return _execute(Job(run))
+
+
+def _execute(job: Job) -> int:
+    """Run a job in a separate process; return its exit status."""
     with closing(RunProcesses()) as processes:
-        processes.start(str(run.root), [*TRAIN, *run.arguments])
+        processes.start(str(job.run.root), job.command)
         (ended,) = processes.wait()
     return ended.status

@@ -3,7 +3,7 @@
 import itertools
 import logging
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -16,11 +16,12 @@ from vsr.config.reader import plain, read_file
 from vsr.config.rules import MAX_NAME
 from vsr.runs.membership import Membership
 from vsr.runs.origin import digest_of
+from vsr.utils.files import decode_text
 from vsr.utils.text import and_more
 
 log = logging.getLogger(__name__)
 
-KEYS = ("opt", "grid", "runs", "seeds", "baseline")
+KEYS = ("opt", "grid", "runs", "seeds", "baseline", "all_stages", "last_stage_only", "test")
 LONGEST = 100  # characters of a run's name
 SUFFIX_BYTES = 9  # that a name keeps free for a digest
 
@@ -29,15 +30,43 @@ Overrides = Mapping[str, Any]  # values by key path
 
 @dataclass(frozen=True)
 class PlannedRun:
-    """An option file, the arguments of ``--set`` for one run, and its variant if the sweep has seeds."""
+    """One variant with one seed.
+
+    Args:
+        overrides: The arguments of ``--set``.
+        stated_name: The name that the file gives its variant; None: the name follows from the overrides.
+    """
 
     option_file: str
     overrides: list[str]
     membership: Membership | None = None
+    stated_name: str | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class SweepFile:
+    """What a sweep file asks for.
+
+    Args:
+        runs: All variants with the first seed come first, so that results come in pairs.
+        all_stages: Train the earlier stages of each run, too.
+        last_stage_only: Key paths whose overrides the earlier stages do not get.
+        test: Test each run when it has finished.
+    """
+
+    runs: list[PlannedRun]
+    all_stages: bool
+    last_stage_only: list[str]
+    test: bool
 
 
 def plan_runs(path: Path) -> list[PlannedRun]:
-    """Return the runs of a sweep file; all variants with the first seed come first, so that results come in pairs.
+    """Return the runs of a sweep file, see ``read_sweep_file``."""
+    return read_sweep_file(path).runs
+
+
+def read_sweep_file(path: Path, common: Sequence[str] = ()) -> SweepFile:
+    """Read a sweep file; ``common`` are the command's overrides, which all runs get.
 
     Raises:
         OptionError: The file is invalid.
@@ -46,33 +75,79 @@ def plan_runs(path: Path) -> list[PlannedRun]:
     given: dict[str, Any] = plain(read_file(path))
     if unknown := [key for key in given if key not in KEYS]:
         raise OptionError([f"{path}: expected {', '.join(KEYS)}, got {', '.join(unknown)}."])
+    for key in ("all_stages", "test"):
+        if not isinstance(given.get(key, False), bool):
+            raise OptionError([f"{path}: {key}: expected true or false, got {given[key]!r}."])
+    kept_back = given.get("last_stage_only") or []
+    if not isinstance(kept_back, list) or not all(isinstance(key, str) for key in kept_back):
+        raise OptionError([f"{path}: last_stage_only: expected a list such as [train.optim_g.lr], got {kept_back!r}."])
+    return SweepFile(
+        runs=_runs(given, path, common),
+        all_stages=given.get("all_stages", False),
+        last_stage_only=kept_back,
+        test=given.get("test", False),
+    )
+
+
+def key_of(argument: str) -> str:
+    """Return the key path of an argument of ``--set``."""
+    return ".".join(key.strip() for key in re.split("[.:]", argument.partition("=")[0]))
+
+
+def is_within(key: str, sections: Iterable[str]) -> bool:
+    """Return whether a key path is one of these, or lies below one."""
+    return any(f"{key}.".startswith(f"{section}.") for section in sections)
+
+
+def override(key: str, value: Any) -> str:
+    """Return the argument of ``--set`` that gives an option this value."""
+    return f"{key}={_text(value)}"
+
+
+def _runs(given: Mapping[str, Any], path: Path, common: Sequence[str]) -> list[PlannedRun]:
     variants = _variants(given, path)
-    option_file = given["opt"]
-    base = load_options(option_file).name
-
-    if given.get("seeds") is None:
-        if given.get("baseline") is not None:
-            raise OptionError([f"{path}: expected seeds for a baseline, got none. Add seeds: [0, 1, 2]."])
-        names = _names(base, variants)
-        return [
-            PlannedRun(option_file, _arguments({**each, "name": name}))
-            for each, name in zip(variants, names, strict=True)
-        ]
-
-    seeds = _seeds(given["seeds"], variants, path)
+    seeds = None if given.get("seeds") is None else _seeds(given["seeds"], variants, path)
     baseline = given.get("baseline")
+    if seeds is None and baseline is not None:
+        raise OptionError([f"{path}: expected seeds for a baseline, got none. Add seeds: [0, 1, 2]."])
     if isinstance(baseline, Mapping) and not _matching(baseline, variants):
         log.info("%s: the baseline is none of the variants, and is trained as a further one", path)
         variants.insert(0, baseline)
-    names = _names(base, variants)
+    _check_common(common, variants, path, has_seeds=seeds is not None)
+
+    base = load_options(given["opt"], common).name
+    names = _names(base, variants, given.get("grid") or {})
     baseline_number = _baseline_number(baseline, variants, names, path)
+    prefix = f"{base}_" if "name" in map(key_of, common) else ""  # derived names begin with it anyway
+    keys = dict.fromkeys(key_of(key) for overrides in variants for key in overrides)
+    varied = tuple(key for key in keys if key != "name")
+
     planned = []
-    for seed in seeds:
-        for number, (overrides, name) in enumerate(zip(variants, names, strict=True)):
-            arguments = _arguments({**overrides, "manual_seed": seed, "name": f"{name}_seed={seed}"})
-            membership = Membership(variant=name, number=number, baseline=number == baseline_number)
-            planned.append(PlannedRun(option_file, arguments, membership))
+    for seed in seeds or [None]:
+        for number, overrides in enumerate(variants):
+            stated = f"{prefix}{overrides['name']}" if "name" in overrides else None
+            name = f"{prefix}{names[number]}" if stated else names[number]
+            own = {"name": name} if seed is None else {"manual_seed": seed, "name": f"{name}_seed={seed}"}
+            chosen = {key: value for key, value in overrides.items() if key != "name"}
+            arguments = [*_arguments(chosen), *common, *_arguments(own)]
+            membership = None
+            if "manual_seed" not in varied:  # else the entries are no variants, and tables group them by their options
+                membership = Membership(variant=name, number=number, baseline=number == baseline_number, varied=varied)
+            planned.append(PlannedRun(given["opt"], arguments, membership, stated))
     return planned
+
+
+def _check_common(common: Sequence[str], variants: Sequence[Overrides], path: Path, *, has_seeds: bool) -> None:
+    """Raise OptionError if an override of the command would make variants or seeds equal."""
+    differing = [key_of(key) for key in _differing_keys(variants) if key != "name"]
+    if has_seeds:
+        differing.append("manual_seed")
+    for key in map(key_of, common):
+        if lost := [other for other in differing if is_within(other, [key])]:
+            raise OptionError([
+                f"{path}: expected the command to set options that all runs share, got {lost[0]}, which the file "
+                "varies. Remove it from one of the two."
+            ])  # fmt: skip
 
 
 def _variants(given: Mapping[str, Any], path: Path) -> list[Overrides]:
@@ -90,8 +165,25 @@ def _variants(given: Mapping[str, Any], path: Path) -> list[Overrides]:
         raise OptionError([f"{path}: expected opt (the option file) and grid or runs, got only one. Add the other."])
     if overruled := [key for key in grid if any(key in entry for entry in listed)]:
         log.warning("%s: the values of %s in runs replace those in grid", path, and_more(overruled))
+    listed = [_with_written_name(entry, number, path) for number, entry in enumerate(listed)]
     points = [dict(zip(grid, values, strict=True)) for values in itertools.product(*grid.values())]
     return [{**point, **entry} for point in points for entry in listed]
+
+
+def _with_written_name(entry: Overrides, number: int, path: Path) -> Overrides:
+    """Return an entry of runs whose name is the text in the file, also if YAML takes it for a number: 1.10."""
+    name = entry.get("name", "")
+    if isinstance(name, str):
+        return entry
+    written = _as_text(path)["runs"][number].get("name", name)
+    if name is None or not isinstance(written, str | int | float):
+        raise OptionError([f"{path}: runs[{number}].name: expected text, got {name!r}. Name it, or remove the key."])
+    return {**entry, "name": str(written)}
+
+
+def _as_text(path: Path) -> Any:
+    """Return the content of a valid sweep file, with each value as it is written."""
+    return yaml.load(decode_text(path.read_bytes(), path), Loader=yaml.BaseLoader)
 
 
 def _seeds(seeds: Any, variants: Sequence[Overrides], path: Path) -> list[int]:
@@ -119,8 +211,8 @@ def _baseline_number(baseline: Any, variants: Sequence[Overrides], names: Sequen
         return 0
     if isinstance(baseline, Mapping):
         found = _matching(baseline, variants)
-    elif baseline in names:
-        found = [names.index(baseline)]
+    elif (written := _as_text(path).get("baseline")) in names:
+        found = [names.index(written)]
     else:  # the end of a name, such as lr=0.001, or only its value
         endings = (f"_{baseline}", f"={_text(baseline)}")
         found = [number for number, name in enumerate(names) if name.endswith(endings)]
@@ -132,25 +224,37 @@ def _baseline_number(baseline: Any, variants: Sequence[Overrides], names: Sequen
     return found[0]
 
 
-def _names(base: str, variants: Sequence[Overrides]) -> list[str]:
-    """Return the name that each variant states, or else one from the overrides that differ: edvr_lr=0.0002."""
+def _names(base: str, variants: Sequence[Overrides], grid: Mapping[str, Sequence[Any]]) -> list[str]:
+    """Return the name of each variant from the overrides that differ: edvr_lr=0.0002.
+
+    A variant that states a name keeps it, followed by its values of the grid.
+    """
+    differing = _differing_keys(variants) or [key for overrides in variants[:1] for key in overrides]
+    of_grid = [key for key, values in grid.items() if len(values) > 1 and key != "name"]
+    names = []
+    for overrides in variants:
+        keys = of_grid if "name" in overrides else differing
+        parts = [f"{key.rpartition('.')[2]}={_text(overrides[key])}" for key in keys if key in overrides]
+        if "name" in overrides and not parts:
+            names.append(str(overrides["name"]))
+        else:
+            names.append(_folder_name([str(overrides.get("name", base)), *parts]))
+
+    distinct = []
+    for overrides, name in zip(variants, names, strict=True):
+        if names.count(name) > 1 and name != overrides.get("name"):  # long values, or ones that differ in signs alone
+            texts = {key: _text(value) for key, value in overrides.items()}
+            distinct.append(f"{name}_{digest_of(texts)[:8]}")
+        else:
+            distinct.append(name)
+    return distinct
+
+
+def _differing_keys(variants: Sequence[Overrides]) -> list[str]:
+    """Return the keys that not all variants set to the same value."""
     texts = [{key: _text(value) for key, value in overrides.items()} for overrides in variants]
     keys = dict.fromkeys(key for overrides in texts for key in overrides)
-    differing = [key for key in keys if len({overrides.get(key) for overrides in texts}) > 1] or list(keys)
-    derived = []
-    for text in texts:
-        parts = [f"{key.rpartition('.')[2]}={text[key]}" for key in differing if key in text]
-        derived.append(_folder_name([base, *parts]))
-
-    names = []
-    for overrides, text, name in zip(variants, texts, derived, strict=True):
-        if "name" in overrides:
-            names.append(overrides["name"])
-        elif derived.count(name) > 1:  # long values, or ones that differ in signs alone
-            names.append(f"{name}_{digest_of(text)[:8]}")
-        else:
-            names.append(name)
-    return names
+    return [key for key in keys if len({overrides.get(key) for overrides in texts}) > 1]
 
 
 def _folder_name(parts: Sequence[str]) -> str:
@@ -159,7 +263,7 @@ def _folder_name(parts: Sequence[str]) -> str:
 
 
 def _arguments(overrides: Overrides) -> list[str]:
-    return [f"{key}={_text(value)}" for key, value in overrides.items()]
+    return [override(key, value) for key, value in overrides.items()]
 
 
 def _text(value: Any) -> str:

@@ -1,0 +1,56 @@
+"""The flags of ``vsr sweep`` that change its runs. They are stored, so that ``vsr table`` finds the same runs."""
+
+import json
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass
+from pathlib import Path
+
+from vsr.utils.files import atomic_write, read_json
+
+
+@dataclass(frozen=True, kw_only=True)
+class Flags:
+    """What the command adds to a sweep file.
+
+    Args:
+        overrides: For all runs, as arguments of ``--set``.
+        all_stages: Train the earlier stages of each run, too.
+    """
+
+    overrides: Sequence[str] = ()
+    all_stages: bool = False
+
+    def arguments(self) -> list[str]:
+        """Return the arguments of ``vsr sweep`` that repeat these flags."""
+        arguments = ["--all-stages"] if self.all_stages else []
+        if self.overrides:
+            arguments += ["--set", *self.overrides]
+        return arguments
+
+
+NO_FLAGS = Flags()
+
+
+def store_flags(sweep_file: Path, flags: Flags) -> None:
+    """Write the flags beside a sweep file; a sweep without flags has no such file."""
+    path = _flags_file(sweep_file)
+    if flags.arguments() == stored_flags(sweep_file).arguments():
+        return
+    if not flags.arguments():
+        path.unlink(missing_ok=True)
+        return
+    with atomic_write(path, "w") as file:
+        json.dump(asdict(flags), file, indent=1)
+
+
+def stored_flags(sweep_file: Path) -> Flags:
+    """Return the flags with which a sweep was last started."""
+    stored = read_json(_flags_file(sweep_file), dict)
+    overrides = stored.get("overrides")
+    if not isinstance(overrides, list):
+        return NO_FLAGS
+    return Flags(overrides=tuple(map(str, overrides)), all_stages=stored.get("all_stages") is True)
+
+
+def _flags_file(sweep_file: Path) -> Path:
+    return sweep_file.with_suffix(".flags.json")

@@ -1,0 +1,79 @@
+"""Submit a sweep to SLURM."""
+
+import shlex
+import subprocess
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+
+from vsr.engine.sweeps.sweep_run import SweepRun, numbered
+
+
+def submit(
+    path: Path,
+    runs: Sequence[SweepRun],
+    page: Path,
+    arguments: Sequence[str],
+    *,
+    flags: Sequence[str] = (),
+    curves: Path | None = None,
+) -> list[str]:
+    """Submit a sweep to SLURM: an array with one task per run, followed by a job that compares them.
+
+    Runs that need others, such as second stages, form a further array, which waits for the one before.
+
+    Args:
+        path: The sweep's file.
+        runs: Its runs.
+        page: Of the comparison.
+        arguments: For sbatch, used for all jobs: '--gres=gpu:1'.
+        flags: For ``vsr sweep`` in each task.
+        curves: The figure that the comparison also writes.
+
+    Returns:
+        The job numbers.
+
+    Raises:
+        RuntimeError: sbatch is missing or failed.
+    """
+    vsr = shlex.join([sys.executable, "-m", "vsr"])
+    each = f'{vsr} sweep {shlex.join([str(path), *flags])} --only "$SLURM_ARRAY_TASK_ID"'
+    jobs: list[str] = []
+    after: list[str] = []
+    for numbers in _arrays(runs):
+        is_range = numbers[-1] - numbers[0] + 1 == len(numbers)
+        tasks = f"{numbers[0]}-{numbers[-1]}" if is_range else ",".join(map(str, numbers))
+        jobs.append(_sbatch([f"--array={tasks}", *after, f"--job-name={path.stem}", *arguments], each))
+        after = [f"--dependency=afterany:{jobs[-1]}"]
+    compared = [*(str(run.root) for run in runs), "-o", str(page)]
+    if curves is not None:
+        compared += ["--curves", str(curves)]
+    compare = f"{vsr} compare {shlex.join(compared)}"
+    return [*jobs, _sbatch([*after, f"--job-name={path.stem}_compare", *arguments], compare)]
+
+
+def _arrays(runs: Sequence[SweepRun]) -> list[list[int]]:
+    """Return the numbers of the runs in groups, each of which needs only the groups before it."""
+    by_root = {run.root: run for run in numbered(runs)}
+
+    def turn(run: SweepRun) -> int:
+        needed = [run.earlier] if run.earlier else []
+        if run.seeds and run.seeds[0] != run.root:  # the first seed measures the speed for all
+            needed.append(by_root[run.seeds[0]])
+        return max((turn(other) + 1 for other in needed), default=0)
+
+    turns = [turn(run) for run in by_root.values()]
+    return [[number for number, own in enumerate(turns, start=1) if own == each] for each in sorted(set(turns))]
+
+
+def _sbatch(arguments: Sequence[str], command: str) -> str:
+    """Submit a job that runs a command; return its job number."""
+    try:
+        done = subprocess.run(
+            ["sbatch", "--parsable", *arguments, f"--wrap={command}"], text=True, capture_output=True, check=True
+        )
+    except FileNotFoundError as error:
+        raise RuntimeError("--slurm: expected the command sbatch, found none. Run this on a login node.") from error
+    except subprocess.CalledProcessError as error:
+        raise RuntimeError(f"--slurm: sbatch refused: {error.stderr.strip()}") from error
+    return done.stdout.strip().partition(";")[0]
