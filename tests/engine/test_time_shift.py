@@ -38,7 +38,12 @@ def test_a_shift_is_found_where_gt_repeats_each_frame():
 
 @pytest.mark.parametrize("kind", ["pan", "still", "fade", "black"])
 def test_frames_in_time_raise_no_alarm(kind):
-    frame = {"pan": pan, "still": lambda _: pan(0), "fade": lambda t: pan(0) + t / 50, "black": lambda _: 0 * pan(0)}
+    frame = {
+        "pan": pan,
+        "still": lambda _: pan(0),
+        "fade": lambda t: pan(0) * (t + 5) / 15,
+        "black": lambda _: 0 * pan(0),
+    }
     frames = [frame[kind](t) for t in range(10)]
     assert shifts(frames, frames) == {}
 

@@ -16,11 +16,12 @@ log = logging.getLogger(__name__)
 
 MOST_FRAMES = 5  # the largest shift that is tried, in both directions
 SIDE = 96  # pixels; the short side of frames is reduced to about this, which removes most noise but keeps the motion
-FLOOR = 1e-7  # added to each mean squared error, so that rounding cannot decide between equal frames
-# A clip counts as shifted if it fits other frames of GT this much better, in this share of enough frames.
-LEAST_GAIN = 1.0  # dB
-LEAST_SHARE = 2 / 3
-LEAST_FRAMES = 2
+FLOOR = 1e-5  # added to each mean squared error, so that rounding cannot decide between equal frames
+LEAST_CONTRAST = 1e-3  # standard deviation; flatter frames are not amplified further
+# A clip is shifted if other frames of GT fit it much better in most frames, or a little better in nearly all.
+LARGE_GAIN = 1.0  # dB, mean of the frames
+SMALL_GAIN = 0.1
+LEAST_SIGMAS = 3  # of the sign test for a small gain
 
 
 @dataclass
@@ -45,7 +46,9 @@ class _Fit:
     @property
     def is_clear(self) -> bool:
         frames = self.better + self.worse
-        return self.better >= max(LEAST_FRAMES, LEAST_SHARE * frames) and self.gain >= LEAST_GAIN * frames
+        if self.gain >= LARGE_GAIN * frames and self.better >= 2 * max(self.worse, 1):
+            return True
+        return self.gain > SMALL_GAIN * frames and self.better - self.worse >= LEAST_SIGMAS * math.sqrt(frames)
 
 
 @dataclass(frozen=True)
@@ -97,7 +100,7 @@ class ShiftWatch:
         finding = _finding(set_name, shifts)
         if dist.is_main():
             log.warning(
-                "--restored: the frames are shifted in time against GT, so their values are too low: %s. "
+                "--restored: the frames seem shifted in time against GT, which lowers their values: %s. "
                 "Check whether the other program drops or repeats frames at the start, and align them",
                 finding,
             )
@@ -114,11 +117,11 @@ def _finding(set_name: str, shifts: Mapping[str, int]) -> str:
 
 
 def _small(frame: Tensor) -> Tensor:
-    """Return a reduced grey frame without its mean: a method that is too dark must not resemble a fade."""
+    """Return a reduced grey frame of mean 0 and contrast 1: a dark or dull method must not seem late in a fade."""
     shortest = min(frame.shape[-2:])
     factor = min(max(shortest // SIDE, 2), shortest)
     small = functional.avg_pool2d(frame.float().mean(0, keepdim=True), factor).cpu()
-    return small - small.mean()
+    return (small - small.mean()) / small.std(correction=0).clamp(min=LEAST_CONTRAST)
 
 
 def _error(restored: Tensor, gt: Tensor) -> float:
