@@ -40,7 +40,7 @@ def check_validation(
         folder: Of the run. A set whose files an earlier validation has read is not read again.
         is_finished: The run has no steps left.
     """
-    if model.options.val.compare_alone and not sets:
+    if model.options.val.compare_alone and set(model.options.datasets) == {"train"}:
         raise ValueError("val.compare_alone: expected a validation set, got none. Add datasets.val, or remove this.")
     for part in sets:
         check_val_options(part, model)

@@ -10,6 +10,7 @@ from typing import Any
 import numpy as np
 
 from vsr.config import Options
+from vsr.config.sections.datasets import validation_keys
 from vsr.engine.guards.below_input import warn_if_below_input
 from vsr.engine.guards.stopping import StopRequest
 from vsr.engine.run_folder import RunFolder
@@ -281,7 +282,7 @@ class Validation:
 
 def should_validate(options: Options, step: int) -> bool:
     """Return whether a run validates after ``step``; step 0 is before the first one."""
-    if all(key == "train" for key in options.datasets):
+    if not validation_keys(options.datasets):
         return False
     val = options.val
     is_regular = step > 0 and val.val_freq is not None and step % val.val_freq == 0

@@ -9,6 +9,7 @@ import torch
 from torch import Tensor
 
 from vsr.config.dump import to_data
+from vsr.config.sections.datasets import validation_keys
 from vsr.engine.validating.best_weights import BestWeights
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist
@@ -32,7 +33,7 @@ def keep_starting_weights(model: RestorationModel, root: Path) -> None:
         return
     remove(root / STARTING_WEIGHTS)  # of an attempt that saved no state
     options = model.options
-    if options.path.pretrain_network_g is None or all(key == "train" for key in options.datasets):
+    if options.path.pretrain_network_g is None or not validation_keys(options.datasets):
         return
     weights = {name: value.cpu() for name, value in model.inference_network.state_dict().items()}
     with atomic_write(root / STARTING_WEIGHTS, "wb") as file:
