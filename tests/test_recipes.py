@@ -10,6 +10,7 @@ import pytest
 from vsr import recipes
 from vsr.cli.main import COMMANDS, make_parser
 from vsr.config import Options, StageOptions
+from vsr.config.published import in_words, published
 from vsr.prepare.reds_files import SUPER_RESOLUTION
 from vsr.weights.published import TABLE
 
@@ -62,9 +63,9 @@ def test_the_comments_of_a_training_recipe_match_its_values(path: Path) -> None:
     named = options.path.pretrain_network_g
     stages = re.findall(r"^options/train/\S+\.yml", printed["Before"])
     assert stages == ([named.stage] if isinstance(named, StageOptions) else [])
-    published = [TABLE[entry].file for entry in re.findall(r"vsr weights get (\w+)", printed["Before"])]
+    downloads = [TABLE[entry].file for entry in re.findall(r"vsr weights get (\w+)", printed["Before"])]
     for file in (named, options.path.pretrain_network_d):  # of a path vsr cannot check that its stage is finished
-        assert isinstance(file, StageOptions | None) or file.removeprefix("experiments/pretrained_models/") in published
+        assert isinstance(file, StageOptions | None) or file.removeprefix("experiments/pretrained_models/") in downloads
     arguments = options.network_g.args
     assert bool(arguments.get("spynet_path", arguments.get("spynet_pretrained"))) == (
         "pretrained SpyNet" in printed["Before"]
@@ -150,7 +151,17 @@ def test_the_comments_of_a_test_recipe_match_its_values(path: Path) -> None:
         assert entry.network == options.network_g.type.removesuffix("Local")
     else:
         assert Path(weights).name in printed["Weights"]
-    assert_metrics_match(options, printed["Published"])
+    recipe = recipes.recipe_name(path)
+    assert_metrics_match(options, in_words(recipe))
+    for figure in [*published().figures.get(recipe, ()), *published().bicubic.get(recipe, ())]:
+        assert figure.set in [section.name for section in options.datasets.values()]
+        assert set(figure.values) <= set(options.val.metrics)
+
+
+def test_each_test_recipe_has_figures_or_a_reason_and_no_other_has() -> None:
+    assert sorted([*published().figures, *published().missing]) == sorted(map(recipes.recipe_name, TEST))
+    assert set(published().bicubic) <= set(published().figures)
+    assert [path for path in TEST if "# Published" in path.read_text(encoding="utf-8")] == []
 
 
 def assert_metrics_match(options: Options, text: str) -> None:

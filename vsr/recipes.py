@@ -3,7 +3,8 @@
 python -m vsr.recipes            print the page
 python -m vsr.recipes --write    write docs/recipes.md
 
-The first comments of a recipe contain its title and labelled entries, one per line: ``# Expected: ...``.
+The first comments of a recipe contain its title and labelled entries, one per line: ``# Expected: ...``. The
+figures of the test recipes are in options/test/published.toml.
 """
 
 import argparse
@@ -14,12 +15,13 @@ from pathlib import Path
 
 from vsr.config import DatasetOptions, Options, StageOptions, load_options
 from vsr.config.packaged import RECIPES, docs_page
+from vsr.config.published import in_words
 from vsr.utils.files import atomic_write
 from vsr.utils.text import markdown_table
 
 LABELS = {
     "train": ("Batch", "Before", "Expected", "Loss", "GPU-hours", "Data"),
-    "test": ("Weights", "Published"),
+    "test": ("Weights",),
     "former name": ("Renamed",),  # a file that only keeps a released name working
 }
 TRAIN_COLUMNS = ("file", "what", "data", "patch", "batch", "steps", "before", "expected")
@@ -43,6 +45,7 @@ what differs from that file in the same folder.
 | batch | samples per step of all GPUs; [`--fit-batch`](training.md#batch-size-and-number-of-steps) keeps it on yours |
 | before | recipe of the previous stage, which must be trained first |
 | expected | published results for these settings, with metric and source. They are not results of vsr |
+| published | the same for a test; `vsr test` [prints them](metrics.md#published-figures) beside its own |
 
 Compare results only if colour space, border and type of SSIM are the same. SSIM uses an 11 x 11 Gaussian window unless
 stated otherwise. Totals are means over the frames of each clip, then over clips; for FMA-Net over all frames.
@@ -80,6 +83,11 @@ def files(kind: str) -> list[Path]:
     return sorted(path for path in (RECIPES / kind).rglob("*.yml") if "Renamed" not in header(path)[1])
 
 
+def recipe_name(path: Path) -> str:
+    """Return the name of the recipe in a file below options/."""
+    return path.relative_to(RECIPES).with_suffix("").as_posix()
+
+
 @functools.cache
 def load(path: Path) -> Options:
     """Return the options of a file; each file is read once."""
@@ -109,7 +117,7 @@ def _test_row(path: Path) -> list[str]:
     weights = labelled["Weights"].removeprefix("vsr weights get ")
     if weights != labelled["Weights"]:
         weights = f"`{weights}`"
-    return [_link(path), title, _sets(load(path)), labelled["Published"], weights]
+    return [_link(path), title, _sets(load(path)), in_words(recipe_name(path)), weights]
 
 
 def _patch(section: DatasetOptions) -> str:

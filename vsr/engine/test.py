@@ -12,6 +12,7 @@ import torch
 
 from vsr import __version__
 from vsr.config import Options
+from vsr.config.published_match import match_recipe
 from vsr.config.schema import ValOptions
 from vsr.data.pairing.report import warn_of_faulty_pairs
 from vsr.engine.identities import identity_of_test
@@ -30,7 +31,8 @@ from vsr.reports.costs import Cost, cost_to_store
 from vsr.reports.ema_lag import decay_of_run, warn_of_lagging_average
 from vsr.reports.measured import write_about
 from vsr.reports.pages.report import common_baseline, pick_examples, write_report
-from vsr.reports.results import decimals_of, format_sets, write_csv, write_sets_csv
+from vsr.reports.published import format_published, notes_on_bicubic, notes_on_conditions, published_fact
+from vsr.reports.results import decimals_of, format_sets, totals, write_csv, write_sets_csv
 from vsr.reports.runs import budget_note
 from vsr.reports.saved_frames import read_saved, saved_file
 from vsr.reports.summary import Example, Results
@@ -195,12 +197,14 @@ def _test(
     records: dict[str, list[Record]] = {}
     reports: list[Results] = []
     fingerprints: dict[str, str | None] = {}
+    published: list[str] = []
     for part, results in evaluate(model, test_sets, save, restore=other_frames if subject.frames else None):
         records[part.key] = list(results.records)
         log.info("\n%s", results.table())
         if subject.frames and (shift := subject.frames[part.key].shift_watch.warn(results.name)):
             subject = replace(subject, restored_by=f"{subject.restored_by} (shifted in time: {shift})")
         if not subject.frames:
+            published.append(_compare_with_published(model, part, results))
             part.save_outputs(model, lambda name: frame_writer(root / PICTURES / name, options.val.suffix))
         model.compare(results.name, results.totals, results.baselines)
         if dist.is_main():
@@ -214,6 +218,8 @@ def _test(
     if dist.is_main():
         write_totals(root / TOTALS, reports)
         shown = _facts(model, subject, reports, fingerprints)
+        if any(published):
+            shown["Published"] = ". ".join(filter(None, published))
         write_report(root / REPORT, title=options.name, facts=shown, sets=reports)
         if not subject.frames:
             write_more(model, test_sets, root)
@@ -222,6 +228,19 @@ def _test(
         log.info("report: %s", root / REPORT)
     dist.wait_for_all()  # rank 0 needs minutes for the fingerprint of large sets
     return records
+
+
+def _compare_with_published(model: RestorationModel, part: EvaluationSet, results: Results) -> str:
+    """Log the figures of the recipe that this test repeats; return them for the report. Every process calls it."""
+    options = model.options
+    match = match_recipe(options, part.key)
+    if match is None or not results.totals:
+        return ""
+    notes = notes_on_conditions(match, options.val, auto_tile=model.tiling.tile != options.val.tile)
+    if match.bicubic:
+        notes += notes_on_bicubic(match.bicubic, totals(part.measure_input(model), results.definitions))
+    log.info("\n%s", format_published(results.name, match, results.totals, notes))
+    return published_fact(results.name, match, results.totals, notes)
 
 
 def _write_set(model: RestorationModel, part: EvaluationSet, results: Results, subject: Subject, root: Path) -> Results:

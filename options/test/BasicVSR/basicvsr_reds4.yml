@@ -1,6 +1,5 @@
 # BasicVSR, x4, on REDS4.
 # Weights: vsr weights get basicvsr_reds4
-# Published: 31.42 dB, SSIM 0.8909 (RGB, no border; mmagic)
 name: BasicVSR_x4_REDS4
 model_type: VideoModel
 scale: 4

@@ -1,6 +1,5 @@
 # BasicVSR, x4, trained on Vimeo-90K (blurred (sigma 1.6) and decimated), on Vid4 and UDM10.
 # Weights: vsr weights get basicvsr_vimeo90k_bd
-# Published: Vid4 27.98 dB, SSIM 0.8556, UDM10 40.00 dB, SSIM 0.9695 (Y, no border; mmagic)
 name: BasicVSR_x4_Vid4_UDM10_BD
 model_type: VideoModel
 scale: 4

@@ -1,6 +1,5 @@
 # BasicVSR, x4, on Vimeo-90K's test set, bicubic.
 # Weights: vsr weights get basicvsr_vimeo90k_bi
-# Published: 37.20 dB, SSIM 0.9434, in an older edition SSIM 0.9451 (Y, no border, im4 only; mmagic)
 name: BasicVSR_x4_Vimeo90K_T_BI
 model_type: VideoModel
 scale: 4

@@ -1,6 +1,5 @@
 # BasicVSR++, deblurring, on the 10 test clips of DVD.
 # Weights: vsr weights get basicvsrpp_deblur_dvd
-# Published: no results in the authors' repository; their report is arXiv:2204.05308
 name: BasicVSRPP_deblur_DVD10
 model_type: VideoModel
 scale: 1

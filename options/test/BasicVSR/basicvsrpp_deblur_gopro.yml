@@ -1,6 +1,5 @@
 # BasicVSR++, deblurring, on the 11 test clips of GoPro.
 # Weights: vsr weights get basicvsrpp_deblur_gopro
-# Published: no results in the authors' repository; their report is arXiv:2204.05308
 name: BasicVSRPP_deblur_GoPro11
 model_type: VideoModel
 scale: 1

@@ -1,6 +1,5 @@
 # BasicVSR++, compressed video, on LDV with HEVC at QP 37: track 1 of NTIRE 2021.
 # Weights: vsr weights get basicvsrpp_decompress
-# Published: no results in the authors' repository; the challenge's report is arXiv:2104.10781
 name: BasicVSRPP_decompress_LDV_track1
 model_type: VideoModel
 scale: 1

@@ -1,6 +1,5 @@
 # BasicVSR++, compressed video, on LDV with x265 at 200 kbit/s: track 3 of NTIRE 2021.
 # Weights: vsr weights get basicvsrpp_decompress_track3
-# Published: no results in the authors' repository; the challenge's report is arXiv:2104.10781
 base: basicvsrpp_decompress_ldv.yml
 name: BasicVSRPP_decompress_LDV_track3
 

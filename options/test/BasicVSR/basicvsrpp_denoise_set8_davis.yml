@@ -1,6 +1,5 @@
 # BasicVSR++, denoising, on Set8 and DAVIS's test clips with Gaussian noise of sigma 50.
 # Weights: vsr weights get basicvsrpp_denoise
-# Published: no results in the authors' repository; their report is arXiv:2204.05308
 name: BasicVSRPP_denoise_Set8_DAVIS
 model_type: VideoModel
 scale: 1

@@ -1,6 +1,5 @@
 # BasicVSR++, x4, on REDS4.
 # Weights: vsr weights get basicvsrpp_reds4
-# Published: 32.39 dB, SSIM 0.9069 (RGB, no border; mmagic)
 name: BasicVSRPP_x4_REDS4
 model_type: VideoModel
 scale: 4

@@ -1,6 +1,5 @@
 # BasicVSR++, x4, trained on Vimeo-90K (bicubic), on Vid4.
 # Weights: vsr weights get basicvsrpp_vimeo90k_bi
-# Published: Vid4 27.79 dB, SSIM 0.8401 (Y, no border; mmagic)
 name: BasicVSRPP_x4_Vid4
 model_type: VideoModel
 scale: 4

@@ -1,6 +1,5 @@
 # BasicVSR++, x4, trained on Vimeo-90K (blurred (sigma 1.6) and decimated), on Vid4 and UDM10.
 # Weights: vsr weights get basicvsrpp_vimeo90k_bd
-# Published: Vid4 29.04 dB, SSIM 0.8753, UDM10 40.72 dB, SSIM 0.9722 (Y, no border; mmagic)
 name: BasicVSRPP_x4_Vid4_UDM10_BD
 model_type: VideoModel
 scale: 4

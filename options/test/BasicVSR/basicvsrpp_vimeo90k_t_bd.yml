@@ -1,6 +1,5 @@
 # BasicVSR++, x4, on Vimeo-90K's test set, blurred (sigma 1.6) and decimated.
 # Weights: vsr weights get basicvsrpp_vimeo90k_bd
-# Published: 38.21 dB, SSIM 0.9550 (Y, no border, im4 only; mmagic)
 name: BasicVSRPP_x4_Vimeo90K_T_BD
 model_type: VideoModel
 scale: 4

@@ -1,6 +1,5 @@
 # BasicVSR++, x4, on Vimeo-90K's test set, bicubic.
 # Weights: vsr weights get basicvsrpp_vimeo90k_bi
-# Published: 37.79 dB, SSIM 0.9500 (Y, no border, im4 only; mmagic)
 name: BasicVSRPP_x4_Vimeo90K_T_BI
 model_type: VideoModel
 scale: 4

@@ -1,6 +1,5 @@
 # IconVSR, x4, on REDS4.
 # Weights: vsr weights get iconvsr_reds4
-# Published: 31.69 dB, SSIM 0.8951 (RGB, no border; mmagic)
 name: IconVSR_x4_REDS4
 model_type: VideoModel
 scale: 4

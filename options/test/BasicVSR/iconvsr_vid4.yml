@@ -1,6 +1,5 @@
 # IconVSR, x4, trained on Vimeo-90K (bicubic), on Vid4.
 # Weights: vsr weights get iconvsr_vimeo90k_bi
-# Published: Vid4 27.42 dB, SSIM 0.8297 (Y, no border; mmagic)
 name: IconVSR_x4_Vid4
 model_type: VideoModel
 scale: 4

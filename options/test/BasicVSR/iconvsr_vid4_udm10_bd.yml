@@ -1,6 +1,5 @@
 # IconVSR, x4, trained on Vimeo-90K (blurred (sigma 1.6) and decimated), on Vid4 and UDM10.
 # Weights: vsr weights get iconvsr_vimeo90k_bd
-# Published: Vid4 28.25 dB, SSIM 0.8612, UDM10 40.06 dB, SSIM 0.9697 (Y, no border; mmagic)
 name: IconVSR_x4_Vid4_UDM10_BD
 model_type: VideoModel
 scale: 4

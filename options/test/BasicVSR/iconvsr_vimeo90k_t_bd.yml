@@ -1,6 +1,5 @@
 # IconVSR, x4, on Vimeo-90K's test set, blurred (sigma 1.6) and decimated.
 # Weights: vsr weights get iconvsr_vimeo90k_bd
-# Published: 37.76 dB, SSIM 0.9517 (Y, no border, im4 only; mmagic)
 name: IconVSR_x4_Vimeo90K_T_BD
 model_type: VideoModel
 scale: 4

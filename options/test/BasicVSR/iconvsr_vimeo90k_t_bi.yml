@@ -1,6 +1,5 @@
 # IconVSR, x4, on Vimeo-90K's test set, bicubic.
 # Weights: vsr weights get iconvsr_vimeo90k_bi
-# Published: 37.37 dB, SSIM 0.9467 (Y, no border, im4 only; mmagic)
 name: IconVSR_x4_Vimeo90K_T_BI
 model_type: VideoModel
 scale: 4

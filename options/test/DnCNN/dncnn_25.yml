@@ -1,6 +1,5 @@
 # DnCNN, grey images with Gaussian noise of sigma 25, on Set12 and BSD68.
 # Weights: vsr weights get dncnn_25
-# Published: Set12 30.43 dB, BSD68 29.23 dB (grey, no border; Set12: KAIR's test, BSD68: the authors' readme)
 name: DnCNN_25
 model_type: ImageModel
 scale: 1

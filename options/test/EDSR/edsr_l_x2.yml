@@ -1,7 +1,5 @@
 # EDSR-L, x2, on Set5, Set14 and DIV2K's validation images.
 # Weights: vsr weights get edsr_l_x2
-# Published: Set5 36.00 dB, SSIM 0.9454, Set14 31.86 dB, SSIM 0.8971, DIV2K100 35.05 dB, SSIM 0.9407 (RGB, border 2;
-#   BasicSR, by these weights)
 base: edsr_m_x2.yml
 name: EDSR_Lx2
 

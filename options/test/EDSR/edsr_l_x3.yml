@@ -1,7 +1,5 @@
 # EDSR-L, x3, on Set5, Set14 and DIV2K's validation images.
 # Weights: vsr weights get edsr_l_x3
-# Published: Set5 32.64 dB, SSIM 0.9060, Set14 28.64 dB, SSIM 0.8152, DIV2K100 31.28 dB, SSIM 0.8798 (RGB, border 3;
-#   BasicSR, by these weights)
 base: edsr_m_x3.yml
 name: EDSR_Lx3
 

@@ -1,7 +1,5 @@
 # EDSR-L, x4, on Set5, Set14 and DIV2K's validation images.
 # Weights: vsr weights get edsr_l_x4
-# Published: Set5 30.55 dB, SSIM 0.8701, Set14 27.00 dB, SSIM 0.7509, DIV2K100 29.28 dB, SSIM 0.8266 (RGB, border 4;
-#   BasicSR, by these weights)
 base: edsr_m_x4.yml
 name: EDSR_Lx4
 

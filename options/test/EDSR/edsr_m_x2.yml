@@ -1,7 +1,5 @@
 # EDSR-M, x2, on Set5, Set14 and DIV2K's validation images.
 # Weights: vsr weights get edsr_m_x2
-# Published: Set5 35.78 dB, SSIM 0.9442, Set14 31.50 dB, SSIM 0.8939, DIV2K100 34.63 dB, SSIM 0.9373 (RGB, border 2;
-#   BasicSR, by these weights)
 name: EDSR_Mx2
 model_type: ImageModel
 scale: 2

@@ -1,7 +1,5 @@
 # EDSR-M, x3, on Set5, Set14 and DIV2K's validation images.
 # Weights: vsr weights get edsr_m_x3
-# Published: Set5 32.36 dB, SSIM 0.9030, Set14 28.39 dB, SSIM 0.8096, DIV2K100 30.94 dB, SSIM 0.8737 (RGB, border 3;
-#   BasicSR, by these weights)
 name: EDSR_Mx3
 model_type: ImageModel
 scale: 3

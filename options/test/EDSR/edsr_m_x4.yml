@@ -1,7 +1,5 @@
 # EDSR-M, x4, on Set5, Set14 and DIV2K's validation images.
 # Weights: vsr weights get edsr_m_x4
-# Published: Set5 30.18 dB, SSIM 0.8641, Set14 26.75 dB, SSIM 0.7432, DIV2K100 28.97 dB, SSIM 0.8183 (RGB, border 4;
-#   BasicSR, by these weights)
 name: EDSR_Mx4
 model_type: ImageModel
 scale: 4

@@ -1,6 +1,5 @@
 # EDVR-L, deblurring, on REDS4.
 # Weights: vsr weights get edvr_l_deblur_official
-# Published: 34.80 dB, SSIM 0.9487 (RGB, no border; BasicSR)
 name: EDVR_L_deblur_REDS4
 model_type: VideoModel
 scale: 1

@@ -1,6 +1,5 @@
 # EDVR-L, deblurring of compressed frames, on REDS4.
 # Weights: vsr weights get edvr_l_deblurcomp_official
-# Published: 30.24 dB, SSIM 0.8567 (RGB, no border; BasicSR)
 base: edvr_l_deblur_reds4.yml
 name: EDVR_L_deblurcomp_REDS4
 

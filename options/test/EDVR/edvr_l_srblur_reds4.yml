@@ -1,6 +1,5 @@
 # EDVR-L, x4 of blurred frames, on REDS4.
 # Weights: vsr weights get edvr_l_blur_reds_official
-# Published: 28.88 dB, SSIM 0.8361 (RGB, no border; BasicSR)
 name: EDVR_L_srblur_REDS4
 model_type: VideoModel
 scale: 4

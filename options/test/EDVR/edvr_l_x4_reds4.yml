@@ -1,6 +1,5 @@
 # EDVR-L, x4, on REDS4.
 # Weights: vsr weights get edvr_l_reds_official
-# Published: 31.09 dB, SSIM 0.8800 (RGB, no border; BasicSR)
 base: edvr_m_x4_reds4.yml
 name: EDVR_L_x4_REDS4
 

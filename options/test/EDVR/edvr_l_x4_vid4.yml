@@ -1,6 +1,5 @@
 # EDVR-L, x4, trained on Vimeo-90K, on Vid4.
 # Weights: vsr weights get edvr_l_vimeo90k_official
-# Published: 27.35 dB, SSIM 0.8264 (Y, no border); 25.83 dB, SSIM 0.8077 (RGB, no border); BasicSR
 name: EDVR_L_x4_Vid4
 model_type: VideoModel
 scale: 4

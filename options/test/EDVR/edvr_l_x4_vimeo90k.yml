@@ -1,6 +1,5 @@
 # EDVR-L, x4, on Vimeo-90K's test set.
 # Weights: vsr weights get edvr_l_vimeo90k_official
-# Published: 37.61 dB, SSIM 0.9489 (Y, no border; as later papers on recurrent networks quote EDVR's)
 name: EDVR_L_x4_Vimeo90K
 model_type: VideoModel
 scale: 4

@@ -1,6 +1,5 @@
 # EDVR-M without TSA, x4, on REDS4.
 # Weights: vsr weights get edvr_m_wotsa_reds
-# Published: 30.34 dB, SSIM 0.8664 (RGB, no border; mmagic)
 base: edvr_m_x4_reds4.yml
 name: EDVR_M_woTSA_x4_REDS4
 

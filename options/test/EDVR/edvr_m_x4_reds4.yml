@@ -1,6 +1,5 @@
 # EDVR-M, x4, on REDS4.
 # Weights: vsr weights get edvr_m_reds_official
-# Published: 30.53 dB, SSIM 0.8699 (RGB, no border; BasicSR)
 name: EDVR_M_x4_REDS4
 model_type: VideoModel
 scale: 4

@@ -1,6 +1,5 @@
 # FMA-Net, x4 and deblurring, on REDS4 as its authors measure it.
 # Weights: those of options/train/FMANet/stage2_reds_x4.yml
-# Published: no results in this table: the authors publish theirs as an image
 name: FMANet_x4_REDS
 model_type: FMANetModel
 scale: 4

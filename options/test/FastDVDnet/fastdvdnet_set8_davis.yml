@@ -1,6 +1,5 @@
 # FastDVDnet, denoising, on Set8 and DAVIS's test clips with Gaussian noise of sigma 30; the network is told sigma.
 # Weights: model.pth of github.com/m-tassano/fastdvdnet, renamed to fastdvdnet_model.pth
-# Published: no results in the authors' repository; their paper is arXiv:1907.01361
 name: FastDVDnet_Set8_DAVIS
 model_type: VideoModel
 scale: 1

@@ -1,6 +1,5 @@
 # HAT, x4, trained on DIV2K and Flickr2K with patches of 64, on Set5, Set14 and DIV2K's validation images.
 # Weights: HAT_SRx4.pth, from the Google Drive that the authors' readme names
-# Published: Set5 33.04 dB, Set14 29.23 dB (Y, border 4; the authors')
 name: HAT_x4
 model_type: ImageModel
 scale: 4

@@ -1,7 +1,5 @@
 # IART, x4, trained on Vimeo-90K (bicubic), on Vid4.
 # Weights: the authors' page has the link to IART_Vimeo-90K_BI.pth; it goes into experiments/pretrained_models/
-# Published: Vid4 28.26 dB, SSIM 0.8517 (Y, no border; the authors', who do not say whether with these weights or with
-#   those of REDS)
 name: IART_x4_Vid4
 model_type: VideoModel
 scale: 4

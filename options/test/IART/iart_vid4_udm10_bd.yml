@@ -1,6 +1,5 @@
 # IART, x4, trained on Vimeo-90K (blurred (sigma 1.6) and decimated), on Vid4 and UDM10.
 # Weights: the authors' page has the link to IART_Vimeo-90K_BD.pth; it goes into experiments/pretrained_models/
-# Published: Vid4 29.68 dB, SSIM 0.8884, UDM10 41.15 dB, SSIM 0.9750 (Y, no border; the authors')
 base: iart_vid4.yml
 name: IART_x4_Vid4_UDM10_BD
 

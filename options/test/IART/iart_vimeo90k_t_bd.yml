@@ -1,6 +1,5 @@
 # IART, x4, on Vimeo-90K's test set, blurred (sigma 1.6) and decimated.
 # Weights: the authors' page has the link to IART_Vimeo-90K_BD.pth; it goes into experiments/pretrained_models/
-# Published: 38.62 dB, SSIM 0.9579 (Y, no border, im4 only; the authors')
 base: iart_vimeo90k_t_bi.yml
 name: IART_x4_Vimeo90K_T_BD
 

@@ -1,6 +1,5 @@
 # IART, x4, on Vimeo-90K's test set, bicubic.
 # Weights: the authors' page has the link to IART_Vimeo-90K_BI.pth; it goes into experiments/pretrained_models/
-# Published: 38.14 dB, SSIM 0.9528 (Y, no border, im4 only; the authors')
 name: IART_x4_Vimeo90K_T_BI
 model_type: VideoModel
 scale: 4

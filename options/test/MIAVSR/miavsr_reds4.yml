@@ -1,7 +1,5 @@
 # MIA-VSR, x4, on REDS4.
 # Weights: the authors' page has the link to MIAVSR_REDS_x4.pth; it goes into experiments/pretrained_models/
-# Published: 32.78 dB, SSIM 0.9220 (RGB, no border; the authors', whose SSIM may be that of Y, as in their option
-#   file)
 name: MIAVSR_x4_REDS4
 model_type: VideoModel
 scale: 4

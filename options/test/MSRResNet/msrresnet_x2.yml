@@ -1,7 +1,5 @@
 # MSRResNet, x2, on Set5, Set14 and DIV2K's validation images.
 # Weights: the best ones of options/train/MSRResNet/msrresnet_x2_div2k.yml, a run of the same name
-# Published: Set5 35.75 dB, SSIM 0.9442, Set14 31.54 dB, SSIM 0.8937, DIV2K100 34.67 dB, SSIM 0.9377 (RGB, border 2;
-#   BasicSR)
 name: MSRResNet_x2_DIV2K
 model_type: ImageModel
 scale: 2

@@ -1,7 +1,5 @@
 # MSRResNet, x3, on Set5, Set14 and DIV2K's validation images.
 # Weights: the best ones of options/train/MSRResNet/msrresnet_x3_div2k.yml, a run of the same name
-# Published: Set5 32.40 dB, SSIM 0.9032, Set14 28.44 dB, SSIM 0.8106, DIV2K100 30.97 dB, SSIM 0.8743 (RGB, border 3;
-#   BasicSR)
 name: MSRResNet_x3_DIV2K
 model_type: ImageModel
 scale: 3

@@ -1,7 +1,5 @@
 # MSRResNet, x4, on Set5, Set14 and DIV2K's validation images.
 # Weights: the best ones of options/train/MSRResNet/msrresnet_x4_div2k.yml, a run of the same name
-# Published: Set5 30.25 dB, SSIM 0.8651, Set14 26.78 dB, SSIM 0.7451, DIV2K100 29.00 dB, SSIM 0.8195 (RGB, border 4;
-#   BasicSR)
 name: MSRResNet_x4_DIV2K
 model_type: ImageModel
 scale: 4

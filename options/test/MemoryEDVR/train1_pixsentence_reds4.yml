@@ -1,6 +1,5 @@
 # EDVR-M with a memory read at all positions (pixsentence), x4, REDS, on REDS4.
 # Weights: of options/train/MemoryEDVR/train1/pixsentence.yml
-# Published: no results
 name: EDVR_PixSentence_x4_REDS
 model_type: VideoModel
 scale: 4

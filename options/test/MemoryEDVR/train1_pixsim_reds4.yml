@@ -1,6 +1,5 @@
 # EDVR-M with a memory of one attention weight per frame (pixsim), x4, REDS, on REDS4.
 # Weights: of options/train/MemoryEDVR/train1/pixsim.yml
-# Published: no results
 name: EDVR_PixSim_x4_REDS
 model_type: VideoModel
 scale: 4

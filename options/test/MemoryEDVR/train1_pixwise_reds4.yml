@@ -1,6 +1,5 @@
 # EDVR-M with a memory of attention weights per pixel (pixwise), x4, REDS, on REDS4.
 # Weights: of options/train/MemoryEDVR/train1/pixwise.yml
-# Published: no results
 name: EDVR_PixWise_x4_REDS
 model_type: VideoModel
 scale: 4

@@ -1,6 +1,5 @@
 # EDVR-L with a memory: as 256_concat, with normalised keys, crop 3x3, x4, REDS, on REDS4.
 # Weights: of options/train/MemoryEDVR/train2/128_concat_norm.yml
-# Published: no results
 name: EDVR_Concat128Norm_x4_REDS
 model_type: VideoModel
 scale: 4

@@ -1,6 +1,5 @@
 # EDVR-L with a memory that is added, crop 3x3, x4, REDS, on REDS4.
 # Weights: of options/train/MemoryEDVR/train2/128_crop3.yml
-# Published: no results
 name: EDVR_Crop3_x4_REDS
 model_type: VideoModel
 scale: 4

@@ -1,6 +1,5 @@
 # EDVR-L with a memory: features and memory concatenated to 256 channels, crop 3x3, x4, REDS, on REDS4.
 # Weights: of options/train/MemoryEDVR/train2/256_concat.yml
-# Published: no results
 name: EDVR_Concat256_x4_REDS
 model_type: VideoModel
 scale: 4

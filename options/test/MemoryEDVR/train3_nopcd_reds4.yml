@@ -1,6 +1,5 @@
 # EDVR-L with a memory that is added, crop 5x5, without PCD, x4, REDS, on REDS4.
 # Weights: of options/train/MemoryEDVR/train3/nopcd.yml
-# Published: no results
 name: EDVR_NoPCD_x4_REDS
 model_type: VideoModel
 scale: 4

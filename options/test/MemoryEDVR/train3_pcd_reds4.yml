@@ -1,6 +1,5 @@
 # EDVR-L with a memory that is added, crop 5x5, with PCD, x4, REDS, on REDS4.
 # Weights: of options/train/MemoryEDVR/train3/pcd.yml
-# Published: no results
 name: EDVR_Crop5_x4_REDS
 model_type: VideoModel
 scale: 4

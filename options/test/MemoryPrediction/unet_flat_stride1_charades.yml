@@ -1,6 +1,5 @@
 # U-Net, keys and query by a convolution of stride 1, 50 frames ahead, tested on Charades.
 # Weights: the best ones of options/train/MemoryPrediction/unet_flat_stride1_charades.yml, a run of the same name
-# Published: no results; a copy of the last frame is measured as baseline
 base: unet_spatial_weight_pixsim_charades.yml
 name: MemoryPrediction_unet_flat_stride1_Charades
 

@@ -1,6 +1,5 @@
 # U-Net that predicts the optical flow from the last frame, 50 frames ahead, tested on Charades.
 # Weights: the best ones of options/train/MemoryPrediction/unet_opticalflow_charades.yml, a run of the same name
-# Published: no results; a copy of the last frame is measured as baseline
 base: unet_spatial_weight_pixsim_charades.yml
 name: MemoryPrediction_unet_opticalflow_Charades
 

@@ -1,6 +1,5 @@
 # U-Net with skip connections and a memory at every level, 50 frames ahead, tested on Charades.
 # Weights: the best ones of options/train/MemoryPrediction/unet_skipconnection_all_charades.yml, a run of the same name
-# Published: no results; a copy of the last frame is measured as baseline
 base: unet_spatial_weight_pixsim_charades.yml
 name: MemoryPrediction_unet_skipconnection_all_Charades
 

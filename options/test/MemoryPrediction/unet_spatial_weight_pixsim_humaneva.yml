@@ -1,7 +1,6 @@
 # U-Net, one attention weight per slot, 50 frames ahead, tested on HumanEva.
 # Weights: the best ones of options/train/MemoryPrediction/unet_spatial_weight_pixsim_humaneva.yml, a run of the same
 #   name
-# Published: no results; a copy of the last frame is measured as baseline
 name: MemoryPrediction_unet_spatial_weight_pixsim_HumanEva
 model_type: PredictionModel
 

@@ -1,6 +1,5 @@
 # Baseline, width 32, on GoPro.
 # Weights: NAFNet's page has the link to Baseline-GoPro-width32.pth; it goes into experiments/pretrained_models/
-# Published: 32.48 dB, SSIM 0.9575 (RGB, no border, SSIM with the 3-D window; NAFNet)
 # Measured with BaselineLocal, which pools over areas as in training; Baseline has the same weights. On GoPro plain
 # NAFNet is about 0.6 dB worse (NAFNet's issue 73).
 base: baseline_w64_gopro.yml

@@ -1,7 +1,5 @@
 # Baseline, width 32, on SIDD.
 # Weights: NAFNet's page has the link to Baseline-SIDD-width32.pth; it goes into experiments/pretrained_models/
-# Published: 39.89 dB, SSIM 0.9596 (RGB, no border, SSIM with the 3-D window; NAFNet, unrounded output: here it is
-#   rounded to 8 bits)
 base: baseline_w64_sidd.yml
 name: Baseline_w32_SIDD
 

@@ -1,6 +1,5 @@
 # Baseline, width 64, on GoPro.
 # Weights: NAFNet's page has the link to Baseline-GoPro-width64.pth; it goes into experiments/pretrained_models/
-# Published: 33.40 dB, SSIM 0.9649 (RGB, no border, SSIM with the 3-D window; NAFNet)
 # Measured with BaselineLocal, which pools over areas as in training; Baseline has the same weights. On GoPro plain
 # NAFNet is about 0.6 dB worse (NAFNet's issue 73).
 name: Baseline_w64_GoPro

@@ -1,7 +1,5 @@
 # Baseline, width 64, on SIDD.
 # Weights: NAFNet's page has the link to Baseline-SIDD-width64.pth; it goes into experiments/pretrained_models/
-# Published: 40.30 dB, SSIM 0.9617 (RGB, no border, SSIM with the 3-D window; NAFNet, unrounded output: here it is
-#   rounded to 8 bits)
 name: Baseline_w64_SIDD
 model_type: ImageModel
 scale: 1

@@ -1,6 +1,5 @@
 # NAFNet, width 32, on GoPro.
 # Weights: vsr weights get nafnet_gopro_width32
-# Published: 32.87 dB, SSIM 0.9606 (RGB, no border, SSIM with the 3-D window; NAFNet)
 # Measured with NAFNetLocal, which pools over areas as in training; NAFNet has the same weights. On GoPro plain NAFNet
 # is about 0.6 dB worse (NAFNet's issue 73).
 base: nafnet_w64_gopro.yml

@@ -1,7 +1,5 @@
 # NAFNet, width 32, on SIDD.
 # Weights: vsr weights get nafnet_sidd_width32
-# Published: 39.97 dB, SSIM 0.9599 (RGB, no border, SSIM with the 3-D window; NAFNet, unrounded output: here it is
-#   rounded to 8 bits)
 base: nafnet_w64_sidd.yml
 name: NAFNet_w32_SIDD
 

@@ -1,6 +1,5 @@
 # NAFNet, width 64, on GoPro.
 # Weights: vsr weights get nafnet_gopro_width64
-# Published: 33.71 dB, SSIM 0.9668 (RGB, no border, SSIM with the 3-D window; NAFNet)
 # Measured with NAFNetLocal, which pools over areas as in training; NAFNet has the same weights. On GoPro plain NAFNet
 # is about 0.6 dB worse (NAFNet's issue 73).
 name: NAFNet_w64_GoPro

@@ -1,6 +1,5 @@
 # NAFNet, width 64, on REDS, every tenth frame of val.
 # Weights: vsr weights get nafnet_reds_width64
-# Published: 29.09 dB, SSIM 0.8671 (RGB, no border, SSIM with the 3-D window; NAFNet)
 # Measured with NAFNetLocal, which pools over areas as in training; NAFNet has the same weights. On GoPro plain NAFNet
 # is about 0.6 dB worse (NAFNet's issue 73). The list of every tenth frame of val is made by
 #   vsr data lists datasets/REDS/val/val_sharp --kind images --first 9 --every 10

@@ -1,7 +1,5 @@
 # NAFNet, width 64, on SIDD.
 # Weights: vsr weights get nafnet_sidd_width64
-# Published: 40.30 dB, SSIM 0.9614 (RGB, no border, SSIM with the 3-D window; NAFNet, unrounded output: here it is
-#   rounded to 8 bits)
 name: NAFNet_w64_SIDD
 model_type: ImageModel
 scale: 1

@@ -1,9 +1,6 @@
 # NAFSSR-B, x2, on the published test sets (`vsr data prepare flickr1024`, `vsr data prepare stereo`).
 # Weights: NAFNet's page has the link to NAFSSR-B_2x.pth; it goes into experiments/pretrained_models/ under this name,
 #   from which vsr infers that it expects BGR
-# Published: KITTI2012 31.55 dB, SSIM 0.9283, KITTI2015 31.22 dB, SSIM 0.9380, Middlebury 35.68 dB, SSIM 0.9544,
-#   Flickr1024 29.54 dB, SSIM 0.9204 (RGB, no border, mean of both views, SSIM of scikit-image; Flickr1024: NAFNet, the
-#   others: a survey of stereo super-resolution)
 # NAFNet's page states an SSIM of 0.7551, the value for x4; surveys have 0.9204.
 base: nafssr_t_x2.yml
 name: NAFSSR_B_x2

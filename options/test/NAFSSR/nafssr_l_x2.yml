@@ -1,9 +1,6 @@
 # NAFSSR-L, x2, on the published test sets (`vsr data prepare flickr1024`, `vsr data prepare stereo`).
 # Weights: NAFNet's page has the link to NAFSSR-L_2x.pth; it goes into experiments/pretrained_models/ under this name,
 #   from which vsr infers that it expects BGR
-# Published: KITTI2012 31.60 dB, SSIM 0.9291, KITTI2015 31.25 dB, SSIM 0.9386, Middlebury 35.88 dB, SSIM 0.9557,
-#   Flickr1024 29.68 dB, SSIM 0.9221 (RGB, no border, mean of both views, SSIM of scikit-image; Flickr1024: NAFNet, the
-#   others: a survey of stereo super-resolution)
 base: nafssr_t_x2.yml
 name: NAFSSR_L_x2
 

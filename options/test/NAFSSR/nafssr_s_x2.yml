@@ -1,9 +1,6 @@
 # NAFSSR-S, x2, on the published test sets (`vsr data prepare flickr1024`, `vsr data prepare stereo`).
 # Weights: NAFNet's page has the link to NAFSSR-S_2x.pth; it goes into experiments/pretrained_models/ under this name,
 #   from which vsr infers that it expects BGR
-# Published: KITTI2012 31.38 dB, SSIM 0.9266, KITTI2015 31.08 dB, SSIM 0.9367, Middlebury 35.30 dB, SSIM 0.9514,
-#   Flickr1024 29.19 dB, SSIM 0.9160 (RGB, no border, mean of both views, SSIM of scikit-image; Flickr1024: NAFNet, the
-#   others: a survey of stereo super-resolution)
 base: nafssr_t_x2.yml
 name: NAFSSR_S_x2
 

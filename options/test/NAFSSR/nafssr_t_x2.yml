@@ -1,9 +1,6 @@
 # NAFSSR-T, x2, on the published test sets (`vsr data prepare flickr1024`, `vsr data prepare stereo`).
 # Weights: NAFNet's page has the link to NAFSSR-T_2x.pth; it goes into experiments/pretrained_models/ under this name,
 #   from which vsr infers that it expects BGR
-# Published: KITTI2012 31.26 dB, SSIM 0.9254, KITTI2015 30.99 dB, SSIM 0.9355, Middlebury 35.01 dB, SSIM 0.9495,
-#   Flickr1024 28.94 dB, SSIM 0.9128 (RGB, no border, mean of both views, SSIM of scikit-image; Flickr1024: NAFNet, the
-#   others: a survey of stereo super-resolution)
 name: NAFSSR_T_x2
 model_type: StereoModel
 scale: 2

@@ -1,11 +1,6 @@
 # NAFSSR-T, x4, on the published test sets (`vsr data prepare flickr1024`, `vsr data prepare stereo`).
 # Weights: NAFNet's page has the link to NAFSSR-T_4x.pth; it goes into experiments/pretrained_models/ under this name,
 #   from which vsr infers that it expects BGR
-# Published: KITTI2012 26.79 dB, SSIM 0.8105, KITTI2015 26.62 dB, SSIM 0.8159, Middlebury 29.32 dB, SSIM 0.8409,
-#   Flickr1024 23.69 dB, SSIM 0.7384 (RGB, no border, mean of both views, SSIM of scikit-image; Flickr1024: NAFNet, the
-#   others: a survey of stereo super-resolution)
-# Left view only, without its first 64 columns: 26.69, 25.90, 29.22 dB on the first three (a survey of stereo
-# super-resolution).
 name: NAFSSR_T_x4
 model_type: StereoModel
 scale: 4

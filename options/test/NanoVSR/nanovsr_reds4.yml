@@ -1,6 +1,5 @@
 # NanoVSR-644k, x4, on REDS4.
 # Weights: vsr weights get nanovsr_644k
-# Published: 28.64 dB, SSIM 0.8215 (RGB, no border; the authors')
 name: NanoVSR_x4_REDS4
 model_type: VideoModel
 scale: 4

@@ -1,6 +1,5 @@
 # RCAN, x2, on Set5, Set14 and DIV2K's validation images.
 # Weights: the best ones of options/train/RCAN/rcan_x2_div2k.yml, a run of the same name
-# Published: Set5 38.27 dB, SSIM 0.9614, Set14 34.12 dB, SSIM 0.9216 (Y, border 2; the authors')
 name: RCAN_x2_DIV2K
 model_type: ImageModel
 scale: 2

@@ -1,6 +1,5 @@
 # RCAN, x3, on Set5, Set14 and DIV2K's validation images.
 # Weights: the best ones of options/train/RCAN/rcan_x3_div2k.yml, a run of the same name
-# Published: Set5 34.74 dB, SSIM 0.9299, Set14 30.65 dB, SSIM 0.8482 (Y, border 3; the authors')
 name: RCAN_x3_DIV2K
 model_type: ImageModel
 scale: 3

@@ -1,6 +1,5 @@
 # RCAN, x4, on Set5, Set14 and DIV2K's validation images.
 # Weights: BasicSR's page has the link to RCAN_BIX4-official.pth; it goes into experiments/pretrained_models/
-# Published: Set5 32.63 dB, SSIM 0.9002, Set14 28.87 dB, SSIM 0.7889 (Y, border 4; the authors')
 name: RCAN_x4
 model_type: ImageModel
 scale: 4

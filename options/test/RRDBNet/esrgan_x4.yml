@@ -1,6 +1,5 @@
 # ESRGAN, x4, on Set5, Set14 and DIV2K's validation images.
 # Weights: vsr weights get esrgan_x4
-# Published: no PSNR: ESRGAN is trained for texture, and measured without ground truth
 name: ESRGAN_x4
 model_type: ImageModel
 scale: 4

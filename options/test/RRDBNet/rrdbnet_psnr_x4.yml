@@ -1,6 +1,5 @@
 # RRDBNet for PSNR, x4, on Set5, Set14 and DIV2K's validation images.
 # Weights: vsr weights get rrdbnet_psnr_x4
-# Published: Set5 32.73 dB, SSIM 0.9011, Set14 28.99 dB, SSIM 0.7917 (Y, border 4; ESRGAN)
 name: RRDBNet_PSNR_x4
 model_type: ImageModel
 scale: 4

@@ -1,6 +1,5 @@
 # Real-ESRGAN, x2, on the real photos of OST300.
 # Weights: vsr weights get realesrgan_x2plus
-# Published: no PSNR: OST300 has no ground truth; the restored images are written to results/
 base: realesrgan_x4_ost300.yml
 name: RealESRGAN_x2_OST300
 scale: 2

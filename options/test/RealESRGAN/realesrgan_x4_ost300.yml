@@ -1,6 +1,5 @@
 # Real-ESRGAN, x4, on the real photos of OST300.
 # Weights: vsr weights get realesrgan_x4plus
-# Published: no PSNR: OST300 has no ground truth; the restored images are written to results/
 name: RealESRGAN_x4_OST300
 model_type: ImageModel
 scale: 4

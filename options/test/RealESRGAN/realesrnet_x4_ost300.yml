@@ -1,6 +1,5 @@
 # Real-ESRNet, x4, trained without GAN, on the real photos of OST300.
 # Weights: vsr weights get realesrnet_x4plus
-# Published: no PSNR: OST300 has no ground truth; the restored images are written to results/
 base: realesrgan_x4_ost300.yml
 name: RealESRNet_x4_OST300
 

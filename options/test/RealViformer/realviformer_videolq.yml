@@ -1,6 +1,5 @@
 # RealViformer, x4, on the real videos of VideoLQ.
 # Weights: the authors' page has the link to weights.pth; it goes into experiments/pretrained_models/RealViformer/
-# Published: no PSNR: VideoLQ has no ground truth; the restored frames are written to results/
 name: RealViformer_x4_VideoLQ
 model_type: VideoModel
 scale: 4

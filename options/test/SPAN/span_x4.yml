@@ -1,6 +1,5 @@
 # SPAN, x4, 48 channels, on Set5, Set14 and DIV2K's validation images.
 # Weights: spanx4_ch48.pth, from the Google Drive that the authors' readme names
-# Published: Set14 28.66 dB (Y, border 4; the authors')
 name: SPAN_x4
 model_type: ImageModel
 scale: 4

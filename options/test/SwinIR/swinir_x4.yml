@@ -1,6 +1,5 @@
 # SwinIR, x4, trained on DIV2K and Flickr2K with patches of 64, on Set5, Set14 and DIV2K's validation images.
 # Weights: vsr weights get swinir_x4
-# Published: Set5 32.92 dB, SSIM 0.9044, Set14 29.09 dB, SSIM 0.7950 (Y, border 4; the paper's)
 name: SwinIR_x4
 model_type: ImageModel
 scale: 4

@@ -1,6 +1,5 @@
 # SwinIR, x4, on the four sets of papers' tables: Set5, Set14, BSD100 and Urban100. vsr makes LQ.
 # Weights: vsr weights get swinir_x4
-# Published: Set5 32.92 dB, Set14 29.09 dB, BSD100 27.92 dB, Urban100 27.45 dB (Y, border 4; the paper's)
 # For your own network, copy this file and replace network_g and path. docs/published-datasets.md has the sets.
 base: swinir_x4.yml
 name: SwinIR_x4_four_sets

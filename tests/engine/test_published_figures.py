@@ -1,0 +1,108 @@
+"""``vsr test`` prints the published figures of a recipe, but only while it measures what the recipe does."""
+
+import logging
+
+import pytest
+import torch
+from kit import write_frames
+
+from vsr import recipes
+from vsr.config import dump_options, load_options
+from vsr.config.published import Figure, published
+from vsr.config.published_match import match_recipe
+from vsr.engine.test import test as run_test
+from vsr.reports.published import notes_on_bicubic
+from vsr.weights.load import build_network
+
+VID4 = "test/BasicVSR/basicvsr_vid4"
+OWN_WEIGHTS = "path.pretrain_network_g=mine.pth"
+
+
+def match_of(*overrides, file=VID4):
+    return match_recipe(load_options(file, overrides), "test")
+
+
+@pytest.mark.parametrize(
+    "overrides",
+    [
+        [],
+        ["name=mine", "datasets.test.dataroot_gt=/data/gt", "datasets.test.dataroot_lq=/data/small"],
+        ["datasets.test.dataroot_lq=null", "datasets.test.num_worker_per_gpu=0", "datasets.test.cache_data=true"],
+        ["val.compare_bicubic=true", "val.compare_alone=true", "val.tile=64", "val.metrics.ssim.crop_border=4"],
+    ],
+)
+def test_the_paper_and_mmagic_are_both_given_for_the_same_test(overrides):
+    match = match_of(*overrides)
+    assert [figure.values["psnr"] for figure in match.figures] == [27.24, 27.28]
+    assert (match.recipe, match.weights) == (VID4, "")
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        "network_g.num_block=5",
+        "datasets.test.clips=[city]",
+        "datasets.test.dataroot_lq=elsewhere/BDx4",
+        "datasets.test.dataroot_gt=datasets/UDM10/GT",
+        "datasets.test.degradations=[{type: BlurDown}]",
+        "val.crop_frames=2",
+        "val.totals=frames",
+        "val.self_ensemble=true",
+        "val.metrics={psnr: {type: calculate_psnr}}",
+    ],
+)
+def test_no_figure_applies_after_a_change_and_the_option_is_named(change):
+    overrides = [change, "datasets.test.dataroot_lq=null"] if "BlurDown" in change else [change]
+    match = match_of(*overrides)
+    assert not match.figures
+    assert match.changed == [change.partition("=")[0]]
+
+
+def test_a_copy_and_a_file_with_a_base_are_compared_like_the_recipe(tmp_path):
+    (tmp_path / "copy.yml").write_text(dump_options(load_options(VID4)))
+    (tmp_path / "based.yml").write_text(f"base: {VID4}\nname: mine\n")
+    for file in (tmp_path / "copy.yml", tmp_path / "based.yml"):
+        assert len(match_of(file=file).figures) == 2
+        assert not match_of("network_g.num_feat=8", file=file).figures
+    assert match_of("datasets.test.name=Holiday") is None
+
+
+def test_other_weights_are_noted_and_get_no_figures_if_the_degradation_is_unknown():
+    assert match_of(OWN_WEIGHTS, "name=mine").weights == "BasicVSR_Vimeo90K_BIx4.pth"
+    assert match_of(OWN_WEIGHTS, "name=mine", "datasets.test.dataroot_lq=small") is None  # BI or BD
+
+
+@pytest.mark.slow
+@pytest.mark.long
+def test_every_recipe_finds_its_own_figures():
+    for recipe, figures in published().figures.items():
+        options = recipes.load(recipes.RECIPES / f"{recipe}.yml")
+        for key, section in options.datasets.items():
+            if own := [figure for figure in figures if figure.set == section.name]:
+                match = match_recipe(options, key)
+                assert (match.recipe, match.figures) == (recipe, own)
+
+
+def test_a_bicubic_value_near_the_published_one_agrees():
+    figures = [Figure(set="Vid4", values={"psnr": 23.78}, protocol="Y", source="")]
+    assert notes_on_bicubic(figures, {"psnr": 23.79})[0].endswith("they agree")
+
+
+@pytest.mark.slow
+def test_a_test_prints_the_differences_and_that_other_data_have_another_bicubic_value(tmp_path, caplog):
+    write_frames(tmp_path / "gt" / "a", 2, (64, 64), seed=0)
+    torch.save({"params": build_network(load_options(VID4).network_g.as_option()).state_dict()}, tmp_path / "mine.pth")
+    overrides = [
+        f"datasets.test.dataroot_gt={tmp_path / 'gt'}", "datasets.test.dataroot_lq=null",
+        "datasets.test.num_worker_per_gpu=0", f"path.results_root={tmp_path}",
+        f"path.pretrain_network_g={tmp_path / 'mine.pth'}",
+    ]  # fmt: skip
+    with caplog.at_level(logging.INFO, "vsr"):
+        records = run_test(load_options(VID4, overrides))["test"]
+
+    psnr = sum(record.metrics["psnr"] for record in records) / 2
+    printed = " ".join(caplog.text.split())
+    assert f"psnr {psnr:.3f} 27.28 {psnr - 27.28:+.3f} mmagic (Y, no border)" in printed
+    assert "23.78 as published: the data or the protocol differ" in printed
+    assert "this test has other weights" in printed
+    assert "27.24" in (tmp_path / "BasicVSR_x4_Vid4" / "report.html").read_text(encoding="utf-8")

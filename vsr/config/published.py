@@ -1,0 +1,88 @@
+"""The published figures of the test recipes, from options/test/published.toml."""
+
+import functools
+import itertools
+import tomllib
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from vsr.config.packaged import RECIPES
+
+FILE = RECIPES / "test" / "published.toml"
+
+
+@dataclass(frozen=True, kw_only=True)
+class Figure:
+    """What one source has published for one set.
+
+    Args:
+        set: Its name in the recipe.
+        values: By the name of the metric in the recipe; the first is a PSNR.
+        protocol: How they were measured, in words.
+    """
+
+    set: str
+    values: Mapping[str, float]
+    protocol: str
+    source: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Published:
+    """The content of the file. Recipes are named as in ``vsr recipes list``.
+
+    Args:
+        figures: Of the network of each recipe.
+        bicubic: Of bicubic upsampling, for the recipes that have its sets and its protocol.
+        missing: For each recipe without figures, the reason.
+        degradations: How LQ was made, by the name of a folder that the recipes read it from.
+    """
+
+    figures: Mapping[str, Sequence[Figure]]
+    bicubic: Mapping[str, Sequence[Figure]]
+    missing: Mapping[str, str]
+    degradations: Mapping[str, str]
+
+
+@functools.cache
+def published() -> Published:
+    """Return the content of the file, which is read once."""
+    data = tomllib.loads(FILE.read_text(encoding="utf-8"))
+    return Published(
+        figures={recipe: _figures(entries) for recipe, entries in data["figures"].items()},
+        bicubic={recipe: _figures(entry["figures"]) for entry in data["bicubic"] for recipe in entry["recipes"]},
+        missing=data["missing"],
+        degradations={folder: kind for kind, folders in data["degradations"].items() for folder in folders},
+    )
+
+
+def _figures(entries: Sequence[Mapping[str, Any]]) -> list[Figure]:
+    figures = []
+    for entry in entries:
+        values = {name: value for name, value in entry.items() if name not in ("set", "protocol", "source")}
+        figures.append(Figure(set=entry["set"], values=values, protocol=entry["protocol"], source=entry["source"]))
+    return figures
+
+
+def as_published(value: float) -> str:
+    """Return a PSNR or an SSIM with the decimals that papers give it."""
+    return f"{value:.2f}" if value > 1 else f"{value:.4f}"
+
+
+def in_words(recipe: str) -> str:
+    """Return all figures of a recipe: 'Set5 33.04 dB, Set14 29.23 dB (Y, border 4; the authors')'."""
+    if recipe not in published().figures:
+        return published().missing[recipe]
+    parts = []
+    for origin, figures in itertools.groupby(published().figures[recipe], lambda each: (each.protocol, each.source)):
+        parts.append(f"{', '.join(map(_with_set, figures))} ({'; '.join(origin)})")
+    return "; ".join(parts)
+
+
+def _with_set(figure: Figure) -> str:
+    texts = []
+    for metric, value in figure.values.items():
+        number = as_published(value)
+        texts.append(f"{number} dB" if metric.startswith("psnr") else f"SSIM {number}")
+    return f"{figure.set} {', '.join(texts)}"

@@ -1,0 +1,169 @@
+"""Find the published figures that apply to a test: those of a recipe with the same network, set and protocol.
+
+The options are compared, not the file that they came from. So a copy of a recipe, or a file with it as its base, has
+the figures as long as it measures the same.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from pathlib import PurePath, PureWindowsPath
+from typing import Any
+
+from vsr.config.base import read_chain
+from vsr.config.effects import differences
+from vsr.config.load import load_options
+from vsr.config.packaged import RECIPES
+from vsr.config.published import Figure, published
+from vsr.config.reader import OptionError
+from vsr.config.schema import DatasetOptions, Options
+
+OF_THE_NETWORK = ("model_type", "scale", "color", "arrays", "basicsr", "network_g")
+OF_THE_PROTOCOL = ("totals", "crop_frames", "self_ensemble", "flip_seq", "center_frame_only")  # keys of val
+STARTING_WEIGHTS = ("_path", "_pretrained")  # ends of a network's arguments, such as spynet_path
+PATHS = ("dataroot_", "meta_info_file")  # starts of a data set's arguments
+
+
+@dataclass(frozen=True, kw_only=True)
+class Match:
+    """A recipe that a test resembles on one set.
+
+    Args:
+        changed: The options in which the test measures something else. If there are any, no figure applies.
+        figures, bicubic: Those of the set, with the test's names of the metrics, and without metrics that it lacks.
+        weights: The file name of the recipe's weights if the test has others; else ''.
+    """
+
+    recipe: str
+    changed: Sequence[str] = ()
+    figures: Sequence[Figure] = ()
+    bicubic: Sequence[Figure] = ()
+    weights: str = ""
+
+
+def match_recipe(options: Options, key: str) -> Match | None:
+    """Return the recipe for the set ``datasets[key]``; None if none has its name and network, or several fit alike."""
+    name = options.datasets[key].name
+    if options.basicsr:  # the fork's classes have replaced those that the recipes mean
+        return None
+    try:
+        recipes = {recipe: load_options(RECIPES / f"{recipe}.yml") for recipe in _candidates(options, name)}
+    except OptionError:  # a class of the user's has the name of the recipe's, and other arguments
+        return None
+
+    # Recipes may differ only in their weights and the folder of LQ. Their name, or else the weights, tell them apart.
+    own = [recipe for recipe, stated in recipes.items() if stated.name == options.name]
+    own = own or [recipe for recipe, stated in recipes.items() if _weights(stated) == _weights(options)]
+    matches = [_compared(options, key, recipe, recipes[recipe]) for recipe in own or recipes]
+    fitting = [match for match in matches if not match.changed]
+    if len(fitting) == 1 or (own and fitting):
+        return fitting[0]
+    return matches[0] if own else None
+
+
+def _candidates(options: Options, set_name: str) -> Iterator[str]:
+    """Yield the recipes with figures for a set and this type of network; loading the others would import theirs."""
+    for recipe, figures in published().figures.items():
+        if not any(figure.set == set_name for figure in figures):
+            continue
+        networks = [file.get("network_g") or {} for file in read_chain(RECIPES / f"{recipe}.yml")]
+        types = [network["type"] for network in networks if "type" in network]
+        if types[-1] == options.network_g.type:
+            yield recipe
+
+
+def _compared(options: Options, key: str, recipe: str, stated: Options) -> Match:
+    section = options.datasets[key]
+    [stated_section] = [each for each in stated.datasets.values() if each.name == section.name]
+    changed = [
+        *_changes_of_network(stated, options),
+        *(f"datasets.{key}.{name}" for name in _changes_of_set(stated, stated_section, section)),
+        *(f"val.{name}" for name in OF_THE_PROTOCOL if getattr(stated.val, name) != getattr(options.val, name)),
+    ]
+    if changed:
+        return Match(recipe=recipe, changed=changed)
+
+    names = _names_of_metrics(stated, options)
+    figures = _renamed(published().figures[recipe], section.name, names)
+    if not figures:
+        return Match(recipe=recipe, changed=["val.metrics"])
+    return Match(
+        recipe=recipe,
+        figures=figures,
+        bicubic=_renamed(published().bicubic.get(recipe, ()), section.name, names),
+        weights="" if _weights(stated) == _weights(options) else _weights(stated),
+    )
+
+
+def _weights(options: Options) -> str:
+    return PurePath(str(options.path.pretrain_network_g)).name
+
+
+def _changes_of_network(stated: Options, options: Options) -> list[str]:
+    with_network = replace(stated, **{name: getattr(options, name) for name in OF_THE_NETWORK})
+    keys = [difference.key for difference in differences(stated, with_network, ("result",))]
+    return [key for key in keys if not key.endswith(STARTING_WEIGHTS)]
+
+
+def _changes_of_set(stated: Options, before: DatasetOptions, now: DatasetOptions) -> list[str]:
+    """Return the keys of a set that change its samples. Another path changes nothing, unless it names other data."""
+    one, other = (replace(stated, datasets={"test": section}) for section in (before, now))
+    changed = []
+    for difference in differences(one, other, ("result", "measurement")):
+        name = difference.key.removeprefix("datasets.test.")
+        if name == "dataroot_lq":
+            is_same = _is_same_lq(difference.before, difference.now) and not _names_other_set(difference.now, now.name)
+        else:
+            has_moved = name.startswith(PATHS) and None not in (difference.before, difference.now)
+            is_same = has_moved and not _names_other_set(difference.now, now.name)
+        if not is_same:
+            changed.append(name)
+    return changed
+
+
+def _is_same_lq(before: Any, now: Any) -> bool:
+    """Return whether two values of dataroot_lq may be the same LQ; a folder of an unknown name may be any."""
+    if now is None:
+        return _degradation(before) == "bicubic"
+    return _degradation(now) in ("", _degradation(before))
+
+
+def _degradation(root: Any) -> str:
+    if root is None:  # vsr makes LQ from GT
+        return "bicubic"
+    known = published().degradations
+    return next((known[folder] for folder in reversed(_folders(root)) if folder in known), "")
+
+
+def _names_other_set(root: Any, name: str) -> bool:
+    """Return whether a path leads through the folder of another published set, and not through that of this one."""
+    sets = {figure.set for figures in published().figures.values() for figure in figures}
+    named = sets.intersection(_folders(root))
+    return bool(named) and name not in named
+
+
+def _folders(root: Any) -> Sequence[str]:
+    return PureWindowsPath(root).parts if isinstance(root, str) else ()  # it splits at both kinds of slashes
+
+
+def _names_of_metrics(stated: Options, options: Options) -> dict[str, str]:
+    """Return for each metric of a recipe the name of the test's metric with the same definition, if it has one."""
+
+    def only(metric: Any) -> Options:
+        return replace(stated, val=replace(stated.val, metrics={"metric": replace(metric, better=None)}))
+
+    names: dict[str, str] = {}
+    for stated_name, stated_metric in stated.val.metrics.items():
+        for name, metric in options.val.metrics.items():
+            is_same_type = metric.metric.type == stated_metric.metric.type
+            if is_same_type and not differences(only(stated_metric), only(metric)):
+                names.setdefault(stated_name, name)
+    return names
+
+
+def _renamed(figures: Sequence[Figure], set_name: str, names: Mapping[str, str]) -> list[Figure]:
+    renamed = []
+    for figure in figures:
+        values = {names[metric]: value for metric, value in figure.values.items() if metric in names}
+        if figure.set == set_name and values:
+            renamed.append(replace(figure, values=values))
+    return renamed

@@ -1,0 +1,76 @@
+"""Put the published figures of a recipe beside the results of a test."""
+
+from collections.abc import Mapping, Sequence
+
+from vsr.config.published import Figure, as_published
+from vsr.config.published_match import Match
+from vsr.config.schema import ValOptions
+from vsr.reports.results import decimals_of, lay_out
+from vsr.utils.text import and_more
+
+# Programs agree on the PSNR of bicubic upsampling within this many dB, if the data and the protocol are the same.
+SAME_BICUBIC = 0.05
+
+
+def format_published(name: str, match: Match, totals: Mapping[str, float], notes: Sequence[str]) -> str:
+    """Return a table of the figures, a test's ``totals`` on the set ``name``, and their differences; or why not."""
+    if match.changed:
+        changed = and_more(match.changed, 3)
+        return f"{name}: the figures of {match.recipe} do not apply, as this test differs from it in {changed}"
+    rows = [("", "here", "published", "difference")]
+    origins = [""]
+    for figure in match.figures:
+        for metric, value in figure.values.items():
+            if metric in totals:
+                rows.append((metric, *_compared(totals[metric], value)))
+                origins.append(f"  {figure.source} ({figure.protocol})")
+    table = [line + origin for line, origin in zip(lay_out(list(zip(*rows, strict=True))), origins, strict=True)]
+    return "\n".join([f"{name}, beside the published figures of {match.recipe}", *table, *notes])
+
+
+def published_fact(name: str, match: Match, totals: Mapping[str, float], notes: Sequence[str]) -> str:
+    """Return the same as one line, for the report; '' if no figure applies."""
+    parts = []
+    for figure in match.figures:
+        for metric, value in figure.values.items():
+            if metric in totals:
+                _, stated, difference = _compared(totals[metric], value)
+                parts.append(f"{metric} {stated} by {figure.source}, here {difference}")
+    return f"{name}: {'; '.join([*parts, *notes])}" if parts else ""
+
+
+def _compared(here: float, stated: float) -> tuple[str, str, str]:
+    places = decimals_of([here, stated])
+    return f"{here:.{places}f}", as_published(stated), f"{here - stated:+.{places}f}"
+
+
+def notes_on_conditions(match: Match, val: ValOptions, *, auto_tile: bool) -> list[str]:
+    """Return what else explains a difference: other weights, and options that trade exactness for memory or time."""
+    notes = []
+    if match.weights:
+        notes.append(f"the figures are those of {match.weights}; this test has other weights, or another name for them")
+    used = {
+        "val.tile": val.tile,
+        "val.auto_tile": auto_tile,
+        "val.chunk": val.chunk,
+        "val.precision": val.precision != "float32",
+    }
+    if any(used.values()):
+        keys = ", ".join(key for key, is_used in used.items() if is_used)
+        notes.append(f"this test has used {keys}, which can change the values")
+    return notes
+
+
+def notes_on_bicubic(figures: Sequence[Figure], totals: Mapping[str, float]) -> list[str]:
+    """Return whether the test's ``totals`` of bicubic upsampling are the published ones."""
+    notes = []
+    for figure in figures:
+        for metric, value in figure.values.items():
+            if metric not in totals:
+                continue
+            is_same = abs(totals[metric] - value) <= SAME_BICUBIC
+            verdict = "they agree" if is_same else "the data or the protocol differ, so the figures do not compare"
+            notes.append(
+                f"bicubic has {metric} {totals[metric]:.3f} here, and {as_published(value)} as published: {verdict}"
+            )
+    return notes
