@@ -183,7 +183,13 @@ def _with_written_name(entry: Overrides, number: int, path: Path) -> Overrides:
 
 def _as_text(path: Path) -> Any:
     """Return the content of a valid sweep file, with each value as it is written."""
-    return yaml.load(decode_text(path.read_bytes(), path), Loader=yaml.BaseLoader)
+
+    def text_of(node: yaml.Node) -> Any:
+        if isinstance(node, yaml.MappingNode):
+            return {key.value: text_of(value) for key, value in node.value}
+        return [text_of(entry) for entry in node.value] if isinstance(node, yaml.SequenceNode) else node.value
+
+    return text_of(yaml.compose(decode_text(path.read_bytes(), path), Loader=yaml.SafeLoader))
 
 
 def _seeds(seeds: Any, variants: Sequence[Overrides], path: Path) -> list[int]:
