@@ -1,17 +1,16 @@
 """The curves of several runs: one colour for each variant, with the mean of its seeds and a band around it."""
 
-import itertools
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 import numpy as np
 
+from vsr.reports.comparable import mixed_seeds
 from vsr.reports.measured import finite
 from vsr.reports.pages.chart import Band, Chart, Level, Line
 from vsr.reports.runs import Curve, Run, metrics_of
-from vsr.reports.tables.variants import OF_A_VARIANT, Variant
-from vsr.runs.differences import differences
+from vsr.reports.tables.variants import Variant
 
 HOW_TO_READ = (
     "Line: the mean of a variant's seeds. Band: from its lowest to its highest seed. "
@@ -97,7 +96,7 @@ class Curves:
 
 def _group(variant: Variant, numbers: Mapping[int, int]) -> RunGroup:
     finished = [run for run in variant.runs if run.finished]
-    is_mixed = any(differences(a.identity, b.identity, OF_A_VARIANT) for a, b in itertools.combinations(finished, 2))
+    is_mixed = bool(mixed_seeds(finished))
     return RunGroup(
         name=variant.name,
         runs=[numbers[id(run)] for run in variant.runs],

@@ -163,7 +163,7 @@ def best_table(runs: Sequence[Run], *, bold: bool = True, curves: Curves | None 
             cells.append(f"<td{mark}>{value:.{places}f}{at}</td>")
         lines.append(f"<tr>{''.join(cells)}</tr>")
     text = "<br>".join(map(escape, definitions_of(runs, (metric for _, metric in metrics))))
-    doubts = "".join(f'<p class="bad">{escape(line)}</p>\n' for line in caveats(runs, metrics))
+    doubts = "".join(f'<p class="bad">{escape(line)}</p>\n' for line in caveats(runs, metrics, compare=bold))
     return f'<h2>Best values</h2>\n{_table(head, lines)}{doubts}<p class="faint">{text}</p>\n'
 
 
