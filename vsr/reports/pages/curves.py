@@ -12,10 +12,7 @@ from vsr.reports.pages.chart import Band, Chart, Level, Line
 from vsr.reports.runs import Curve, Run, metrics_of
 from vsr.reports.tables.variants import Variant
 
-HOW_TO_READ = (
-    "Line: the mean of a variant's seeds. Band: from its lowest to its highest seed. "
-    "Dashed: a single run, where it is in no mean."
-)
+HOW_TO_READ = "Line: the mean of a variant's seeds. Band: from its lowest to its highest seed. Dashed: a run by itself."
 
 
 @dataclass(frozen=True, kw_only=True)

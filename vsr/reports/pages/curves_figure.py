@@ -16,6 +16,7 @@ from vsr.reports.pages.chart import Chart
 from vsr.reports.pages.curves import HOW_TO_READ, Curves
 from vsr.reports.pages.figure_files import save_figure
 from vsr.reports.runs import Run, metrics_of
+from vsr.reports.tables.ablation import compare_variants
 from vsr.reports.tables.variants import variants_of
 
 COLOURS = ("#0b62c4", "#d1570a", "#107a45", "#a12fa0", "#b3261e", "#007f8c", "#7a6100", "#5c636b")  # as in chart.css
@@ -38,7 +39,8 @@ def write_curves(path: Path, runs: Sequence[Run]) -> list[Path]:
     Raises:
         ValueError: No run has a validation, or another file is in the way.
     """
-    curves = Curves(runs, variants_of(runs))
+    variants = variants_of(runs)
+    curves = Curves(runs, variants)
     all_charts = curves.validation_charts()
     charts = {pair: all_charts[pair] for pair in metrics_of(runs) if all_charts[pair].lines}
     if not charts:
@@ -46,9 +48,10 @@ def write_curves(path: Path, runs: Sequence[Run]) -> list[Path]:
             f"--curves: expected training runs with validations, found none in {runs[0].root}. "
             "Name folders below experiments/."
         )
-    doubts = caveats(runs, list(charts))
+    of_variants = compare_variants(variants).doubts if variants else []
+    doubts = [*of_variants, *caveats(runs, list(charts), compare=not variants)]
     if len(doubts) > MOST_CAVEATS:
-        doubts = [*doubts[:MOST_CAVEATS], f"`vsr compare` lists {len(doubts) - MOST_CAVEATS} more remarks."]
+        doubts = [*doubts[:MOST_CAVEATS], f"vsr compare lists {len(doubts) - MOST_CAVEATS} more remarks."]
     notes = [HOW_TO_READ, *doubts] if curves.has_seeds else doubts
     return save_figure(path, lambda: _draw(charts, [group.label for group in curves.groups], notes))
 
