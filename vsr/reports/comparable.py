@@ -5,15 +5,15 @@ task in the same way. Each function returns the differences in words, such as 't
 """
 
 import itertools
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 
 from vsr.reports.runs import Run, metrics_of
-from vsr.reports.same_measurement import measurement_obstacles
+from vsr.reports.same_measurement import method_obstacles, task_obstacles
 from vsr.reports.same_training import Obstacle, training_obstacles
 from vsr.utils.text import and_more
 
-Pairs = Iterable[tuple[Run, Run]]
+Pairs = Sequence[tuple[Run, Run]]
 
 
 def of_training(pairs: Pairs, *, same_row: bool = False) -> list[str]:
@@ -21,9 +21,15 @@ def of_training(pairs: Pairs, *, same_row: bool = False) -> list[str]:
     return _described(pairs, partial(training_obstacles, same_row=same_row))
 
 
+def of_task(pairs: Pairs, set_name: str, metric: str) -> list[str]:
+    """Return what differs between these pairs in the set or the metric, so that even their input scores otherwise."""
+    return _described(pairs, partial(task_obstacles, set_name=set_name, metric=metric))
+
+
 def of_measurement(pairs: Pairs, set_name: str, metric: str) -> list[str]:
-    """Return in what these pairs have measured a metric on a set differently."""
-    return _described(pairs, partial(measurement_obstacles, set_name=set_name, metric=metric))
+    """Return ``of_task``, and what differs between these pairs in their way to restore."""
+    methods = _described(pairs, partial(method_obstacles, set_name=set_name, metric=metric))
+    return [*of_task(pairs, set_name, metric), *methods]
 
 
 def all_pairs(runs: Sequence[Run]) -> list[tuple[Run, Run]]:

@@ -8,7 +8,7 @@ from vsr.config.effects import differences as option_differences
 from vsr.reports.measured import Measured
 from vsr.reports.runs import Run, overlaps
 from vsr.reports.same_training import Obstacle
-from vsr.runs.origin import digest_of, listed
+from vsr.runs.origin import Origin, digest_of, listed
 
 # Options of val that do not change a value, or whose effect is stored with it.
 NOT_OF_THE_VALUE = ("val_freq", "val_at", "best", "metrics", "protocol", "totals", "compare_bicubic", "auto_tile")
@@ -20,39 +20,51 @@ PLACES = ("dataroot", "meta_info", "io_backend", "cache_", "name", "filename_tmp
 NOT_OF_THE_TASK = ("type", "num_frame", "input_size", "padding", "with_flow", "extra", "degradations", "gt_downscale")
 
 
-def measurement_obstacles(one: Run, other: Run, set_name: str, metric: str) -> list[Obstacle]:
-    """Return how two runs differ in what they have measured, and how; empty if one of them lacks the value."""
+def task_obstacles(one: Run, other: Run, set_name: str, metric: str) -> list[Obstacle]:
+    """Return how two runs differ in what they have measured; empty if one of them lacks the value."""
     first = one.latest(set_name, metric)
     second = other.latest(set_name, metric)
     if first is None or second is None:
         return []
     # An exact definition and a description from the options never read alike.
     are_exact = bool(one.definition(set_name, metric) and other.definition(set_name, metric))
-    ours = _aspects(one, first, set_name, metric, exact=are_exact)
-    theirs = _aspects(other, second, set_name, metric, exact=are_exact)
-    found = [Obstacle(key, str(value), str(theirs[key])) for key, value in ours.items() if value and theirs[key]]
-    found = [each for each in found if each.one != each.other]
-    found += _of_set(one, other, set_name)
-    if not (one.restored_by or other.restored_by):  # how another program has restored is unknown
-        found += _of_val(one, other, has_methods=bool(first.origin and second.origin))
-    return found
+    ours = _task(one, first, set_name, metric, exact=are_exact)
+    theirs = _task(other, second, set_name, metric, exact=are_exact)
+    return [*_unlike(ours, theirs), *_of_set(one, other, set_name)]
 
 
-def _aspects(run: Run, part: Measured, set_name: str, metric: str, *, exact: bool) -> dict[str, object]:
-    """Return what is stored with a value; an aspect that is empty is unknown."""
-    origin = part.origin
-    method = forced = None
-    if origin and not run.restored_by:
-        method = ", ".join(f"val.{option}" for option in origin.method.split(", ")) if origin.method else "plain"
-        forced = "none" if origin.auto_tile == 0 else origin.auto_tile
+def method_obstacles(one: Run, other: Run, set_name: str, metric: str) -> list[Obstacle]:
+    """Return how two runs differ in their way to restore, such as in tiles; that of another program is unknown."""
+    first = one.latest(set_name, metric)
+    second = other.latest(set_name, metric)
+    if first is None or second is None or one.restored_by or other.restored_by:
+        return []
+    if first.origin is None or second.origin is None:
+        return list(_of_val(one, other, has_methods=False))
+    return [*_unlike(_method(first.origin), _method(second.origin)), *_of_val(one, other, has_methods=True)]
+
+
+def _unlike(ours: Mapping[str, object], theirs: Mapping[str, object]) -> list[Obstacle]:
+    """Return the aspects that differ; one that is empty is unknown."""
+    known = [key for key in ours if ours[key] and theirs[key]]
+    return [Obstacle(key, str(ours[key]), str(theirs[key])) for key in known if ours[key] != theirs[key]]
+
+
+def _task(run: Run, part: Measured, set_name: str, metric: str, *, exact: bool) -> dict[str, object]:
     return {
         "definition": run.definition(set_name, metric) if exact else run.described.get(metric),
-        "totals": origin.totals if origin else run.option("val.totals"),
+        "totals": part.origin.totals if part.origin else run.option("val.totals"),
         "files": part.data,
-        "LQ": origin and origin.lq,
+        "LQ": part.origin and part.origin.lq,
         "frames counted": _counted(run.measured.get(set_name), metric),
-        "the method of inference": method,
-        "the tiles that val.auto_tile chose": forced,
+    }
+
+
+def _method(origin: Origin) -> dict[str, object]:
+    options = [f"val.{option}" for option in origin.method.split(", ") if option]
+    return {
+        "the method of inference": ", ".join(options) or "plain",
+        "the tiles that val.auto_tile chose": "none" if origin.auto_tile == 0 else origin.auto_tile,
     }
 
 

@@ -12,7 +12,7 @@ from torch.utils.benchmark import Timer
 from vsr.inference.complexity import complexity
 from vsr.ops import accelerate
 from vsr.reports.checks import caveats, differences, own_test, sources
-from vsr.reports.comparable import all_pairs, of_measurement
+from vsr.reports.comparable import all_pairs, of_task
 from vsr.reports.results import BESIDE
 from vsr.reports.runs import Run, definitions_of, higher_is_better, metrics_of
 from vsr.reports.tables.ablation import Ablation, Column, compare_variants
@@ -84,7 +84,7 @@ def make_table(
         from_papers = read_quoted(quoted, metrics)
         rows = [*from_papers, *rows]
         notes += [f"{row.name}: quoted from {row.source}, not measured here" for row in from_papers]
-    other_tasks = [column for column in unranked if of_measurement(all_pairs(shown), *column)]
+    other_tasks = [column for column in unranked if of_task(all_pairs(shown), *column)]
     if unprocessed := _input_row(shown, other_tasks):
         rows.insert(0, unprocessed)
         caption.append(f"{unprocessed.name}: {BESIDE[unprocessed.name]}")
