@@ -330,9 +330,15 @@ def test_folder(run: Run) -> Path | None:
     root = run.root.resolve()
     path = run.options.get("path") or {}
     stated = path.get("results_root") or "results"
-    own = results_root_of(root, str(run.options.get("name")), path.get("experiments_root") or "experiments", stated)
-    # In the last two: the run has moved since its test, or both folders were copied.
-    places = (Path(own, root.name), Path(stated, root.name), root.parent.parent / "results" / root.name)
+    name = str(run.options.get("name"))
+    own = results_root_of(root, name, path.get("experiments_root") or "experiments", stated)
+    places = (
+        Path(own, root.name),
+        Path(stated, root.name),  # the run has moved since its test
+        root.parent.parent / "results" / root.name,  # both folders were copied
+        Path(own, name),  # the run was renamed since
+        Path(stated, name),
+    )
     return next((folder for folder in places if has_started(folder) or any(folder.glob(values_name("*")))), None)
 
 
