@@ -18,8 +18,6 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, TypeVar
 
-from vsr.runs.names import OPTIONS
-
 if TYPE_CHECKING:  # these import PyTorch
     from vsr.reports.runs import Run
     from vsr.reports.tables.variants import Variant
@@ -46,13 +44,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(given: argparse.Namespace) -> int:
     from vsr.processes import logs
-    from vsr.reports.runs import read_runs, without_archived
     from vsr.reports.tables.table import make_table
     from vsr.reports.tables.variants import variants_of
     from vsr.utils.devices import choose_device
 
     logs.setup()
-    runs = read_runs([folder for name in without_archived(given.runs) for folder in _folders(Path(name))])
+    runs, left_out = _read(given.runs)
     variants = variants_of(runs, given.baseline)
     if given.baseline and not variants:
         log.warning("ignored: --baseline, as no two runs differ only in their seed")
@@ -62,27 +59,33 @@ def run(given: argparse.Namespace) -> int:
         runs = renamed(runs, given.names, "run")
         variants = []
     device = None if given.device is None else choose_device(given.device)
-    table = make_table(runs, size=given.size, device=device, variants=variants, quoted=given.quote)
+    table = make_table(runs, size=given.size, device=device, variants=variants, quoted=given.quote, left_out=left_out)
     print(table.text(given.format))
     return 0
 
 
-def _folders(path: Path) -> list[Path]:
-    """Return the folders of the runs that a sweep file has started; for anything but a file, the path itself."""
-    if not path.is_file():
-        return [path]
-    from vsr.engine.sweeps.sweep import check_runs, read_sweep
+def _read(names: Sequence[str]) -> "tuple[list[Run], list[str]]":
+    """Read folders, and the runs that count for each sweep file; also return a line on each run that does not."""
+    from vsr.reports.runs import read_runs, without_archived
 
-    runs = read_sweep(path)
-    started = [run for run in runs if (run.root / OPTIONS).is_file()]
-    if not started:
-        raise FileNotFoundError(f"{path}: expected runs such as {runs[0].root}, found none. Run `vsr sweep` first.")
-    if len(started) < len(runs):
-        log.warning("%s: %d of %d runs have not started", path, len(runs) - len(started), len(runs))
-    check_runs(started, fresh=False)
-    for run in started:
-        run.store_membership()  # the file may name another baseline by now
-    return [run.root for run in started]
+    folders = []
+    memberships = {}  # as the sweep files have them now, which may name another baseline
+    left_out = []
+    for path in map(Path, without_archived(names)):
+        if not path.is_file():
+            folders.append(path)
+            continue
+        from vsr.engine.sweeps.sweep import counted_runs
+
+        counted, others = counted_runs(path)
+        if not counted:
+            lines = "".join(f"\n  {line}" for line in others)
+            raise ValueError(f"{path}: expected its finished runs, found none:{lines}\nRun `vsr sweep` first.")
+        folders += [run.root for run in counted]
+        memberships |= {run.root: run.membership for run in counted}
+        left_out += others
+    runs = [replace(run, membership=memberships.get(run.root, run.membership)) for run in read_runs(folders)]
+    return runs, left_out
 
 
 def renamed(rows: Sequence[Named], names: Sequence[str], what: str) -> list[Named]:
