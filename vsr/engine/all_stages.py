@@ -18,9 +18,9 @@ from vsr.config.dump import to_data
 from vsr.config.traits import trait_at
 from vsr.engine.planning.hours_to_steps import Unplanned, plan_hours, stored_budget
 from vsr.engine.planning.plan import check_same_budget
+from vsr.engine.planning.stage_changes import BUDGET_KEYS, described, stage_changes
 from vsr.engine.resume import find_state
 from vsr.engine.run_folder import RunFolder
-from vsr.engine.stage_changes import BUDGET_KEYS, described, stage_changes
 from vsr.engine.stages import is_finished
 from vsr.engine.train import Outcome, train
 from vsr.models.algorithms import deterministic

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from vsr.config import Options, StageOptions, load_options
 from vsr.config.dump import flatten
-from vsr.engine.stage_changes import BUDGET_KEYS, described, stage_changes
+from vsr.engine.planning.stage_changes import BUDGET_KEYS, described, stage_changes
 from vsr.reports.ema_lag import decay_of_run, warn_of_lagging_average
 from vsr.runs.budget import Budget, read_budget
 from vsr.runs.checkpoints import step_of
