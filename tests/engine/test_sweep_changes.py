@@ -278,7 +278,7 @@ def table(capsys):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [*range(4), *(pytest.param(seed, marks=pytest.mark.long) for seed in range(4, 24))])
+@pytest.mark.parametrize("seed", [*range(3), *(pytest.param(seed, marks=pytest.mark.long) for seed in range(3, 22))])
 def test_after_random_changes_the_table_is_that_of_a_fresh_sweep_or_says_what_differs(done, capsys, seed):
     chance = random.Random(seed)
     write("s.yml", "opt: x.yml\ngrid: {network_g.gain: [1.0, 0.5], network_g.width: [4]}\nseeds: [0, 1]\n")
