@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 import yaml
-from run_folders import write_run
+from run_folders import write_frames, write_run
 
 from vsr.cli.main import main
 from vsr.config import load_options
@@ -15,6 +15,7 @@ from vsr.engine import test as engine_test
 from vsr.engine.train import train
 from vsr.reports.checks import differences
 from vsr.reports.runs import read_run, read_runs
+from vsr.reports.tables.row_costs import own_size
 from vsr.reports.tables.table import make_table
 from vsr.reports.tables.table_text import PARAMETERS, Row, Table, shown_columns
 from vsr.reports.tables.text import compare_text
@@ -117,6 +118,15 @@ def test_two_runs_are_ranked_only_if_they_differ_in_what_the_user_varied(tmp_pat
     assert ("*: the best" in compare_text(runs)) == (words is None)
 
 
+def test_the_best_weights_of_one_run_are_not_ranked_against_the_last_of_another(tmp_path):
+    tested, other = read_runs([write(tmp_path / name, 30.0) for name in "ab"])
+    write_frames(tmp_path / "test", {"x/0": 31.0})
+    test = read_run(tmp_path / "test", "a")
+    best = replace(test.measured["Set"], checkpoint="net_g_best.pth", step=10)
+    found = differences([replace(test, measured={"Set": best}, trained_by=tested), other], "Set", "psnr")
+    assert found == ["the measured weights (a: the best; b: the last, as it has no test)"]
+
+
 def sweep_rows(folder, capsys, changes, **membership):
     """Return the rows and the caption of two variants with two seeds; ``changes`` are by the name of a run."""
     roots = []
@@ -176,6 +186,12 @@ def test_parameters_have_enough_digits_to_differ():
 def test_a_gan_is_shown_with_the_step_that_it_hands_out(tmp_path):
     root = write_run(tmp_path / "gan", [30.0, 25.0, 26.0], loss="GANLoss")
     assert read_run(root).best("Set", "psnr") == (26.0, 30)
+
+
+def test_a_prediction_network_is_counted_at_the_size_of_its_frames(tmp_path):
+    changes = {"model_type": "PredictionModel", "datasets.val.W": 32}
+    assert own_size(read_run(write(tmp_path / "a", 30.0, options=changes))) == (64, 32)  # 64 is the default of H
+    assert own_size(read_run(write(tmp_path / "b", 30.0))) is None
 
 
 def trained(tiny, *changes, force=False):

@@ -8,8 +8,10 @@ from vsr.config.effects import differences as option_differences
 from vsr.reports.measured import Measured
 from vsr.reports.runs import Run, overlaps
 from vsr.reports.same_training import Obstacle
+from vsr.runs.names import BEST_WEIGHTS
 from vsr.runs.origin import Origin, digest_of, listed
 
+SOURCE = "the measured weights"
 # Options of val that do not change a value, or whose effect is stored with it.
 NOT_OF_THE_VALUE = ("val_freq", "val_at", "best", "metrics", "protocol", "totals", "compare_bicubic", "auto_tile")
 # These are stored with it as far as they were applied.
@@ -39,9 +41,18 @@ def method_obstacles(one: Run, other: Run, set_name: str, metric: str) -> list[O
     second = other.latest(set_name, metric)
     if first is None or second is None or one.restored_by or other.restored_by:
         return []
+    found = _unlike({SOURCE: _source(one, first)}, {SOURCE: _source(other, second)})
     if first.origin is None or second.origin is None:
-        return list(_of_val(one, other, has_methods=False))
-    return [*_unlike(_method(first.origin), _method(second.origin)), *_of_val(one, other, has_methods=True)]
+        return [*found, *_of_val(one, other, has_methods=False)]
+    return [*found, *_unlike(_method(first.origin), _method(second.origin)), *_of_val(one, other, has_methods=True)]
+
+
+def _source(run: Run, part: Measured) -> str:
+    """Return which weights stand for a training run; '' for a test, and where the best weights are the last ones."""
+    if not run.is_test:
+        return "the last, as it has no test"
+    is_selected = run.trained_by and part.checkpoint == BEST_WEIGHTS and part.step != run.trained.step
+    return "the best" if is_selected else ""
 
 
 def _unlike(ours: Mapping[str, object], theirs: Mapping[str, object]) -> list[Obstacle]:

@@ -141,6 +141,8 @@ def _comparable_columns(
     variant: Variant, baseline: Variant, columns: Sequence[Column]
 ) -> tuple[list[Column], list[str]]:
     """Return the columns in which a variant may be compared with the baseline, and why it may not in the others."""
+    if not columns:  # one of them has no mean, which has a line of its own
+        return [], []
     pairs = list(itertools.product(baseline.runs, variant.runs))
     start = f"{variant.name}: not comparable with {baseline.name}"
     if found := of_training(pairs):
