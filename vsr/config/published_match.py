@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from pathlib import PurePath, PureWindowsPath
 from typing import Any
 
-from vsr.config.base import read_chain
+from vsr.config import base
 from vsr.config.effects import differences
 from vsr.config.load import load_options
 from vsr.config.packaged import RECIPES
@@ -46,7 +46,7 @@ def match_recipe(options: Options, key: str) -> Match | None:
     if options.basicsr:  # the fork's classes have replaced those that the recipes mean
         return None
     try:
-        recipes = {recipe: load_options(RECIPES / f"{recipe}.yml") for recipe in _candidates(options, name)}
+        recipes = {recipe: _load_quietly(recipe) for recipe in _candidates(options, name)}
     except OptionError:  # a class of the user's has the name of the recipe's, and other arguments
         return None
 
@@ -60,12 +60,22 @@ def match_recipe(options: Options, key: str) -> Match | None:
     return matches[0] if own else None
 
 
+def _load_quietly(recipe: str) -> Options:
+    """Load a recipe without the log of what it removes from its base: the user has not named this file."""
+    was_disabled = base.log.disabled
+    base.log.disabled = True
+    try:
+        return load_options(RECIPES / f"{recipe}.yml")
+    finally:
+        base.log.disabled = was_disabled
+
+
 def _candidates(options: Options, set_name: str) -> Iterator[str]:
     """Yield the recipes with figures for a set and this type of network; loading the others would import theirs."""
     for recipe, figures in published().figures.items():
         if not any(figure.set == set_name for figure in figures):
             continue
-        networks = [file.get("network_g") or {} for file in read_chain(RECIPES / f"{recipe}.yml")]
+        networks = [file.get("network_g") or {} for file in base.read_chain(RECIPES / f"{recipe}.yml")]
         types = [network["type"] for network in networks if "type" in network]
         if types[-1] == options.network_g.type:
             yield recipe
