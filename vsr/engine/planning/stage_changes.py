@@ -22,7 +22,7 @@ _INDIRECT = ("imports", "basicsr", "train.fit_batch", "path.pretrain_network_g.s
 
 def stage_changes(trained: Identity, asked: Options) -> list[Difference]:
     """Return what a stage was trained with, but ``asked`` would not train it with. What is unknown is no change."""
-    expected = Identity(options=to_data(asked), code=_written_code(asked) if trained.code else {}, edits=())
+    expected = Identity(options=to_data(asked), code=written_code(asked) if trained.code else {}, edits=())
     return [change for change in differences(trained, expected, TRAINING) if not _is_the_same(change)]
 
 
@@ -36,7 +36,7 @@ def _is_the_same(change: Difference) -> bool:
     return are_texts and os.path.realpath(change.before) == os.path.realpath(change.now)
 
 
-def _written_code(options: Options) -> Code:
+def written_code(options: Options) -> Code:
     """Return the code of the network that the options build today; empty if it cannot be built."""
     for device in ("meta", "cpu"):  # a constructor may need the values of its tensors
         try:
