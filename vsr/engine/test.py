@@ -33,9 +33,9 @@ from vsr.reports.measured import write_about
 from vsr.reports.pages.report import common_baseline, pick_examples, write_report
 from vsr.reports.published import format_published, notes_on_bicubic, notes_on_conditions, published_fact
 from vsr.reports.results import decimals_of, format_sets, totals, write_csv, write_sets_csv
-from vsr.reports.runs import budget_note
 from vsr.reports.saved_frames import read_saved, saved_file
 from vsr.reports.summary import Example, Results
+from vsr.reports.trainings import budget_note
 from vsr.runs.checkpoints import step_of
 from vsr.runs.folder import root_of
 from vsr.runs.identity import write_identity
