@@ -27,6 +27,7 @@ PANEL_HEIGHT = 2.7  # inches
 LINE_HEIGHT = 0.16  # inches, of the legend and the notes
 FONT_SIZE = 8
 LETTERS = 95  # that fit into the width
+NOTE_LETTERS = 115  # likewise, in the smaller font of the notes
 MOST_CAVEATS = 4
 
 
@@ -62,7 +63,7 @@ def _draw(charts: Mapping[tuple[str, str], Chart], labels: Sequence[str], notes:
     handle = 8  # letters
     legend_columns = max(1, min(len(labels), LETTERS // (handle + max(map(len, labels)))))
     legend_lines = math.ceil(sum(label.count("\n") + 1 for label in labels) / legend_columns)
-    note_lines = [line for note in notes for line in textwrap.wrap(note, LETTERS + handle)]
+    note_lines = [line for note in notes for line in textwrap.wrap(note, NOTE_LETTERS)]
     columns = min(len(charts), 2)
     rows = math.ceil(len(charts) / columns)
     height = rows * PANEL_HEIGHT + (legend_lines + len(note_lines) + 1) * LINE_HEIGHT
@@ -104,6 +105,7 @@ def _draw_panel(axes: Axes, chart: Chart, set_name: str, metric: str) -> None:
     axes.xaxis.set_major_locator(MaxNLocator(5, integer=True, steps=[1, 2, 5, 10]))
     axes.ticklabel_format(useOffset=False, style="plain")
     axes.tick_params(labelsize=FONT_SIZE)
+    axes.margins(y=0.1)  # room for the name of the level
     axes.grid(alpha=0.25)
 
 
