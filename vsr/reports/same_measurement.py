@@ -13,7 +13,18 @@ from vsr.runs.origin import Origin, digest_of, listed
 
 SOURCE = "the measured weights"
 # Options of val that do not change a value, or whose effect is stored with it.
-NOT_OF_THE_VALUE = ("val_freq", "val_at", "best", "metrics", "protocol", "totals", "compare_bicubic", "auto_tile")
+NOT_OF_THE_VALUE = (
+    "val_freq",
+    "val_at",
+    "best",
+    "metrics",
+    "protocol",
+    "totals",
+    "compare_bicubic",
+    "compare_alone",
+    "crop_frames",
+    "auto_tile",
+)
 # These are stored with it as far as they were applied.
 METHOD = ("tile", "tile_overlap", "chunk", "chunk_overlap", "self_ensemble", "flip_seq", "center_frame_only")
 # Beginnings of the arguments of a set that say where its files are.
