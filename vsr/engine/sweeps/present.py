@@ -5,20 +5,18 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, TypeVar
 
-import torch
-
 from vsr.config import Options, StageOptions, load_options
 from vsr.config.dump import to_data
 from vsr.data.build import dataset_of
 from vsr.data.inventory import Inventory, inventory
 from vsr.engine.planning.size_schedule import stages_of
+from vsr.engine.planning.stage_changes import written_code
 from vsr.processes import logs
-from vsr.runs.code import Code, code_of
+from vsr.runs.code import Code
 from vsr.runs.folder import best_weights, newest_weights, run_root
 from vsr.runs.identity import Start, start_of
 from vsr.runs.names import MODELS
 from vsr.weights.find import is_download, local_path
-from vsr.weights.load import build_network
 
 log = logging.getLogger(__name__)
 
@@ -36,8 +34,7 @@ class Present:
 
     def code(self, options: Options) -> Code:
         """Return the digests of the code of network_g."""
-        network = options.network_g.as_option()
-        return self._once(f"the code of {network}", lambda: _code(network)) or {}
+        return self._once(f"the code of {options.network_g.as_option()}", lambda: written_code(options)) or {}
 
     def files(self, options: Options, key: str) -> Inventory | None:
         """Return the names and sizes of the files of a data set."""
@@ -60,14 +57,6 @@ class Present:
                 self._found[what] = None
         found: Found | None = self._found[what]
         return found
-
-
-def _code(network: dict[str, Any]) -> Code:
-    try:
-        with torch.device("meta"):
-            return code_of(build_network(network))
-    except Exception:  # a user's constructor may compute with its tensors, and fail in any way without their values
-        return code_of(build_network(network))
 
 
 def _files(options: Options, key: str) -> Inventory:
