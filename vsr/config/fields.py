@@ -28,6 +28,13 @@ Steps = Literal[
 ]
 _KINDS_OF_STEPS = typing.get_args(Steps)
 
+# How tables compare an option of measurement between two runs.
+Compared = Literal[
+    "as_set",  # by its value
+    "as_applied",  # by the method that the results record, since a model class may not have applied it
+    "never",  # it changes no measured value, or the results record its effect in another way
+]
+
 REQUIRED: Any = dataclasses.MISSING  # in place of a default
 
 
@@ -43,6 +50,7 @@ class Trait:
         above, below: Bounds that are not valid themselves.
         message: The error for a value out of range, with {} for the value, if the usual one says too little.
         steps: How the option counts training steps. None: it does not.
+        compared: How tables compare it, if it affects the measurement.
         needs_d: Only a run with network_d may set it.
         per_stage: ``vsr train --all-stages`` does not pass an override of it on to earlier stages.
         basicsr: BasicSR has this key too, with the same meaning. In train, val and at the top level, a fork's
@@ -60,6 +68,7 @@ class Trait:
     below: float | None = None
     message: str = ""
     steps: Steps | None = None
+    compared: Compared = "as_set"
     needs_d: bool = False
     per_stage: bool = False
     basicsr: bool = False

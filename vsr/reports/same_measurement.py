@@ -5,28 +5,14 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from vsr.config.effects import differences as option_differences
+from vsr.config.traits import trait_at
 from vsr.reports.measured import Measured
-from vsr.reports.runs import Run, overlaps
+from vsr.reports.runs import Run
 from vsr.reports.same_training import Obstacle
 from vsr.runs.names import BEST_WEIGHTS
 from vsr.runs.origin import Origin, digest_of, listed
 
 SOURCE = "the measured weights"
-# Options of val that do not change a value, or whose effect is stored with it.
-NOT_OF_THE_VALUE = (
-    "val_freq",
-    "val_at",
-    "best",
-    "metrics",
-    "protocol",
-    "totals",
-    "compare_bicubic",
-    "compare_alone",
-    "crop_frames",
-    "auto_tile",
-)
-# These are stored with it as far as they were applied.
-METHOD = ("tile", "tile_overlap", "chunk", "chunk_overlap", "self_ensemble", "flip_seq", "center_frame_only")
 # Beginnings of the arguments of a set that say where its files are.
 PLACES = ("dataroot", "meta_info", "io_backend", "cache_", "name", "filename_tmpl")
 # Arguments that say how a network is fed, and those whose effect is stored with the values.
@@ -100,9 +86,10 @@ def _of_val(one: Run, other: Run, *, has_methods: bool) -> Iterator[Obstacle]:
     sections = [run.options.get("val") for run in (one, other)]
     if not all(sections) or sections[0] == sections[1]:
         return
-    skipped = [f"val.{name}" for name in (*NOT_OF_THE_VALUE, *(METHOD if has_methods else ()))]
+    compared_here = ("as_set",) if has_methods else ("as_set", "as_applied")
     for each in option_differences({"val": sections[0]}, {"val": sections[1]}, ["measurement"]):
-        if not overlaps(each.key, skipped):
+        option = ".".join(each.key.split(".")[:2])  # val.best of val.best.metric
+        if trait_at(option).compared in compared_here:
             yield Obstacle(each.key, _text(each.before), _text(each.now))
 
 

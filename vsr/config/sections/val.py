@@ -44,9 +44,9 @@ class ValOptions:
     """Validation during training, and tests."""
 
     # Steps between validations; null: after the last step only.
-    val_freq: int | None = option(None, "measurement", least=1, steps="interval", basicsr=True)
+    val_freq: int | None = option(None, "measurement", least=1, steps="interval", basicsr=True, compared="never")
     # Additional steps to validate after; 0: before the first step.
-    val_at: list[int] = option(list, "measurement", least=0, steps="count")
+    val_at: list[int] = option(list, "measurement", least=0, steps="count", compared="never")
     # Validate the EMA weights, if there are any, or the trained ones.
     weights: Literal["ema", "raw"] = option("ema", "measurement")
     # Precision of validation and tests. Published results use float32.
@@ -62,34 +62,34 @@ class ValOptions:
     # Suffix of the names of saved images.
     suffix: str | None = option(None, "logs", basicsr=True)
     # Metrics by name: {psnr: {type: ...}}.
-    metrics: Mapping[str, MetricOptions] = option(dict, "measurement", basicsr=True)
+    metrics: Mapping[str, MetricOptions] = option(dict, "measurement", basicsr=True, compared="never")
     # Metrics and totals of a publication. Those of this file are added, and take precedence.
-    protocol: str | None = named("PROTOCOLS", "measurement", default=None)
+    protocol: str | None = named("PROTOCOLS", "measurement", default=None, compared="never")
     # Total of a data set: the mean of the means of its clips, or the mean of all frames.
-    totals: Literal["clips", "frames"] = option("clips", "measurement")
+    totals: Literal["clips", "frames"] = option("clips", "measurement", compared="never")
     # Frames at the start and at the end of each clip that are restored, but not measured, as in older papers.
-    crop_frames: int = option(0, "measurement", least=0)
+    crop_frames: int = option(0, "measurement", least=0, compared="never")
     # Set and metric that choose the best checkpoint.
-    best: BestOptions = option(BestOptions, "measurement")
+    best: BestOptions = option(BestOptions, "measurement", compared="never")
     # Finish when validation no longer improves; null: at total_iter.
     early_stop: EarlyStopOptions | None = option(None, "length")
     # Also measure the bicubically enlarged LQ as a baseline; at scale 1 the LQ itself.
-    compare_bicubic: bool = option(False, "measurement")
+    compare_bicubic: bool = option(False, "measurement", compared="never")
     # Also measure the network with every neighbour replaced by the frame itself, or the other view by the view itself.
-    compare_alone: bool = option(False, "measurement")
+    compare_alone: bool = option(False, "measurement", compared="never")
     # Clip networks: frames to restore at once, which limits the memory; 0: whole clips.
-    chunk: int = option(0, "measurement", least=0)
+    chunk: int = option(0, "measurement", least=0, compared="as_applied")
     # Frames that neighbouring chunks share; with 20 BasicVSR loses less than 0.01 dB.
-    chunk_overlap: int = option(6, "measurement", least=0)
+    chunk_overlap: int = option(6, "measurement", least=0, compared="as_applied")
     # Restore frames in tiles of this side, in LQ pixels, which limits the memory; 0: whole frames.
-    tile: int = option(0, "measurement", least=0)
+    tile: int = option(0, "measurement", least=0, compared="as_applied")
     # LQ pixels that neighbouring tiles share.
-    tile_overlap: int = option(16, "measurement", least=0)
+    tile_overlap: int = option(16, "measurement", least=0, compared="as_applied")
     # When memory runs out, switch to tiles that fit; false: stop with an error.
-    auto_tile: bool = option(True, "measurement")
+    auto_tile: bool = option(True, "measurement", compared="never")
     # Average the results of the 8 flips and rotations (self-ensemble, '+').
-    self_ensemble: bool = option(False, "measurement")
+    self_ensemble: bool = option(False, "measurement", compared="as_applied")
     # Clip networks: append the reversed clip to each clip, and average both results of each frame.
-    flip_seq: bool = option(False, "measurement", basicsr=True)
+    flip_seq: bool = option(False, "measurement", basicsr=True, compared="as_applied")
     # Clip networks on data sets of windows: restore the whole window, and measure its middle frame.
-    center_frame_only: bool = option(False, "measurement", basicsr=True)
+    center_frame_only: bool = option(False, "measurement", basicsr=True, compared="as_applied")
