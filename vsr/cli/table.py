@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, TypeVar
 if TYPE_CHECKING:  # these import PyTorch
     from vsr.reports.runs import Run
     from vsr.reports.tables.variants import Variant
+    from vsr.runs.membership import Membership
 
 Named = TypeVar("Named", "Run", "Variant")
 log = logging.getLogger(__name__)
@@ -69,7 +70,7 @@ def _read(names: Sequence[str]) -> "tuple[list[Run], list[str]]":
     from vsr.reports.runs import read_runs, without_archived
 
     folders = []
-    memberships = {}  # as the sweep files have them now, which may name another baseline
+    memberships: dict[Path, Membership | None] = {}  # as the sweep files have them now, which may name another baseline
     left_out = []
     for path in map(Path, without_archived(names)):
         if not path.is_file():

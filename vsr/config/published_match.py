@@ -110,7 +110,7 @@ def _weights(options: Options) -> str:
 
 def _changes_of_network(stated: Options, options: Options) -> list[str]:
     with_network = replace(stated, **{name: getattr(options, name) for name in OF_THE_NETWORK})
-    keys = [difference.key for difference in differences(stated, with_network, ("result",))]
+    keys = [difference.key for difference in differences(stated, with_network, ["result"])]
     return [key for key in keys if not key.endswith(STARTING_WEIGHTS)]
 
 

@@ -69,7 +69,7 @@ def continued(before: Identity, now: Identity, step: int) -> Identity:
     changes = differences(before, now, ("rates", "result", "seed"))
     scheduler = (before.options.get("train") or {}).get("scheduler") or {}
     if step == before.steps and scheduler.get("type") == WarmupStableDecayLR.__name__:
-        changes += [change for change in differences(before, now, ("length",)) if change.part == "steps"]
+        changes += [change for change in differences(before, now, ["length"]) if change.part == "steps"]
     edits = [Edit(step, str(change)) for change in changes if not _is_ignored_by_resume(change)]
     if not edits:
         return replace(now, edits=before.edits)  # they stay unknown in a run of an earlier version

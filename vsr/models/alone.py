@@ -9,6 +9,7 @@ from torch import Tensor
 from vsr.interfaces import has_frames, spec_of
 from vsr.models.extra_inputs import is_image
 from vsr.models.own_code import replaces
+from vsr.models.restoration import RestorationModel
 from vsr.models.restorer import Batch, OnDemand, Restorer
 from vsr.network_io import flows_among
 
@@ -17,7 +18,7 @@ from vsr.network_io import flows_among
 COPIES = 7
 
 
-def check_alone(model: Restorer, sample: Batch, where: str) -> None:
+def check_alone(model: RestorationModel, sample: Batch, where: str) -> None:
     """Raise ValueError unless ``restore_alone`` has a meaning for this model, and this sample of the set ``where``."""
     spec = spec_of(model.network_g)
     network = model.options.network_g.type

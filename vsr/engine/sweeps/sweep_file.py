@@ -123,7 +123,8 @@ def _runs(given: Mapping[str, Any], path: Path, common: Sequence[str]) -> list[P
     varied = tuple(key for key in keys if key != "name")
 
     planned = []
-    for seed in seeds or [None]:
+    each_seed: Sequence[int | None] = seeds or (None,)
+    for seed in each_seed:
         for number, overrides in enumerate(variants):
             stated = f"{prefix}{overrides['name']}" if "name" in overrides else None
             name = f"{prefix}{names[number]}" if stated else names[number]
@@ -184,7 +185,7 @@ def _with_written_name(entry: Overrides, number: int, path: Path) -> Overrides:
 def _as_text(path: Path) -> Any:
     """Return the content of a valid sweep file, with each value as it is written."""
 
-    def text_of(node: yaml.Node) -> Any:
+    def text_of(node: Any) -> Any:
         if isinstance(node, yaml.MappingNode):
             return {key.value: text_of(value) for key, value in node.value}
         return [text_of(entry) for entry in node.value] if isinstance(node, yaml.SequenceNode) else node.value
