@@ -12,7 +12,7 @@ from exactness import ROWS, SETTINGS, Row, train_whole_and_in_parts
 from kit import assert_same_run, final_state, logged_steps, run
 from test_end_to_end import interrupted, options_of
 
-from vsr.engine import checkpoint
+from vsr.engine import resume
 from vsr.engine.train import train
 
 ALONE = [(number, row) for number, row in enumerate(ROWS) if row["processes"] == "1"]
@@ -103,14 +103,14 @@ def test_the_comparison_notices_what_a_state_forgets(
     shutil.copytree(tmp_path / "experiments" / "whole", parts)
     for path in (parts / "training_states").glob("8.*"):
         path.unlink()
-    load = checkpoint.load
+    load = resume.load
 
     def forgetful(path: Path) -> dict[str, Any]:
         state = load(path)
         forget(state)
         return state
 
-    monkeypatch.setattr(checkpoint, "load", forgetful)
+    monkeypatch.setattr(resume, "load", forgetful)
     train(options_of(tiny, name="parts"))
     with pytest.raises(AssertionError):
         assert_same_run(tmp_path / "experiments" / "whole", parts, 8)

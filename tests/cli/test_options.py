@@ -12,7 +12,10 @@ def printed(capsys: pytest.CaptureFixture[str], *names: str) -> str:
 
 @pytest.mark.parametrize("name", ["total_iter", "train.total_iter"])
 def test_a_key_is_found_with_and_without_its_section(name: str, capsys: pytest.CaptureFixture[str]) -> None:
-    assert printed(capsys, name) == "train.total_iter: int, required\n    Number of training steps.\n"
+    assert printed(capsys, name) == (
+        "train.total_iter: int, required\n"
+        "    Number of training steps. Range: 1 or more. Steps; scaled with the length of the run.\n"
+    )
 
 
 def test_the_name_of_a_data_set_is_any(capsys: pytest.CaptureFixture[str]) -> None:

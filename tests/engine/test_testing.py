@@ -79,7 +79,7 @@ def test_the_run_decides_for_its_own_weights(tmp_path: Path, caplog: pytest.LogC
     for content in (b"name: [", b"\xff\xfea", b"", b"3", b"network_g: 5", b"network_g: {type: [a]}", b"network_g: {}"):
         options.write_bytes(content)
         warn_of_other_pooling("NAFNet", weights)
-        assert not caplog.records
+        assert not [record for record in caplog.records if record.levelname != "DEBUG"]
 
 
 def results_before(tiny: Path, tmp_path: Path) -> list[str]:

@@ -125,9 +125,12 @@ def test_a_run_puts_back_what_a_kill_has_left_aside(tiny):
 
 def test_the_old_states_of_a_run_are_emptied(tiny, trashed):
     every_step = ["logger.save_checkpoint_freq=1", "logger.keep_last=2", "train.total_iter=4", "datasets.val=null"]
-    train(load_options(tiny, every_step))
+    options = load_options(tiny, every_step)
+    train(options)
     assert trashed.count(0) >= 6  # two states, with their descriptions and weights
-    assert max(trashed) < 1000
+    run = Path(options.path.experiments_root, options.name)
+    record = (run / "identity.json").stat().st_size  # the largest of the small files that are replaced whole
+    assert max(trashed) <= record + 100 < (run / "training_states" / "4.state").stat().st_size / 5
 
 
 def test_a_drive_that_cannot_flush_a_folder_is_written_to(tmp_path: Path, monkeypatch):
