@@ -68,7 +68,7 @@ def save(folder: RunFolder, model: RestorationModel, options: Options, *, step: 
         save_weights(folder, model, names.weights_name(step))
         if (discriminator := model.discriminator_weights()) is not None:
             _write(folder.models / names.weights_name(step, "d"), {"params": discriminator})
-        folder.write_identity(step)
+        _write_identity(folder, step)
         about = {"step": step, "total": model.options.training.total_iter}
         _describe(path, {**about, "options": hash_options(options), "resumed_from": folder.resumed_from})
     except OSError:
@@ -194,6 +194,14 @@ def course(options: Options) -> dict[str, Any]:
 def teacher_digest(model: RestorationModel) -> str | None:
     """Return the digest of the teacher's weights, which a state does not hold; None without a teacher."""
     return weights_digest(model.frozen_teacher.network.state_dict()) if model.frozen_teacher else None
+
+
+def _write_identity(folder: RunFolder, step: int) -> None:
+    """Renew the run's record. The state holds a copy, so a full disk of logs must not cost the state."""
+    try:
+        folder.write_identity(step)
+    except OSError as error:
+        log.warning("step %d: could not renew the record of the run; the next state tries again. %s", step, error)
 
 
 def save_weights(folder: RunFolder, model: RestorationModel, name: str) -> None:
