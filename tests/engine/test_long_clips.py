@@ -91,7 +91,7 @@ def test_a_clip_is_read_as_a_whole_where_the_network_gets_it_as_a_whole(
 ) -> None:
     measure(tiny, clips, BASICVSR)
     measure(tiny, clips, BASICVSR, "val.chunk=4", "val.chunk_overlap=2", "val.flip_seq=true")
-    assert read == [0, 1, 0, 1]
+    assert read == [(0, 0), 0, 1] * 2  # the depth of the first frame decides the rounding
 
 
 class Noise:

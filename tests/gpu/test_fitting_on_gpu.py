@@ -27,7 +27,8 @@ def test_cards_of_4_and_24_gib_get_the_recipes_weights(gpu, tiny, tmp_path, monk
 
     def with_ballast(network, x):
         ballast = torch.empty(len(x), GIB, dtype=torch.uint8, device=x.device)  # never written: it takes no real memory
-        sizes[gpu.capacity // GIB] = len(ballast)
+        if network.training:  # the run ends by restoring single samples, to compare them with its input
+            sizes[gpu.capacity // GIB] = len(ballast)
         return forward(network, x)
 
     train(load_options(tiny, [*RECIPE, "train.accumulate=8", "name=recipe"]))

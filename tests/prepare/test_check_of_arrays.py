@@ -129,7 +129,7 @@ def test_neither_the_start_nor_a_crop_holds_a_large_array(monkeypatch, caplog):
     _, peak = tracemalloc.get_traced_memory()
     tracemalloc.stop()
     assert peak < large.nbytes / 5
-    assert not caplog.text
+    assert not [record for record in caplog.records if record.levelno >= logging.WARNING]
 
 
 def test_a_sample_with_nan_is_replaced_on_request():

@@ -157,7 +157,7 @@ def tensors(value: Any, prefix: str = "") -> dict[str, Tensor]:
 def final_state(root: Path, step: int) -> dict[str, Tensor]:
     """Return all tensors and numbers of a run's training state."""
     state = torch.load(root / "training_states" / f"{step}.state", weights_only=True)
-    return tensors({k: v for k, v in state.items() if k != "options"})
+    return tensors({k: v for k, v in state.items() if k not in ("options", "identity")})  # which has the options
 
 
 def assert_same_run(first: Path, second: Path, step: int) -> None:
