@@ -88,7 +88,7 @@ def _parameters_of(model: Any) -> Iterator[tuple[str, nn.Parameter]]:
             continue
         if isinstance(part, nn.Parameter):
             yield f"self.{name}", part
-        elif isinstance(part, nn.Module) and part.training:  # eval() marks a fixed helper, such as a flow network
+        elif isinstance(part, nn.Module) and part.training:  # eval mode marks a fixed part, such as a flow network
             yield from part.named_parameters(f"self.{name}")
 
 
