@@ -30,7 +30,7 @@ def test_the_committed_manual_is_current(name: str) -> None:
 
 def test_every_key_of_a_section_has_its_meaning() -> None:
     page = manual()["options.md"]
-    assert "| `total_iter` | int | required | Number of training steps. Range: 1 or more. Steps; scaled" in page
+    assert "| `total_iter` | int | required | Number of training steps (iterations). Range: 1 or more. These" in page
     assert "| `num_feat` | int | `64` | Feature channels;" in page  # from EDVR's docstring
     sections = page.split("## `model_type`")[0]
     unexplained = [line for line in sections.splitlines() if line.startswith("| `") and line.endswith("|  |")]

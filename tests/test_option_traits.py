@@ -86,7 +86,7 @@ def test_a_mistyped_trait_is_refused():
 
 def test_the_manual_and_the_editors_schema_show_range_and_steps():
     row = next(row for row in section_rows(FreezeOptions) if row[0] == "`until`")
-    assert row[3].endswith("Range: 1 or more. Steps; scaled with the length of the run.")
+    assert row[3].endswith("Range: 1 or more. These steps scale with the length of the run.")
     definitions = json_schema()["$defs"]
     assert definitions["ValOptions"]["properties"]["val_at"]["items"] == {"type": "integer", "minimum": 0}
     assert definitions["TrainOptions"]["properties"]["ema_decay"]["exclusiveMaximum"] == 1

@@ -14,7 +14,8 @@ def printed(capsys: pytest.CaptureFixture[str], *names: str) -> str:
 def test_a_key_is_found_with_and_without_its_section(name: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert printed(capsys, name) == (
         "train.total_iter: int, required\n"
-        "    Number of training steps. Range: 1 or more. Steps; scaled with the length of the run.\n"
+        "    Number of training steps (iterations). Range: 1 or more. These steps scale with the length of\n"
+        "    the run.\n"
     )
 
 

@@ -71,9 +71,9 @@ _OF_BASICSR_MODELS = dict.fromkeys(("train.tsa_iter", "train.fix_flow"), Trait(s
 class StageOptions:
     """Start from the weights of an earlier training stage, named by its option file."""
 
-    # Option file of the earlier stage, relative to the current folder.
+    # Option file of the earlier stage, relative to the current folder, or the name of a recipe.
     stage: str = option(REQUIRED, "result")
-    # Weights of its last step, or its best ones by validation.
+    # Which weights of that stage to load: those of its last step, or those with the best validation result.
     weights: Literal["last", "best"] = option("last", "result")
 
 
@@ -81,44 +81,52 @@ class StageOptions:
 class PathOptions:
     """Checkpoints to load and folders to write to. Paths are relative to the current folder."""
 
-    # Training writes to the run folder experiments_root/name.
+    # Folder that holds the training runs. A run writes to its run folder, experiments_root/name.
     experiments_root: str = option("experiments", "place")
-    # Tests write to results_root/name.
+    # Folder that holds the test results. A test writes to results_root/name.
     results_root: str = option("results", "place")
-    # Checkpoint of network_g to start training from, or to test; or {stage: FILE} of an earlier training stage.
+    # Checkpoint (pretrained weights) of network_g, to start training from or to test. {stage: FILE} takes the weights
+    # of an earlier training stage.
     pretrain_network_g: str | StageOptions | None = option(None, "result", per_stage=True)
-    # Fail if keys or shapes in the checkpoint differ from network_g; false: load what fits.
+    # Fail if the parameter names or shapes in the checkpoint differ from those of network_g. false: load only the
+    # tensors that fit.
     strict_load_g: bool = option(True, "result", per_stage=True)
-    # Checkpoint entry to load; null: params_ema, else params, else the whole file.
+    # Entry of the checkpoint that holds the weights. null: vsr takes params_ema if the file has it, otherwise params,
+    # otherwise the whole file.
     param_key_g: str | None = option(None, "result", per_stage=True)
-    # NAFSSR, FMA-Net: true if another program trained pretrain_network_g on BGR images, as their authors' code does;
-    # false: on RGB. null: BGR for the published files, else RGB. Files that vsr has written are always RGB.
+    # For NAFSSR and FMA-Net: the colour order of pretrain_network_g, if another program trained it. true: it was
+    # trained on BGR images, as in the authors' code. false: it was trained on RGB images. null: vsr assumes BGR for the
+    # published files, and RGB for all other files. Files that vsr has written are always RGB.
     bgr_g: bool | None = option(None, "result", per_stage=True)
     # Checkpoint of network_d to start training from.
     pretrain_network_d: str | None = option(None, "result", needs_d=True, basicsr=True)
-    # Fail if keys or shapes in the checkpoint differ from network_d.
+    # Fail if the parameter names or shapes in the checkpoint differ from those of network_d.
     strict_load_d: bool = option(True, "result", per_stage=True)
-    # Entry of the checkpoint of network_d to load; null: as for param_key_g.
+    # Entry of the checkpoint of network_d that holds the weights. null: vsr chooses it as for param_key_g.
     param_key_d: str | None = option(None, "result", per_stage=True)
-    # Training state to start a new run from; later the run resumes from its own states. null: only from its own.
+    # Training state (a .state file) to start from. Once the run has saved a state of its own, it resumes from its own
+    # states. null: the run resumes only from its own states.
     resume_state: str | None = option(None, "place", per_stage=True)
 
 
 @dataclass(frozen=True, kw_only=True)
 class PredictionOptions:
-    """Frame prediction: the target, and the folder Results with images of predictions and memory weights."""
+    """Frame prediction: what the network predicts, and the folder Results with images of predictions and weights."""
 
-    # Prediction target: the next frame, its difference to the last frame, or the optical flow to it.
+    # What the network predicts: the next frame, the difference between the next frame and the last input frame, or the
+    # optical flow from the last input frame to the next frame.
     test_type: Literal["nextframe", "subtract", "opticalflow"] = option("nextframe", "result")
     # Weight of the loss that trains the memory to select the frame most similar to the target. 0: off.
     wsupervised: float = option(0.0, "result", least=0)
-    # Fail if there is no training state to resume from. Runs resume from an existing state in any case.
+    # Fail if there is no training state to resume from. If a state exists, the run resumes from it whatever this option
+    # says.
     load: bool = option(False, "place")
-    # Write the folder Results: images and weights of a run (needs a validation set), images of a test.
+    # Write the folder Results. A training run saves images and weights there, and needs a validation set for that. A
+    # test saves images there.
     results: bool = option(True, "logs")
-    # Number of validation samples to save images of, spread evenly over the set.
+    # Number of validation samples whose images are saved. The samples are spread evenly over the set.
     pictures: int = option(10, "logs", least=1)
-    # Name the folders in Results as earlier experiments did, without the type of memory read (pixsim, pixwise).
+    # Use the old names for the folders in Results. The old names omit how the memory is read (pixsim, pixwise).
     legacy_names: bool = option(False, "logs")
 
 
@@ -126,17 +134,18 @@ class PredictionOptions:
 class DistOptions:
     """Distributed training."""
 
-    # Seconds that a process waits for the others before all of them stop.
+    # Seconds that a process waits for the other processes. After this time all processes stop.
     timeout: float = option(600.0, "speed", above=0)
 
 
 @dataclass(frozen=True, kw_only=True)
 class FileOptions:
-    """Option file inheritance. A file with `base` states only what differs from the base: sections are merged; lists,
-    and components of another `type`, are replaced; null removes a data set, a loss or a metric; a section that is left
-    empty keeps that of the base. The log names what is removed. The complete options are saved in the run folder."""
+    """Option file inheritance. A file with `base` states only what differs from the base file. Sections are merged
+    key by key, and an empty section keeps the values of the base file. A list replaces the list of the base file, and
+    so does a component with another `type`. null removes a data set, a loss or a metric, and the log names what was
+    removed. vsr saves the complete options in the run folder."""
 
-    # Another option file, relative to this one, or the name of a recipe.
+    # The option file to inherit from: a path relative to this file, or the name of a recipe.
     base: str | None = option(None, "place")
 
 
@@ -146,42 +155,44 @@ class Options:
 
     # Name of the run and of its folders in experiments/ and results/.
     name: str = option(REQUIRED, "place", per_stage=True, basicsr=True)
-    # Model class, which trains and restores: images, videos, stereo pairs ...
+    # The model class. It defines how vsr trains the network and restores images, videos or stereo pairs with it.
     model_type: str = named("MODELS", "result", basicsr=True)
     # Upscaling factor, GT size / LQ size.
     scale: int = option(1, "result", least=1, basicsr=True)
-    # Channels of all images. gray: one channel, the luma. bands: the channels of the data as they are, in any number.
+    # Colour channels of all images. rgb: three channels. gray: one channel, the luma. bands: any number of channels, as
+    # they are stored in the files.
     color: Literal["rgb", "gray", "bands"] = option("rgb", "result")
-    # Range of values and axes of .npy and TIFF files.
+    # Value range and axis order of .npy and TIFF files.
     arrays: ArrayOptions = option(ArrayOptions, "result")
-    # Random seed of initial weights, order of samples, crops, augmentation and dropout.
+    # Random seed for the initial weights, the order of the samples, the crops, the augmentation and dropout.
     manual_seed: int = option(0, "seed", least=0, most=2**32 - 1, basicsr=True)
-    # Python modules to import, which register your own classes.
+    # Python modules that vsr imports at the start, so that they register your own classes.
     imports: list[str] = option(list, "result", basicsr=True)
-    # Folder of a fork of BasicSR: its code is run, and its classes replace those of vsr.
+    # Folder of a fork of BasicSR. vsr runs the fork's code, and the fork's classes replace vsr's classes of the same
+    # name.
     basicsr: str | None = option(None, "result", basicsr=True)
-    # Allow parameters without a gradient; slower with several processes.
+    # Allow parameters that get no gradient. This makes training with several processes (DDP) slower.
     find_unused_parameters: bool = option(False, "speed", basicsr=True)
     # Data sets: train, val, val_2, test ...
     datasets: Mapping[str, DatasetOptions] = option(dict, "result", basicsr=True)
-    # The network that restores (generator).
+    # The network that restores the images (the generator).
     network_g: Component = component("NETWORKS", "result", basicsr=True, keys=OF_NETWORKS)
-    # Discriminator, for train.losses.gan.
+    # The discriminator for GAN training; train.losses.gan needs it.
     network_d: Component | None = component(
         "NETWORKS", "result", default=None, per_stage=True, basicsr=True, keys=OF_NETWORKS
     )
-    # Checkpoints to load, folders to write to.
+    # Checkpoints to load, and folders to write to.
     path: PathOptions = option(PathOptions, "result", basicsr=True)
-    # Losses, optimisers, schedule; required for training.
+    # Losses, optimisers and learning rate schedule. Training requires this section.
     train: TrainOptions | None = option(None, "result", basicsr=True)
     # Validation and tests.
     val: ValOptions = option(ValOptions, "measurement", basicsr=True)
     # Logs and checkpoints.
     logger: LoggerOptions = option(LoggerOptions, "logs", basicsr=True)
-    # Frame prediction (PredictionModel); null: all defaults.
+    # Options of frame prediction (PredictionModel). null: all of them have their defaults.
     prediction: PredictionOptions | None = of_models("result")
-    # Sections that the model class names in option_sections; or further options for a class written for BasicSR, merged
-    # into its self.opt.
+    # Options of your own model class: the sections that the class names in option_sections. For a model class written
+    # for BasicSR, vsr merges these options into self.opt.
     extra: Mapping[str, Any] | None = of_models("result", basicsr=True, keys=_OF_BASICSR_MODELS)
     # Distributed training.
     dist: DistOptions = option(DistOptions, "speed")

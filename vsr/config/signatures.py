@@ -14,8 +14,8 @@ from vsr.config.fields import Trait
 from vsr.registry import parameters_of
 
 _STEPS_IN_WORDS = {
-    "interval": "Steps; scaled by train.fraction and train.hours.",
-    "fixed": "Steps; never scaled.",
+    "interval": "train.fraction and train.hours scale these steps.",
+    "fixed": "These steps are never scaled.",
 }
 
 
@@ -27,9 +27,9 @@ def with_trait(meaning: str, trait: Trait | None) -> str:
     if bounds := trait.range_in_words():
         sentences.append(f"Range: {bounds}.")
     if trait.steps:
-        sentences.append(_STEPS_IN_WORDS.get(trait.steps, "Steps; scaled with the length of the run."))
+        sentences.append(_STEPS_IN_WORDS.get(trait.steps, "These steps scale with the length of the run."))
     if trait.affects == "speed":
-        sentences.append("A change does not make it another experiment.")
+        sentences.append("Runs that differ only in this option count as the same experiment.")
     return " ".join(sentences)
 
 

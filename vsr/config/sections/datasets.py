@@ -17,25 +17,26 @@ class DatasetPart:
     """One of the data sets that a MixedDataset draws from. All other keys are arguments of that data set."""
 
     dataset: Component = component("DATASETS", "result", rest=True, keys=_OF_DATA_SETS)
-    # Applied to GT in this order to make LQ.
+    # Degradations that make LQ from GT. They are applied in the order of this list.
     degradations: list[Component] = component("DEGRADATIONS", "result", default=list)
-    # Prefix of the sample keys; empty: the number of the part.
+    # Prefix of the keys (names) of this part's samples. Empty: the number of the part.
     name: str = option("", "logs")
-    # Probability of drawing from this part, relative to the weights of the others. null (for all parts): their lengths.
+    # How often samples are drawn from this part, relative to the weights of the other parts. If the weight is null for
+    # all parts, each part is drawn in proportion to its length.
     weight: float | None = option(None, "result", above=0)
 
 
 @dataclass(frozen=True, kw_only=True)
 class ScheduleEntry:
-    """The sizes of training batches from a step on. A size that is null stays as it was before this step."""
+    """One phase of progressive training. A size that is null keeps its value from the phase before."""
 
-    # First step with these sizes.
+    # First step (iteration) of this phase.
     from_step: int = option(REQUIRED, "result", least=1, steps="next")
-    # Side of the crops, or [height, width], in GT pixels.
+    # Patch size in GT pixels: the side of a square crop, or [height, width].
     gt_size: int | list[int] | None = option(None, "result", least=1)
-    # Frames of a clip.
+    # Number of frames in a training clip.
     num_frame: int | None = option(None, "result", least=1)
-    # Samples per process and batch.
+    # Batch size of each process (GPU).
     batch_size_per_gpu: int | None = option(None, "result", least=1)
 
 
@@ -44,37 +45,39 @@ class DatasetOptions:
     """One data set and its loader. All other keys are arguments of the data set."""
 
     dataset: Component = component("DATASETS", "result", rest=True, keys=_OF_DATA_SETS)
-    # Applied to GT in this order to make LQ.
+    # Degradations that make LQ from GT. They are applied in the order of this list.
     degradations: list[Component] = component("DEGRADATIONS", "result", default=list)
-    # Name in logs, results and TensorBoard; empty: the key of this section.
+    # Name of the data set in logs, results and TensorBoard. Empty: the key of this section.
     name: str = option("", "measurement")
-    # Only `vsr test` measures this set: training does not validate on it, and does not select weights by it.
+    # Use this set only in `vsr test`. Training does not validate on it, and does not select the best weights by it.
     test_only: bool = option(False, "measurement")
-    # Expected fingerprint of the images, as `vsr data check` prints it; other images cause a warning. null: no check.
+    # Expected fingerprint of the images, as `vsr data check` prints it. vsr warns if the images have another
+    # fingerprint. null: no check.
     fingerprint: str | None = option(None, "logs")
-    # Samples per process and batch; validation always uses 1.
+    # Batch size of each process (GPU). Validation always uses a batch size of 1.
     batch_size_per_gpu: int = option(1, "result", least=1)
-    # Training: stages with other sizes, by any names: {large: {from_step: 100001, gt_size: 256}}.
+    # Progressive training: phases of the run with another patch size, clip length or batch size. You choose the names
+    # of the phases: {large: {from_step: 100001, gt_size: 256}}.
     schedule: Mapping[str, ScheduleEntry] = option(dict, "result")
-    # Restormer's form of a schedule: the steps of each stage.
+    # Progressive training with Restormer's keys: the number of steps (iterations) in each phase.
     iters: list[int] = option(list, "result", least=1, steps="count")
-    # With iters: gt_size of each stage, at most gt_size.
+    # With iters: the patch size of each phase. gt_size is the upper limit.
     gt_sizes: list[int] = option(list, "result", least=1)
-    # With iters: each batch, at most batch_size_per_gpu.
+    # With iters: the batch size of each phase. batch_size_per_gpu is the upper limit.
     mini_batch_sizes: list[int] = option(list, "result", least=1)
-    # Loader workers per process; 0: load in the training process itself.
+    # Number of data loader workers of each process (GPU). 0: the training process loads the data itself.
     num_worker_per_gpu: int = option(2, "speed", least=0)
     # Number of times that an epoch repeats the data set.
     dataset_enlarge_ratio: int = option(1, "result", least=1)
-    # Batches that each worker loads in advance.
+    # Number of batches that each worker loads in advance (prefetches).
     num_prefetch_queue: int = option(2, "speed", least=1)
     # How worker processes start. null: the fastest method that is safe on this system.
     worker_start_method: Literal["fork", "forkserver", "spawn"] | None = option(None, "speed")
-    # Seconds to wait for a batch from a worker before the run stops with an error.
+    # Seconds to wait for a batch from a worker. After this time the run stops with an error.
     timeout: float = option(300.0, "speed", above=0)
-    # Training samples that cannot be read: stop the run, or skip them and draw others.
+    # What happens if a training sample cannot be read. stop: the run stops. skip: the run draws another sample.
     on_bad_sample: Literal["stop", "skip"] = option("stop", "result")
-    # Unreadable samples that on_bad_sample: skip tolerates; one more stops the run.
+    # Number of unreadable samples that on_bad_sample: skip allows. One more unreadable sample stops the run.
     max_bad_samples: int = option(100, "result", least=0)
 
 
@@ -85,12 +88,13 @@ def validation_keys(datasets: Mapping[str, DatasetOptions]) -> list[str]:
 
 @dataclass(frozen=True, kw_only=True)
 class ArrayOptions:
-    """How the data sets and `vsr restore` read and write arrays: .npy files, and TIFF files of any bands."""
+    """How the data sets and `vsr restore` read and write arrays: .npy files, and TIFF files with any bands."""
 
-    # The values in the files that become 0 and 1: [low, high]. null: uint8 and uint16 span their type, and all other
-    # values must lie in [0, 1].
+    # Value range of the files, as [low, high]: vsr maps low to 0 and high to 1. null: uint8 and uint16 use the full
+    # range of their type, and values of all other types must lie in [0, 1].
     range: list[float] | None = option(None, "result")
-    # The same for LQ, if it differs from GT; null: as range.
+    # Value range of the LQ files, if it differs from that of the GT files. null: the same as range.
     lq_range: list[float] | None = option(None, "result")
-    # Order of the axes of a picture; a clip has the frames in front. null: hwc, or the order that a TIFF file states.
+    # Order of the axes of an image. In a clip, the axis of the frames comes first. null: hwc, or the order that a TIFF
+    # file states.
     axes: Literal["hwc", "chw"] | None = option(None, "result")

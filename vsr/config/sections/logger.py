@@ -10,15 +10,15 @@ from vsr.config.fields import option
 
 @dataclass(frozen=True, kw_only=True)
 class VisdomOptions:
-    """Live plots on a Visdom server (`pip install visdom`). If it cannot be reached, a warning is logged."""
+    """Live plots on a Visdom server (`pip install visdom`). vsr warns if it cannot reach the server."""
 
-    # Port of the server: python -m visdom.server -port 7097.
+    # Port of the server. Start the server with: python -m visdom.server -port 7097.
     port: int = option(7097, "logs", least=1, most=65535)
     # Host name of the server.
     server: str = option("localhost", "logs")
     # Visdom environment for this run; empty: the name of the run.
     env: str = option("", "logs")
-    # Seconds to wait for an answer; after a timeout the run no longer uses the server.
+    # Seconds to wait for an answer from the server. After a timeout the run no longer uses the server.
     timeout: float = option(3.0, "logs", above=0)
 
 
@@ -28,11 +28,12 @@ class WandbOptions:
 
     # Name of the W&B project; null: do not log to wandb.
     project: str | None = option(None, "logs")
-    # User or team; null: your default entity.
+    # W&B user or team. null: your default entity.
     entity: str | None = option(None, "logs")
-    # offline: write files for `wandb sync`. null: the environment variable WANDB_MODE, else online.
+    # offline: write files that `wandb sync` uploads later. null: use the environment variable WANDB_MODE, or online if
+    # the variable is not set.
     mode: Literal["online", "offline"] | None = option(None, "logs")
-    # Id of the W&B run to continue; null: a resumed run continues its own.
+    # ID of the W&B run to continue. null: a resumed training run continues its own W&B run.
     resume_id: str | None = option(None, "logs")
 
 
@@ -42,7 +43,7 @@ class MlflowOptions:
 
     # Name of the MLflow experiment.
     experiment: str = option("vsr", "logs")
-    # Server, or file: sqlite:///mlflow.db; null: MLflow's own default.
+    # Address of the server, or a database file such as sqlite:///mlflow.db. null: MLflow's own default.
     tracking_uri: str | None = option(None, "logs")
 
 
@@ -52,26 +53,26 @@ class TrackioOptions:
 
     # Name of the trackio project.
     project: str = option("vsr", "logs")
-    # Hugging Face Space to log to; null: files on this machine.
+    # Hugging Face Space to log to. null: log to files on this machine.
     space_id: str | None = option(None, "logs")
 
 
 @dataclass(frozen=True, kw_only=True)
 class LoggerOptions:
-    """Logs and checkpoints. Frequencies are in steps."""
+    """Logs and checkpoints. Frequencies are numbers of steps (iterations)."""
 
-    # Steps between log lines, in train.log and log.jsonl.
+    # Number of steps (iterations) between log lines in train.log and log.jsonl.
     print_freq: int = option(100, "logs", least=1, steps="interval")
-    # Steps between checkpoints: training state and weights.
+    # Number of steps (iterations) between checkpoints. Each time, vsr saves the weights and the training state.
     save_checkpoint_freq: int = option(5000, "logs", least=1, steps="interval")
     # Write scalars and images for TensorBoard.
     use_tb_logger: bool = option(True, "logs")
-    # Number of newest checkpoints to keep, in addition to the best one; at least 2.
+    # Number of the newest checkpoints that are kept; older ones are deleted. The best checkpoint is kept in addition.
     keep_last: int = option(5, "logs", least=2)
-    # When a checkpoint cannot be saved, because the disk is full for example: stop after the second failure in a row,
-    # or log a warning and continue.
+    # What happens if a checkpoint cannot be saved, for example because the disk is full. stop: the run stops after the
+    # second failure in a row. warn: the run logs a warning and continues.
     on_save_error: Literal["stop", "warn"] = option("stop", "logs")
-    # Add the keys of the step's samples to each line of log.jsonl.
+    # Add the keys (names) of the samples of the logged step to each line of log.jsonl.
     log_keys: bool = option(False, "logs")
     # Live plots and images on a Visdom server; null: off.
     visdom: VisdomOptions | None = option(None, "logs")

@@ -18,25 +18,28 @@ _BAD_DECAY = "expected 0 (no average) or more, and less than 1, got {}. Try 0.99
 
 @dataclass(frozen=True, kw_only=True)
 class OffsetWatchOptions:
-    """Watch the offsets of deformable convolutions: large ones are the first sign of a diverging run."""
+    """Check the offsets of deformable convolutions. Large offsets are the first sign that a run diverges."""
 
-    # Largest allowed mean |offset| of a layer in one step, in pixels of its feature map.
+    # Limit for the mean absolute offset of a layer in one step, in pixels of the layer's feature map.
     limit: float = option(100.0, "result", least=0)
-    # Above the limit: log a warning, skip the step, stop the run, or roll back with the settings of on_divergence.
+    # What happens when an offset is above the limit: log a warning, skip the step, stop the run, or roll back to an
+    # earlier training state with the settings of on_divergence.
     action: Literal["warn", "skip", "stop", "roll_back"] = option("warn", "result")
 
 
 @dataclass(frozen=True, kw_only=True)
 class DivergenceOptions:
-    """Diverged runs: more than max_bad_steps skipped steps in a row, or weights that are NaN or infinite."""
+    """A run has diverged if it skips more than max_bad_steps steps in a row, or if its weights are NaN or infinite."""
 
-    # Stop with a report, or roll back to the newest training state from before the first bad step, and continue.
+    # stop: the run stops with a report. roll_back: the run loads the newest training state from before the first bad
+    # step, and continues from there.
     action: Literal["stop", "roll_back"] = option("stop", "result")
-    # Factor on the learning rate after a roll-back; each further roll-back applies it again.
+    # A roll-back multiplies the learning rate by this factor. Each further roll-back multiplies it again.
     lr_mul: float = option(0.5, "result", above=0, most=1)
-    # Substrings of the names of the parameters that lr_mul applies to, such as conv_offset; empty: all.
+    # lr_mul applies to the parameters whose names contain one of these strings, such as conv_offset. Empty: all
+    # parameters.
     parts: list[str] | str = option(list, "result")
-    # Roll-backs per run before it stops.
+    # Largest number of roll-backs in a run. If the run diverges once more, it stops.
     max_roll_backs: int = option(3, "result", least=1)
 
 
@@ -44,13 +47,14 @@ class DivergenceOptions:
 class FreezeOptions:
     """Freeze parameters of network_g, for the first steps or for the whole run."""
 
-    # Substrings of the parameter names to freeze; empty: all.
+    # Freeze the parameters whose names contain one of these strings. Empty: all parameters.
     parts: list[str] | str = option(list, "result")
-    # Substrings of the names of parameters not to freeze.
+    # Do not freeze the parameters whose names contain one of these strings.
     except_: list[str] | str = option(list, "result")
-    # First step that trains all parameters; null: they stay frozen.
+    # First step (iteration) that trains all parameters. null: the parameters stay frozen for the whole run.
     until: int | None = option(None, "result", least=1, steps="first")
-    # Require that path.pretrain_network_g holds all frozen parameters; train.mode: freeze sets this.
+    # Start only if the checkpoint path.pretrain_network_g holds all frozen parameters. train.mode: freeze sets this
+    # option.
     pretrained: bool = option(False, "result")
 
 
@@ -66,15 +70,18 @@ class ClipGradOptions:
 
 @dataclass(frozen=True, kw_only=True)
 class TeacherOptions:
-    """A frozen network whose output for the LQ of each batch is a target. With it, datasets.train needs no GT."""
+    """Knowledge distillation. A frozen teacher network restores the LQ of each batch, and its output is the target of
+    losses. If all losses use the teacher, datasets.train needs no GT."""
 
-    # A checkpoint, a run folder, a published name or an address, as for `vsr restore`.
+    # Weights of the teacher, as for `vsr restore`: a checkpoint, a run folder, the name of published weights, or a URL.
     weights: str = option(REQUIRED, "result")
-    # Names in train.losses that compare with the teacher; the others compare with GT. Empty: all, and GT is not used.
+    # Names of the losses in train.losses whose target is the teacher's output. The other losses keep GT as their
+    # target. Empty: all losses use the teacher's output, and GT is not used.
     losses: list[str] = option(list, "result")
-    # null: from its run folder, or detected.
+    # Network of the teacher. null: vsr reads it from the teacher's run folder, or detects it from the weights.
     network: Component | None = component("NETWORKS", "result", default=None, keys=OF_NETWORKS)
-    # Checkpoint entry to load; null: params_ema, else params, else the whole file.
+    # Entry of the checkpoint that holds the weights. null: vsr takes params_ema if the file has it, otherwise params,
+    # otherwise the whole file.
     param_key: str | None = option(None, "result")
 
 
@@ -82,15 +89,18 @@ class TeacherOptions:
 class TrainOptions:
     """Losses, optimisers, schedule and precision of training."""
 
-    # Number of training steps.
+    # Number of training steps (iterations).
     total_iter: int = option(REQUIRED, "length", least=1, steps="count", basicsr=True)
-    # Shorten or stretch the recipe by this factor: total_iter, the scheduler and all other numbers of steps.
+    # Shorten or stretch the recipe by this factor. It scales total_iter, the scheduler and all other numbers of steps
+    # (iterations).
     fraction: float | None = option(None, "rates", above=0)
-    # Like fraction, but by time: the run measures its speed before step 1, and takes as many steps as fit these hours.
+    # Fit the recipe into this many hours. The run measures its speed before step 1, and then scales the recipe as
+    # fraction does.
     hours: float | None = option(None, "rates", above=0)
-    # Losses by name; their weighted sum is minimised. BasicSR's pixel_opt: {...} means losses: {pixel: {...}}.
+    # The losses, each under a name. Training minimises their weighted sum. BasicSR's pixel_opt: {...} means losses:
+    # {pixel: {...}}.
     losses: Mapping[str, Component] = component("LOSSES", "result", default=dict)
-    # A frozen network as the target of losses (distillation); null: none.
+    # Knowledge distillation: a frozen network whose output is the target of losses. null: no teacher.
     teacher: TeacherOptions | None = option(None, "result")
     # Optimiser of network_g.
     optim_g: Component = component("OPTIMIZERS", "result", basicsr=True, keys=_OF_OPTIMIZERS)
@@ -100,58 +110,69 @@ class TrainOptions:
     )
     # Learning rate schedule of both networks. null: constant learning rate.
     scheduler: Component | None = component("SCHEDULERS", "rates", default=None, basicsr=True, keys=_OF_SCHEDULES)
-    # Augmentations of whole batches, computed on the GPU if there is one, in this order.
+    # Augmentations of whole batches, applied in the order of this list. They run on the GPU if there is one.
     batch_augment: list[Component] = component("BATCH_AUGMENTS", "result", default=list)
-    # Steps of linear learning rate warm-up from 0; -1: no warm-up.
+    # Number of warm-up steps (iterations), in which the learning rate rises linearly from 0. -1: no warm-up.
     warmup_iter: int = option(-1, "rates", least=-1, steps="count", basicsr=True)
     # Decay per step of the exponential moving average (EMA) of the weights; 0: no EMA.
     ema_decay: float = option(0.0, "result", least=0, below=1, message=_BAD_DECAY, basicsr=True)
-    # Learning rate factors by substring of the parameter name: {spynet: 0.25}.
+    # Learning rate factors for parts of the network. With {spynet: 0.25}, the parameters whose names contain spynet get
+    # a quarter of the learning rate.
     lr_mul: Mapping[str, float] = option(dict, "rates", least=0)
-    # Parameters of network_g to freeze. BasicSR's tsa_iter and fix_flow are spellings of it.
+    # Parameters of network_g to freeze. vsr translates BasicSR's tsa_iter and fix_flow into this option.
     freeze: FreezeOptions | None = option(None, "result")
     # Gradient clipping; null: off.
     clip_grad: ClipGradOptions | None = option(None, "result")
-    # Gradient accumulation: batches per training step, whose gradients are averaged.
+    # Gradient accumulation: the number of batches per training step. Their gradients are averaged.
     accumulate: int = option(1, "result", least=1)
-    # Samples per step (all processes together) that this file is meant for.
+    # Total batch size that this file was written for: the samples per step of all processes together.
     reference_batch: int | None = option(None, "result", least=1)
-    # Choose batch and accumulation by the processes and the memory, so that a step has the samples and the gradient of
-    # reference_batch (null: of one process).
+    # Choose the batch size and the gradient accumulation for the number of processes and the available memory (VRAM). A
+    # step then has the samples and the gradient of reference_batch. If reference_batch is null, a step has
+    # batch_size_per_gpu x accumulate samples, on any number of processes.
     fit_batch: bool = option(False, "result")
-    # Multiply all numbers of steps by reference_batch / actual samples per step.
+    # Multiply all numbers of steps (iterations) by reference_batch / actual samples per step. A smaller batch then
+    # trains for more steps.
     scale_iterations: bool = option(False, "rates")
-    # Mixed precision (autocast); float32: off.
+    # Mixed precision (AMP, autocast). float32: no mixed precision.
     precision: Literal["float32", "bfloat16", "float16"] = option("float32", "result")
-    # TF32 matrix products on GPUs: 10 bits of mantissa, several times as fast as full float32.
+    # Use TF32 for matrix products on GPUs. TF32 has a mantissa of 10 bits, and is several times as fast as full
+    # float32.
     tf32: bool = option(True, "result")
-    # NHWC memory format: faster on GPUs in half precision, mostly slower on CPUs.
+    # Use the NHWC memory format. It is faster on GPUs in half precision, and usually slower on CPUs.
     channels_last: bool = option(False, "speed")
-    # Activation checkpointing: recompute activations in the backward pass; less memory, about a third more time.
+    # Activation checkpointing (gradient checkpointing): recompute the activations in the backward pass. Training then
+    # needs less memory (VRAM), and about a third more time.
     checkpoint_activations: bool = option(False, "speed")
-    # Compile network_g and the losses with torch.compile, which takes minutes at the start; or the name of its mode.
+    # Compile network_g and the losses with torch.compile, which takes minutes at the start. The value is true, or the
+    # name of a mode of torch.compile.
     compile: bool | Literal["default", "reduce-overhead", "max-autotune", "max-autotune-no-cudagraphs"] = option(
         False, "speed"
     )
-    # Let cuDNN time its algorithms for each size of the training crops. null: unless deterministic is set.
+    # Let cuDNN time its algorithms for each size of the training crops, and use the fastest. null: on, unless
+    # deterministic is set or the batches come in more than 16 sizes.
     cudnn_benchmark: bool | None = option(None, "speed")
-    # Use deterministic GPU algorithms where PyTorch has them, and warn of each operation that has none; slower.
+    # Use deterministic GPU algorithms where PyTorch has them, and warn about each operation that has no such algorithm.
+    # Training is then slower.
     deterministic: bool = option(False, "speed")
-    # First steps that train network_d only.
+    # Number of steps (iterations) at the start of the run that train only network_d.
     net_d_init_iters: int = option(0, "result", least=0, steps="count", needs_d=True, basicsr=True)
-    # Update network_g in every n-th step only; network_d is updated in every step.
+    # Update network_g only in every n-th step. network_d is updated in every step.
     net_d_iters: int = option(1, "result", least=1, steps="fixed", needs_d=True, basicsr=True)
-    # Relativistic average GAN loss, as in ESRGAN: compare each image with the mean output for the other kind.
+    # Use the relativistic average GAN loss of ESRGAN. It compares the discriminator's output for each real image with
+    # its mean output for the restored images, and the other way round.
     relativistic: bool = option(False, "result", needs_d=True)
-    # Weight of R1 regularisation, the gradient penalty of network_d at GT; 0: off.
+    # Weight of R1 regularisation, which penalises the gradient of network_d on GT images. 0: off.
     r1_reg_weight: float = option(0.0, "result", least=0, needs_d=True, basicsr=True)
-    # Steps between R1 penalties; each is multiplied by this number.
+    # Apply the R1 penalty only in every n-th step. The penalty is multiplied by n to make up for the other steps.
     net_d_reg_every: int = option(16, "result", least=1, steps="fixed", per_stage=True, basicsr=True)
-    # Weight of WGAN-GP's gradient penalty, between GT and restored images; the paper uses 10. 0: off.
+    # Weight of the gradient penalty of WGAN-GP, which is computed on mixtures of GT and restored images. The paper uses
+    # 10. 0: off.
     gp_weight: float = option(0.0, "result", least=0, needs_d=True)
-    # Steps in a row that may be skipped, for NaN or infinite gradients or by offset_watch; then on_divergence applies.
+    # Largest number of steps in a row that may be skipped, because of NaN or infinite gradients or by offset_watch.
+    # After that, on_divergence applies.
     max_bad_steps: int = option(100, "result", least=1, steps="fixed")
-    # Stop or roll back after a divergence.
+    # What happens when the run diverges: it stops, or it rolls back to an earlier training state.
     on_divergence: DivergenceOptions = option(DivergenceOptions, "result")
-    # Limit for the offsets of deformable convolutions; null: not watched.
+    # Limit for the offsets of deformable convolutions. null: the offsets are not checked.
     offset_watch: OffsetWatchOptions | None = option(OffsetWatchOptions, "result")

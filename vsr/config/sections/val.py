@@ -11,10 +11,10 @@ from vsr.config.fields import REQUIRED, Component, component, named, option
 
 @dataclass(frozen=True, kw_only=True)
 class MetricOptions:
-    """One metric, a column of the results."""
+    """One metric. Each metric is a column in the table of results."""
 
     metric: Component = component("METRICS", "measurement", rest=True)
-    # 'higher' or 'lower'; null: as the metric defines it.
+    # Whether 'higher' or 'lower' values of the metric are better. null: as the metric defines it.
     better: str | None = option(None, "measurement")
 
 
@@ -22,10 +22,10 @@ class MetricOptions:
 class BestOptions:
     """How the best weights, net_g_best.pth, are chosen."""
 
-    # Key in datasets; null: the first one that is not train.
+    # Key in datasets of the validation set that selects the best weights. null: the first validation set.
     set: str | None = option(None, "measurement")
-    # Name in val.metrics. null: the first one; a run with a GAN or perceptual loss then hands out its last weights,
-    # unless that metric is perceptual.
+    # Name in val.metrics of the metric that selects the best weights. null: the first metric. With null, other commands
+    # use the last weights of a run that has a GAN or perceptual loss, unless the first metric is perceptual.
     metric: str | None = option(None, "measurement")
 
 
@@ -33,9 +33,9 @@ class BestOptions:
 class EarlyStopOptions:
     """Finish a run before total_iter when the metric of val.best no longer improves."""
 
-    # Validations in a row without an improvement, after which the run finishes.
+    # The run finishes after this many validations in a row without an improvement.
     patience: int = option(REQUIRED, "length", least=1)
-    # An improvement must exceed this, in the unit of the metric.
+    # A gain counts as an improvement only if it is larger than this value, in the unit of the metric.
     min_delta: float = option(0.0, "length", least=0)
 
 
@@ -43,53 +43,59 @@ class EarlyStopOptions:
 class ValOptions:
     """Validation during training, and tests."""
 
-    # Steps between validations; null: after the last step only.
+    # Number of steps (iterations) between validations. null: validate only after the last step.
     val_freq: int | None = option(None, "measurement", least=1, steps="interval", basicsr=True, compared="never")
-    # Additional steps to validate after; 0: before the first step.
+    # Also validate after each of these steps. 0 validates before the first step.
     val_at: list[int] = option(list, "measurement", least=0, steps="count", compared="never")
-    # Validate the EMA weights, if there are any, or the trained ones.
+    # Which weights to validate. ema: the EMA weights, if the run has them. raw: the trained weights.
     weights: Literal["ema", "raw"] = option("ema", "measurement")
     # Precision of validation and tests. Published results use float32.
     precision: Literal["float32", "tf32", "bfloat16", "float16"] = option("float32", "measurement")
-    # Save all restored frames; null: in tests only, not during training.
+    # Save all restored frames. null: tests save them, and validations during training do not.
     save_img: bool | None = option(None, "logs", basicsr=True)
-    # Further outputs of the network to save as pictures, such as a mask: [mask].
+    # Names of further outputs of the network to save as images, such as [mask].
     save_outputs: list[str] = option(list, "logs")
-    # With color: bands, the three bands that pictures show as red, green and blue, from 0; empty: the first three.
+    # With color: bands, the three bands that saved images show as red, green and blue. Bands are counted from 0. Empty:
+    # the first three bands.
     show_bands: list[int] = option(list, "logs")
-    # MemoryEDVR: draw the weights of the memory for this many samples of each set.
+    # For MemoryEDVR: save images of the memory weights for this many samples of each set.
     draw_memory: int = option(0, "logs", least=0)
-    # Suffix of the names of saved images.
+    # Suffix that is added to the file names of saved images.
     suffix: str | None = option(None, "logs", basicsr=True)
-    # Metrics by name: {psnr: {type: ...}}.
+    # The metrics, each under a name: {psnr: {type: ...}}.
     metrics: Mapping[str, MetricOptions] = option(dict, "measurement", basicsr=True, compared="never")
-    # Metrics and totals of a publication. Those of this file are added, and take precedence.
+    # Evaluation protocol: use the metrics and the totals of a publication. The metrics and totals in this file are
+    # added to them, and take precedence.
     protocol: str | None = named("PROTOCOLS", "measurement", default=None, compared="never")
-    # Total of a data set: the mean of the means of its clips, or the mean of all frames.
+    # How the result of a whole data set is computed. clips: average the frames of each clip, then average the clips.
+    # frames: average all frames.
     totals: Literal["clips", "frames"] = option("clips", "measurement", compared="never")
-    # Frames at the start and at the end of each clip that are restored, but not measured, as in older papers.
+    # Number of frames at the start and at the end of each clip that are restored but not measured, as in older papers.
     crop_frames: int = option(0, "measurement", least=0, compared="never")
-    # Set and metric that choose the best checkpoint.
+    # The validation set and the metric that select the best checkpoint.
     best: BestOptions = option(BestOptions, "measurement", compared="never")
-    # Finish when validation no longer improves; null: at total_iter.
+    # Early stopping: finish the run when validation no longer improves. null: the run finishes at total_iter.
     early_stop: EarlyStopOptions | None = option(None, "length")
-    # Also measure the bicubically enlarged LQ as a baseline; at scale 1 the LQ itself.
+    # Also measure a baseline: the LQ enlarged by bicubic interpolation. At scale 1 the baseline is the LQ itself.
     compare_bicubic: bool = option(False, "measurement", compared="never")
-    # Also measure the network with every neighbour replaced by the frame itself, or the other view by the view itself.
+    # Measure the network a second time without its neighbouring frames: each neighbour is replaced by the frame itself.
+    # In a stereo pair, the other view is replaced by the view itself.
     compare_alone: bool = option(False, "measurement", compared="never")
-    # Clip networks: frames to restore at once, which limits the memory; 0: whole clips.
+    # For clip networks: the number of frames that are restored at once, which limits the memory (VRAM). 0: restore
+    # whole clips.
     chunk: int = option(0, "measurement", least=0, compared="as_applied")
-    # Frames that neighbouring chunks share; with 20 BasicVSR loses less than 0.01 dB.
+    # Number of frames by which neighbouring chunks overlap. With an overlap of 20, BasicVSR loses less than 0.01 dB.
     chunk_overlap: int = option(6, "measurement", least=0, compared="as_applied")
-    # Restore frames in tiles of this side, in LQ pixels, which limits the memory; 0: whole frames.
+    # Restore frames in square tiles of this size, in LQ pixels, which limits the memory (VRAM). 0: restore whole
+    # frames.
     tile: int = option(0, "measurement", least=0, compared="as_applied")
-    # LQ pixels that neighbouring tiles share.
+    # Number of LQ pixels by which neighbouring tiles overlap.
     tile_overlap: int = option(16, "measurement", least=0, compared="as_applied")
-    # When memory runs out, switch to tiles that fit; false: stop with an error.
+    # When the device runs out of memory (VRAM), switch to tiles that fit. false: stop with an error.
     auto_tile: bool = option(True, "measurement", compared="never")
-    # Average the results of the 8 flips and rotations (self-ensemble, '+').
+    # Self-ensemble (test-time augmentation, the '+' in papers): average the results of the 8 flips and rotations.
     self_ensemble: bool = option(False, "measurement", compared="as_applied")
-    # Clip networks: append the reversed clip to each clip, and average both results of each frame.
+    # For clip networks: append the reversed clip to each clip, and average the two results of each frame.
     flip_seq: bool = option(False, "measurement", basicsr=True, compared="as_applied")
-    # Clip networks on data sets of windows: restore the whole window, and measure its middle frame.
+    # For clip networks on data sets of windows: restore the whole window, and measure only its middle frame.
     center_frame_only: bool = option(False, "measurement", basicsr=True, compared="as_applied")
