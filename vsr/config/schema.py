@@ -118,6 +118,11 @@ class PredictionOptions:
     test_type: Literal["nextframe", "subtract", "opticalflow"] = option("nextframe", "result")
     # Weight of the loss that trains the memory to select the frame most similar to the target. 0: off.
     wsupervised: float = option(0.0, "result", least=0)
+    # Scheduled sampling, for predicting several frames ahead. In training, the true frame replaces each prediction that
+    # is fed back into the network, with a probability that falls linearly from 1 to 0 in this number of steps. 0: off.
+    scheduled_sampling: int = option(0, "result", least=0, steps="count")
+    # Also apply the losses to the predictions that a recurrent network, such as ConvLSTM, makes of its input frames.
+    loss_on_inputs: bool = option(False, "result")
     # Fail if there is no training state to resume from. If a state exists, the run resumes from it whatever this option
     # says.
     load: bool = option(False, "place")
