@@ -28,7 +28,7 @@ class Interlace(ClipStage):
         method: Deinterlacing methods, one of which is drawn for each clip: 'weave': none, so that moving edges show
             combing; 'double': the lines of one field are repeated; 'blend': the mean of both fields, which shows moving
             objects twice.
-        prob: Probability of applying the stage.
+        prob: Probability of applying the degradation.
     """
 
     vary, of_lines = False, True
@@ -64,7 +64,7 @@ class Telecine(ClipStage):
     Args:
         pulldown_prob: Probability of the pulldown; else frames repeat.
         repeat_every: [min, max]: every n-th frame repeats the previous one; 2: all frames are shown twice.
-        prob: Probability of applying the stage.
+        prob: Probability of applying the degradation.
     """
 
     vary, of_lines = False, True
@@ -137,7 +137,7 @@ class AnalogTape(Stage):
         noise: [min, max] standard deviation of the noise, of 255.
         jitter: [min, max] standard deviation of the horizontal displacement of lines, pixels.
         dropouts: [min, max] mean number of streaks in 100 lines.
-        prob: Probability of applying the stage.
+        prob: Probability of applying the degradation.
         vary: Draw new values for each frame instead of each clip.
     """
 

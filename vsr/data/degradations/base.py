@@ -19,7 +19,7 @@ class Stage:
     frame, and draws what is new in each (noise).
 
     Attributes:
-        prob: Probability of applying the stage, per clip or, with ``vary``, per frame.
+        prob: Probability of applying the degradation, per clip or, with ``vary``, per frame.
         vary: Draw new parameters for every frame.
         local: A degraded crop equals the crop of the degraded frame, up to rounding and noise.
         resizes: Size of the output: that of LQ ('lq'), any ('free'), or that of the input ('').

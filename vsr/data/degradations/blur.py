@@ -24,9 +24,9 @@ class GaussianBlur(Stage):
     """Gaussian blur of random width.
 
     Args:
-        sigma: [min, max] standard deviation, in pixels of the image at this stage.
+        sigma: [min, max] standard deviation, in pixels of the image that this degradation gets.
         kernel_size: Side of the kernel, odd; None: 4 sigma to each side.
-        prob: Probability of applying the stage.
+        prob: Probability of applying the degradation.
         vary: Draw new values for each frame instead of each clip.
         extra: Add an entry of this name to samples: a map of sigma.
     """
@@ -143,7 +143,7 @@ class RandomBlur(DriftingStage):
         blur_sigma: [min, max] standard deviation along each axis, pixels.
         betag_range: [min, max] shape of the generalised Gaussians.
         betap_range: [min, max] shape of the plateaus.
-        prob: Probability of applying the stage (Real-ESRGAN's second_blur_prob).
+        prob: Probability of applying the degradation (Real-ESRGAN's second_blur_prob).
         vary: Draw new values for each frame instead of each clip.
         drift: From frame to frame sigma changes by up to 0.02 times this, the direction by 0.314, the cut-off of a sinc
             filter by 0.0628, the shape of a generalised Gaussian by 0.05, of a plateau by 0.1; 1 as RealBasicVSR.
@@ -209,7 +209,7 @@ class SincFilter(DriftingStage):
 
     Args:
         kernel_size: Largest side, odd; the side is any odd number from 7 to it.
-        prob: Probability of applying the stage.
+        prob: Probability of applying the degradation.
         vary: Draw new values for each frame instead of each clip.
         drift: From frame to frame the cut-off changes by up to 0.0628 times this; 1 as RealBasicVSR.
     """
@@ -235,7 +235,7 @@ class SincFilter(DriftingStage):
 
 @DEGRADATIONS.register
 class FrameAverage(Stage):
-    """Motion blur as in REDS and GoPro: the mean of neighbouring frames. Must be the first stage, except for USM.
+    """Motion blur as in REDS and GoPro: the mean of neighbouring frames. Only USM may come before it in the list.
 
     Beyond the ends of a clip stands its first or last frame.
 
@@ -273,7 +273,7 @@ class USM(Stage):
         weight: Strength of the sharpening.
         radius: Size of the Gaussian kernel in pixels, made odd; OpenCV's sigma for that size.
         threshold: Smallest difference to the blurred image that is sharpened, of 255.
-        gt: Sharpen GT, too (Real-ESRGAN's gt_usm); the stage is then the first of the list.
+        gt: Sharpen GT, too (Real-ESRGAN's gt_usm); USM must then be the first degradation of the list.
     """
 
     prob, vary = 1.0, False

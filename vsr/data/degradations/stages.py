@@ -54,7 +54,7 @@ class RandomResize(DriftingStage):
         resize_range: [min, max] factor; below 1 for reducing, above 1 for enlarging.
         relative_to: 'input': the factor is on the image's size; 'lq': on the size of LQ (Real-ESRGAN's second).
         modes: Resize methods, one of which is drawn: area, bilinear, bicubic.
-        prob: Probability of applying the stage.
+        prob: Probability of applying the degradation.
         vary: Draw new values for each frame instead of each clip.
         drift: From frame to frame the factor changes by up to 0.015 times this; RealBasicVSR has 1, then 2.
     """
@@ -111,7 +111,7 @@ class Noise(DriftingStage):
         noise_range: [min, max] standard deviation of Gaussian noise, of 255.
         poisson_scale_range: [min, max] factor on Poisson noise.
         gray_noise_prob: Probability that all channels have the same noise.
-        prob: Probability of applying the stage.
+        prob: Probability of applying the degradation.
         vary: Draw type and strength for each frame instead of each clip.
         drift: From frame to frame the deviation changes by up to 0.1 times this, the factor on Poisson noise by 0.005;
             1 as RealBasicVSR.
@@ -185,7 +185,7 @@ class JPEG(DriftingStage):
 
     Args:
         jpeg_range: [min, max] quality, 1 to 100.
-        prob: Probability of applying the stage.
+        prob: Probability of applying the degradation.
         vary: Draw new values for each frame instead of each clip.
         drift: From frame to frame the quality changes by up to 3 times this; 1 as RealBasicVSR.
         extra: Add an entry of this name to samples: a map of 1 - quality / 100.
@@ -228,12 +228,12 @@ class JPEG(DriftingStage):
 
 @DEGRADATIONS.register
 class Shuffle(Stage):
-    """Apply groups of stages in random order, as Real-ESRGAN does at its end with resizing and JPEG.
+    """Apply groups of degradations in random order, as Real-ESRGAN does at its end with resizing and JPEG.
 
     RealBasicVSR uses VideoCompression instead of JPEG.
 
     Args:
-        groups: Lists of stages; each keeps its own order.
+        groups: Lists of degradations; each list keeps its own order.
         prob: Probability of a random order; otherwise the groups are applied as listed.
         vary: Draw new values for each frame instead of each clip.
     """

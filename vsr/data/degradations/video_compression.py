@@ -38,7 +38,7 @@ class VideoCompression(ClipStage):
         codec: Names of encoders, one of which is drawn. The available ones depend on your PyAV.
         crf_range: [min, max] constant rate factor of libx264 and libx265, higher is worse.
         bitrate: [min, max] bits a second at 25 frames a second; if set, it replaces crf_range.
-        prob: Probability of applying the stage.
+        prob: Probability of applying the degradation.
         extra: Add an entry of this name to samples: a map of the constant rate factor / 51.
     """
 
@@ -93,7 +93,7 @@ class MPEG2(ClipStage):
 
     Args:
         quantiser: [min, max] step of the quantisation, 1 to 31: 2 to 5 a good DVD, 8 to 16 crowded television.
-        prob: Probability of applying the stage.
+        prob: Probability of applying the degradation.
     """
 
     vary = False
@@ -120,7 +120,7 @@ class DV(ClipStage):
 
     Args:
         ntsc_prob: Probability of NTSC; else it is PAL.
-        prob: Probability of applying the stage.
+        prob: Probability of applying the degradation.
     """
 
     vary = False
@@ -172,7 +172,7 @@ class WebVideo(ClipStage):
         resize_range: [min, max] factor of the reduction between the two, 1 at most.
         second_crf: [min, max] constant rate factor (CRF) of the website's video.
         codec: Encoders of the website, one of which is drawn: libx264, libx265.
-        prob: Probability of applying the stage.
+        prob: Probability of applying the degradation.
     """
 
     vary = False
