@@ -229,6 +229,42 @@ class TrueCosineAnnealingLR:
 
 @SCHEDULERS.register
 @dataclass(frozen=True, kw_only=True)
+class OneCycleLR:
+    """Half a cosine up to base_lr, and half a cosine down: the rates of PyTorch's OneCycleLR, without its momentum.
+
+    Args:
+        base_lr: The highest learning rate.
+        total_iter: Steps of the cycle; then the last rate stays.
+        pct_start: Share of the steps in which the rate rises.
+        div_factor: The first rate is base_lr divided by this.
+        final_div_factor: The last rate is the first one divided by this.
+    """
+
+    base_lr: float
+    total_iter: StepCount
+    pct_start: float = 0.3
+    div_factor: float = 25.0
+    final_div_factor: float = 1e4
+
+    def __post_init__(self) -> None:
+        _check("total_iter", "a number of steps > 0", self.total_iter, self.total_iter > 0)
+        _check("pct_start", "a share above 0 and below 1", self.pct_start, 0 < self.pct_start < 1)
+        _check("div_factor", "a number >= 1", self.div_factor, self.div_factor >= 1)
+        _check("final_div_factor", "a number >= 1", self.final_div_factor, self.final_div_factor >= 1)
+
+    def __call__(self, step: int) -> float:
+        peak = self.pct_start * self.total_iter
+        lowest = self.base_lr / self.div_factor
+        if step < peak:
+            distance = (peak - step) / (peak - 1)
+        else:
+            distance = min(1, (step - peak) / (self.total_iter - peak))
+            lowest /= self.final_div_factor
+        return lowest + 0.5 * (self.base_lr - lowest) * (1 + math.cos(math.pi * distance))
+
+
+@SCHEDULERS.register
+@dataclass(frozen=True, kw_only=True)
 class LinearLR:
     """Linear decay from base_lr at the first step to 0 after ``total_iter`` steps; then 0."""
 
