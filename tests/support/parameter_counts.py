@@ -3,6 +3,7 @@
 Nothing here looks at vsr's networks: the formulas are what these are compared with.
 """
 
+import itertools
 from collections.abc import Callable, Mapping
 from typing import Any
 
@@ -389,11 +390,33 @@ def fastdvdnet(a: Arguments) -> int:
     return 2 * (ends + levels)
 
 
+def convlstm(a: Arguments) -> int:
+    patch = a["num_in_ch"] * a["patch_size"] ** 2
+    widths = [patch, *a["num_hidden"]]
+    cells = sum((into + c) * 4 * c * a["filter_size"] ** 2 for into, c in itertools.pairwise(widths))
+    return cells + widths[-1] * patch
+
+
+def simvp(a: Arguments) -> int:
+    c, t, blocks, stacked = a["hid_S"], a["hid_T"], a["N_S"], a["input_size"] * a["hid_S"]
+
+    def inception(into: int, out: int) -> int:
+        groups = 1 if t // 2 % 8 else 8
+        return conv(into, t // 2, 1) + sum(conv(t // 2 // groups, out, k) + 2 * out for k in (3, 5, 7, 11))
+
+    encoder = conv(a["num_in_ch"], c, a["spatio_kernel_enc"]) + (blocks - 1) * conv(c, c, a["spatio_kernel_enc"])
+    decoder = blocks // 2 * conv(c, 5 * c, a["spatio_kernel_dec"]) + conv(c, a["num_in_ch"], 1)
+    first_half = inception(stacked, t) + (a["N_T"] - 1) * inception(t, t)
+    second_half = inception(t, t) + (a["N_T"] - 2) * inception(2 * t, t) + inception(2 * t, stacked)
+    return encoder + decoder + 2 * blocks * 2 * c + first_half + second_half
+
+
 COUNTS: dict[str, Callable[[Arguments], int]] = {
     "Baseline": baseline,
     "BaselineLocal": baseline,
     "BasicVSR": basicvsr,
     "BasicVSRPlusPlus": basicvsrpp,
+    "ConvLSTM": convlstm,
     "DnCNN": dncnn,
     "ESPCN": espcn,
     "FSRCNN": fsrcnn,
@@ -431,6 +454,7 @@ COUNTS: dict[str, Callable[[Arguments], int]] = {
     "RealBasicVSRNet": realbasicvsr,
     "RealViformer": realviformer,
     "SPAN": span,
+    "SimVP": simvp,
     "SwinIR": swinir,
     "TSPANv2": tspanv2,
 }

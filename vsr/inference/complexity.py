@@ -40,7 +40,7 @@ class Complexity:
             and warping are negligible and not counted.
         macs_of: Multiply-adds of 'convolution', 'deformable', 'linear', 'attention', 'dynamic filter'.
         activations: Number of elements in the outputs of convolutions and linear layers, as in efficiency challenges.
-        frames: Output frames: 1, except for clip networks.
+        frames: Output frames: 1, except for clip networks and networks that predict several at once.
         memory: Peak memory in bytes that a real forward pass allocates, including its output but not weights and input;
             None: not measured. On a CPU it is summed from the events of PyTorch's allocator (without scratch memory
             that oneDNN allocates itself); on a GPU it is ``torch.cuda.max_memory_allocated``.
@@ -98,6 +98,7 @@ def complexity(
     except (RuntimeError, TypeError):  # it reads values, or mixes in tensors that are neither weights nor buffers
         output, counter = _count(real(), shapes, on_meta=False)
     spec = spec_of(built)
+    predicts_several = spec.kind == "prediction" and output.dim() == 5
     return Complexity(
         inputs=shapes,
         output=tuple(output.shape),
@@ -105,7 +106,7 @@ def complexity(
         macs=sum(counter.macs.values()),
         macs_of=dict(counter.macs),
         activations=counter.activations,
-        frames=output.shape[1] if spec.temporal == "clip" else 1,
+        frames=output.shape[1] if spec.temporal == "clip" or predicts_several else 1,
         memory=peak_memory(real(), shapes) if memory else None,
         size_multiple=spec.size_multiple,
         min_size=spec.min_size,

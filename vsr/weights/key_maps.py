@@ -114,6 +114,10 @@ def _rrdb_2018(names: Iterable[str]) -> tuple[Rule, ...]:
 _OPENMMLAB_UNET_MARK = r"conv_8\.weight_orig$"
 _OPENMMLAB_UNET: tuple[Rule, ...] = ((r"^conv_(\d)\.", r"conv\1."),)
 
+# The cells of OpenSTL's ConvLSTM hold two convolutions that they never run.
+_OPENSTL_MARK = r"cell_list\.0\.conv_o\."
+_OPENSTL: tuple[Rule, ...] = ((r"^cell_list\.\d+\.conv_(o|last)\..*", ""),)
+
 # name, pattern that identifies it, and its rules or a function that returns them; the first match is used
 _DIALECTS = (
     ("ESRGAN of 2018", re.compile(_RRDB_2018_MARK), _rrdb_2018),
@@ -124,6 +128,7 @@ _DIALECTS = (
     ("EDVR of 2019", re.compile(_EDVR_2019_MARK), _EDVR_2019),
     ("RRDBNet of 2019", re.compile(_RRDB_2019_MARK), _RRDB_2019),
     ("MSRResNet of 2019", re.compile(_SRRESNET_2019_MARK), _SRRESNET_2019),
+    ("OpenSTL", re.compile(_OPENSTL_MARK), _OPENSTL),
 )
 
 # Prefixes of DataParallel and DistributedDataParallel, and of wrappers around a part of a network.
