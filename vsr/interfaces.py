@@ -262,6 +262,7 @@ class EvaluationSet(DataSet):
     has_disparity: bool = False  # True: samples have the true disparity
     consecutive: bool = False  # True: each sample is a frame, followed by the next frame of the clip
     baseline_frame: int | None = None  # for prediction: index of the frame of lq that serves as the baseline
+    protocol_note: str = ""  # which variant of a benchmark the samples are; ends the definition of each metric
 
     def __getitem__(self, item: int) -> Any:
         """Return the sample with this index."""
@@ -289,6 +290,7 @@ class Metric:
     of_pairs: bool = False  # True: measures a stereo pair (h, w, 6) as a whole; others may average over its views
     left_only: bool = False  # True: measures only the left view of a stereo pair
     any_picture: bool = False  # True: also takes grey images (h, w, 1), and floats in [0, 255] for finer GT
+    takes_unclamped: bool = False  # True: predicted frames come as floats with white at 255, not clamped or rounded
 
     # For metrics of a whole data set, such as FID: returns the value for all frames since the last call, on all
     # processes, which must call it together; None if there were none. The results of ``measure`` are ignored then.

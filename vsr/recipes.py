@@ -123,8 +123,8 @@ def _test_row(path: Path) -> list[str]:
 def _patch(section: DatasetOptions) -> str:
     """Return the size of the GT crop of a sample: frames x height x width."""
     arguments = section.dataset.args
-    if "frame_interval" in arguments:  # frame prediction
-        return f"{arguments['input_size']} + 1 x {arguments['H']}x{arguments['W']}"
+    if "frames_ahead" in arguments:  # frame prediction
+        return f"{arguments['input_size']} + {arguments['frames_ahead']} x {arguments['H']}x{arguments['W']}"
     if arguments.get("gt_size") is None:
         size = f"{arguments['gt_size_h']}x{arguments['gt_size_w']}"
     elif not isinstance(arguments["gt_size"], int):

@@ -147,7 +147,7 @@ REFUSALS = {
 
 
 def test_the_table_has_every_type_and_every_ability():
-    assert sorted(TABLE) == sorted(DATASETS.table)
+    assert sorted([*TABLE, "MovingMNISTDataset"]) == sorted(DATASETS.table)  # it reads no pictures
     assert all(list(row) == list(CHECKS) for row in TABLE.values())
 
 

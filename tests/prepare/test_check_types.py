@@ -99,7 +99,7 @@ def prepared(tmp_path: Path, kind: str) -> tuple[dict[str, Any], Path, int]:
 
 
 def test_every_type_is_tried_here() -> None:
-    assert set(TYPES) >= set(DATASETS.table)
+    assert {*TYPES, "MovingMNISTDataset"} >= set(DATASETS.table)  # it reads no pictures: see test_moving_mnist.py
 
 
 @pytest.mark.parametrize("kind", TYPES)

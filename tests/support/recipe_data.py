@@ -5,6 +5,7 @@ from pathlib import Path
 import cv2
 import numpy as np
 from kit import write_frames
+from mnist_files import write_mnist
 from stereo_pairs import made_pair
 
 from vsr.data.files.flow import flow_name, flow_pairs
@@ -50,6 +51,8 @@ COUNTS = {  # images that each set of this tree is measured on, by the names tha
     "HumanEva-test": 10,
     "Charades-val": 1,
     "Charades-test": 1,
+    "MovingMNIST-val": 2 * 10,
+    "MovingMNIST-test": 2 * 10,
     "MotorcycleVal": 1,
 }
 
@@ -73,6 +76,7 @@ def make_tree(root: Path) -> None:
     _motorcycle(root / "motorcycle")
     _video(root / "demo" / "bigbuckbunny.mp4", frames=132, size=(192, 256))
     _predictions(root)
+    write_mnist(root / "moving_mnist")
 
 
 def _reds(root: Path) -> None:

@@ -7,6 +7,7 @@ from pathlib import Path
 import cv2
 import numpy as np
 import torch
+from mnist_files import write_mnist
 
 from vsr.registry import DATASETS, DEGRADATIONS, parameters_of
 
@@ -28,6 +29,7 @@ def write_data(root):
         (root / file).parent.mkdir(parents=True, exist_ok=True)
         cv2.imwrite(str(root / file), scene[:, shift : shift + 134])
     (root / "eva/train_list.csv").write_text("S1_Box_1_(C1)\n")
+    write_mnist(root / "eva")
 
 
 def section_of(name, root):

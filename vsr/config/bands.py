@@ -14,6 +14,7 @@ if TYPE_CHECKING:
 # vsr's metrics that take any bands. The others compare colours, or run networks that were trained on photos.
 METRICS_OF_BANDS = (
     "calculate_psnr", "calculate_ssim", "calculate_skimage_ssim", "calculate_ms_ssim", "calculate_l1", "calculate_loss",
+    "calculate_frame_mse", "calculate_frame_mae",
 )  # fmt: skip
 LOSSES_OF_RGB = ("PerceptualLoss", "LPIPSLoss", "DISTSLoss")
 _LUMA_ARGUMENTS = ("test_y_channel", "toY")

@@ -32,7 +32,7 @@ class Sample(TypedDict, total=False):
         gt: (3, s*h, s*w) of an image or of the window's centre frame, (t, 3, s*h, s*w) of a clip;
             absent if there is no ground truth.
         key: Name of the image, 'clip/frame' or 'clip'.
-        frames: Names of the frames of a whole clip.
+        frames: Names of the frames of a whole clip, or of several frames to predict, for which gt is (t, 3, h, w).
         interval: Frames from the last one of lq to gt, which follows it. Present in sets for prediction.
         flow: float32, (dx, dy) in LQ pixels, cut and flipped as lq is: (t, 2, h, w) from a window's centre to each of
             its frames, zero for itself; (2, t - 1, 2, h, w) of a clip, from each frame to the next and from the

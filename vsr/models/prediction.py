@@ -1,9 +1,9 @@
-"""Predict what follows a sequence: the next frame, the difference to it, or the optical flow to it."""
+"""Predict what follows a sequence: the next frames, the differences to them, or the optical flow to them."""
 
 import inspect
 from collections.abc import Callable, Collection, Iterable, Mapping
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 import torch
@@ -11,18 +11,21 @@ import torch.nn.functional as F
 from torch import Tensor
 
 from vsr.config import Options, PredictionOptions
-from vsr.interfaces import Array, Metric, outputs_of, spec_of
+from vsr.interfaces import Array, Metric, spec_of
 from vsr.models.prediction_options import check_prediction
 from vsr.models.prediction_results import LOSS, PredictionResults, against_baselines, write_pictures
+from vsr.models.prediction_rollout import Forecast, Rollout, as_frame, with_time
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.restorer import OnFrame, Restore, Totals
+from vsr.models.samples import frame_keys
 from vsr.models.terms import Term
 from vsr.ops import accelerated
-from vsr.ops.warp import flow_warp
-from vsr.registry import MODELS
-from vsr.utils.records import Record
+from vsr.registry import MODELS, NETWORKS
+from vsr.utils.records import Record, names_ahead
 
 SUPERVISED = "wsupervised"  # name of the loss term for the memory's weights
+READS_TRUTH = "reads_truth"  # entry of a training batch: whether each true frame replaces its prediction as an input
+OF_INPUTS = "of_inputs"  # output with the predictions of the input frames
 DEFINITIONS = {
     "nextframe": "mean |predicted - true frame| in [0, 1], neither clamped nor rounded",
     "subtract": "mean |predicted - true difference to the last frame|, frames in [0, 1], neither clamped nor rounded",
@@ -42,9 +45,17 @@ class ItemLoss(Metric):
         return self.value
 
 
+class Unrounded(NamedTuple):
+    """A predicted frame and its GT, (c, h, w) as the network and the data set gave them, and its ``ItemLoss``."""
+
+    frame: Tensor
+    target: Tensor
+    loss: float
+
+
 @MODELS.register
 class PredictionModel(RestorationModel):
-    """Frame prediction: networks that map a sequence (b, s, 3, h, w) to its next frame (kind 'prediction').
+    """Frame prediction: networks that map a sequence (b, s, 3, h, w) to what follows (kind 'prediction').
 
     With x the last frame and y the next one, prediction.test_type selects the target of train.losses:
 
@@ -57,6 +68,9 @@ class PredictionModel(RestorationModel):
 
     The loss of a flow uses dx / width and dy / height. prediction.wsupervised adds the cross-entropy of the
     bottleneck's weights in the last hop: all weight should be on the slot whose frame is most similar to y.
+
+    The data set decides how many frames are predicted. If the network returns fewer, it reads its own predictions; see
+    ``Rollout``. The losses cover all of them, with x still the last true frame and a flow from each frame to the next.
 
     Every validation has the metric ``loss``, the unweighted loss of the table; the other metrics compare the predicted
     frame. Results are compared with two predictions without a network: a copy of the last frame, and the memory's mean.
@@ -75,15 +89,28 @@ class PredictionModel(RestorationModel):
         if spec_of(self.network_g).kind != "prediction":
             raise ValueError(
                 f"network_g.type: expected a prediction network for model_type PredictionModel, got {name}. "
-                "Use MemoryPrediction, or model_type: VideoModel."
+                "Use MemoryPrediction, ConvLSTM or SimVP, or model_type: VideoModel."
             )
         if not _takes_weights(self.network_g.forward):
             raise ValueError(
                 f"network_g.type: expected a prediction network whose forward takes with_weights, got {name}. "
                 "Write forward(x, *, with_weights=False), which returns (out, weights) if asked; weights may be {}."
             )
-        channels = 2 if self.test_type == "opticalflow" else 3
-        follows_data = self.of_bands and self.test_type != "opticalflow"  # ``check_sample`` compares them
+        self.rollout = Rollout.of(self.network_g, self.test_type)
+        if train and self.prediction.loss_on_inputs and "with_inputs" not in self.rollout.arguments:
+            raise ValueError(
+                f"prediction.loss_on_inputs: expected a network whose forward takes with_inputs, such as ConvLSTM, got "
+                f"{name}. Remove the option."
+            )
+        colours = 1 if options.color == "gray" else 3
+        channels = 2 if self.test_type == "opticalflow" else colours
+        is_users_grey = options.color == "gray" and name not in NETWORKS.table  # these may state 3, as they had to
+        follows_data = (self.of_bands or is_users_grey) and self.test_type != "opticalflow"  # see ``check_sample``
+        if self.test_type == "opticalflow" and self.network_g.num_out_ch != 2 and self._returns_input_channels:
+            raise ValueError(
+                f"prediction.test_type: expected nextframe or subtract for {name}, which returns the channels of its "
+                "input, got opticalflow. Change it, or use MemoryPrediction."
+            )
         if not follows_data and self.network_g.num_out_ch != channels:
             raise ValueError(
                 f"network_g.num_out_ch: expected {channels} for prediction.test_type {self.test_type}, "
@@ -94,20 +121,26 @@ class PredictionModel(RestorationModel):
         definition = DEFINITIONS[self.test_type]
         if options.val.precision != "float32":
             definition += f", network in {options.val.precision}"
+        for metric in self.metrics.values():
+            if metric.takes_unclamped:
+                metric.definition += ", neither clamped nor rounded"
         self.item_loss = ItemLoss(definition)
         self.metrics = {LOSS: self.item_loss, **self.metrics}
         self._flow: Tensor | None = None  # of the last prediction
+        self._unrounded: dict[str, Unrounded] = {}  # the frames of the sample that is being measured, by key
 
     def check_sample(self, sample: Batch, where: str, *, train: bool) -> None:
         shape, name = tuple(sample["lq"].shape), self.options.network_g.type
         target = tuple(sample["gt"].shape) if "gt" in sample else ()
-        if len(shape) != 4 or len(target) != 3 or "interval" not in sample:  # in windows, gt is the centre frame
+        # In windows, which have no interval, gt is the centre frame.
+        if len(shape) != 4 or len(target) not in (3, 4) or "interval" not in sample:
             of = f"lq {shape} with gt {target}" if target else f"lq {shape} without gt"
             raise ValueError(
-                f"{where}.type: expected a data set of sequences followed by one frame, gt (samples with 'interval') "
+                f"{where}.type: expected a data set of sequences followed by gt (samples with 'interval') "
                 f"for model_type PredictionModel, got {of}{'' if 'interval' in sample else ' and no interval'}. "
-                "Use HumanEvaDataset, CharadesDataset or NextFrameDataset."
+                "Use HumanEvaDataset, CharadesDataset, MovingMNISTDataset or NextFrameDataset."
             )
+        self._check_frames_ahead(sample, where, train=train)
         if shape[0] != self.network_g.num_frame:
             raise ValueError(
                 f"{where}.input_size: expected {self.network_g.num_frame}, the sequence of network_g ({name}), "
@@ -126,36 +159,96 @@ class PredictionModel(RestorationModel):
             )
         if self.test_type == "opticalflow" and "flow" not in sample:
             raise ValueError(f"{where}.with_flow: expected true for prediction.test_type opticalflow, got false.")
-        if self.of_bands and shape[1] != target[0]:
-            raise ValueError(f"{where}: expected GT with the {shape[1]} bands of the frames before, got {target[0]}.")
-        if self.of_bands and self.test_type != "opticalflow" and self.network_g.num_out_ch != target[0]:
-            raise ValueError(
-                f"network_g.num_out_ch: expected {target[0]}, the bands of {where}, got {self.network_g.num_out_ch}. "
-                f"Set it to {target[0]}."
-            )
+        self._check_channels(shape[1], target[-3], where)
         super().check_sample(sample, where, train=train)
+
+    def _check_frames_ahead(self, sample: Batch, where: str, *, train: bool) -> None:
+        gt = sample["gt"]
+        if gt.dim() == 4 and not train and list(sample.get("frames", ())) != names_ahead(len(gt)):
+            raise ValueError(
+                f"{where}.type: expected a data set of sequences that names the {len(gt)} frames of gt in the entry "
+                f"frames, got {sample.get('frames')}. Set it to vsr.utils.records.names_ahead({len(gt)})."
+            )
+        if gt.dim() == 3 and train and self.prediction.scheduled_sampling:
+            raise ValueError(
+                f"prediction.scheduled_sampling: expected 0 for one frame ahead, got "
+                f"{self.prediction.scheduled_sampling}. Remove it, or raise {where}.frames_ahead."
+            )
+
+    def _check_channels(self, of_lq: int, of_gt: int, where: str) -> None:
+        if not self.of_bands:
+            if self.options.network_g.type not in NETWORKS.table or of_lq == self.network_g.num_in_ch:
+                return
+            if of_lq == 1 and self.options.color == "rgb":
+                raise ValueError(f"color: expected gray for {where}, whose frames have one channel, got rgb. Set it.")
+            argument = "num_in_ch" if self._returns_input_channels else "channels[0]"
+            raise ValueError(
+                f"network_g.{argument}: expected {of_lq}, the channels of {where}, got {self.network_g.num_in_ch}. "
+                f"Set it to {of_lq}."
+            )
+        if of_lq != of_gt:
+            raise ValueError(f"{where}: expected GT with the {of_lq} bands of the frames before, got {of_gt}.")
+        if self.test_type != "opticalflow" and self.network_g.num_out_ch != of_gt:
+            argument = "num_in_ch" if self._returns_input_channels else "num_out_ch"
+            raise ValueError(
+                f"network_g.{argument}: expected {of_gt}, the bands of {where}, got {self.network_g.num_out_ch}. "
+                f"Set it to {of_gt}."
+            )
+
+    @property
+    def _returns_input_channels(self) -> bool:
+        """Whether network_g has one argument for the channels of its input and its output."""
+        arguments = self.options.network_g.args
+        return "num_in_ch" in arguments and "num_out_ch" not in arguments
 
     # ---------------------------------------------------------------- training
 
+    def _augmented_batch(self, batch: Batch, step: int, index: int) -> dict[str, Any]:
+        prepared = super()._augmented_batch(batch, step, index)
+        if steps := self.prediction.scheduled_sampling:  # ``accumulate`` has seeded the generator for this step
+            draws = torch.rand(*prepared["gt"].shape[:2], 1, 1, 1, device=self.device)
+            prepared[READS_TRUTH] = draws < 1 - step / steps
+        return prepared
+
     def forward(self, batch: Batch) -> dict[str, Tensor]:
-        if not self.prediction.wsupervised:
-            return super().forward(batch)
-        out, weights = self.parallel(batch["lq"], with_weights=True, **self.extra_inputs_of(batch))
-        if not weights.get("bottleneck"):
+        fed = []
+
+        def feed(index: int, frame: Tensor) -> Tensor:
+            fed.append(index)
+            return torch.where(batch[READS_TRUTH][:, index], batch["gt"][:, index], frame)
+
+        forecast = self.forecast(
+            self.parallel, batch, feed=feed if READS_TRUTH in batch else None,
+            with_weights=bool(self.prediction.wsupervised), with_inputs=self.prediction.loss_on_inputs,
+        )  # fmt: skip
+        name = self.options.network_g.type
+        if READS_TRUTH in batch and not fed:
             raise ValueError(
-                "prediction.wsupervised: expected a network that returns weights of its 'bottleneck', got "
-                f"{self.options.network_g.type}, which returns none. Set the option to 0."
+                f"prediction.scheduled_sampling: expected a network that reads its own predictions, got {name}, which "
+                "returns all frames at once. Remove the option."
             )
-        of_slots = weights["bottleneck"][-1]
-        return {**outputs_of(out), "slots": of_slots if of_slots.dim() == 2 else of_slots.mean((2, 3))}
+        outputs = {**forecast.outputs, "restored": _like_gt(forecast.outputs["restored"], batch)}
+        if forecast.of_inputs is not None:
+            outputs[OF_INPUTS] = forecast.of_inputs
+        if self.prediction.wsupervised:
+            if not forecast.weights.get("bottleneck"):
+                raise ValueError(
+                    "prediction.wsupervised: expected a network that returns weights of its 'bottleneck', got "
+                    f"{name}, which returns none. Set the option to 0."
+                )
+            of_slots = forecast.weights["bottleneck"][-1]
+            outputs["slots"] = of_slots if of_slots.dim() == 2 else of_slots.mean((2, 3))
+        return outputs
 
     def losses(self, outputs: Mapping[str, Tensor], batch: Batch, step: int) -> dict[str, Tensor]:
-        target = self._target(batch)
+        restored, target = outputs["restored"], self._target(batch)
+        if self.prediction.loss_on_inputs:
+            restored = torch.cat((outputs[OF_INPUTS], with_time(restored)), 1)
+            target = torch.cat((batch["lq"][:, 1:], with_time(target)), 1)
         unit = self._unit(target)
-        scaled = {**outputs, "restored": outputs["restored"] / unit}
-        terms = super().losses(scaled, {**batch, "gt": target / unit}, step)
+        terms = super().losses({**outputs, "restored": restored / unit}, {**batch, "gt": target / unit}, step)
         if self.prediction.wsupervised:
-            slots = nearest_slot(batch["lq"], batch["gt"], outputs["slots"].shape[1])
+            slots = nearest_slot(batch["lq"], with_time(batch["gt"])[:, 0], outputs["slots"].shape[1])
             terms[SUPERVISED] = self.prediction.wsupervised * F.nll_loss(outputs["slots"].clamp_min(1e-12).log(), slots)
         return terms
 
@@ -167,7 +260,7 @@ class PredictionModel(RestorationModel):
         """Return the target of the network's output for a prepared batch."""
         if self.test_type == "opticalflow":
             return batch["flow"]
-        return batch["gt"] - batch["lq"][:, -1] if self.test_type == "subtract" else batch["gt"]
+        return batch["gt"] - _like_gt(batch["lq"][:, -1:], batch) if self.test_type == "subtract" else batch["gt"]
 
     def _unit(self, target: Tensor) -> Tensor | float:
         """Return the divisor of an output in losses: width and height for a flow, else 1."""
@@ -178,19 +271,24 @@ class PredictionModel(RestorationModel):
 
     # ---------------------------------------------------------------- inference
 
+    def forecast(self, network: Callable[..., Any], batch: Batch, **asked: Any) -> Forecast:
+        """Predict as many frames as a prepared batch has targets; for ``asked`` see ``Rollout.__call__``."""
+        return self.rollout(network, batch["lq"], _frames_ahead(batch) or 1, self.extra_inputs_of(batch), **asked)
+
     def restore(self, batch: Batch) -> Tensor:
-        """Return the predicted frames (b, 3, h, w), not clamped."""
-        network = accelerated(self.inference_network)
-        outputs = outputs_of(network(batch["lq"], **self.extra_inputs_of(batch)))
-        return self.as_frame(outputs["restored"], batch)
+        """Return the predicted frame (b, 3, h, w), or several (b, n, 3, h, w), not clamped."""
+        forecast = self.forecast(accelerated(self.inference_network), batch)
+        if not _frames_ahead(batch):
+            return self.as_frame(forecast.outputs["restored"][:, 0], batch)
+        if self.test_type == "opticalflow":
+            self._flow = forecast.outputs["restored"]
+        return forecast.frames
 
     def as_frame(self, output: Tensor, batch: Batch) -> Tensor:
-        """Convert the network's output for a prepared batch to predicted frames."""
-        last = batch["lq"][:, -1]
+        """Convert the network's output (b, c, h, w) for a prepared batch to the next frame."""
         if self.test_type == "opticalflow":
             self._flow = output
-            return flow_warp(last, -output, padding_mode="border")
-        return last + output if self.test_type == "subtract" else output
+        return as_frame(output, batch["lq"][:, -1], self.test_type)
 
     # ---------------------------------------------------------------- baselines and results
 
@@ -220,8 +318,8 @@ class PredictionModel(RestorationModel):
     def mean_of_memory(self, batch: Batch) -> Tensor:
         """Predict the mean of the frames in the memory, as a baseline."""
         kept: int = getattr(self.network_g, "used", batch["lq"].shape[1])
-        mean: Tensor = batch["lq"][:, -kept:].mean(1)
-        return mean
+        mean = batch["lq"][:, -kept:].mean(1, keepdim=True)
+        return _like_gt(mean.expand(-1, _frames_ahead(batch) or 1, -1, -1, -1), batch)
 
     def validate(
         self,
@@ -234,21 +332,52 @@ class PredictionModel(RestorationModel):
     ) -> list[Record]:
         predict = restore or self.restore_at_precision
 
-        def measured(batch: Batch) -> Tensor:
+        def predict_and_keep(batch: Batch) -> Tensor:
             self._flow = None
-            frame = predict(batch)
-            self.item_loss.value = float(self._error(frame, batch)) if "gt" in batch else float("nan")
-            return frame
+            frames = predict(batch)
+            self._unrounded = self._unrounded_frames(frames, batch) if "gt" in batch else {}
+            return frames
 
-        return super().validate(loader, restore=measured, on_frame=on_frame, lead=lead, after_gaps=after_gaps)
+        try:
+            return super().validate(
+                loader, restore=predict_and_keep, on_frame=on_frame, lead=lead, after_gaps=after_gaps
+            )
+        finally:
+            self._unrounded = {}
 
-    def _error(self, frame: Tensor, batch: Mapping[str, Any]) -> Tensor:
-        """Return the loss of the last prediction; for a frame that was not made from a flow, assume zero flow."""
-        target = self._target(batch)
+    def _unrounded_frames(self, frames: Tensor, batch: Batch) -> dict[str, Unrounded]:
+        """Return the predicted frames of a batch of one; for frames that were not made from flows, assume zero flow."""
+        gt = batch["gt"]
+        frames = frames.to(gt.device).reshape(gt.shape)
         if self.test_type == "opticalflow":
+            target = batch["flow"]
             out = torch.zeros_like(target) if self._flow is None else self._flow.float()
-            return ((out - target) / self._unit(target)).abs().mean()
-        return (frame.to(batch["gt"].device) - batch["gt"]).abs().mean()  # also for differences, where x cancels out
+            errors = (out - target) / self._unit(target)
+        else:
+            errors = frames - gt  # also for differences, where x cancels out
+        losses = torch.stack([error.abs().mean() for error in with_time(errors)[0]]).tolist()
+        unrounded = map(Unrounded, with_time(frames)[0].cpu(), with_time(gt)[0].cpu(), losses)
+        return dict(zip(frame_keys(batch), unrounded, strict=True))
+
+    def measured(self, metric: Metric, restored: np.ndarray, target: np.ndarray | None, batch: Batch) -> float:
+        unrounded = self._unrounded.get(batch["key"][0])  # None in the trial before the first step
+        if unrounded is not None:
+            self.item_loss.value = unrounded.loss
+            if metric.takes_unclamped:
+                restored, target = (255 * each.permute(1, 2, 0).double().numpy() for each in unrounded[:2])
+        return super().measured(metric, restored, target, batch)
+
+
+def _frames_ahead(batch: Batch) -> int | None:
+    """Return the number of frames in the gt of a batch; None if it is one frame without an axis of time."""
+    if "gt" in batch and batch["gt"].dim() == 5:
+        return int(batch["gt"].shape[1])
+    return None
+
+
+def _like_gt(frames: Tensor, batch: Batch) -> Tensor:
+    """Return frames (b, n, c, h, w) with the axes of the batch's gt."""
+    return frames if _frames_ahead(batch) else frames[:, 0]
 
 
 def _takes_weights(forward: Callable[..., Any]) -> bool:

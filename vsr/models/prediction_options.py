@@ -22,6 +22,10 @@ def check_prediction(facts: Facts, checker: Checker) -> None:
             if facts.get("network_g", key) == useless:
                 text = f"expected 0 beside network_g.{key}: {useless}, which leaves no choice. Set one of the two."
                 checker.add(facts.where("prediction", "wsupervised"), text)
+    test_type = facts.get("prediction", "test_type")
+    if facts.get("prediction", "loss_on_inputs") and test_type not in (None, "nextframe"):
+        text = f"expected false beside prediction.test_type: {test_type}, got true. Remove one of the two."
+        checker.add(facts.where("prediction", "loss_on_inputs"), text)
     for path in facts.matching("datasets.*.input_size"):
         wanted, value = facts.get("network_g", "input_size"), facts.get(*path)
         if isinstance(wanted, int) and isinstance(value, int) and wanted != value:

@@ -3,6 +3,7 @@
     Results/nextframe_fi50_Humaneva/Static_Conv_multi_sep1by1_pixsim_m10_e128_hop1/
         unet_conv[3,32,64,128][True, True, True]/L1Loss_e1e-03_d1e-03_W64H64/
             best_loss/out_image/0/*.jpg      inputs, prediction and target of samples of the validation set
+            best_loss/out_image/0/rows.png   for several frames ahead: inputs, predictions and targets, a row each
             best_loss/weight_image/0/*.jpg   the weights of each level's memory, by hop and slot
             last/...                         the same for the newest state
             weight/best_loss.pth, last.pth
@@ -14,7 +15,7 @@ their training states; nothing is read from this folder.
 
 import contextlib
 import logging
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -24,8 +25,8 @@ import torch
 from torch import Tensor, nn
 
 from vsr.config import Component, Options, PredictionOptions
-from vsr.interfaces import outputs_of
 from vsr.media.images import Frame, write_image
+from vsr.models.prediction_rollout import Forecast, with_time
 from vsr.models.restorer import Totals
 from vsr.models.weight_pictures import drawn_indices, slot_pictures
 from vsr.optim import state_by_name
@@ -36,6 +37,8 @@ log = logging.getLogger(__name__)
 
 LOSS = "loss"  # the metric of every prediction model
 DATASETS = {"HumanEvaDataset": "Humaneva", "CharadesDataset": "Charades_v1_480"}
+ROWS = "rows"  # the picture of several frames ahead
+GAP, GAP_LEVEL = 2, 128  # pixels between its frames, and their grey
 Pictures = dict[str, Frame]
 
 
@@ -50,7 +53,7 @@ class Predictor(Protocol):
     @property
     def inference_network(self) -> nn.Module: ...
     def prepare(self, batch: Mapping[str, Any]) -> dict[str, Any]: ...
-    def extra_inputs_of(self, batch: Mapping[str, Any]) -> dict[str, Any]: ...
+    def forecast(self, network: Callable[..., Any], batch: Mapping[str, Any], **asked: Any) -> Forecast: ...
     def as_frame(self, output: Tensor, batch: Mapping[str, Any]) -> Tensor: ...
     def uncompiled(self) -> contextlib.AbstractContextManager[Any]: ...
 
@@ -142,7 +145,7 @@ class PredictionResults:
         self.folder = root / results_folder(model.options, model)
 
     def write(self, name: str, step: int, best_loss: float | None) -> Pictures:
-        """Write pictures and weights to ``name``; return pictures of the first sample's weights, by tag.
+        """Write pictures and weights to ``name``; return pictures of the first sample, by tag.
 
         Args:
             name: best_loss or last.
@@ -153,7 +156,7 @@ class PredictionResults:
         (self.folder / "weight").mkdir(parents=True, exist_ok=True)
         with atomic_write(self.folder / "weight" / f"{name}.pth") as file:
             torch.save(self._checkpoint(step, best_loss), file)
-        return {f"weights/{name}/{title}": picture for title, picture in shown.items()}
+        return {f"{'prediction' if title == ROWS else 'weights'}/{name}/{title}": each for title, each in shown.items()}
 
     def _checkpoint(self, step: int, best_loss: float | None) -> dict[str, Any]:
         """Return the parts of the network as used for validation, with metadata like those of a training state."""
@@ -169,15 +172,15 @@ class PredictionResults:
 
 
 def write_pictures(model: Predictor, dataset: Any, folder: Path) -> Pictures:
-    """Write pictures of samples and of their weights to ``folder``; return those of the first sample's weights."""
+    """Write pictures of samples and of their weights to ``folder``; return the first one's weights and rows."""
     shown: Pictures = {}
     for number, (images, weights) in enumerate(_samples(model, dataset)):
-        shown = shown or weights
+        shown = shown or {**weights, **({ROWS: images[ROWS]} if ROWS in images else {})}
         for kind, pictures in (("out_image", images), ("weight_image", weights)):
             place = folder / kind / str(number)
-            place.mkdir(parents=True, exist_ok=True)
             for stem, picture in pictures.items():
-                write_image(place / f"{stem}.jpg", picture)
+                place.mkdir(parents=True, exist_ok=True)
+                write_image(place / f"{stem}.{'png' if stem == ROWS else 'jpg'}", picture)
     return shown
 
 
@@ -188,23 +191,43 @@ def _samples(model: Predictor, dataset: Any) -> Iterator[tuple[Pictures, Picture
         sample = dataset[index]
         with torch.inference_mode(), model.uncompiled():
             batch = model.prepare(torch.utils.data.default_collate([sample]))
-            out, weights = model.inference_network(batch["lq"], with_weights=True, **model.extra_inputs_of(batch))
-            images = _pictures(model, outputs_of(out)["restored"].float(), batch)
-        yield images, weight_pictures(weights, images["target"].shape[:2])
+            forecast = model.forecast(model.inference_network, batch, with_weights=True)
+            images = _pictures(model, forecast, batch)
+        yield images, weight_pictures(forecast.weights, batch["gt"].shape[-2:])
 
 
-def _pictures(model: Predictor, out: Tensor, batch: Mapping[str, Any]) -> Pictures:
-    frames = {f"input_{number:02d}": frame for number, frame in enumerate(batch["lq"][0])}
-    frames |= {"prediction": model.as_frame(out, batch)[0], "target": batch["gt"][0]}
+def _pictures(model: Predictor, forecast: Forecast, batch: Mapping[str, Any]) -> Pictures:
+    """Return the pictures of a batch of one: each frame of the first step ahead, and the rows if there are more."""
+
+    def picture(frame: Tensor) -> Frame:
+        return three_bands(to_levels(frame, 8), model.options.val.show_bands)
+
+    inputs, predictions, targets = batch["lq"][0], forecast.frames[0], with_time(batch["gt"])[0]
+    out = forecast.outputs["restored"][0, 0].float()
+    frames = {f"input_{number:02d}": frame for number, frame in enumerate(inputs)}
+    frames |= {"prediction": model.as_frame(out[None], batch)[0], "target": targets[0]}
     if model.prediction.test_type == "subtract":
-        true = batch["gt"] - batch["lq"][:, -1]
-        frames |= {"difference": 0.5 + out[0] / 2, "difference_target": 0.5 + true[0] / 2}
-    pictures = {name: three_bands(to_levels(frame, 8), model.options.val.show_bands) for name, frame in frames.items()}
+        frames |= {"difference": 0.5 + out / 2, "difference_target": 0.5 + (targets[0] - inputs[-1]) / 2}
+    pictures = {name: picture(frame) for name, frame in frames.items()}
     if model.prediction.test_type == "opticalflow":
-        longest = float(batch["flow"].norm(dim=1).max())
-        flows = {"flow": out[0], "flow_target": batch["flow"][0]}
+        flows = {"flow": out, "flow_target": with_time(batch["flow"])[0, 0]}
+        longest = float(flows["flow_target"].norm(dim=0).max())
         pictures |= {name: flow_picture(flow.cpu().numpy(), longest) for name, flow in flows.items()}
+    if len(targets) > 1:
+        pictures[ROWS] = in_rows([[picture(frame) for frame in row] for row in (inputs, predictions, targets)])
     return pictures
+
+
+def in_rows(rows: Sequence[Sequence[Frame]]) -> Frame:
+    """Return one picture with rows of pictures of one size, and grey lines between them."""
+    height, width = rows[0][0].shape[:2]
+    shape = (len(rows) * (height + GAP) - GAP, max(map(len, rows)) * (width + GAP) - GAP, 3)
+    sheet = np.full(shape, GAP_LEVEL, np.uint8)
+    for row, pictures in enumerate(rows):
+        for column, picture in enumerate(pictures):
+            top, left = row * (height + GAP), column * (width + GAP)
+            sheet[top : top + height, left : left + width] = picture
+    return sheet
 
 
 def flow_picture(flow: np.ndarray, longest: float) -> Frame:

@@ -39,6 +39,11 @@ class VideoModel(RestorationModel):
                 f"{where}.type: expected a data set of windows or clips (t, 3, h, w) for model_type VideoModel, "
                 f"got samples of {shape}. Use one of the Video... data sets, or model_type: ImageModel."
             )
+        if "interval" in sample and "frames" in sample:
+            raise ValueError(
+                f"{where}.frames_ahead: expected 1 for model_type VideoModel, got {len(sample['frames'])}. Use "
+                "model_type: PredictionModel."
+            )
         if train:
             self._state_temporal_by(sample)
         temporal = spec_of(self.network_g).temporal

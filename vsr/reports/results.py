@@ -88,7 +88,10 @@ def how(records: Sequence[Record], names: Iterable[str]) -> str:
     """Describe how the totals of these records are formed, and what is unusual in them."""
     if not records:
         return "nothing was measured"
-    if is_video(records):
+    if records[0].ahead is not None:
+        sequences = amount(len(by_clip(records)), "sequence")
+        text = f"{amount(len(records), 'predicted frame')} of {sequences}; totals are means over all of them"
+    elif is_video(records):
         clips = amount(len(by_clip(records)), "clip")
         means = "all frames" if records[0].pooled else "each clip's frames, then over clips"
         text = f"{amount(len(records), 'frame')} of {clips}; totals are means over {means}"
@@ -126,6 +129,25 @@ def _lacking(records: Sequence[Record], name: str) -> list[str]:
 
 def rows(records: Sequence[Record], names: Sequence[str], baseline: Sequence[Record] | None = None) -> list[Row]:
     """Return the means of each clip, or the values of each image, followed by the total."""
+    groups = by_clip(records) if is_video(records) else {record.key: [record] for record in records}
+    labelled = [(label or "(no clip)", part) for label, part in groups.items()]
+    return _rows([*labelled, ("total", records)], names, baseline)
+
+
+def rows_ahead(records: Sequence[Record], names: Sequence[str], baseline: Sequence[Record] | None = None) -> list[Row]:
+    """Return the means of each step ahead, if several frames were predicted; else nothing."""
+    steps: dict[int, list[Record]] = {}
+    for record in records:
+        if record.ahead is None:
+            return []
+        steps.setdefault(record.ahead, []).append(record)
+    return _rows([(f"{step} ahead", part) for step, part in steps.items()], names, baseline)
+
+
+def _rows(
+    groups: Iterable[tuple[str, Sequence[Record]]], names: Sequence[str], baseline: Sequence[Record] | None
+) -> list[Row]:
+    """Return the means of each group of records, given with its label."""
     beside = {record.key: record for record in baseline or ()}
 
     def row(label: str, part: Sequence[Record]) -> Row:
@@ -137,8 +159,7 @@ def rows(records: Sequence[Record], names: Sequence[str], baseline: Sequence[Rec
         others = [other for _, other in pairs]
         return Row(label, totals(part, names), totals(others, names), unlike=frozenset(unlike))
 
-    groups = by_clip(records) if is_video(records) else {record.key: [record] for record in records}
-    return [*(row(label or "(no clip)", part) for label, part in groups.items()), row("total", records)]
+    return [row(label, part) for label, part in groups]
 
 
 def decimals_of(values: Iterable[float]) -> int:
@@ -153,7 +174,7 @@ def format_table(
     baseline: Sequence[Record] | None = None,
     beside: str = "bicubic",
 ) -> str:
-    """Return a table of the means of each clip and of the total, with each metric's definition.
+    """Return a table of the means of each clip or step ahead, and the total, with each metric's definition.
 
     Args:
         definitions: Each metric's exact definition, by its name, in the order of the columns.
@@ -166,6 +187,8 @@ def format_table(
     """
     names = metric_names(records, definitions)
     shown = _on_screen(rows(records, names, baseline))
+    if steps := rows_ahead(records, names, baseline):  # instead of the sequences
+        shown = [*steps, shown[-1]]
     columns = dict.fromkeys([*names, *definitions])
     heading = f"{name}: {how(records, columns)}{how_beside(baseline, columns, beside)}"
     return "\n".join([heading, *_explained(shown, names, definitions, beside if baseline is not None else None)])

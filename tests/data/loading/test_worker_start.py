@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 import torch
 from faultkit import in_child
+from mnist_files import write_mnist
 from torch.utils.data import Dataset
 
 from vsr.config.schema import Component, DatasetOptions
@@ -68,6 +69,7 @@ def registered(write_clip: Any, tmp_path: Path) -> dict[str, Any]:
         "FMANetTestDataset": {**gt, **TEST, "degradations": blur},
         "HumanEvaDataset": {"dataroot": root, **PREDICTION},
         "MixedDataset": {"datasets": [train, {**train, "clips": ["001"]}]},
+        "MovingMNISTDataset": {"dataroot": str(write_mnist(tmp_path / "mnist")), "partition": "train"},
         "NextFrameDataset": {"dataroot": root, **PREDICTION},
         "PairedImageDataset": {**gt, "gt_size": 16, "degradations": [{"type": "Noise"}, {"type": "Resize"}]},
         "PairedStereoImageDataset": {**pairs, "gt_size": 16},

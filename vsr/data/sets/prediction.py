@@ -1,5 +1,6 @@
 """Data sets for frame prediction: sequences of frames from whole clips, downscaled."""
 
+import itertools
 import logging
 import os
 import sys
@@ -38,6 +39,7 @@ from vsr.media.images import Frame
 from vsr.media.optical_flow import dis_flow
 from vsr.registry import DATASETS
 from vsr.utils.parallel_map import map_files
+from vsr.utils.records import names_ahead
 from vsr.utils.text import require_known
 
 log = logging.getLogger(__name__)
@@ -62,6 +64,10 @@ class _NextFrames(Dataset[Sample]):
     memory that shall hold the target, too, has to be given is ``torch.cat([lq, gt[None]])``, the whole sequence in
     order; the difference to learn instead of the frame is ``gt - lq[-1]``, and the flow is that from ``lq[-1]``.
 
+    With frames_ahead = N above 1, gt is (N, 3, H, W), the frames t+d, ..., t+Nd; flow is (N, 2, H, W), to each from the
+    frame before; the key names the first of them, and ``frames`` is ahead_01, ahead_02 ... A clip needs (S+N-1)*d + 1
+    frames.
+
     The partition train is a training set, an item of which is ``dataset[index, draw]``; the others are test sets,
     whose items are in order and the same at every time.
 
@@ -69,6 +75,7 @@ class _NextFrames(Dataset[Sample]):
         dataroot: The data set's folder; or the folder of clips itself, of frames or of video files; or an LMDB.
         partition: train, val or test.
         input_size: S, the number of input frames.
+        frames_ahead: N, the number of frames to predict.
         frame_interval: d, the distance between neighbouring frames, in frames.
         random_interval: In training, draw the distance of each sample uniformly from 1 to frame_interval. A clip still
             needs the frames that frame_interval asks for.
@@ -104,6 +111,7 @@ class _NextFrames(Dataset[Sample]):
         dataroot: str,
         partition: str,
         input_size: int = 10,
+        frames_ahead: int = 1,
         frame_interval: int = 50,
         random_interval: bool = False,
         W: int = 64,  # noqa: N803 (the option's name)
@@ -121,7 +129,8 @@ class _NextFrames(Dataset[Sample]):
         seed: int = 0,
     ) -> None:
         require_known("partition", PARTITIONS, partition)
-        given = {"input_size": input_size, "frame_interval": frame_interval, "W": W, "H": H}
+        given = {"input_size": input_size, "frames_ahead": frames_ahead, "frame_interval": frame_interval}
+        given |= {"W": W, "H": H}
         if samples_per_clip is not None:
             given["samples_per_clip"] = samples_per_clip
         for name, value in given.items():
@@ -129,6 +138,8 @@ class _NextFrames(Dataset[Sample]):
                 raise ValueError(f"{name}: expected 1 or more, got {value}.")
         self.partition, self.is_train, self.seed = partition, partition == "train", check_seed(seed)
         self.input_size, self.frame_interval = input_size, frame_interval
+        self.frames_ahead = frames_ahead
+        self._steps = input_size + frames_ahead - 1  # intervals from the first frame of a sample to its last
         self.random_interval = random_interval and self.is_train
         self.size = W, H
         self.with_flow = with_flow
@@ -139,13 +150,13 @@ class _NextFrames(Dataset[Sample]):
         self._allow_gaps, self._frames, self._deinterlace = allow_gaps, frames, deinterlace
         self.clips = self._long_enough(self._chosen(dataroot, meta_info_file, io_backend))
         self._frame_bytes = W * H * self._pixel_bytes()
-        self.sample_bytes = (input_size + 1) * self._frame_bytes + 8 * W * H * with_flow
+        self.sample_bytes = (self._steps + 1) * self._frame_bytes + 8 * W * H * frames_ahead * with_flow
         self._inputs = InputFrames(
             degradations, extra, self.clips, self.own_name, self.reader, (H, W), cache_data=cache_data
         )
         self.extras = self._inputs.extras
         self.sample_bytes += input_size * W * H * self.extras.bytes_per_lq_pixel
-        self._keep = min((input_size + 1) * frame_interval, RECENT_BYTES // self._frame_bytes)  # d consecutive samples
+        self._keep = min((self._steps + 1) * frame_interval, RECENT_BYTES // self._frame_bytes)  # d samples in a row
         self._items = [self._queries(len(clip.files), samples_per_clip) for clip in self.clips]
         self._ends = np.cumsum([len(queries) for queries in self._items])
         if cache_data:
@@ -191,13 +202,17 @@ class _NextFrames(Dataset[Sample]):
             interval = int(rng.integers(1, self.frame_interval + 1))
         first, target = query - (self.input_size - 1) * interval, query + interval
         key = self._key(clip, target)
+        positions = range(first, query + self.frames_ahead * interval + 1, interval)
         with naming(key):
-            frames = [self._frame(clip.path(i)).transpose(2, 0, 1) for i in range(first, target + 1, interval)]
-        sequence = stacked(frames)
-        sample = Sample(lq=sequence[:-1], gt=sequence[-1], key=key, interval=interval)
+            frames = [self._frame(clip.path(i)).transpose(2, 0, 1) for i in positions]
+        lq, gt = stacked(frames).split((self.input_size, self.frames_ahead))
+        sample = Sample(lq=lq, gt=gt.squeeze(0), key=key, interval=interval)  # a single target has no axis of time
+        if self.frames_ahead > 1:
+            sample["frames"] = names_ahead(self.frames_ahead)
         if self.with_flow:
-            last, following = (as_rgb8(frame.transpose(1, 2, 0)) for frame in frames[-2:])
-            sample["flow"] = torch.from_numpy(dis_flow(last, following))
+            from_last = [as_rgb8(frame.transpose(1, 2, 0)) for frame in frames[self.input_size - 1 :]]
+            flows = [dis_flow(*pair) for pair in itertools.pairwise(from_last)]
+            sample["flow"] = torch.from_numpy(np.stack(flows)).squeeze(0)
         with naming(key):
             return self._inputs.complete(sample, clip, range(first, target, interval), rng if self.is_train else None)
 
@@ -283,27 +298,30 @@ class _NextFrames(Dataset[Sample]):
         return Clip(name, folder, shared, numbered=clip.numbered)
 
     def _long_enough(self, clips: list[Clip]) -> list[Clip]:
-        needed = self.input_size * self.frame_interval + 1
+        needed = self._steps * self.frame_interval + 1
+        several = self.frames_ahead > 1
         kept = [clip for clip in clips if len(clip.files) >= needed]
         if not kept:
             longest = max(clips, key=lambda clip: len(clip.files))
-            usable = (len(longest.files) - 1) // self.input_size
-            advice = f"Lower it to {usable} or less." if usable else "Lower input_size."
+            usable = (len(longest.files) - 1) // self._steps
+            ahead = f" and frames_ahead {self.frames_ahead}" * several
+            advice = f"Lower it to {usable} or less." if usable else f"Lower input_size{' or frames_ahead' * several}."
             raise ValueError(
-                f"frame_interval: expected at most {usable} with input_size {self.input_size}: the longest of "
-                f"{len(clips)} clips, '{longest.name}', has {len(longest.files)} frames, and {needed} are needed for "
-                f"{self.frame_interval}. {advice}"
+                f"frame_interval: expected at most {usable} with input_size {self.input_size}{ahead}: the longest "
+                f"of {len(clips)} clips, '{longest.name}', has {len(longest.files)} frames, and {needed} are needed "
+                f"for {self.frame_interval}. {advice}"
             )
         if short := [clip.name for clip in clips if len(clip.files) < needed]:
+            steps = "(input_size + frames_ahead - 1)" if several else "input_size"
             log.info(
-                "%s: skipped %d of %d clips, which have fewer than %d frames (input_size x frame_interval + 1): %s",
-                self.partition, len(clips) - len(kept), len(clips), needed, listed(short, 5),
+                "%s: skipped %d of %d clips, which have fewer than %d frames (%s x frame_interval + 1): %s",
+                self.partition, len(clips) - len(kept), len(clips), needed, steps, listed(short, 5),
             )  # fmt: skip
         return kept
 
     def _queries(self, total: int, count: int | None) -> Sequence[int]:
         """Return the frames t of a clip for which there are items."""
-        first, possible = (self.input_size - 1) * self.frame_interval, total - self.input_size * self.frame_interval
+        first, possible = (self.input_size - 1) * self.frame_interval, total - self._steps * self.frame_interval
         if count is None or count >= possible:
             return range(first, first + possible)
         return [first + (2 * i + 1) * possible // (2 * count) for i in range(count)]  # the centres of equal parts

@@ -77,7 +77,8 @@ class InputFrames:
         else:
             degraded, _ = self.degradations.degrade_crop(read, sources, self.size, Region(0, 0, *self.size), rng)
         lq = stacked([frame.lq for frame in degraded])
-        gt = stacked([self.degradations.ground_truth(sample["gt"].numpy())])[0]
+        targets = sample["gt"].reshape(-1, *sample["gt"].shape[-3:]).numpy()
+        gt = stacked([self.degradations.ground_truth(target) for target in targets]).squeeze(0)
         return with_entries(sample, {"lq": lq, "gt": gt}, drawn_maps(degraded), entries)
 
     def _entries(self, item: int, positions: Sequence[int]) -> dict[str, Tensor]:

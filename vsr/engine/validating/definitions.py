@@ -60,6 +60,8 @@ def _content(arguments: Mapping[str, Any]) -> dict[str, Any]:
     for key in NEWER_ARGUMENTS:
         if content.get(key) is None:
             content.pop(key, None)
+    if content.get("frames_ahead") == 1:  # likewise
+        del content["frames_ahead"]
     if isinstance(content.get("extra"), Mapping):
         content["extra"] = sorted(content["extra"])
     return content
@@ -123,12 +125,12 @@ def _of_frames(cropped: int) -> str:
 
 
 def _of_data(model: RestorationModel, metric: Metric, sets: Sequence[LoadedSet]) -> str:
-    """Return the range and the rounding of GT, if unusual, with the names of the sets if they differ in these."""
+    """Return the range, the rounding and the note of GT, if any, with the names of the sets if they differ in these."""
     set_names: dict[str, list[str]] = {}  # by the words for them
     for part in sets:
         ends = part.applied_range  # its width is the peak of a PSNR
         of_range = f"range {ends[0]:.9g} to {ends[1]:.9g}" if ends else ""
-        words = ", ".join(filter(None, (of_range, part.rounding(model).describe(metric))))
+        words = ", ".join(filter(None, (of_range, part.rounding(model).describe(metric), part.facts.protocol_note)))
         set_names.setdefault(words, []).append(part.name)
     if len(set_names) == 1:
         return "".join(f", {words}" for words in set_names if words)

@@ -78,7 +78,10 @@ def output_picture(output: Tensor, views: int = 1) -> np.ndarray:
 def enlarged_input(part: LoadedSet, batch: Batch, scale: int, *, of_pairs: bool) -> Tensor:
     """Upsample the LQ of a prepared batch of a set by antialiased bicubic, to the shape of its restored frames."""
     lq = batch["lq"]
-    if lq.dim() == 5 and "frames" not in batch:  # a window
+    if "interval" in batch and "frames" in batch:  # several frames are predicted
+        last = -1 if part.facts.baseline_frame is None else part.facts.baseline_frame
+        lq = lq[:, last, None].expand(-1, len(batch["frames"]), -1, -1, -1)
+    elif lq.dim() == 5 and "frames" not in batch:  # a window
         shown = part.facts.baseline_frame  # set if the next frame is predicted
         lq = lq[:, lq.shape[1] // 2 if shown is None else shown]
     views = 2 if of_pairs else 1
@@ -127,7 +130,7 @@ def pictures_of(
     index = _frame_index(batch, key) or 0
     prepared = model.prepare(batch)
     target = to_show(_picture(prepared["gt"], index), part.options) if "gt" in prepared else None
-    if "frames" in prepared:  # upsample only the displayed frame of a clip
+    if "frames" in prepared and "interval" not in prepared:  # upsample only the displayed frame of a clip
         prepared["lq"] = prepared["lq"][:, index : index + 1]
     enlarged = enlarged_input(part, prepared, model.enlarges, of_pairs=model.of_pairs)
     return to_show(_picture(enlarged, 0), part.options), to_show(restored, part.options), target

@@ -177,6 +177,9 @@ def _names_by_clip(dataset: Any) -> dict[str, list[str]]:
     if hasattr(dataset, "frame"):  # its samples are whole clips
         clips = zip(dataset.keys, dataset.clips.clips, strict=True)
         return {key: [clip.frame(number) for number in range(len(clip))] for key, clip in clips}
+    first = dataset[0]
+    if "interval" in first and "frames" in first:  # several frames are predicted
+        return dict.fromkeys(dataset.keys, first["frames"])
     names: dict[str, list[str]] = {}
     for key in dataset.keys:
         clip, _, name = key.rpartition("/")

@@ -92,8 +92,14 @@ def _pictures(dataset: Any, key: str, size: tuple[int, int], options: Options) -
     else:  # the item is a clip
         clip, _, frame = key.rpartition("/")
         number = dataset.keys.index(clip)
-        names = [dataset.clips.clips[number].frame(i) for i in range(dataset.clips.lengths[number])]
-        sample = dataset.frame(number, names.index(frame))
+        if hasattr(dataset, "frame"):
+            names = [dataset.clips.clips[number].frame(i) for i in range(dataset.clips.lengths[number])]
+            sample = dataset.frame(number, names.index(frame))
+        else:  # several frames are predicted
+            sample = dataset[number]
+            sample = {**sample, "gt": sample["gt"][sample["frames"].index(frame)]}
+    if "interval" in sample:  # a prediction is compared with a copy of the last frame
+        sample = {**sample, "lq": sample["lq"][-1]}
     found = {}
     for kind, entry in (("input", "lq"), ("ground truth", "gt")):
         if entry in sample:

@@ -8,7 +8,18 @@ from pathlib import Path
 from vsr.reports.pages.chart import Chart, Line, chart_html, clip_starts, with_fewer_points
 from vsr.reports.pages.report_page import END_OF_PAGE, start_page, wide_table
 from vsr.reports.pages.slider import HINT, Layer, figure
-from vsr.reports.results import BESIDE, Row, decimals_of, how, how_beside, is_video, measured_in, metric_names, rows
+from vsr.reports.results import (
+    BESIDE,
+    Row,
+    decimals_of,
+    how,
+    how_beside,
+    is_video,
+    measured_in,
+    metric_names,
+    rows,
+    rows_ahead,
+)
 from vsr.reports.summary import Example, Results
 from vsr.utils.files import atomic_write
 from vsr.utils.records import Record
@@ -91,6 +102,8 @@ def _set(part: Results) -> list[str]:
 def _tables(part: Results, names: Sequence[str]) -> str:
     shown = rows(part.records, names, part.baseline)
     kind = "clip" if is_video(part.records) else "image"
+    if steps := rows_ahead(part.records, names, part.baseline):  # instead of the sequences
+        shown, kind = [*steps, shown[-1]], "step"
     compared = part.beside if part.baseline is not None else None
     head, body = _lines(kind, shown, names, compared, part.higher_is_better)
     total = body.pop().replace("<tr>", '<tr class="total">', 1)
@@ -155,6 +168,8 @@ def _other_curves(part: Results, names: Sequence[str]) -> str:
 
 def _curve(part: Results, name: str) -> str:
     """Draw a metric over the frames: restored, and the baseline if it was measured."""
+    if steps := rows_ahead(part.records, [name], part.baseline):
+        return _curve_ahead(steps, name, part.beside)
     keys = [record.key for record in part.records]
     frames = range(len(keys))
     lines = [Line("restored", frames, [record.metrics.get(name) for record in part.records])]
@@ -165,6 +180,15 @@ def _curve(part: Results, name: str) -> str:
     clips = clip_starts([record.clip for record in part.records])
     chart = Chart(f"{name} of each {unit}", lines, unit=unit, labels=keys, clips=clips)
     return chart_html(with_fewer_points(chart), legend=True)
+
+
+def _curve_ahead(steps: Sequence[Row], name: str, beside: str) -> str:
+    """Draw a metric over the steps ahead of a prediction."""
+    ahead = range(1, len(steps) + 1)
+    lines = [Line("restored", ahead, [step.restored.get(name) for step in steps])]
+    if steps[0].baseline:
+        lines.append(Line(beside, ahead, [step.baseline.get(name) for step in steps], colour=1, dashed=True))
+    return chart_html(Chart(f"{name} of each step ahead", lines, unit="step"), legend=True)
 
 
 def _example(example: Example, beside: str, baseline: Mapping[str, float]) -> str:

@@ -1,0 +1,50 @@
+"""The errors that tables of frame prediction give: sums over the pixels of a frame."""
+
+import numpy as np
+from torch import Tensor
+
+from vsr.interfaces import Array
+from vsr.metrics.base import ImageMetric, describe
+from vsr.registry import METRICS
+
+
+class SummedError(ImageMetric):
+    """The sum of |difference| to a power over all values of images in [0, 1]; lower is better."""
+
+    higher_is_better = False
+    takes_unclamped = True  # as for the published figures
+
+    def __init__(self, name: str, power: int, crop_border: int) -> None:
+        definition = describe(name, test_y_channel=False, crop_border=crop_border, left_only=False)
+        super().__init__(
+            definition=definition, unit="", crop_border=crop_border, test_y_channel=False, input_order="HWC",
+            left_only=False,
+        )  # fmt: skip
+        self.power = power
+
+    def compare(self, restored: Array, target: Array) -> float:
+        difference = np.abs(restored.astype(np.float64) - target) / 255
+        return float((difference**self.power).sum())
+
+    def compare_tensors(self, restored: Tensor, target: Tensor) -> float:
+        return float((restored - target).abs().pow(self.power).sum())
+
+
+@METRICS.register
+def calculate_frame_mse(*, crop_border: int = 0) -> SummedError:
+    """The MSE of Moving MNIST's tables: squared errors of values in [0, 1], summed over a frame; lower is better.
+
+    Args:
+        crop_border: Pixels to ignore at each side.
+    """
+    return SummedError("squared error summed over a frame in [0, 1]", 2, crop_border)
+
+
+@METRICS.register
+def calculate_frame_mae(*, crop_border: int = 0) -> SummedError:
+    """The MAE of Moving MNIST's tables: absolute errors of values in [0, 1], summed over a frame; lower is better.
+
+    Args:
+        crop_border: Pixels to ignore at each side.
+    """
+    return SummedError("absolute error summed over a frame in [0, 1]", 1, crop_border)

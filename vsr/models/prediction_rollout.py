@@ -1,0 +1,132 @@
+"""Predict several frames with any prediction network: what it does not return at once, it predicts from its output."""
+
+import inspect
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+import torch
+from torch import Tensor, nn
+
+from vsr.network_io import has_frames, outputs_of
+from vsr.ops.warp import flow_warp
+
+Feed = Callable[[int, Tensor], Tensor]  # (index of a predicted frame, that frame) -> the frame that the network reads
+Weights = Mapping[str, list[Tensor]]
+
+
+class Forecast(NamedTuple):
+    """The n frames that follow a batch of sequences.
+
+    Args:
+        frames: (b, n, c, h, w), not clamped.
+        outputs: Of the network. 'restored' is (b, n, c, h, w): the frames, or their differences to the last input
+            frame, or the flow to each from the frame before. The others are those of the first call.
+        of_inputs: The predictions of the input frames after the first, if they were asked for.
+        weights: Of the memories in the first call, if they were asked for.
+    """
+
+    frames: Tensor
+    outputs: dict[str, Tensor]
+    of_inputs: Tensor | None
+    weights: Weights
+
+
+@dataclass(frozen=True)
+class Rollout:
+    """Calls a network until it has predicted enough frames.
+
+    Args:
+        test_type: prediction.test_type.
+        arguments: The names of the arguments of the network's ``forward``.
+    """
+
+    test_type: str
+    arguments: tuple[str, ...]
+
+    @classmethod
+    def of(cls, network: nn.Module, test_type: str) -> "Rollout":
+        return cls(test_type, tuple(inspect.signature(network.forward).parameters))
+
+    def __call__(
+        self,
+        network: Callable[..., Any],
+        x: Tensor,
+        count: int,
+        extras: Mapping[str, Any],
+        *,
+        feed: Feed | None = None,
+        with_weights: bool = False,
+        with_inputs: bool = False,
+    ) -> Forecast:
+        """Predict ``count`` frames after sequences x (b, s, c, h, w). Gradients flow through what is fed back.
+
+        Args:
+            network: The network, or a wrapper or a twin of it.
+            extras: Its extra inputs. Of those with an entry for each frame, predicted frames get the last one.
+            feed: Replaces each frame that the network reads again; None: it reads its own.
+            with_weights, with_inputs: Passed to the first call.
+        """
+        asked = {name: True for name, ask in (("with_weights", with_weights), ("with_inputs", with_inputs)) if ask}
+        result = network(x, **extras, **self._horizon(0, count, feed), **asked)
+        result, weights = result if with_weights else (result, {})
+        outputs = outputs_of(result)
+        out = with_time(outputs["restored"])
+        of_inputs = None
+        if with_inputs:
+            of_inputs, out = out[:, : x.shape[1] - 1], out[:, x.shape[1] - 1 :]
+
+        window = x
+        predicted: list[Tensor] = []
+        compared: list[Tensor] = []
+        while True:
+            done = len(predicted)
+            last = window[:, -1]
+            for output in out[:, : count - done].unbind(1):
+                before = predicted[-1] if len(predicted) > done and self.test_type == "opticalflow" else last
+                predicted.append(as_frame(output, before, self.test_type))
+                has_later_base = self.test_type == "subtract" and done > 0
+                compared.append(predicted[-1] - x[:, -1] if has_later_base else output)
+            if len(predicted) == count:
+                break
+            read = [feed(i, predicted[i]) if feed else predicted[i] for i in range(done, len(predicted))]
+            extras = {name: _moved_on(entry, window, len(read)) for name, entry in extras.items()}
+            window = torch.cat((window, torch.stack(read, 1)), 1)[:, -x.shape[1] :]
+            result = network(window, **extras, **self._horizon(len(predicted), count, feed))
+            out = with_time(outputs_of(result)["restored"])
+        outputs["restored"] = torch.stack(compared, 1)
+        return Forecast(torch.stack(predicted, 1), outputs, of_inputs, weights)
+
+    def _horizon(self, done: int, count: int, feed: Feed | None) -> dict[str, Any]:
+        """Return the arguments for a network that asks how far to predict, after ``done`` of ``count`` frames."""
+        if "feed" in self.arguments and self.test_type != "nextframe":
+            offered: dict[str, Any] = {"frames_ahead": 1}  # it would read its own output, which is no frame
+        else:
+            offered = {"frames_ahead": count - done}
+            if feed is not None:
+                offered["feed"] = lambda index, frame: feed(done + index, frame)
+        return {name: value for name, value in offered.items() if name in self.arguments}
+
+
+def as_frame(output: Tensor, last: Tensor, test_type: str) -> Tensor:
+    """Convert a network's output (b, c, h, w) to the frame that follows the frame ``last``."""
+    if test_type == "opticalflow":
+        return flow_warp(last, -output, padding_mode="border")
+    return last + output if test_type == "subtract" else output
+
+
+def with_time(output: Tensor) -> Tensor:
+    """Return a frame (b, c, h, w) or several, such as a network's output, as (b, n, c, h, w)."""
+    if output.dim() not in (4, 5) or not output.shape[1]:
+        raise ValueError(
+            f"network_g: expected a frame (b, c, h, w) or frames (b, n, c, h, w), got {tuple(output.shape)}. "
+            "Change what its forward returns."
+        )
+    return output if output.dim() == 5 else output[:, None]
+
+
+def _moved_on(entry: Any, window: Tensor, count: int) -> Any:
+    """Return an extra input for the window that is ``count`` frames later."""
+    if not has_frames(entry, window, batched=True):
+        return entry
+    return torch.cat((entry, *[entry[:, -1:]] * count), 1)[:, count:]
