@@ -29,6 +29,7 @@ RECIPES = [  # one for each model class, and a GAN
     ("RRDBNet/esrgan_x4_div2k", "float16"),
     ("FMANet/stage2_reds_x4", "float32"),
     ("MemoryPrediction/unet_spatial_weight_pixsim_charades", "float32"),
+    ("ConvLSTM/convlstm_moving_mnist", "bfloat16"),
 ]
 
 
