@@ -114,7 +114,7 @@ def test_middleburys_patches_come_first(tmp_path: Path, script: Any) -> None:
 def test_kittis_listed_pairs_become_a_test_set(tmp_path: Path, script: Any) -> None:
     for view, images in zip(
         ("colored_0", "colored_1"),
-        zip(*[made_pair((60, 120), disparity=6, seed=s) for s in range(3)], strict=True),
+        zip(*[made_pair((75, 122), disparity=6, seed=s) for s in range(3)], strict=True),
         strict=True,
     ):
         (tmp_path / "KITTI" / "testing" / view).mkdir(parents=True)
@@ -129,7 +129,7 @@ def test_kittis_listed_pairs_become_a_test_set(tmp_path: Path, script: Any) -> N
         dataroot_gt=str(tmp_path / "o/test/KITTI2012/hr"), dataroot_lq=str(tmp_path / "o/test/KITTI2012/lr_x2"), scale=2
     )
     assert dataset.keys == ["000000", "000002"]
-    assert dataset[0]["gt"].shape == (6, 60, 120)
+    assert dataset[0]["gt"].shape == (6, 72, 120)  # multiples of 4, as in the published sets: 375 x 1242 is 372 x 1240
 
 
 @pytest.mark.parametrize("more", [[], ["--lmdb", "png"]], ids=["files", "lmdb"])

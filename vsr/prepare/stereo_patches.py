@@ -43,6 +43,7 @@ class PairSet(NamedTuple):
     root: Path
     pairs: Sequence[StereoFiles]
     halved: bool = False  # reduce them to half their size first, as for training on Middlebury
+    multiple: int = MULTIPLE  # to which the sides are cropped in a test set
 
 
 def patch_windows(height: int, width: int) -> list[Region]:
@@ -193,37 +194,42 @@ def _low_image(high: Shared, scale: int) -> Frame:
 def make_test_set(pairs: PairSet, target: str | Path, *, lmdb: str | None, workers: int, dry_run: bool) -> str:
     """Write a test set: TARGET/hr/NAME/{hr0,hr1}.png, and lr_x2 and lr_x4 with NAME/{lr0,lr1}.png; or three LMDBs.
 
-    HR images are cropped at the bottom and right to multiples of MULTIPLE, and never halved. If the true disparity is
-    known, TARGET/disparity/NAME.npy has it with the same crop. Arguments and result are as in ``make_patches``.
+    HR images are cropped at the bottom and right to multiples of ``pairs.multiple``, and never halved. If the true
+    disparity is known, TARGET/disparity/NAME.npy has it with the same crop. Arguments and result are as in
+    ``make_patches``.
     """
-    target = Path(target)
+    target, multiple = Path(target), pairs.multiple
     for files in pairs.pairs:
-        if min(files.size) < MULTIPLE:
+        if min(files.size) < multiple:
             size = "x".join(map(str, files.size))
-            raise ValueError(f"{files.left}: expected {MULTIPLE} pixels a side or more, got {size}. Move it away.")
+            raise ValueError(f"{files.left}: expected {multiple} pixels a side or more, got {size}. Move it away.")
     recipe = _recipe([pairs], target)
+    if multiple != MULTIPLE:
+        recipe["multiple"] = multiple
     known = [files for files in pairs.pairs if files.disparity]
     for files in known:  # before locking the folder, because corrected data may have other file names
-        _disparity(files)
+        _disparity(files, multiple)
     with target_folder(
         target, recipe | {"lmdb": lmdb} | _maps(pairs), sources=_views([pairs]), dry_run=dry_run
     ) as folder:
         if lmdb is not None:
             for name, scale in _SUBSETS.items():
-                images = tuple(functools.partial(_whole_images, files, scale) for files in pairs.pairs)
+                images = tuple(functools.partial(_whole_images, files, scale, multiple) for files in pairs.pairs)
                 sources = _MadeSources(pairs.root, (), (), images)
                 _make_lmdb(sources, folder / name, lmdb, recipe, workers=workers, dry_run=dry_run)
         elif not dry_run:
             jobs = [(files, folder) for files in pairs.pairs]
-            run_jobs(write_pair, jobs, workers=workers, what=str(target), unit="pairs")
+            write = functools.partial(write_pair, multiple=multiple)
+            run_jobs(write, jobs, workers=workers, what=str(target), unit="pairs")
         if known and not dry_run:
             maps = [(files, folder) for files in known]
-            run_jobs(write_disparity, maps, workers=workers, what=f"{target}/disparity", unit="maps")
+            write = functools.partial(write_disparity, multiple=multiple)
+            run_jobs(write, maps, workers=workers, what=f"{target}/disparity", unit="maps")
     disparities = f", {len(known)} with disparity" if known else ""
     return f"{target}: {len(pairs.pairs)} pairs{disparities}{' (planned)' if dry_run else ''}"
 
 
-def write_pair(job: tuple[StereoFiles, Path]) -> int:
+def write_pair(job: tuple[StereoFiles, Path], multiple: int = MULTIPLE) -> int:
     """Write the missing files of a pair into the folder of a test set; return their number."""
     files, folder = job
     written = 0
@@ -234,37 +240,37 @@ def write_pair(job: tuple[StereoFiles, Path]) -> int:
         missing = {scale: target for scale, target in targets.items() if not target.exists()}
         if not missing:
             continue
-        high = high_image(path, multiple=MULTIPLE)
+        high = high_image(path, multiple=multiple)
         for scale, target in missing.items():
             write_image_once(target, _reduced(high, scale))
         written += len(missing)
     return written
 
 
-def write_disparity(job: tuple[StereoFiles, Path]) -> int:
+def write_disparity(job: tuple[StereoFiles, Path], multiple: int = MULTIPLE) -> int:
     """Write a pair's disparity into the folder of a test set unless it exists; return the number of written files."""
     files, folder = job
     target = folder / "disparity" / f"{files.name}.npy"
-    return int(write_once(target, lambda temporary: np.save(temporary, _disparity(files))))
+    return int(write_once(target, lambda temporary: np.save(temporary, _disparity(files, multiple))))
 
 
-def _disparity(files: StereoFiles) -> Disparity:
+def _disparity(files: StereoFiles, multiple: int) -> Disparity:
     """Return a pair's disparity, cropped like its images in a test set."""
     assert files.disparity is not None
-    height, width = (side // MULTIPLE * MULTIPLE for side in files.size)
+    height, width = (side // multiple * multiple for side in files.size)
     return read_disparity(files.disparity, files.size)[:height, :width]
 
 
-def _whole_images(files: StereoFiles, scale: int) -> Iterator[ImageToStore]:
+def _whole_images(files: StereoFiles, scale: int, multiple: int) -> Iterator[ImageToStore]:
     """Yield the two images of a pair for one LMDB of a test set."""
-    part = Region(0, 0, *(side // MULTIPLE * MULTIPLE // scale for side in files.size))
+    part = Region(0, 0, *(side // multiple * multiple // scale for side in files.size))
     for view, path in enumerate((files.left, files.right)):
-        made = Shared(functools.partial(_test_image, path, scale))
+        made = Shared(functools.partial(_test_image, path, scale, multiple))
         yield ImageToStore(f"{files.name}/{_view_name(scale, view)}", path, cut=(made, part))
 
 
-def _test_image(path: Path, scale: int) -> Frame:
-    return _reduced(high_image(path, multiple=MULTIPLE), scale)
+def _test_image(path: Path, scale: int, multiple: int) -> Frame:
+    return _reduced(high_image(path, multiple=multiple), scale)
 
 
 def _reduced(high: Frame, scale: int) -> Frame:

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
+from vsr.data.files.disparity import KITTI_MULTIPLE, MULTIPLE
 from vsr.data.files.folders import is_litter
 from vsr.data.files.name_lists import read_image_list
 from vsr.data.files.names import pick
@@ -126,7 +127,8 @@ def prepare_stereo(
             by_name = {files.name: files for files in found}
             listed = read_image_list(names_file, by_name, argument="list")
             found = [by_name[name] for name in pick(listed, by_name, f"list {names_file}")]
-    pairs = PairSet(folder, found, halved=train and kind == "middlebury")
+    multiple = KITTI_MULTIPLE if kind in KITTI else MULTIPLE
+    pairs = PairSet(folder, found, halved=train and kind == "middlebury", multiple=multiple)
     how: dict[str, Any] = {"lmdb": lmdb, "workers": workers, "dry_run": dry_run}
     if train:
         return [

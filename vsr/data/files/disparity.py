@@ -20,6 +20,7 @@ from vsr.utils.text import some
 
 DISPARITY_SUFFIXES = (".pfm", ".npy", ".png")  # in order of preference
 MULTIPLE = 20  # the sides of test images are multiples of it, so that one HR folder works for every scale
+KITTI_MULTIPLE = 4  # as in its published test sets; without their last 12 rows PSNR is 0.07 dB lower
 
 Disparity = npt.NDArray[np.float32]  # (h, w)
 
@@ -65,8 +66,8 @@ def read_disparity(path: str | Path, size: tuple[int, int]) -> Disparity:
         path: A 16-bit grey PNG in units of 1/256 pixel, 0 unknown (KITTI); a PFM with one channel in pixels, infinity
             unknown (Middlebury; its scale factor applies to other data and is ignored); or a NumPy
             array (h, w) in pixels, with NaN, infinity or 0 for unknown.
-        size: (height, width) of its left view. If the view was cropped to multiples of 20, as in prepared test sets, a
-            map of the original size is cropped as well.
+        size: (height, width) of its left view. If the view was cropped to multiples of 20 or 4, as in prepared test
+            sets, a map of the original size is cropped as well.
 
     Raises:
         FileNotFoundError: The file does not exist.
@@ -77,7 +78,7 @@ def read_disparity(path: str | Path, size: tuple[int, int]) -> Disparity:
         raise FileNotFoundError(f"{path}: expected disparities, got {'a folder' if path.is_dir() else 'no file'}")
     suffix = path.suffix.lower()
     values = _numpy(path) if suffix == ".npy" else _pfm(path) if suffix == ".pfm" else _png(path)
-    if tuple(side // MULTIPLE * MULTIPLE for side in values.shape) == size:
+    if size in (tuple(side // step * step for side in values.shape) for step in (MULTIPLE, KITTI_MULTIPLE)):
         values = values[: size[0], : size[1]]
     if values.shape != size:
         got = "x".join(map(str, values.shape))

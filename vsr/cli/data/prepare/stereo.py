@@ -8,9 +8,9 @@
 KITTI's ROOT has testing/colored_0 and colored_1 (2012) or testing/image_2 and image_3 (2015) with NNNNNN_10.png; --list
 selects the 20 test pairs. Other roots have a folder per scene (im0.png and im1.png, view1 and view5, im2 and im6), or
 the images themselves (NAME_L.png and NAME_R.png). The output is OUTPUT/test/NAME with hr, lr_x2 and lr_x4, HR cropped
-to multiples of 20. It includes disparity for scenes with disp0.pfm (.npy, 16-bit .png) and for KITTI's training images
-with disp_noc. With --train the output is OUTPUT/patches_x4 as in `vsr data prepare flickr1024`, with Middlebury's
-images at half size. The same command continues an interrupted run.
+to multiples of 20, KITTI's to multiples of 4. It includes disparity for scenes with disp0.pfm (.npy, 16-bit .png) and
+for KITTI's training images with disp_noc. With --train the output is OUTPUT/patches_x4 as in
+`vsr data prepare flickr1024`, with Middlebury's images at half size. The same command continues an interrupted run.
 """
 
 import argparse
