@@ -1,4 +1,4 @@
-"""Detect stereo pairs below a root: in a folder per pair, in one folder per view, or side by side in a folder."""
+"""Detect stereo pairs below a root: in a folder per pair, in one folder per view, in one folder, or in one picture."""
 
 import functools
 import logging
@@ -12,6 +12,7 @@ from pathlib import Path
 from vsr.data.files.images import DiskStorage
 from vsr.data.files.roots import in_order, stem
 from vsr.data.files.spelling import spelled_as
+from vsr.data.files.stereo_packing import SIDES
 from vsr.utils.text import some
 
 log = logging.getLogger(__name__)
@@ -70,7 +71,7 @@ def pairs_in(folder: str | Path) -> list[tuple[Path, Path]]:
     return [(root.parent / left, root.parent / right) for left, right in files]
 
 
-def find_views(names: Sequence[str], official: Files, argument: str, root: str) -> Views:
+def find_views(names: Sequence[str], official: Files, argument: str, root: str, *, packed: bool = False) -> Views:
     """Find the pairs among the images below a root.
 
     Args:
@@ -78,6 +79,7 @@ def find_views(names: Sequence[str], official: Files, argument: str, root: str) 
         official: Names of the two views, without suffix, in the folder of each pair, as in NAFSSR's patches. If there
             are none, pairs are detected by ``pairs_among``.
         argument, root: For error messages.
+        packed: If no two images are a pair, each holds both views; see ``vsr.data.files.stereo_packing``.
 
     Raises:
         ValueError: There are no pairs, a view has no partner, or it is ambiguous which two belong together.
@@ -96,13 +98,16 @@ def find_views(names: Sequence[str], official: Files, argument: str, root: str) 
             suffixes.setdefault(f".{ending}", name)
     if not counts and (pairs := pairs_among(names, f"{argument}: '{root}'")):
         return Views(list(pairs), files=pairs)
+    if not counts and packed:
+        pairs = _in_one_picture(names, f"{argument}: '{root}'")
+        return Views(list(pairs), files=pairs)
     if not counts or "" in counts:
         got = f"files such as {names[0]}" if not counts else "them in the folder itself"
         raise ValueError(
             f"{argument}: expected folders with {official[0]} and {official[1]}, two views, each in '{root}', got "
             f"{got}. "
             "Name the folder above them, or above two folders such as left and right or image_2 and image_3, or let "
-            "names end with _L and _R."
+            "names end with _L and _R. If each picture holds both views, a data set reads them with frame_packing."
         )
     if len(suffixes) > 1:
         files = " and ".join(list(suffixes.values())[:2])
@@ -217,6 +222,16 @@ def _side_by_side(folders: Mapping[str, Sequence[str]], place: str) -> dict[str,
     if pairs:
         _refuse_alone(place, alone)
     return pairs
+
+
+def _in_one_picture(names: Sequence[str], place: str) -> dict[str, Files]:
+    """Return the two views of each image, by its path without suffix."""
+    files: dict[str, str] = {}
+    for name in names:
+        first = files.setdefault(stem(name), name)
+        if first != name:
+            raise ValueError(f"{place}: expected one picture for each name, got {first} and {name}. Remove one.")
+    return {key: (f"{name}/{SIDES[0]}", f"{name}/{SIDES[1]}") for key, name in files.items()}
 
 
 def _is_septuplet(files: Sequence[str]) -> bool:

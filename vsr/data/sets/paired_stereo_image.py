@@ -25,12 +25,14 @@ from vsr.data.files.clips import check_roots, check_seed
 from vsr.data.files.disparity import find_disparities, read_disparity
 from vsr.data.files.extra_roots import ExtraRoot
 from vsr.data.files.extras import Extra, ExtraOption, Extras
+from vsr.data.files.images import Storage
 from vsr.data.files.name_lists import read_image_list
 from vsr.data.files.names import log_left_out, pick, same_names
 from vsr.data.files.pairs import Pair, PairReader
 from vsr.data.files.reading import require_rgb
 from vsr.data.files.roots import Clip, existing, stem
 from vsr.data.files.stereo_layouts import Views, find_views
+from vsr.data.files.stereo_packing import FramePacking, PackedViews, file_and_side
 from vsr.data.files.video_images import open_image_storage
 from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked, with_entries
 from vsr.data.sets.paired_image import CHECKED_AT_START
@@ -45,7 +47,7 @@ class PairedStereoImageDataset(Dataset[Sample]):
 
     0 is the left view, 1 the right one. Both roots may be one folder, as of patches: ``000001/{hr0,hr1,lr0,lr1}.png``.
     Other pairs are read as they lie: in two folders below each root (``left/0001.png`` and ``right/0001.png``, KITTI's
-    image_2 and image_3 ...), or side by side (``0001_L.png`` and ``0001_R.png``, ``scene/im0.png`` and ``im1.png``).
+    image_2 and image_3 ...), or in one folder (``0001_L.png`` and ``0001_R.png``, ``scene/im0.png`` and ``im1.png``).
     Two videos, such as ``left.mp4`` and ``right.mp4``, count as two folders of frames.
     An item's ``lq`` is (6, h, w), the left view's red, green, blue, then the right one's; ``gt`` alike.
 
@@ -58,6 +60,8 @@ class PairedStereoImageDataset(Dataset[Sample]):
         dataroot_disparity: Folder of the left views' true disparities, x_left - x_right in GT pixels, for the metrics
             that need them, in tests: ``KEY.png`` (16 bits, times 256, 0 unknown), ``KEY.pfm`` or ``KEY.npy`` (NaN,
             infinity or 0 unknown), of GT's size, or ``KEY/disp0.pfm`` and so on; None: unknown.
+        frame_packing: Each picture or frame of a video holds both views, in its halves: side_by_side or top_bottom
+            with the left view first, cross_eyed with the left view on the right; None: each view is a file.
         extra: Further entries of samples, such as {mask: datasets/masks}: for each a folder or LMDB with a picture or
             an array (.npy) for each view, named like the view or like 0001/mask0 and 0001/mask1, or an array for
             each pair. Maps have the channels of the left view, then those of the right one.
@@ -89,6 +93,7 @@ class PairedStereoImageDataset(Dataset[Sample]):
         dataroot_gt: str | None = None,
         dataroot_lq: str | None = None,
         dataroot_disparity: str | None = None,
+        frame_packing: FramePacking | None = None,
         extra: ExtraOption | None = None,
         scale: int,
         gt_size: GtSize | None = None,
@@ -119,11 +124,14 @@ class PairedStereoImageDataset(Dataset[Sample]):
             raise ValueError(f"random_offset: expected a number of LQ pixels >= 0, got {random_offset}.")
         self.crop = _crop(scale, gt_size, gt_size_h, gt_size_w)  # (height, width) in LQ pixels
         self.is_train = self.crop is not None or gt_size == "whole"
-        self.reader = PairReader(storage=open_image_storage(io_backend), scale=scale, exact=self.is_train)
+        storage: Storage = open_image_storage(io_backend)
+        if frame_packing is not None:
+            storage = PackedViews(storage, frame_packing)
+        self.reader = PairReader(storage=storage, scale=scale, exact=self.is_train)
         self.scale, self.seed, self.random_offset = scale, check_seed(seed), random_offset
         self.flips = {"use_hflip": use_hflip, "use_vflip": use_vflip, "flip_RGB": flip_RGB}
         self.has_gt = dataroot_gt is not None
-        self._find({"dataroot_gt": dataroot_gt, "dataroot_lq": dataroot_lq}, meta_info_file)
+        self._find({"dataroot_gt": dataroot_gt, "dataroot_lq": dataroot_lq}, meta_info_file, frame_packing)
         self._pairs: list[tuple[Pair, Pair]] | None = None
         self._disparities: dict[str, str] = {}
         if dataroot_disparity is not None:
@@ -183,7 +191,7 @@ class PairedStereoImageDataset(Dataset[Sample]):
             f"{argument.removeprefix('dataroot_')}/{file}": os.path.join(root, file)
             for argument, (root, views) in self._files.items()
             for key in self.keys
-            for file in views.of(key)
+            for file, _ in map(file_and_side, views.of(key))
         }
 
     def named_pairs(self) -> list[tuple[str, Pair]]:
@@ -266,7 +274,7 @@ class PairedStereoImageDataset(Dataset[Sample]):
             )
         return left, right
 
-    def _find(self, roots: Mapping[str, str | None], meta_info_file: str | None) -> None:
+    def _find(self, roots: Mapping[str, str | None], meta_info_file: str | None, packing: FramePacking | None) -> None:
         """Set ``keys`` and ``_files``, which has the folder and its views by root."""
         self._files: dict[str, tuple[str, Views]] = {}
         names: dict[str, list[str]] = {}  # of all images, by root: patches have the same root for GT and LQ
@@ -277,9 +285,15 @@ class PairedStereoImageDataset(Dataset[Sample]):
             if folder not in names:
                 names[folder] = self.reader.storage.images(root, argument)
             official = VIEWS["dataroot_gt" if self.degradations else argument]  # at scale 1 GT stands in for LQ
-            views = find_views(names[folder], official, argument, root)
+            views = find_views(names[folder], official, argument, root, packed=packing is not None)
             first = next((views.keys for _, views in self._files.values()), [])
             self._files[argument] = folder, views.spelled_as(first)
+        examples = [views.of(views.keys[0]) for _, views in self._files.values()]
+        if packing is not None and all(file_and_side(left)[1] is None for left, _ in examples):
+            raise ValueError(
+                f"frame_packing: expected pictures that hold both views, got a file for each view, such as "
+                f"{' and '.join(examples[0])}. Remove it."
+            )
         found = [views.keys for _, views in self._files.values()]
         self.keys: list[str] = found[0]
         if meta_info_file is not None:
