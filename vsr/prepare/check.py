@@ -23,7 +23,7 @@ from vsr.data.files.reading import Reading, reading_as
 from vsr.data.files.roots import holds_lmdb
 from vsr.data.fingerprint import Image, differs, fingerprint, images_of, spread
 from vsr.data.known_files import known_files, parts_of
-from vsr.data.pairing.report import compare_pairs, describe
+from vsr.data.pairing.report import compare_pairs, compare_rows, describe
 from vsr.data.sets.train_clips import TrainClips
 from vsr.data.sets.video import TestClips
 from vsr.interfaces import DataSet, with_defaults
@@ -182,17 +182,22 @@ def _read_extra(extra: Extra, place: tuple[int, int]) -> Exception | None:
 
 
 def _check_pairs(dataset: Any, result: SetCheck, *, full: bool) -> None:
-    """Compare LQ with GT in a sample of the pairs, or in all."""
-    progress = Progress(f"datasets.{result.key}: comparing", None, unit="pairs")
-    compared = []
-    for pair in compare_pairs(dataset, None if full else DECODED // 2, reach=REACH):
-        compared.append(pair)
-        progress.step()
-    problems, notes = describe(compared)
-    result.problems += problems
-    result.notes += notes
-    if compared and not problems and not notes:
-        result.notes.append(f"LQ matches GT in all {len(compared)} compared pairs")
+    """Compare LQ with GT, and the rows of stereo views, in a sample of the pairs or in all."""
+    count = None if full else DECODED // 2
+    for pairs, verdict in (
+        (compare_pairs(dataset, count, reach=REACH), "LQ matches GT"),
+        (compare_rows(dataset, count), "the rows of the two views correspond"),
+    ):
+        progress = Progress(f"datasets.{result.key}: comparing", None, unit="pairs")
+        compared = []
+        for pair in pairs:
+            compared.append(pair)
+            progress.step()
+        problems, notes = describe(compared)
+        result.problems += problems
+        result.notes += notes
+        if compared and not problems and not notes:
+            result.notes.append(f"{verdict} in all {len(compared)} compared pairs")
 
 
 def _storage(section: DatasetOptions) -> str:

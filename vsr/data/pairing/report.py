@@ -1,4 +1,4 @@
-"""Compare LQ with GT in samples of a data set, and report what does not match and what to do."""
+"""Compare LQ with GT, and the views of stereo pairs, in samples of a data set; report faults and what to do."""
 
 import logging
 import time
@@ -14,6 +14,7 @@ from vsr.data.files.pairs import Pair, PairReader
 from vsr.data.known_files import known_files, parts_of
 from vsr.data.pairing.faults import Fault, find_faults
 from vsr.data.pairing.pictures import PairPictures
+from vsr.data.pairing.rows import row_faults
 from vsr.media.images import Frame
 from vsr.processes import dist
 from vsr.utils.text import some
@@ -26,6 +27,8 @@ PIXELS = 16e6  # that a run decodes for one pair, at most
 _ALIGN = "Make true pairs with: vsr data align LQ GT OUT"
 _EXTRACT = "Extract the frames again with the right {}, or use: vsr data align LQ GT OUT"
 _EXCHANGE = "Exchange dataroot_gt and dataroot_lq, unless this is intended."
+_ROWS = "the rows of the two views do not correspond: "
+_RECTIFY = "Stereo networks compare only equal rows. Rectify the pairs, for example with OpenCV's stereoRectify"
 FAULTS = {  # what was found, with the values of the fault, and what to do
     "time": ("LQ is offset in time: frame n of GT is frame n{:+.0f} of LQ", _ALIGN),
     "shift": ("LQ is shifted against GT by x {:+.1f}, y {:+.1f} LQ pixels", _ALIGN),
@@ -45,6 +48,13 @@ FAULTS = {  # what was found, with the values of the fault, and what to do
     "views": ("left and right are exchanged between LQ and GT", "Exchange the two views in one of them."),
     "crossed": ("left and right seem to be exchanged: disparities are negative", "Exchange the views in LQ and GT."),
     "unrelated": ("LQ and GT show different pictures", f"Check that the roots belong together. {_ALIGN}"),
+    "row offset": (
+        _ROWS + "the right view is shifted by y {:+.1f} LQ pixels, {:+.1f} in GT",
+        f"{_RECTIFY}; or cut these rows off the top of one view (+: the right one) and the bottom of the other.",
+    ),
+    "row rotation": (_ROWS + "the right view is rotated clockwise by {:+.2f} degrees", f"{_RECTIFY}."),
+    "row scale": (_ROWS + "the right view's content has {:.1f}% of the left one's height", f"{_RECTIFY}."),
+    "row keystone": (_ROWS + "they are {:.1f} LQ pixels apart in the corners, as if cameras converge", f"{_RECTIFY}."),
 }  # fmt: skip
 OF_ANY_BANDS = ("time", "shift", "scale", "rotation", "views", "crossed", "unrelated")  # the others need RGB
 
@@ -87,6 +97,35 @@ def compare_pairs(dataset: Any, count: int | None, *, reach: int = 1, pixels: fl
                     yield Compared(group, key, faults)
             except (ValueError, OSError) as error:
                 log.debug("pair %d was not compared: %s", index, error)
+
+
+def compare_rows(dataset: Any, count: int | None, *, pixels: float = np.inf) -> Iterator[Compared]:
+    """Yield whether the rows of the two views correspond, for stereo pairs that are chosen as in ``compare_pairs``."""
+    for name, part in parts_of(dataset).items():
+        files = known_files(part)
+        if files.view_files is None or files.views is None or files.reader is None:
+            continue
+        for index in _spread(len(part), count):
+            try:
+                left, right = files.views(index)
+                faults = _row_faults(files.reader, left, right, pixels)
+                if faults is not None:
+                    yield Compared(name, files.keys[index], faults)
+            except (ValueError, OSError) as error:
+                log.debug("the views of pair %d were not compared: %s", index, error)
+
+
+def _row_faults(reader: PairReader, left: Pair, right: Pair, pixels: float) -> list[Fault] | None:
+    """Compare the views in LQ, which the network gets; in GT if LQ has no files, or too few details."""
+    pictures = PairPictures(reader, left)
+    for file, read, factor in ((left.lq, pictures.lq, 1), (left.gt, pictures.gt, reader.scale)):
+        if file is None or 2 * pictures.area * factor**2 > pixels:
+            continue
+        views = read(left), read(right)
+        faults = row_faults(*views, lq_height=len(views[0]) // factor, scale=reader.scale)
+        if faults is not None:
+            return faults
+    return None
 
 
 def _spread(length: int, count: int | None) -> Sequence[int]:
@@ -149,14 +188,21 @@ def warn_of_faulty_pairs(datasets: Mapping[str, Any]) -> None:
     parts = [(key, part) for key, dataset in datasets.items() for part in parts_of(dataset).values()]
     for key, part in parts if dist.is_main() else ():
         try:
-            compared = []
-            for pair in compare_pairs(part, AT_START_MOST, pixels=PIXELS):
-                compared.append(pair)
-                faulty = sum(bool(each.faults) for each in compared)
-                enough = len(compared) >= AT_START or time.process_time() - begun > SECONDS
-                if enough and faulty != 1:  # a single fault needs confirmation
-                    break
-            for problem in describe(compared)[0]:
-                log.warning("datasets.%s: %s", key, problem)
+            for compare in (compare_pairs, compare_rows):
+                compared = _first_few(compare(part, AT_START_MOST, pixels=PIXELS), begun)
+                for problem in describe(compared)[0]:
+                    log.warning("datasets.%s: %s", key, problem)
         except Exception as error:  # a check must not stop a run that could train
             log.warning("datasets.%s: could not compare LQ with GT: %r. The run continues", key, error)
+
+
+def _first_few(pairs: Iterator[Compared], begun: float) -> list[Compared]:
+    """Take as many results as the start of a run has time for; ``begun`` is the processor time of the first."""
+    compared = []
+    for pair in pairs:
+        compared.append(pair)
+        faulty = sum(bool(each.faults) for each in compared)
+        enough = len(compared) >= AT_START or time.process_time() - begun > SECONDS
+        if enough and faulty != 1:  # a single fault needs confirmation
+            break
+    return compared
