@@ -16,6 +16,7 @@ _YIELDING = (
     "FSRCNN",
     "NanoVSR",
     "TSPANv2",
+    "RecurrentLKVSR",
     "SOAP",
     "Muon",
     "WarmupStableDecayLR",
