@@ -20,6 +20,7 @@ SMALL: dict[str, dict[str, Any]] = {
     "BaselineLocal": {"width": 8, "enc_blk_nums": [1, 1], "dec_blk_nums": [1, 1], "train_size": [1, 3, 4, 4]},
     "BasicVSR": {"num_feat": 8, "num_block": 1},
     "BasicVSRPlusPlus": {"mid_channels": 8, "num_blocks": 1},
+    "ConvLSTM": {"input_size": 3, "num_hidden": [4, 4], "filter_size": 3, "patch_size": 2},
     "DUF": {"num_layer": 16, "scale": 2},
     "DnCNN": {"in_nc": 3, "out_nc": 3, "nc": 8, "nb": 3},
     "ECBSR": {"num_block": 1, "num_channel": 8, "scale": 2},
@@ -55,8 +56,10 @@ SMALL: dict[str, dict[str, Any]] = {
     "RRDBNet": {"num_feat": 8, "num_block": 1, "num_grow_ch": 4, "scale": 2},
     "RealBasicVSRNet": {"mid_channels": 8, "num_propagation_blocks": 1, "num_cleaning_blocks": 1},
     "RealViformer": {"num_feat": 16, "num_blocks": [1, 1, 1, 1]},
+    "RecurrentLKVSR": {"num_feat": 16, "num_block": 1},
     "SPAN": {"feature_channels": 8, "upscale": 2},
     "SRVGGNetCompact": {"num_feat": 8, "num_conv": 2},
+    "SimVP": {"input_size": 3, "hid_S": 4, "hid_T": 8, "N_S": 2, "N_T": 2},
     "SwinIR": {
         "img_size": 8,
         "embed_dim": 8,
@@ -132,6 +135,8 @@ def expected_shape(network: Any, x: Tensor) -> tuple[int, ...]:
     if network.kind == "flow":
         return (len(x), 2, *x.shape[-2:])
     leading = x.shape[:-3] if network.temporal == "clip" else x.shape[:1]
+    if network.kind == "prediction":  # some have an axis for the frames that they predict
+        leading += {"ConvLSTM": (1,), "SimVP": (network.num_frame,)}.get(type(network).__name__, ())
     return (*leading, x.shape[-3], network.scale * x.shape[-2], network.scale * x.shape[-1])
 
 
@@ -350,7 +355,7 @@ def test_a_prediction_attends_to_all_frames_and_returns_the_weights(name: str) -
     assert torch.equal(network(x), out)
     (slope,) = torch.autograd.grad(out.square().sum(), x)
     assert all(frame.any() for frame in slope.transpose(0, 1))
-    assert weights
+    assert bool(weights) == (name == "MemoryPrediction")
     for of_level in weights.values():
         for hop in of_level:
             torch.testing.assert_close(hop.sum(1), torch.ones_like(hop[:, 0]))

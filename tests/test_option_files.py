@@ -53,6 +53,8 @@ FAMILIES = {
     "train/IART/iart_n16_reds": r"(train|test)/IART/iart_(n6_reds|reds4|vid4|vid4_udm10_bd|vimeo90k_b[di]|x2_\w+)",
     "train/MIAVSR/miavsr_reds": r"(train|test)/MIAVSR/miavsr_(nomask_reds|reds4)",  # with a loss of its masks
     "train/NanoVSR/nanovsr_vimeo90k": r"(train|test)/NanoVSR/\w+",  # batch norms
+    "train/RecurrentLKVSR/recurrent_lkvsr_x4": "",  # a mixture of sets, and phases
+    "train/RecurrentLKVSR/recurrent_lkvsr_x4_one_frame": "",  # a clip network on windows of one frame
     "train/FastDVDnet/fastdvdnet_davis": r"test/FastDVDnet/\w+|demo/fastdvdnet_bunny",  # an extra input
     "train/TSPANv2/tspanv2_x1_reds": r"train/TSPANv2/\w+",
     # A clip network with a discriminator, and LQ made by degradations; stage 1 has no discriminator.
@@ -83,6 +85,9 @@ FAMILIES = {
     "train/MemoryPrediction/resnet_pixsim_1by1_flat2d_stride2_humaneva": r"(train|test)/MemoryPrediction/resnet_\w+",
     "train/MemoryPrediction/unet_opticalflow_humaneva": r"(train|test)/MemoryPrediction/unet_opticalflow_\w+",
     "train/MemoryPrediction/unet_wsupervised_humaneva": r"(train|test)/MemoryPrediction/unet_wsupervised_\w+",
+    # Several frames ahead: by a recurrent network with scheduled sampling, and all at once.
+    "train/ConvLSTM/convlstm_moving_mnist": r"(train|test)/ConvLSTM/\w+",
+    "train/SimVP/simvp_moving_mnist": r"(train|test)/SimVP/\w+",
     "train/FMANet/stage2_reds_x4": r"((train|test)/FMANet/|demo/fmanet_bunny_)\w+",
     "demo/edvr_bunny_x4": r"demo/(memory_)?edvr_bunny_\w+",  # frames of a video
 }
@@ -93,6 +98,7 @@ SLOW_RUNS = {  # seconds each
     "options/train/BasicVSR/basicvsrpp_denoise_davis.yml",
     "options/train/BasicVSR/basicvsrpp_vimeo90k_bi.yml",
     "options/train/BasicVSR/iconvsr_reds.yml",
+    "options/train/ConvLSTM/convlstm_moving_mnist.yml",
     "options/train/EDVR/edvr_l_deblur_reds.yml",
     "options/train/EDVR/edvr_m_x2_reds.yml",
     "options/train/EDVR/edvr_m_x4_vimeo90k_wotsa.yml",
@@ -106,7 +112,10 @@ SLOW_RUNS = {  # seconds each
     "options/train/NanoVSR/nanovsr_vimeo90k.yml",
     "options/train/RealBasicVSR/realbasicvsr_reds.yml",
     "options/train/RealViformer/realviformer_x2_reds.yml",
+    "options/train/RecurrentLKVSR/recurrent_lkvsr_x4.yml",
+    "options/train/RecurrentLKVSR/recurrent_lkvsr_x4_one_frame.yml",
     "options/train/SPAN/span_x2_df2k.yml",
+    "options/train/SimVP/simvp_moving_mnist.yml",
     "options/train/TSPANv2/tspanv2_x1_reds.yml",
 }
 # Recipes for frame prediction differ in a few arguments, and exist for two data sets.
@@ -130,6 +139,7 @@ SMALL: dict[str, object] = {
     "mid_channels": 8, "num_blocks": 1, "num_group": 1, "squeeze_factor": 4, "num_grow_ch": 4,
     "num_propagation_blocks": 1, "num_cleaning_blocks": 1, "nc": 8, "nb": 3,
     "depths": [2], "num_heads": [2], "embed_dim": 8, "window_size": 4, "feature_channels": 8, "dim": 4,
+    "num_hidden": [4], "hid_S": 4, "hid_T": 8, "N_T": 2,
 }  # fmt: skip
 SMALL_FMANET: dict[str, object] = {
     "dim": 12, "ds_kernel_size": 6, "us_kernel_size": 3, "num_RDB": 1, "growth_rate": 4, "num_dense_layer": 1,
@@ -181,6 +191,9 @@ def test_the_parameter_counts_equal_those_of_the_official_classes() -> None:
         "FSRCNN",
         "FMANet",
         "MemoryPrediction",
+        "ConvLSTM",
+        "SimVP",
+        "RecurrentLKVSR",
         *(name for name in COUNTS if COUNTS[name] is memory_edvr),
     }
     assert {manifest["arch"] for manifest in official} == set(COUNTS) - unpublished
@@ -243,6 +256,8 @@ def test_networks_have_the_published_number_of_parameters() -> None:
     published = {
         "test/DnCNN/dncnn_25.yml": 0.555137,  # the values in KAIR's file
         "train/EDVR/edvr_l_x4_reds.yml": 20.6,
+        "train/ConvLSTM/convlstm_moving_mnist.yml": 11.675648,  # of OpenSTL's class, without layers that never run
+        "train/SimVP/simvp_moving_mnist.yml": 58.0,
         "train/NAFSSR/nafssr_t_x4.yml": 0.46,
         "train/NAFSSR/nafssr_s_x2.yml": 1.54,
         "train/NAFSSR/nafssr_s_x4.yml": 1.56,
@@ -284,6 +299,8 @@ def small_samples(options: Options) -> dict[str, Any]:
         return {}
     if options.model_type == "StereoModel":
         return {"gt_size_h": side, "gt_size_w": 2 * side}
+    if section.type == "MixedDataset":
+        return {"datasets": [dict(member) | {"gt_size": 16, "num_frame": 3} for member in section.args["datasets"]]}
     long = "Recurrent" in section.type and section.args["num_frame"] > 0
     return {"gt_size": side, "num_frame": 3} if long else {"gt_size": side}
 
@@ -296,10 +313,16 @@ def reduced(options: Options) -> list[str]:
         overrides.append("network_g.window_size=[3, 4, 4]")
     if options.network_g.type == "RealViformer":
         overrides += ["network_g.num_feat=16", "network_g.num_blocks=[1, 1, 1, 1]", "network_g.squeeze_factor=[4]"]
+    if options.network_g.type == "RecurrentLKVSR":
+        frames = min(2, options.datasets["train"].schedule["long"].num_frame)
+        phase = {"from_step": 2, "num_frame": frames, "gt_size": 16, "batch_size_per_gpu": 1}
+        overrides += ["network_g.num_feat=16", f"datasets.train.schedule.long={phase}"]
     if options.network_g.type.endswith("Local"):
         overrides.append("network_g.train_size=[1, 3, 32, 32]")
     overrides += [f"datasets.{key}.num_worker_per_gpu=0" for key in options.datasets]
-    if options.model_type == "PredictionModel":
+    made = [key for key, section in options.datasets.items() if "num_sequence" in section.dataset.args]
+    overrides += [f"datasets.{key}.num_sequence=2" for key in made]
+    if options.network_g.type == "MemoryPrediction":
         channels = [3, *[4] * (len(options.network_g.args["channels"]) - 2), 8]
         overrides += [f"network_g.channels={channels}", "network_g.embed_size=8"]
         overrides += [f"network_g.{side}=16" for side in "HW" if options.network_g.args[side]]
@@ -308,7 +331,7 @@ def reduced(options: Options) -> list[str]:
         overrides.append("prediction.pictures=1")
     if options.train is None:
         return overrides
-    overrides += [f"datasets.train.{name}={value}" for name, value in small_samples(options).items()]
+    overrides += [f"datasets.train.{name}={json.dumps(value)}" for name, value in small_samples(options).items()]
     overrides += ["datasets.train.batch_size_per_gpu=1", "datasets.train.dataset_enlarge_ratio=1"]
     if options.network_d is not None:
         overrides.append("network_d={type: UNetDiscriminatorSN, num_in_ch: 3, num_feat: 4}")  # for images of any size

@@ -123,6 +123,12 @@ def _test_row(path: Path) -> list[str]:
 def _patch(section: DatasetOptions) -> str:
     """Return the size of the GT crop of a sample: frames x height x width."""
     arguments = section.dataset.args
+    if "datasets" in arguments:  # the sets of a mixture have the same sizes
+        arguments = arguments["datasets"][0]
+    if section.schedule:
+        first = next((phase for phase in section.schedule.values() if phase.from_step == 1), None)
+        if first is not None and first.num_frame is not None:
+            arguments = {**arguments, "num_frame": first.num_frame}
     if "frames_ahead" in arguments:  # frame prediction
         return f"{arguments['input_size']} + {arguments['frames_ahead']} x {arguments['H']}x{arguments['W']}"
     if arguments.get("gt_size") is None:

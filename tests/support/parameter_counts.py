@@ -126,6 +126,11 @@ def nanovsr(a: Arguments) -> int:
     return block(3, c) + 2 * a["num_blocks"] * block(c, c) + conv(2 * c, c, 1) + steps + conv(32, 3)
 
 
+def recurrent_lkvsr(a: Arguments) -> int:
+    c = a["num_feat"]
+    return conv(6 + c, c) + conv(6 + 2 * c, c) + 4 * a["num_block"] * conv(c, c) + conv(c, 3 * a.get("scale", 4) ** 2)
+
+
 def naf_block(c: int) -> int:
     depthwise = 2 * c * 9 + 2 * c
     attention = conv(c, c, 1)
@@ -449,6 +454,7 @@ COUNTS: dict[str, Callable[[Arguments], int]] = {
     "NAFNetSR": nafnetsr,
     "NAFSSR": nafssr,
     "NanoVSR": nanovsr,
+    "RecurrentLKVSR": recurrent_lkvsr,
     "RCAN": rcan,
     "RRDBNet": rrdbnet,
     "RealBasicVSRNet": realbasicvsr,

@@ -33,6 +33,7 @@ COUNTS = {  # images that each set of this tree is measured on, by the names tha
     "OST300": 2,
     "Set8": 3,
     "DAVIS-test": 3,
+    "DAVIS_aside": 4 * 40,
     "DVD10": 10 * 3,
     "GoPro11": 3,
     "LDV-val": 3,
@@ -164,6 +165,8 @@ def _same_size(root: Path) -> None:
     clips += ["DVD/GT/720p_240fps_2", *(f"DVD/GT/IMG_{n:04d}" for n in (3, 21, 30, 31, 32, 33, 37, 39, 49))]
     for seed, clip in enumerate(clips):
         write_frames(root / clip, 5 if clip.startswith("DAVIS/") else 3, (32, 32), seed=150 + seed)
+    for seed, clip in enumerate(("blackswan", "camel", "car-shadow", "goat")):
+        write_frames(root / "DAVIS/JPEGImages/480p" / clip, 40, (32, 32), seed=180 + seed)
     for gt, lq in pairs.items():
         _reduce(root / gt, root / lq, 1)
 

@@ -8,6 +8,7 @@ if TYPE_CHECKING:  # for type checkers and editors; a test compares them with th
     from vsr.archs.basicvsr import BasicVSR as BasicVSR
     from vsr.archs.basicvsr import IconVSR as IconVSR
     from vsr.archs.basicvsrpp import BasicVSRPlusPlus as BasicVSRPlusPlus
+    from vsr.archs.convlstm import ConvLSTM as ConvLSTM
     from vsr.archs.discriminators import UNetDiscriminatorSN as UNetDiscriminatorSN
     from vsr.archs.discriminators import VGGStyleDiscriminator as VGGStyleDiscriminator
     from vsr.archs.dncnn import DnCNN as DnCNN
@@ -44,8 +45,10 @@ if TYPE_CHECKING:  # for type checkers and editors; a test compares them with th
     from vsr.archs.rcan import RCAN as RCAN
     from vsr.archs.realbasicvsr import RealBasicVSRNet as RealBasicVSRNet
     from vsr.archs.realviformer import RealViformer as RealViformer
+    from vsr.archs.recurrent_lkvsr import RecurrentLKVSR as RecurrentLKVSR
     from vsr.archs.ridnet import RIDNet as RIDNet
     from vsr.archs.rrdbnet import RRDBNet as RRDBNet
+    from vsr.archs.simvp import SimVP as SimVP
     from vsr.archs.span import SPAN as SPAN
     from vsr.archs.spynet import SpyNet as SpyNet
     from vsr.archs.srvgg import SRVGGNetCompact as SRVGGNetCompact

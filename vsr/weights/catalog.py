@@ -89,6 +89,8 @@ CATALOG["clean video, x4"] = [
     Entry("MIA-VSR", "train/MIAVSR/miavsr_reds", "test/MIAVSR/miavsr_reds4", "miavsr_reds"),
     Entry("NanoVSR: small", "train/NanoVSR/nanovsr_reds", "test/NanoVSR/nanovsr_reds4", "nanovsr_644k"),
     Entry("TSPANv2", "train/TSPANv2/tspanv2_x4_reds"),
+    Entry("RecurrentLKVSR: [trains on a CPU](vid4.md)", "train/RecurrentLKVSR/recurrent_lkvsr_x4",
+        checked="trained from scratch, and measured on Vid4"),
     Entry("EDVR-M [with a memory](memory-edvr.md)", "train/MemoryEDVR/pixpatch_pcd",
         checked="not measured with PCD; the memory gains in a small network without it, on noisy frames"),
     Entry("DUF, 52 layers: for blurred and subsampled frames", weights="duf_x4_52l", network={"type": "DUF"}),
@@ -174,6 +176,10 @@ CATALOG["frame prediction"] = [
     Entry("U-Net [with a memory](prediction.md)", "train/MemoryPrediction/unet_spatial_weight_pixwise_humaneva",
         "test/MemoryPrediction/unet_spatial_weight_pixwise_humaneva",
         checked="its demo beats a copy of the last frame"),
+    Entry("[ConvLSTM](prediction.md)", "train/ConvLSTM/convlstm_moving_mnist", "test/ConvLSTM/convlstm_moving_mnist",
+        checked="same outputs as OpenSTL"),
+    Entry("[SimVP](prediction.md)", "train/SimVP/simvp_moving_mnist", "test/SimVP/simvp_moving_mnist",
+        checked="same outputs as OpenSTL"),
 ]
 CATALOG["part of a training"] = [
     Entry("optical flow of the BasicVSR family", weights="spynet_sintel_final", network={"type": "SpyNet"}),

@@ -13,7 +13,17 @@ from typing import Any
 from torch import Tensor
 
 from vsr.weights.detect_basicsr import duf, ecbsr, ridnet, toflow
-from vsr.weights.detect_clips import fastdvdnet, iart, lkvsr, miavsr, nanovsr, realbasicvsr, realviformer, tspanv2
+from vsr.weights.detect_clips import (
+    fastdvdnet,
+    iart,
+    lkvsr,
+    miavsr,
+    nanovsr,
+    realbasicvsr,
+    realviformer,
+    recurrent_lkvsr,
+    tspanv2,
+)
 from vsr.weights.detect_images import (
     dncnn,
     edsr,
@@ -287,6 +297,7 @@ _FAMILIES: tuple[tuple[tuple[str, ...], Callable[[Shapes, Assumed], dict[str, An
     ((r"implicit_warp\.", r"swin_backbone\."), iart),
     ((r"patch_align\.",), miavsr),
     ((r"fusion\.weight", r"subpixels\."), lkvsr),
+    ((r"backward_trunk\.0\.", r"subpixels\."), recurrent_lkvsr),
     ((r"temp1\.inc\.convblock\.", r"temp2\.outc\."), fastdvdnet),
     ((r"feat_extract\.rbr_", r"forward_net\."), nanovsr),
     ((r"m_layers\.0\.blocks\.0\.c1_r\.", r"m_upsample\."), tspanv2),

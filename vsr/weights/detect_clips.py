@@ -79,6 +79,19 @@ def _is_square(number: float) -> bool:
     return math.isqrt(int(number)) ** 2 == number
 
 
+def recurrent_lkvsr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
+    del assume  # its tensors determine everything
+    num_feat, channels, *_ = shapes["backward_trunk.0.weight"]
+    num_in_ch = (channels - num_feat) // 2
+    return {
+        "type": "RecurrentLKVSR",
+        "num_feat": num_feat,
+        "num_block": len({name for name in shapes if name.startswith("backward_trunk.") and ".conv1.weight" in name}),
+        "scale": root(shapes["subpixels.weight"][0] // num_in_ch, "subpixels.weight: channels / num_in_ch"),
+        **unless_rgb(num_in_ch),
+    }
+
+
 def nanovsr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
     del assume  # its tensors determine everything
     last_step = root(shapes["upsample2.conv.weight"][0] // 32, "upsample2.conv.weight: channels / 32")

@@ -63,6 +63,8 @@ def _summed_inputs(weight: Tensor, wanted: int, num_frame: int | None) -> Tensor
     channels = weight.shape[1]
     if channels == wanted + 2:  # the image, then features or a noise map
         return torch.cat((weight[:, :3].sum(1, keepdim=True), weight[:, 3:]), 1)
+    if channels == wanted + 4:  # two images, then features
+        return torch.cat((weight[:, :6].unflatten(1, (2, 3)).sum(2), weight[:, 6:]), 1)
     if channels == 3 * wanted and wanted == num_frame:  # frame after frame
         return weight.unflatten(1, (wanted, 3)).sum(2)
     if channels == 3 * wanted and wanted in UNSHUFFLED:  # colour after colour
