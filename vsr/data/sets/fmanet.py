@@ -30,22 +30,28 @@ ALL_REDS = 270  # number of clips in train and val
 
 @DATASETS.register
 class FMANetDataset(TrainClips):
-    """Windows of blurred LQ frames; GT, sharp LQ and optical flow of each frame.
+    """Training set for FMA-Net. A sample is a window of blurred LQ frames, with the GT, the sharp LQ and the optical
+    flow of each frame.
 
     All are cut by one window and flipped alike: horizontally and vertically, each at random; a flip turns the flow.
     With val_partition the roots may be nested as REDS's archives unpack, and a clip is called by its last folder.
 
     Args:
-        dataroot_gt: Root of the sharp clips, see VideoTrainDataset; each root must be named.
-        dataroot_lq: Root of the blurred LQ clips; None: made from GT by ``degradations``.
-        dataroot_lq_sharp: Root of the sharp LQ clips; None: made from GT by antialiased bicubic downscaling.
-        dataroot_flow: Root of the optical flows, see VideoTrainDataset: from each inner frame of a clip to its
-            neighbours.
-        find_flow: Compute the optical flow by DIS in training if there is no dataroot_flow; about 3 ms each.
-        scale: GT size / LQ size.
-        gt_size: Side of the crop, or [height, width], in GT pixels, multiples of scale; whole: no crop.
-        num_frame: Frames of a window, odd, 3 or more; network_g.num_seq.
-        val_partition: REDS clips to exclude: REDS4 (000, 011, 015, 020) or official (240 to 269); None: none.
+        dataroot_gt: Root folder of the sharp GT clips, as in VideoTrainDataset. vsr does not infer the path of one root
+            from another root.
+        dataroot_lq: Root folder of the blurred LQ clips. null: ``degradations`` make these clips from GT.
+        dataroot_lq_sharp: Root folder of the sharp LQ clips. null: vsr makes these clips from GT by antialiased bicubic
+            downscaling.
+        dataroot_flow: Root folder of the optical flows, as in VideoTrainDataset. It must hold the flows from each frame
+            to its neighbours, except for the frames at the ends of a clip.
+        find_flow: Compute the optical flow during training with OpenCV's DIS method, instead of reading it from
+            dataroot_flow. Each flow takes about 3 ms.
+        scale: Upscaling factor: GT size / LQ size.
+        gt_size: Size of the random crop (patch) in GT pixels: one number for a square, or [height, width]. Each side
+            must be a multiple of scale. whole: train without a crop.
+        num_frame: Number of frames in a window: an odd number, 3 or more. It must equal network_g.num_seq.
+        val_partition: REDS clips to exclude from training: REDS4 (000, 011, 015, 020) or official (240 to 269). null:
+            no clip is excluded.
         use_hflip: Random horizontal flips.
         use_vflip: Random vertical flips.
 
@@ -150,18 +156,23 @@ class FMANetDataset(TrainClips):
 
 @DATASETS.register
 class FMANetTestDataset(VideoTestDataset):
-    """A window around every frame of every clip, except at the ends of the clips, where FMA-Net is not measured.
+    """Test set for FMA-Net. A sample is a window around one frame. By default the frames at the ends of each clip are
+    skipped, because FMA-Net is not measured on these frames.
 
     Args:
-        dataroot_gt: As in VideoTestDataset; None: there is no ground truth.
-        dataroot_lq: Root of the blurred clips, as in VideoTestDataset; None: made from GT by ``degradations``.
-        dataroot_flow: Root of optical flows, for a changed network that takes them; see VideoTestDataset.
-        scale: GT size / LQ size.
-        num_frame: Frames of a window; network_g.num_seq.
-        padding: Padding of windows that reach beyond a clip, see VideoTestDataset; drop: exclude these windows.
-        gt_frames: GT of the centre frame of a window, or of all its frames, for the validation of stage 1.
-        val_partition: REDS clips to use: REDS4 or official; None: all. Clips are then named by their last folder, as in
-            FMANetDataset.
+        dataroot_gt: Root folder of the GT clips, as in VideoTestDataset. null: there is no ground truth.
+        dataroot_lq: Root folder of the blurred LQ clips, as in VideoTestDataset. null: ``degradations`` make these
+            clips from GT.
+        dataroot_flow: Root folder of the optical flows, as in VideoTestDataset. Only a modified network that takes
+            flows as input needs them.
+        scale: Upscaling factor: GT size / LQ size.
+        num_frame: Number of frames in a window. It must equal network_g.num_seq.
+        padding: How to pad windows that reach beyond the ends of a clip, as in VideoTestDataset. drop: skip these
+            windows.
+        gt_frames: Which frames of a window have GT: the centre frame, or all frames. The validation of FMA-Net's first
+            training stage needs all.
+        val_partition: REDS clips to use: REDS4 or official. With either value, a clip is named after its last folder,
+            as in FMANetDataset. null: all clips.
 
     The other arguments are those of VideoTestDataset.
     """

@@ -19,7 +19,8 @@ _OWN = {"name": "", "weight": None, "degradations": ()}  # keys of a part that a
 
 @DATASETS.register
 class MixedDataset(Dataset[Sample]):
-    """Mix of training sets with samples of the same shape: an epoch has samples of each in proportion to its weight.
+    """Mix of several training sets, whose samples must have the same shape. Each set's share of an epoch is
+    proportional to the weight of that set.
 
     An item is ``dataset[index, draw]``, as in every training set. The numbers of the set are dealt out to the parts in
     proportion to their weights, so many that an epoch takes every sample of every part at least once. A part that has
@@ -28,8 +29,9 @@ class MixedDataset(Dataset[Sample]):
     other, and an epoch takes each sample once.
 
     Args:
-        datasets: The data sets to mix: ``type`` and arguments of each, with ``weight``, ``name`` and ``degradations``.
-        scale: GT size / LQ size, of all parts.
+        datasets: The data sets to mix. Each entry has a ``type`` and the arguments of that type, and may have
+            ``weight``, ``name`` and ``degradations``.
+        scale: Upscaling factor of all the data sets: GT size / LQ size.
         seed: Random seed of the run.
 
     Raises:

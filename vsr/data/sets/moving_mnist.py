@@ -39,7 +39,7 @@ VAL_SHARE = 12  # the last twelfth of the training digits, 5,000 in MNIST, is th
 
 @DATASETS.register
 class MovingMNISTDataset(Dataset[Sample]):
-    """Moving MNIST: grey sequences of two digits that move and bounce off the edges, for `color: gray`.
+    """Moving MNIST: grey sequences of two digits that move and bounce off the edges. Use it with `color: gray`.
 
     The partitions share no digit. `train` makes a fresh sequence for each draw from the first 55,000 training digits.
     `val` makes its sequences from the other 5,000. `test` reads mnist_test_seq.npy if that is in dataroot and has the
@@ -48,10 +48,11 @@ class MovingMNISTDataset(Dataset[Sample]):
 
     Args:
         dataroot: Folder with MNIST's train-images-idx3-ubyte and t10k-images-idx3-ubyte, with or without .gz.
-        partition: train, val or test.
+        partition: Split of the data set: train, val or test.
         input_size: Number of input frames.
         frames_ahead: Number of frames to predict.
-        num_sequence: Number of sequences; in training, of an epoch. Of the test file the first ones are used.
+        num_sequence: Number of sequences; in training, the number per epoch. If the test file mnist_test_seq.npy is
+            read, its first sequences are used.
         W: Width of a frame.
         H: Height of a frame.
         seed: Random seed of the run.

@@ -33,7 +33,7 @@ CHECKED_AT_START = 1000  # evenly spaced images whose sizes are compared before 
 
 @DATASETS.register
 class PairedImageDataset(Dataset[Sample]):
-    """Pairs of GT and LQ images, found by their names at any depth below the two dataroots.
+    """Pairs of GT and LQ images. The images may be at any depth below the two dataroots, and are paired by name.
 
     A root that has videos and no images gives their frames, as ``video/00000000.png`` and so on.
 
@@ -41,30 +41,35 @@ class PairedImageDataset(Dataset[Sample]):
     all that is random depends on (seed, draw, index) alone. Without, an item is a whole pair.
 
     Args:
-        dataroot_gt: Folder of the GT images, or a list of folders; None: no GT, in tests or with train.teacher.
-        dataroot_lq: Folder of the LQ images, or a list in the order of dataroot_gt; None: made from GT by antialiased
-            bicubic downscaling, of GT's bit depth. Several folders may go with one of GT.
-        extra: Further entries of samples, such as {mask: datasets/masks}: for each a folder or LMDB with a picture or
-            an array (.npy) for each image.
-        scale: GT size / LQ size.
-        gt_size: Side of the crop, or [height, width], in GT pixels, multiples of scale; whole: train without a crop;
-            None: a test set of whole images.
+        dataroot_gt: Folder of the GT images, or a list of folders. null: there is no GT, which is allowed in tests, and
+            in training with train.teacher.
+        dataroot_lq: Folder of the LQ images, or a list of folders in the same order as dataroot_gt. Several LQ folders
+            may share one GT folder. null: vsr makes LQ from GT by antialiased bicubic downscaling, with the bit depth
+            of GT.
+        extra: Further entries of each sample, such as {mask: datasets/masks}. Each name maps to a folder or LMDB that
+            has a picture or an array (.npy) for each image.
+        scale: Upscaling factor: GT size / LQ size.
+        gt_size: Size of the random crop (patch) in GT pixels: one number for a square, or [height, width]. Each side
+            must be a multiple of scale. whole: train without a crop. null: the data set is a test set of whole images.
         use_hflip: Random horizontal flips, in training.
-        use_rot: Random vertical flips and transpositions (rotations by 90 degrees), in training; oblong crops are only
-            flipped.
-        gt_downscale: Downscale the GT files by this factor first.
-        enlarge_small: Enlarge sides below gt_size to it, instead of refusing the image. GT from which LQ is made is
-            stretched; pairs are mirrored at their bottom and right, as in NAFNet.
-        color: y: luma of BT.601 in studio range, one channel, as in BasicSR; it needs color: gray for the whole file.
-        filename_tmpl: Name of an LQ image, without suffix, for the name {} of its GT image. Prefixes and suffixes that
-            all names of a folder share are found without it.
-        meta_info_file: List of the images to use, lines ``name (h,w,c)``; with several roots the images of that name in
-            each, or ``root/name`` with the name of the folder, or its number if several folders have the same name. Or
-            a list of pairs with any names: lines ``gt, lq``, the paths below the two roots.
-        cache_data: Keep the decoded images in memory.
-        io_backend: Where the images are: {type: disk} in files, {type: lmdb} in LMDBs at the dataroots.
-        degradations: Degradations that make LQ from GT, instead of bicubic downscaling. With dataroot_lq only USM is
-            allowed, which then sharpens GT only.
+        use_rot: In training, flip samples vertically and transpose them at random (rotation by 90 degrees). Crops that
+            are not square are only flipped.
+        gt_downscale: Downscale the GT images by this factor before they are used.
+        enlarge_small: Enlarge an image that is smaller than gt_size, instead of failing with an error. If LQ is made
+            from GT, the short sides of GT are stretched to gt_size. If LQ is read from files, both images are padded by
+            mirroring at the bottom and on the right, as in NAFNet.
+        color: y: use only the Y channel (luma of BT.601 in studio range), as BasicSR does. This needs color: gray at
+            the top level of the option file.
+        filename_tmpl: Template for the file name of an LQ image, without the file extension. {} stands for the name of
+            the GT image, as in {}x4. You need no template for a prefix or suffix that all names in a folder share.
+        meta_info_file: Text file that lists the images to use, in lines of the form ``name (h,w,c)``. With several
+            roots, ``name`` selects the image of that name in every root, and ``root/name`` selects it in one root. Here
+            ``root`` is the name of the root's folder, or its number if several folders have the same name. The file may
+            instead list pairs with any names, in lines of the form ``gt, lq``: the paths below the two roots.
+        cache_data: Cache the decoded images in memory (RAM).
+        io_backend: How the images are stored. {type: disk}: as files. {type: lmdb}: each dataroot is an LMDB.
+        degradations: Degradations that make LQ from GT, instead of bicubic downscaling. If dataroot_lq is set, the only
+            degradation allowed is USM, which then sharpens GT and does not change LQ.
         seed: Random seed of the run.
 
     Raises:

@@ -55,31 +55,40 @@ class PairedStereoImageDataset(Dataset[Sample]):
     that is random depends on (seed, draw, index) alone. Without, an item is a whole pair.
 
     Args:
-        dataroot_gt: Folder of the GT pairs; None: no GT, in tests or with train.teacher.
-        dataroot_lq: Folder of the LQ pairs; None: made from GT by antialiased bicubic downscaling, of GT's bit depth.
-        dataroot_disparity: Folder of the left views' true disparities, x_left - x_right in GT pixels, for the metrics
-            that need them, in tests: ``KEY.png`` (16 bits, times 256, 0 unknown), ``KEY.pfm`` or ``KEY.npy`` (NaN,
-            infinity or 0 unknown), of GT's size, or ``KEY/disp0.pfm`` and so on; None: unknown.
-        frame_packing: Each picture or frame of a video holds both views, in its halves: side_by_side or top_bottom
-            with the left view first, cross_eyed with the left view on the right; None: each view is a file.
-        extra: Further entries of samples, such as {mask: datasets/masks}: for each a folder or LMDB with a picture or
-            an array (.npy) for each view, named like the view or like 0001/mask0 and 0001/mask1, or an array for
-            each pair. Maps have the channels of the left view, then those of the right one.
-        scale: GT size / LQ size.
-        gt_size: Side of the crop, or [height, width], in GT pixels, multiples of scale; whole: train without a crop;
-            None: a test set of whole images, or gt_size_h and gt_size_w.
-        gt_size_h, gt_size_w: Height and width of the crop, GT pixels, multiples of scale; instead of gt_size.
-        use_hflip: Random horizontal flips that also swap the views, in training: a mirrored left view is a right one.
+        dataroot_gt: Folder of the GT pairs. null: there is no GT, which is allowed in tests, and in training with
+            train.teacher.
+        dataroot_lq: Folder of the LQ pairs. null: vsr makes LQ from GT by antialiased bicubic downscaling, with the bit
+            depth of GT.
+        dataroot_disparity: Folder of the true disparity maps of the left views, for the metrics that need them. Only
+            test sets take it. A map has the size of GT, and holds x_left - x_right in GT pixels. The file of the pair
+            KEY is ``KEY.png`` (16 bits, disparity times 256; 0 means unknown), ``KEY.pfm`` or ``KEY.npy`` (NaN,
+            infinity or 0 means unknown), or has a name such as ``KEY/disp0.pfm``. null: the true disparity is unknown.
+        frame_packing: Set this if each picture or video frame holds both views, one in each half. side_by_side has the
+            left view on the left, top_bottom has the left view on top, and cross_eyed has the left view on the right.
+            null: each view is a separate file.
+        extra: Further entries of each sample, such as {mask: datasets/masks}. Each name maps to a folder or LMDB that
+            has a picture or an array (.npy) for each view, or one array for each pair. The file of a view has the name
+            of that view, or a name such as 0001/mask0 and 0001/mask1. In a sample, a map has the channels of the left
+            view, then the channels of the right view.
+        scale: Upscaling factor: GT size / LQ size.
+        gt_size: Size of the random crop (patch) in GT pixels: one number for a square, or [height, width]. Each side
+            must be a multiple of scale. whole: train without a crop. null: gt_size_h and gt_size_w set the crop;
+            without these two, the data set is a test set of whole images.
+        gt_size_h, gt_size_w: Height and width of the crop in GT pixels; both must be multiples of scale. Set either
+            these two or gt_size.
+        use_hflip: In training, flip pairs horizontally at random. A flip also swaps the two views, because a mirrored
+            left view is a right view.
         use_vflip: Random vertical flips of both views, in training.
-        use_rot: Must be false: the views of a rotated pair would differ along columns.
+        use_rot: Must be false, because rotating a stereo pair would make its horizontal disparity vertical.
         flip_RGB: Random permutation of the colour channels, the same for all images of a sample, in training.
-        random_offset: Largest random horizontal offset of the right view's crop from the left one's, in LQ pixels, in
-            training. An offset to the left reduces all disparities, and can make those of far points negative.
-        meta_info_file: List of the pairs to use, lines ``name`` or ``name (h,w,c)``.
-        cache_data: Keep the decoded images in memory.
-        io_backend: Where the images are: {type: disk} in files, {type: lmdb} in LMDBs at the dataroots.
+        random_offset: In training, shift the crop of the right view horizontally against the crop of the left view, by
+            a random offset of up to this many LQ pixels. An offset to the left reduces all disparities, and can make
+            the disparities of far points negative.
+        meta_info_file: Text file that lists the pairs to use, in lines of the form ``name`` or ``name (h,w,c)``.
+        cache_data: Cache the decoded images in memory (RAM).
+        io_backend: How the images are stored. {type: disk}: as files. {type: lmdb}: each dataroot is an LMDB.
         degradations: Degradations that make LQ from GT, instead of bicubic downscaling. Both views get the same
-            kernels, qualities and strengths, but each its own noise.
+            kernels, qualities and strengths, but each view gets its own noise.
         seed: Random seed of the run.
 
     Raises:

@@ -72,29 +72,33 @@ class _NextFrames(Dataset[Sample]):
     whose items are in order and the same at every time.
 
     Args:
-        dataroot: The data set's folder; or the folder of clips itself, of frames or of video files; or an LMDB.
-        partition: train, val or test.
+        dataroot: Folder of the data set. It may also be the folder that holds the clips (as folders of frames or as
+            video files), or an LMDB.
+        partition: Split of the data set: train, val or test.
         input_size: S, the number of input frames.
         frames_ahead: N, the number of frames to predict.
-        frame_interval: d, the distance between neighbouring frames, in frames.
-        random_interval: In training, draw the distance of each sample uniformly from 1 to frame_interval. A clip still
-            needs the frames that frame_interval asks for.
+        frame_interval: d, the distance between neighbouring frames of a sample, counted in frames of the clip.
+        random_interval: In training, choose the distance at random for each sample, uniformly from 1 to frame_interval.
+            A clip must still be long enough for the full frame_interval.
         W: Width to which frames are resized (area interpolation), regardless of their aspect ratio.
-        H: Height likewise.
-        with_flow: Compute the optical flow, the target of PredictionModel with test_type opticalflow.
-        extra: Further entries of the input frames, such as {mask: datasets/masks}: for each a folder or LMDB with a
-            picture or an array (.npy) for each frame, or one for each clip. Maps are resized like the frames.
-        frames: [first, last] frame of each clip to use, negative ones counted from its end; None: all.
-        samples_per_clip: Samples of each clip, spread evenly over it; None: all. A clip has hundreds of similar ones:
-            for validation a few are enough.
-        allow_gaps: Accept clips with missing frames: names 7, 8, 10.
-        deinterlace: For video files: auto, off, frames, fields or film, as in `vsr restore`; None: those that are
-            marked as interlaced get one picture per frame.
-        meta_info_file: csv list of the partition's clips, one a line in the first column; None:
-            <partition>_list.csv in dataroot.
-        cache_data: Keep the reduced frames in memory.
-        io_backend: Where the frames are: {type: disk} in files, {type: lmdb} in an LMDB.
-        degradations: Degradations of the resized input frames; the target stays clean.
+        H: Height to which frames are resized, in the same way as for W.
+        with_flow: Add the optical flow to each sample. PredictionModel with test_type opticalflow uses this flow as its
+            target.
+        extra: Further entries of each sample, such as {mask: datasets/masks}. Each name maps to a folder or LMDB that
+            has a picture or an array (.npy) for each input frame, or one such file for each clip. Maps are resized like
+            the frames.
+        frames: [first, last]: the range of frames to use in each clip. Frames are counted from 0, the last frame is
+            included, and negative numbers count from the end: -1 is the last frame of a clip. null: all frames.
+        samples_per_clip: Number of samples to take from each clip, spread evenly over the clip. null: all samples. A
+            clip has hundreds of similar samples, so a few are enough for validation.
+        allow_gaps: Accept clips with missing frames, such as a clip whose frames are numbered 7, 8, 10.
+        deinterlace: How video files are deinterlaced: auto, off, frames, fields or film, as in `vsr restore`. null:
+            videos that are marked as interlaced are deinterlaced, and each frame gives one picture.
+        meta_info_file: CSV file that lists the clips of the partition, with one clip name in the first column of each
+            line. null: the file <partition>_list.csv in dataroot.
+        cache_data: Cache the resized frames in memory (RAM).
+        io_backend: How the frames are stored. {type: disk}: as files. {type: lmdb}: in an LMDB.
+        degradations: Degradations that are applied to the resized input frames. The target is not degraded.
         seed: Random seed of the run.
 
     Raises:
@@ -383,7 +387,8 @@ class _NextFrames(Dataset[Sample]):
 
 @DATASETS.register
 class CharadesDataset(_NextFrames):
-    """Charades: <dataroot>/Charades_v1_480_img/<clip>/<frame>.jpg, or the videos in <dataroot>/Charades_v1_480.
+    """The Charades data set, for frame prediction. It reads the frames
+    <dataroot>/Charades_v1_480_img/<clip>/<frame>.jpg, or the videos in <dataroot>/Charades_v1_480.
 
     Without csv lists 80 % of the clips train, 10 % validate and 10 % test, by a hash of the name: a clip's partition
     is the same on every machine, whatever other clips there are.
@@ -401,7 +406,8 @@ class CharadesDataset(_NextFrames):
 
 @DATASETS.register
 class HumanEvaDataset(_NextFrames):
-    """HumanEva: <dataroot>/image/S1_Box_1_(C1)/000000.jpg, or the videos <dataroot>/video/S1/Box_1_(C1).avi.
+    """The HumanEva data set, for frame prediction. It reads frames such as <dataroot>/image/S1_Box_1_(C1)/000000.jpg,
+    or videos such as <dataroot>/video/S1/Box_1_(C1).avi.
 
     train_list.csv, val_list.csv and test_list.csv in <dataroot> name the clips of each partition, as
     S1_Box_1_(C1), S1/Box_1_(C1) or with .avi.
@@ -422,7 +428,8 @@ class HumanEvaDataset(_NextFrames):
 
 @DATASETS.register
 class NextFrameDataset(_NextFrames):
-    """Any clips: folders of images or video files at any depth below <dataroot>, or one of them.
+    """Your own clips, for frame prediction. A clip is a folder of images or a video file, at any depth below
+    <dataroot>. <dataroot> may also be a single clip.
 
     A clip's name is its path. The partition says whether the set trains. Without csv lists all clips belong to it:
     partitions have roots, meta_info_files or ``frames`` of their own.

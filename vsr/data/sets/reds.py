@@ -38,8 +38,8 @@ class _REDS(TrainClips):
     folder, so that ``exclude_clips`` and lists need no more than 000. Any number of clips and of frames will do.
 
     Args:
-        val_partition: The clips to exclude: REDS4 (000, 011, 015, 020), official (240 to 269, which are the official
-            validation clips 000 to 029); None: none.
+        val_partition: Validation clips to exclude from training: REDS4 (000, 011, 015, 020) or official (240 to 269,
+            which are the official validation clips 000 to 029). null: no clip is excluded.
         test_mode: Use only the clips of val_partition instead of excluding them.
     """
 
@@ -92,13 +92,17 @@ class _REDS(TrainClips):
 
 @DATASETS.register
 class REDSDataset(_REDS):
-    """Windows of REDS with the GT of the centre frame: BasicSR's data set of EDVR's recipes."""
+    """REDS training set for window networks, as in BasicSR's recipes for EDVR. A sample is a window of frames, with the
+    GT of the centre frame.
+    """
 
     window = True
 
 
 @DATASETS.register
 class REDSRecurrentDataset(_REDS):
-    """Sequences of REDS, each frame with its GT: BasicSR's data set of BasicVSR's recipes."""
+    """REDS training set for recurrent networks, as in BasicSR's recipes for BasicVSR. A sample is a sequence of frames,
+    with the GT of every frame.
+    """
 
     window = False

@@ -28,19 +28,19 @@ CHECKED_AT_START = 1000  # evenly spaced images whose headers are read before th
 
 @DATASETS.register
 class SingleImageDataset(Dataset[Sample]):
-    """LQ images without GT: tests restore and save them, without metrics.
+    """Test set of LQ images without GT. A test restores and saves the images, and computes no metric that needs GT.
 
     Args:
-        dataroot_lq: Folder of images and of videos, whose frames count as images, at any depth; or one image or
-            video; or with io_backend lmdb an LMDB.
-        extra: Further entries of samples, such as {mask: datasets/masks}: for each a folder or LMDB with a picture or
-            an array (.npy) for each image.
-        color: y: luma of BT.601 in studio range, as in PairedImageDataset.
-        meta_info_file: List of the images to use, lines ``name (h,w,c)``; a video's frames are
-            ``video/00000000.png`` and so on.
-        io_backend: Where the images are: {type: disk} in files, {type: lmdb} in an LMDB.
-        deinterlace: For video files: auto, off, frames, fields or film, as in `vsr restore`; None: those that are
-            marked as interlaced get one picture per frame.
+        dataroot_lq: Folder that holds images and videos at any depth; each frame of a video counts as an image. It may
+            also be a single image or video, or an LMDB if io_backend has the type lmdb.
+        extra: Further entries of each sample, such as {mask: datasets/masks}. Each name maps to a folder or LMDB that
+            has a picture or an array (.npy) for each image.
+        color: y: use only the Y channel (luma of BT.601 in studio range), as in PairedImageDataset.
+        meta_info_file: Text file that lists the images to use, in lines of the form ``name (h,w,c)``. The frames of a
+            video have names such as ``video/00000000.png``.
+        io_backend: How the images are stored. {type: disk}: as files. {type: lmdb}: in an LMDB.
+        deinterlace: How video files are deinterlaced: auto, off, frames, fields or film, as in `vsr restore`. null:
+            videos that are marked as interlaced are deinterlaced, and each frame gives one picture.
 
     Raises:
         FileNotFoundError: the root or the list is missing.

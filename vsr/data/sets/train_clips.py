@@ -25,35 +25,43 @@ class TrainClips(Dataset[Sample]):
     is draw 0.
 
     Args:
-        dataroot_gt: Root of the clips in high quality: a folder of clip folders, of video files, of frames (one clip),
-            a video file, or an LMDB; or a list of roots: clips are then named 'root/clip', after the folder, or after
-            its number if several folders have the same name. None: no GT, for training with train.teacher.
-        dataroot_lq: Root of the same clips in low quality, or a list in the order of dataroot_gt's; None: made from GT
-            by antialiased bicubic downscaling, of GT's bit depth.
-        dataroot_flow: Root of optical flows of LQ, or such a list: clip/{centre}_{neighbour}.npy, float32 (h, w, 2),
-            dx and dy in pixels, as `vsr data flow` makes them. Samples then have ``flow``.
-        extra: Further entries of samples, such as {mask: datasets/masks}: for each a folder or LMDB with a picture or
-            an array (.npy) for each frame, or one for each clip.
-        scale: GT size / LQ size.
-        num_frame: Frames of a sequence; odd for windows.
-        gt_size: Side of the crop, or [height, width], in GT pixels, multiples of scale; whole: no crop.
-        interval_list: Distances between the frames of a sequence; drawn for each sample.
-        random_reverse: Reverse the order of the frames of every second sequence.
+        dataroot_gt: Root of the ground truth (GT) clips. A root is a folder of clip folders, a folder of video files, a
+            folder of frames (one clip), a video file, or an LMDB. With a list of roots, clips are named 'root/clip',
+            where 'root' is the name of the root's folder, or its number if several folders have the same name. null:
+            there is no GT, for training with train.teacher.
+        dataroot_lq: Root of the same clips in low quality (LQ), or a list of roots in the same order as dataroot_gt.
+            null: vsr makes LQ from GT by antialiased bicubic downscaling, with the bit depth of GT.
+        dataroot_flow: Root of the optical flows of the LQ frames, or a list of roots in the same order as dataroot_gt.
+            `vsr data flow` makes the files, clip/{centre}_{neighbour}.npy. Each file holds dx and dy in pixels, as
+            float32 (h, w, 2). Samples then have the entry ``flow``.
+        extra: Further entries of each sample, such as {mask: datasets/masks}. Each name maps to a folder or LMDB that
+            has a picture or an array (.npy) for each frame, or one such file for each clip.
+        scale: Upscaling factor: GT size / LQ size.
+        num_frame: Number of frames in a sample. It must be odd if a sample is a window around a centre frame.
+        gt_size: Size of the random crop (patch) in GT pixels: one number for a square, or [height, width]. Each side
+            must be a multiple of scale. whole: train without a crop.
+        interval_list: Possible distances between neighbouring frames of a sample (temporal stride). One distance is
+            chosen at random for each sample.
+        random_reverse: Reverse the order of the frames of a sample with a probability of 0.5.
         use_hflip: Random horizontal flips.
-        use_rot: Random vertical flips and transpositions (rotations by 90 degrees); oblong crops are only flipped.
-        gt_downscale: Downscale the GT files by this factor first, to remove compression artefacts.
-        filename_tmpl: Name of an LQ frame, without suffix, for the name {} of its GT frame.
-        meta_info_file: List of the clips to use, lines ``folder n (h,w,c)``; of each the first n frames. Or
-            the list of `vsr data scan`: each shot is then a clip, named like film@120, without its bars.
-        clips: Names of the clips to use; None: all. With several roots 'clip' selects the clips of that name in each.
+        use_rot: Flip samples vertically and transpose them at random (rotation by 90 degrees). Crops that are not
+            square are only flipped.
+        gt_downscale: Downscale the GT frames by this factor before they are used, to remove compression artefacts.
+        filename_tmpl: Template for the file name of an LQ frame, without the file extension. {} stands for the name of
+            the GT frame, as in {}x4.
+        meta_info_file: Text file that lists the clips to use, in lines of the form ``folder n (h,w,c)``. The first n
+            frames of each clip are used. It may also be the list that `vsr data scan` writes: each shot is then a clip
+            with a name such as film@120, and its black bars are cropped.
+        clips: Names of the clips to use. null: all clips. With several roots, a name without a root selects the clip of
+            that name in every root.
         exclude_clips: Names of the clips to exclude.
-        frames: [first, last] of the frames to use of each clip, counted from 0, last included;
-            -1 is a clip's last.
-        cache_data: Keep the decoded frames in memory.
-        io_backend: Where the frames are: {type: disk} in files, {type: lmdb} in LMDBs at the dataroots.
-        allow_gaps: Accept clips with missing frames: names 7, 8, 10.
-        deinterlace: For video files: auto, off, frames, fields or film, as in `vsr restore`; None: those that are
-            marked as interlaced get one picture per frame.
+        frames: [first, last]: the range of frames to use in each clip. Frames are counted from 0, the last frame is
+            included, and negative numbers count from the end: -1 is the last frame of a clip. null: all frames.
+        cache_data: Cache the decoded frames in memory (RAM).
+        io_backend: How the frames are stored. {type: disk}: as files. {type: lmdb}: each dataroot is an LMDB.
+        allow_gaps: Accept clips with missing frames, such as a clip whose frames are numbered 7, 8, 10.
+        deinterlace: How video files are deinterlaced: auto, off, frames, fields or film, as in `vsr restore`. null:
+            videos that are marked as interlaced are deinterlaced, and each frame gives one picture.
         degradations: Degradations that make LQ from GT, instead of bicubic downscaling.
         seed: Random seed of the run.
 

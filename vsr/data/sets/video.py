@@ -21,14 +21,18 @@ from vsr.utils.frame_indices import generate_frame_indices, shortest_clip
 
 @DATASETS.register
 class VideoTrainDataset(TrainClips):
-    """Windows of an odd number of frames with the GT of the centre frame, for window networks such as EDVR."""
+    """Training set of clips for window networks such as EDVR. A sample is a window of an odd number of frames, with the
+    GT of the centre frame.
+    """
 
     window = True
 
 
 @DATASETS.register
 class VideoRecurrentTrainDataset(TrainClips):
-    """Sequences of any number of frames, each with its GT, for recurrent networks."""
+    """Training set of clips for recurrent networks. A sample is a sequence of any number of frames, with the GT of
+    every frame.
+    """
 
     window = False
 
@@ -96,19 +100,24 @@ class TestClips(Dataset[Sample]):
 
 @DATASETS.register
 class VideoTestDataset(TestClips):
-    """A window around every frame of every clip, with the GT of that frame.
+    """Test set of clips for window networks. Every frame of every clip gives one sample: a window around that frame,
+    with the GT of that frame.
 
     Args:
-        dataroot_gt: As in the training sets; None: there is no ground truth.
-        dataroot_lq: As in the training sets. At least one of the two roots is required.
-        dataroot_flow: As in the training sets, with the flows of the first and last frames too: `vsr data flow --ends`.
-            Flows to the more distant frames that pad a window are chained from those of neighbours if they are missing.
-        num_frame: Window length, odd.
-        padding: Padding of windows at the ends of a clip: replicate, reflection, reflection_circle or circle; see
-            ``vsr.utils.frame_indices``.
+        dataroot_gt: Root of the GT clips, as in VideoTrainDataset. null: there is no ground truth.
+        dataroot_lq: Root of the LQ clips, as in VideoTrainDataset. At least one of dataroot_gt and dataroot_lq is
+            required.
+        dataroot_flow: Root of the optical flows, as in VideoTrainDataset. It must also hold the flows of the first and
+            last frames, which `vsr data flow --ends` makes. A padded window may need the flow to a more distant frame.
+            If that flow is missing, vsr chains the flows between neighbouring frames.
+        num_frame: Number of frames in a window; it must be odd.
+        padding: How to pad windows that reach beyond the ends of a clip: replicate, reflection, reflection_circle or
+            circle. ``vsr.utils.frame_indices`` describes these modes.
+        extra, scale, gt_downscale, filename_tmpl, meta_info_file, clips, exclude_clips: Same meaning as in
+            VideoTrainDataset.
+        frames, cache_data, io_backend, allow_gaps, deinterlace, degradations: Same meaning as in VideoTrainDataset.
 
-    The other arguments are those of the training sets. GT that is larger than scale x LQ by
-    less than one LQ pixel is cropped at its bottom and right.
+    GT that is larger than scale x LQ by less than one LQ pixel is cropped at its bottom and right.
     """
 
     consecutive = True  # consecutive items are consecutive frames of a clip
@@ -192,13 +201,18 @@ class VideoTestDataset(TestClips):
 
 @DATASETS.register
 class VideoRecurrentTestDataset(TestClips):
-    """Whole clips with the GT of every frame; ``frame`` reads long ones frame by frame.
+    """Test set of clips for recurrent networks. A sample is a whole clip, with the GT of every frame.
 
     Args:
-        dataroot_flow: As in the training sets: the flows between all neighbouring frames, `vsr data flow --ends`.
-        num_frame: Frames of each clip, from its first; -1: all.
+        dataroot_flow: Root of the optical flows, as in VideoTrainDataset. It must hold the flows between all
+            neighbouring frames, which `vsr data flow --ends` makes.
+        num_frame: Number of frames to use from the start of each clip. -1: all frames.
+        dataroot_gt, dataroot_lq: Same meaning as in VideoTestDataset.
+        extra, scale, gt_downscale, filename_tmpl, meta_info_file, clips, exclude_clips: Same meaning as in
+            VideoTrainDataset.
+        frames, cache_data, io_backend, allow_gaps, deinterlace, degradations: Same meaning as in VideoTrainDataset.
 
-    The other arguments are those of ``VideoTestDataset``.
+    The method ``frame`` reads a long clip frame by frame.
     """
 
     def __init__(

@@ -54,15 +54,18 @@ class _Vimeo90K(TrainClips):
 
 @DATASETS.register
 class Vimeo90KDataset(_Vimeo90K):
-    """The middle frames of Vimeo-90K's septuplets with the GT of im4, the fourth.
+    """Vimeo-90K training set for window networks. A sample has the middle frames of a septuplet (a clip of seven
+    frames), with the GT of the fourth frame, im4.
 
     The roots hold 00001/0001/im1.png ..., at any depth. GT may be all seven frames, or im4 alone as in BasicSR's LMDB.
 
     Args:
-        num_frame: 1: im4; 3: im3 to im5; 5: im2 to im6; 7: all. Even numbers: one frame more before im4 than after it.
-        meta_info_file: List of the septuplets, lines ``00001/0001 7 (h,w,c)`` or, as sep_trainlist.txt, 00001/0001;
-            None: sep_trainlist.txt in the GT root or next to it, or all septuplets if it does not exist.
-        random_reverse: Reverse the order of the frames of every second sample.
+        num_frame: Number of frames in a window. 1 selects im4, 3 selects im3 to im5, 5 selects im2 to im6, and 7
+            selects all frames. An even number selects one more frame before im4 than after im4.
+        meta_info_file: Text file that lists the septuplets, in lines such as ``00001/0001 7 (h,w,c)``, or such as
+            00001/0001 as in sep_trainlist.txt. null: vsr reads sep_trainlist.txt in the GT root or next to that root,
+            and uses all septuplets if this file does not exist.
+        random_reverse: Reverse the order of the frames of a sample with a probability of 0.5.
     """
 
     window = True
@@ -99,11 +102,14 @@ class Vimeo90KDataset(_Vimeo90K):
 
 @DATASETS.register
 class Vimeo90KRecurrentDataset(_Vimeo90K):
-    """Vimeo-90K's septuplets, each frame with its GT.
+    """Vimeo-90K training set for recurrent networks. A sample is a septuplet (a clip of seven frames), with the GT of
+    every frame.
 
     Args:
-        num_frame: -1 or 7: all frames; fewer: those in the middle.
-        flip_sequence: Append the reversed frames: 14 instead of 7, as BasicVSR is trained.
+        num_frame: Number of frames in a sample. -1 or 7 selects all frames, and a smaller number selects the middle
+            frames.
+        flip_sequence: Append the same frames in reverse order, as in the training of BasicVSR. A sample then has 14
+            frames instead of 7.
 
     The other arguments are those of ``Vimeo90KDataset``.
     """
@@ -159,14 +165,16 @@ class Vimeo90KRecurrentDataset(_Vimeo90K):
 
 @DATASETS.register
 class VideoTestVimeo90KDataset(TestClips):
-    """Vimeo-90K's test set: of each septuplet the middle frames, with the GT of im4.
+    """Vimeo-90K test set. A sample has the middle frames of a septuplet, with the GT of the fourth frame, im4.
 
     Args:
-        dataroot_flow: As in the training sets: the flows from im4 to the other frames of the window.
-        num_frame: As in ``Vimeo90KDataset``.
-        meta_info_file: As in ``Vimeo90KDataset``, but with sep_testlist.txt.
-
-    The other arguments are those of ``VideoTestDataset``.
+        dataroot_flow: Root of the optical flows, as in VideoTrainDataset. It must hold the flows from im4 to the other
+            frames of the window.
+        num_frame: Number of frames in a window, as in ``Vimeo90KDataset``.
+        meta_info_file: Text file that lists the septuplets, as in ``Vimeo90KDataset``. The default file is
+            sep_testlist.txt.
+        dataroot_gt, dataroot_lq: Same meaning as in VideoTestDataset.
+        extra, scale, clips, exclude_clips, cache_data, io_backend, degradations: Same meaning as in VideoTrainDataset.
     """
 
     def __init__(
