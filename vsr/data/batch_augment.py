@@ -83,13 +83,13 @@ def further_images(batch: Mapping[str, Any]) -> list[str]:
 
 @BATCH_AUGMENTS.register
 class Mixup(BatchAugment):
-    """Mixup: blend each sample with another one: m x + (1 - m) y, with one m per batch.
+    """Mixup: blend each sample x with another sample y, as m x + (1 - m) y. A batch has one weight m.
 
     Source: Zhang et al., mixup (ICLR 2018); Restormer and NAFNet call alpha mixup_beta.
 
     Args:
-        alpha: m is drawn from Beta(alpha, alpha).
-        prob: Probability of changing a batch.
+        alpha: The weight m is drawn from the distribution Beta(alpha, alpha).
+        prob: Probability of applying the augmentation to a batch.
     """
 
     mixes = True
@@ -106,13 +106,15 @@ class Mixup(BatchAugment):
 
 @BATCH_AUGMENTS.register
 class CutMix(BatchAugment):
-    """CutMix: replace a rectangle of each sample by that of another sample, at the same place in all.
+    """CutMix: replace a rectangle of each sample by the same rectangle of another sample. All samples of a batch use
+    the same rectangle.
 
     Source: Yun et al., CutMix (ICCV 2019); for restoration Yoo et al. (CVPR 2020).
 
     Args:
-        alpha: 1 - (share of the rectangle's area) is drawn from Beta(alpha, alpha).
-        prob: Probability of changing a batch.
+        alpha: Controls the size of the rectangle. The rectangle covers the fraction 1 - m of the image area, where m is
+            drawn from the distribution Beta(alpha, alpha). It is then cut off at the image borders.
+        prob: Probability of applying the augmentation to a batch.
     """
 
     mixes = True
@@ -135,9 +137,11 @@ class CutMixup(BatchAugment):
     Source: Yoo et al. (CVPR 2020).
 
     Args:
-        alpha: 1 - (share of the rectangle's area) is drawn from Beta(alpha, alpha).
-        mixup_alpha: The weight, one for the batch, is drawn from Beta(mixup_alpha, mixup_alpha).
-        prob: Probability of changing a batch.
+        alpha: Controls the size of the rectangle, as in CutMix: the rectangle covers the fraction 1 - m of the image
+            area, where m is drawn from the distribution Beta(alpha, alpha).
+        mixup_alpha: The blending weight is drawn from the distribution Beta(mixup_alpha, mixup_alpha), once for each
+            batch.
+        prob: Probability of applying the augmentation to a batch.
     """
 
     mixes = True
@@ -167,9 +171,9 @@ class CutBlur(BatchAugment):
     Source: Yoo et al. (CVPR 2020).
 
     Args:
-        alpha: Side of the rectangle as a share of the image's, drawn from a normal distribution of width 0.01
-            around this.
-        prob: Probability of changing a batch.
+        alpha: Mean side of the rectangle, as a fraction of the side of the image. The fraction is drawn from a normal
+            distribution with this mean and a standard deviation of 0.01.
+        prob: Probability of applying the augmentation to a batch.
     """
 
     def __init__(self, *, alpha: float = 0.7, prob: float = 1.0) -> None:
@@ -191,12 +195,12 @@ class CutBlur(BatchAugment):
 
 @BATCH_AUGMENTS.register
 class RGBShuffle(BatchAugment):
-    """Permute the colour channels, in the same order for LQ and GT, all frames and both views of a batch.
+    """Permute the colour channels at random. A batch uses one order for LQ and GT, all frames and both stereo views.
 
     Further entries with three channels count as RGB images.
 
     Args:
-        prob: Probability of changing a batch.
+        prob: Probability of applying the augmentation to a batch.
     """
 
     def __init__(self, *, prob: float = 1.0) -> None:

@@ -25,9 +25,9 @@ class Interlace(ClipStage):
     The second field is the next frame's. The last frame of a clip takes it from the one before.
 
     Args:
-        method: Deinterlacing methods, one of which is drawn for each clip: 'weave': none, so that moving edges show
-            combing; 'double': the lines of one field are repeated; 'blend': the mean of both fields, which shows moving
-            objects twice.
+        method: Deinterlacing methods; one method is chosen at random for each clip. 'weave' does not deinterlace, so
+            moving edges show combing. 'double' repeats the lines of one field. 'blend' averages both fields, so moving
+            objects appear twice.
         prob: Probability of applying the degradation.
     """
 
@@ -56,14 +56,16 @@ class Interlace(ClipStage):
 
 @DEGRADATIONS.register
 class Telecine(ClipStage):
-    """Telecine: film or animation at the frame rate of video, by 3:2 pulldown or repeated frames.
+    """Telecine: simulates film or animation that was converted to the frame rate of video, by 3:2 pulldown or by
+    repeating frames.
 
     Pulldown shows four of five frames in the time of five; two of each five then have lines of two frames. The clip
     keeps its length and GT its frames, so that what is shown is up to one frame off.
 
     Args:
-        pulldown_prob: Probability of the pulldown; else frames repeat.
-        repeat_every: [min, max]: every n-th frame repeats the previous one; 2: all frames are shown twice.
+        pulldown_prob: Probability of 3:2 pulldown. Otherwise frames are repeated.
+        repeat_every: [min, max] of n, where every n-th frame repeats the previous frame. With n = 2, every frame that
+            is shown appears twice.
         prob: Probability of applying the degradation.
     """
 
@@ -131,14 +133,15 @@ class AnalogTape(Stage):
     dropouts are new in each frame.
 
     Args:
-        luma_blur: [min, max] standard deviation of the blur of brightness along lines, pixels.
-        chroma_blur: The same of colour.
-        chroma_shift: [min, max] shift of colour to the right, pixels; down it is up to a half of that.
-        noise: [min, max] standard deviation of the noise, of 255.
-        jitter: [min, max] standard deviation of the horizontal displacement of lines, pixels.
-        dropouts: [min, max] mean number of streaks in 100 lines.
+        luma_blur: [min, max] standard deviation of the horizontal blur of brightness (luma), in pixels.
+        chroma_blur: [min, max] standard deviation of the horizontal blur of colour (chroma), in pixels.
+        chroma_shift: [min, max] shift of colour to the right, in pixels. Colour also shifts down, by up to half of that
+            distance.
+        noise: [min, max] standard deviation of the noise, on a scale of 0 to 255.
+        jitter: [min, max] standard deviation of the horizontal displacement of lines, in pixels.
+        dropouts: [min, max] mean number of dropouts (horizontal streaks) per 100 lines.
         prob: Probability of applying the degradation.
-        vary: Draw new values for each frame instead of each clip.
+        vary: Choose new random values for each frame, instead of once for each clip.
     """
 
     local, of_lines, needs_rgb = False, True, True

@@ -24,11 +24,12 @@ class GaussianBlur(Stage):
     """Gaussian blur of random width.
 
     Args:
-        sigma: [min, max] standard deviation, in pixels of the image that this degradation gets.
-        kernel_size: Side of the kernel, odd; None: 4 sigma to each side.
+        sigma: [min, max] standard deviation, in pixels of the input image of this degradation.
+        kernel_size: Kernel size; it must be odd. null: the kernel reaches 4 sigma to each side of its centre.
         prob: Probability of applying the degradation.
-        vary: Draw new values for each frame instead of each clip.
-        extra: Add an entry of this name to samples: a map of sigma.
+        vary: Choose new random values for each frame, instead of once for each clip.
+        extra: Name of an entry that is added to each sample: a map of the LQ size, filled with the chosen sigma. null:
+            no entry is added.
     """
 
     def __init__(
@@ -67,9 +68,10 @@ class BlurDown(Stage):
     TTVSR, whose data the published BD weights expect; x4 with sigma 1.6 and 12 taps.
 
     Args:
-        sigma: Standard deviation, pixels; None: 0.4 x scale, which is 1.6 at x4.
-        kernel_size: Taps along each axis, even or odd as the scale is; None: 2 ceil(3 sigma) + 2 of an even scale, + 1
-            of an odd one. An odd number at an even scale makes ``DUFDown``, with a warning.
+        sigma: Standard deviation of the Gaussian, in pixels. null: 0.4 x scale, which is 1.6 at x4.
+        kernel_size: Kernel size along each axis. It should be even for an even scale, and must be odd for an odd scale.
+            An odd size at an even scale gives the result of ``DUFDown``, with a warning. null: 2 ceil(3 sigma) + 2 for
+            an even scale, and 2 ceil(3 sigma) + 1 for an odd scale.
     """
 
     prob, vary, resizes = 1.0, False, "lq"
@@ -119,8 +121,8 @@ class DUFDown(BlurDown):
     whose samples lie 1.5 pixels further.
 
     Args:
-        sigma: Standard deviation, pixels; None: 0.4 x scale, which is 1.6 at x4.
-        kernel_size: Taps along each axis, odd.
+        sigma: Standard deviation of the Gaussian, in pixels. null: 0.4 x scale, which is 1.6 at x4.
+        kernel_size: Kernel size along each axis; it must be odd.
     """
 
     def __init__(self, *, sigma: float | None = None, kernel_size: int = 13) -> None:
@@ -133,20 +135,23 @@ class DUFDown(BlurDown):
 
 @DEGRADATIONS.register
 class RandomBlur(DriftingStage):
-    """Real-ESRGAN's random blur kernels: type, size, width, direction and shape are drawn.
+    """Real-ESRGAN's random blur. The type, size, width, direction and shape of the kernel are chosen at random.
 
     Args:
-        blur_kernel_size: Largest side, odd; the side is any odd number from 7 to it.
-        kernel_list: Kinds: iso, aniso, generalized_iso, generalized_aniso, plateau_iso, plateau_aniso.
-        kernel_prob: Probability of each kind.
-        sinc_prob: Probability of a sinc filter instead of these kernels.
-        blur_sigma: [min, max] standard deviation along each axis, pixels.
-        betag_range: [min, max] shape of the generalised Gaussians.
-        betap_range: [min, max] shape of the plateaus.
+        blur_kernel_size: Largest kernel size; it must be odd. The actual size is a random odd number from 7 to this
+            value.
+        kernel_list: Kernel types to choose from: iso, aniso, generalized_iso, generalized_aniso, plateau_iso,
+            plateau_aniso. iso means isotropic, and aniso means anisotropic.
+        kernel_prob: Probability of each type in kernel_list.
+        sinc_prob: Probability of using a sinc filter instead of a kernel from kernel_list.
+        blur_sigma: [min, max] standard deviation along each axis, in pixels.
+        betag_range: [min, max] shape parameter (beta) of the generalised Gaussian kernels.
+        betap_range: [min, max] shape parameter (beta) of the plateau kernels.
         prob: Probability of applying the degradation (Real-ESRGAN's second_blur_prob).
-        vary: Draw new values for each frame instead of each clip.
-        drift: From frame to frame sigma changes by up to 0.02 times this, the direction by 0.314, the cut-off of a sinc
-            filter by 0.0628, the shape of a generalised Gaussian by 0.05, of a plateau by 0.1; 1 as RealBasicVSR.
+        vary: Choose new random values for each frame, instead of once for each clip.
+        drift: How fast the kernel changes from frame to frame. The largest change per frame is drift times 0.02 for
+            sigma, 0.314 for the direction, 0.0628 for the cut-off of a sinc filter, 0.05 for the shape of a generalised
+            Gaussian, and 0.1 for the shape of a plateau. 0 keeps the kernel constant in a clip; RealBasicVSR uses 1.
     """
 
     def __init__(
@@ -205,13 +210,15 @@ class RandomBlur(DriftingStage):
 
 @DEGRADATIONS.register
 class SincFilter(DriftingStage):
-    """Sinc filter: ringing, as in sharpened images; the last filter of Real-ESRGAN (final_sinc_prob).
+    """Sinc filter, which adds ringing artefacts like those of sharpened images. Real-ESRGAN uses it as its last filter
+    (final_sinc_prob).
 
     Args:
-        kernel_size: Largest side, odd; the side is any odd number from 7 to it.
+        kernel_size: Largest kernel size; it must be odd. The actual size is a random odd number from 7 to this value.
         prob: Probability of applying the degradation.
-        vary: Draw new values for each frame instead of each clip.
-        drift: From frame to frame the cut-off changes by up to 0.0628 times this; 1 as RealBasicVSR.
+        vary: Choose new random values for each frame, instead of once for each clip.
+        drift: From frame to frame, the cut-off frequency changes by up to 0.0628 x drift. 0 keeps the cut-off constant
+            in a clip; RealBasicVSR uses 1.
     """
 
     def __init__(self, *, kernel_size: int = 21, prob: float = 0.8, vary: bool = False, drift: float = 0.0) -> None:
@@ -240,7 +247,7 @@ class FrameAverage(Stage):
     Beyond the ends of a clip stands its first or last frame.
 
     Args:
-        num_frame: Frames that are averaged, odd: the sharp GT is the middle one.
+        num_frame: Number of frames that are averaged; it must be odd. The middle frame is the sharp GT.
         gamma: Gamma of the camera: frames are raised to this power, averaged, and converted back; 1: no conversion.
     """
 
@@ -265,14 +272,16 @@ class FrameAverage(Stage):
 
 @DEGRADATIONS.register
 class USM(Stage):
-    """Unsharp mask where it has a visible effect: LQ is made from the sharpened image.
+    """Unsharp masking (USM): sharpens the image where the effect is visible. LQ is then made from the sharpened image.
 
     Source: Real-ESRGAN, which trains on sharpened GT.
 
     Args:
         weight: Strength of the sharpening.
-        radius: Size of the Gaussian kernel in pixels, made odd; OpenCV's sigma for that size.
-        threshold: Smallest difference to the blurred image that is sharpened, of 255.
+        radius: Size of the Gaussian kernel in pixels; an even size is increased by 1. The kernel has the sigma that
+            OpenCV uses for that size.
+        threshold: A pixel is sharpened where it differs from the blurred image by more than this value, on a scale of 0
+            to 255.
         gt: Sharpen GT, too (Real-ESRGAN's gt_usm); USM must then be the first degradation of the list.
     """
 

@@ -43,16 +43,16 @@ _TOLERANCE = 3e-7  # in [0, 1]: a few roundings of float32
 
 @BATCH_AUGMENTS.register
 class Degrade(BatchAugment):
-    """Make LQ from the GT of the batch by ``degradations`` on the GPU, instead of in the loader.
+    """Make LQ from the GT of each batch by applying degradations on the GPU, instead of in the data loader.
 
     For clips, images and stereo pairs; the crop counts as the whole picture. Factors of RandomResize and the order of
-    Shuffle are those of the batch, all else that of each sample. FrameAverage, codecs and the stages of archives are
-    left to the loader. LQ is rounded to 8 bits, except after Noise with clip: false, for GT of floats, and for
-    bands of 16 bits. Channels that LQ has beyond those of GT are kept.
+    Shuffle are those of the batch, all else that of each sample. FrameAverage, video codecs, Interlace, Telecine
+    and AnalogTape only run in the data loader. LQ is rounded to 8 bits, except after Noise with clip: false, for GT of
+    floats, and for bands of 16 bits. Channels that LQ has beyond those of GT are kept.
 
     Args:
         stages: List of degradations, as in ``datasets.train.degradations``.
-        prob: Probability of changing a batch; otherwise the loader's LQ is used.
+        prob: Probability of degrading a batch. Otherwise the batch keeps the LQ of the data loader.
     """
 
     def __init__(self, *, stages: Sequence[Mapping[str, Any]], prob: float = 1.0) -> None:
@@ -147,7 +147,7 @@ def _is_on_grid(images: Tensor, white: int) -> Tensor:
 
 @BATCH_AUGMENTS.register
 class SharpenGT(BatchAugment):
-    """Sharpen GT for all losses but the adversarial one: the discriminator's real images stay as they are.
+    """Sharpen GT for all losses except the GAN loss. The real images that the discriminator gets are not sharpened.
 
     Source: Real-ESRGAN's l1_gt_usm and percep_gt_usm without gan_gt_usm.
 

@@ -20,9 +20,11 @@ class Resize(Stage):
     """Resize the image to the size of LQ.
 
     Args:
-        mode: 'antialiased': MATLAB's bicubic; 'lanczos': Pillow's, antialiased too; or area, bilinear, bicubic:
-            OpenCV's, without antialiasing the latter two. 'random': one of these three. A list: one of the list.
-        vary: Draw new values for each frame instead of each clip.
+        mode: Resize method. 'antialiased' is MATLAB's bicubic. 'lanczos' is Pillow's Lanczos, which is also
+            antialiased. 'area', 'bilinear' and 'bicubic' are OpenCV's methods; its bilinear and bicubic do not
+            antialias. 'random' chooses one of OpenCV's three methods. With a list, one method of the list is chosen at
+            random.
+        vary: Choose new random values for each frame, instead of once for each clip.
     """
 
     prob, resizes = 1.0, "lq"
@@ -47,16 +49,18 @@ class Resize(Stage):
 
 @DEGRADATIONS.register
 class RandomResize(DriftingStage):
-    """Enlarge or reduce by a random factor, as Real-ESRGAN does between its blurs.
+    """Upscale or downscale the image by a random factor, as Real-ESRGAN does between its blurs.
 
     Args:
-        resize_prob: Shares of enlarging, reducing and keeping the size.
-        resize_range: [min, max] factor; below 1 for reducing, above 1 for enlarging.
-        relative_to: 'input': the factor is on the image's size; 'lq': on the size of LQ (Real-ESRGAN's second).
-        modes: Resize methods, one of which is drawn: area, bilinear, bicubic.
+        resize_prob: Relative probabilities of upscaling, downscaling and keeping the size, in this order.
+        resize_range: [min, max] resize factor. A factor below 1 downscales, and a factor above 1 upscales.
+        relative_to: The size that the factor multiplies. 'input': the size of the input image of this degradation.
+            'lq': the size of LQ, as in Real-ESRGAN's second resize.
+        modes: Resize methods, of which one is chosen at random: area, bilinear, bicubic.
         prob: Probability of applying the degradation.
-        vary: Draw new values for each frame instead of each clip.
-        drift: From frame to frame the factor changes by up to 0.015 times this; RealBasicVSR has 1, then 2.
+        vary: Choose new random values for each frame, instead of once for each clip.
+        drift: From frame to frame, the resize factor changes by up to 0.015 x drift. 0 keeps the factor constant in a
+            clip; RealBasicVSR uses 1 in its first resize, and 2 in its second resize.
     """
 
     local, resizes = False, "free"
@@ -104,21 +108,24 @@ class RandomResize(DriftingStage):
 
 @DEGRADATIONS.register
 class Noise(DriftingStage):
-    """Gaussian or Poisson noise, in colour or grey; new in each frame, with one type and strength per clip.
+    """Gaussian or Poisson noise, in colour or grey. Each frame gets new noise, but by default all frames of a clip
+    share one noise type and one noise level.
 
     Args:
-        gaussian_noise_prob: Probability of Gaussian noise; else it is Poisson noise.
-        noise_range: [min, max] standard deviation of Gaussian noise, of 255.
-        poisson_scale_range: [min, max] factor on Poisson noise.
-        gray_noise_prob: Probability that all channels have the same noise.
+        gaussian_noise_prob: Probability of Gaussian noise. Otherwise the noise is Poisson noise.
+        noise_range: [min, max] standard deviation (sigma) of Gaussian noise, on a scale of 0 to 255.
+        poisson_scale_range: [min, max] factor by which Poisson noise is multiplied.
+        gray_noise_prob: Probability of grey noise, which is the same in all channels.
         prob: Probability of applying the degradation.
-        vary: Draw type and strength for each frame instead of each clip.
-        drift: From frame to frame the deviation changes by up to 0.1 times this, the factor on Poisson noise by 0.005;
-            1 as RealBasicVSR.
-        clip: Clip to black and white. False, as in the tables of Gaussian denoising: LQ is not clipped or rounded.
-        seed: For tests: every frame gets the noise of numpy.random.seed(seed), as in KAIR's and Restormer's tests,
-            which use 0; None: each frame has its own.
-        extra: Add an entry of this name to samples: a map of the deviation / 255, or of the factor on Poisson noise.
+        vary: Choose the noise type and level for each frame, instead of once for each clip.
+        drift: From frame to frame, the sigma of Gaussian noise changes by up to 0.1 x drift, and the factor of Poisson
+            noise by up to 0.005 x drift. 0 keeps the noise level constant in a clip; RealBasicVSR uses 1.
+        clip: Clamp the noisy values to the range from black to white. false: LQ is neither clamped nor rounded, as in
+            the published results for Gaussian denoising.
+        seed: Fixed noise, for test sets only. Every frame gets the noise of numpy.random.seed(seed), as in the tests of
+            KAIR and Restormer, which use 0. null: each frame gets its own noise.
+        extra: Name of an entry that is added to each sample: a map of the LQ size, filled with the noise level (sigma /
+            255 for Gaussian noise, or the factor of Poisson noise). null: no entry is added.
     """
 
     def __init__(
@@ -186,9 +193,11 @@ class JPEG(DriftingStage):
     Args:
         jpeg_range: [min, max] quality, 1 to 100.
         prob: Probability of applying the degradation.
-        vary: Draw new values for each frame instead of each clip.
-        drift: From frame to frame the quality changes by up to 3 times this; 1 as RealBasicVSR.
-        extra: Add an entry of this name to samples: a map of 1 - quality / 100.
+        vary: Choose new random values for each frame, instead of once for each clip.
+        drift: From frame to frame, the quality changes by up to 3 x drift. 0 keeps the quality constant in a clip;
+            RealBasicVSR uses 1.
+        extra: Name of an entry that is added to each sample: a map of the LQ size, filled with 1 - quality / 100. null:
+            no entry is added.
     """
 
     needs_rgb = True
@@ -235,7 +244,7 @@ class Shuffle(Stage):
     Args:
         groups: Lists of degradations; each list keeps its own order.
         prob: Probability of a random order; otherwise the groups are applied as listed.
-        vary: Draw new values for each frame instead of each clip.
+        vary: Choose new random values for each frame, instead of once for each clip.
     """
 
     local, resizes = False, "free"

@@ -35,11 +35,14 @@ class VideoCompression(ClipStage):
     The codec sees only the frames of the sample: each crop or window is compressed as a separate video.
 
     Args:
-        codec: Names of encoders, one of which is drawn. The available ones depend on your PyAV.
-        crf_range: [min, max] constant rate factor of libx264 and libx265, higher is worse.
-        bitrate: [min, max] bits a second at 25 frames a second; if set, it replaces crf_range.
+        codec: Names of video encoders, of which one is chosen at random. Your installation of PyAV determines which
+            encoders are available.
+        crf_range: [min, max] constant rate factor (CRF) of libx264 and libx265. A higher CRF gives a lower quality.
+        bitrate: [min, max] bitrate in bits per second, at 25 frames per second. If bitrate is set, it replaces
+            crf_range.
         prob: Probability of applying the degradation.
-        extra: Add an entry of this name to samples: a map of the constant rate factor / 51.
+        extra: Name of an entry that is added to each sample: a map of the LQ size, filled with CRF / 51. null: no entry
+            is added.
     """
 
     vary = False
@@ -92,7 +95,8 @@ class MPEG2(ClipStage):
     """MPEG-2 compression of DVDs and digital television: blocks, and ringing at edges, that change from frame to frame.
 
     Args:
-        quantiser: [min, max] step of the quantisation, 1 to 31: 2 to 5 a good DVD, 8 to 16 crowded television.
+        quantiser: [min, max] quantisation step, from 1 to 31. Steps of 2 to 5 look like a good DVD, and steps of 8 to
+            16 look like television at a low bitrate.
         prob: Probability of applying the degradation.
     """
 
@@ -113,13 +117,14 @@ class MPEG2(ClipStage):
 
 @DEGRADATIONS.register
 class DV(ClipStage):
-    """DV compression of camcorders: each frame separately at 25 Mbit/s, with noise at edges and little colour detail.
+    """DV compression of camcorders. It compresses each frame separately at 25 Mbit/s, which adds noise at edges and
+    leaves little colour detail.
 
     Frames are those of PAL, 720 x 576, or NTSC, 720 x 480, whose colours have a quarter of the columns. As many crops
     as find room share one, and larger frames are cut into several.
 
     Args:
-        ntsc_prob: Probability of NTSC; else it is PAL.
+        ntsc_prob: Probability of the NTSC format. Otherwise the format is PAL.
         prob: Probability of applying the degradation.
     """
 
@@ -165,13 +170,14 @@ def _to(size: Size, image: Image) -> tuple[tuple[int, int], ...]:
 
 @DEGRADATIONS.register
 class WebVideo(ClipStage):
-    """Web video, encoded, downscaled by a website and encoded again: blocks of two sizes, flat surfaces, smears.
+    """Web video: the clip is encoded, downscaled as by a website, and encoded again. The result has blocks of two
+    sizes, flat surfaces and smears.
 
     Args:
         first_crf: [min, max] constant rate factor (CRF) of the uploaded H.264 video.
-        resize_range: [min, max] factor of the reduction between the two, 1 at most.
+        resize_range: [min, max] factor by which the video is resized between the two encodings; at most 1.
         second_crf: [min, max] constant rate factor (CRF) of the website's video.
-        codec: Encoders of the website, one of which is drawn: libx264, libx265.
+        codec: Encoders of the website, of which one is chosen at random: libx264, libx265.
         prob: Probability of applying the degradation.
     """
 
