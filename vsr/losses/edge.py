@@ -16,15 +16,16 @@ _BINOMIAL = (0.05, 0.25, 0.4, 0.25, 0.05)  # Burt and Adelson, 1983, with a = 0.
 
 @LOSSES.register
 class EdgeLoss(Loss):
-    """Smooth L1 of the finest level of the two Laplacian pyramids: loss_weight * mean sqrt(difference^2 + eps).
+    """Edge loss: the smooth L1 distance between the finest levels of the Laplacian pyramids of the output and the
+    target, loss_weight * mean sqrt(difference^2 + eps).
 
     That level is the image minus itself made smaller and larger again: edges and textures, but no flat parts.
     Source: Zamir et al., MPRNet, CVPR 2021, which adds it to Charbonnier's loss with a weight of 0.05.
 
     Args:
-        loss_weight: Factor on the result.
-        eps: Added to the square, so sqrt(eps) is the half-width of the rounded bottom, in image units;
-            MPRNet gives that half-width, 1e-3.
+        loss_weight: Weight of this loss: the loss is multiplied by this number.
+        eps: Small number that is added to the squared difference. The loss is rounded for differences below about
+            sqrt(eps), in image units. MPRNet calls sqrt(eps) its eps, so its 1e-3 is 1e-6 here.
     """
 
     def __init__(self, *, loss_weight: float = 1.0, eps: float = 1e-6) -> None:

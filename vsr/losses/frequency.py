@@ -12,17 +12,20 @@ from vsr.registry import LOSSES
 
 @LOSSES.register
 class FFTLoss(Loss):
-    """Mean absolute difference of the real and the imaginary parts of the two spectra.
+    """Frequency loss: the mean absolute difference between the Fourier spectra of the output and the target. The real
+    parts and the imaginary parts are compared separately.
 
     The spectrum is that of ``torch.fft.rfft2``: what is left of a real image's without its mirrored half.
     Source: Cho et al., MIMO-UNet, ICCV 2021, which takes the whole one and a weight of 0.1; in
     super-resolution Sun et al., SAFMN, ICCV 2023, with 0.05.
 
     Args:
-        loss_weight: Factor on the result.
-        reduction: 'mean', 'sum' or 'none' (of the parts, (..., c, h, w // 2 + 1, 2)).
-        norm: 'backward', as published: the sums over the pixels, so the loss of noise grows with the root of
-            their number; 'ortho': over that root, the same for every size of image; 'forward': over their number.
+        loss_weight: Weight of this loss: the loss is multiplied by this number.
+        reduction: How the differences are combined: 'mean', 'sum' or 'none'. 'none' keeps one value for each real and
+            imaginary part, in the shape (..., c, h, w // 2 + 1, 2).
+        norm: Normalisation of the FFT. 'backward', as published, does not divide the spectrum, so the loss of noise
+            grows with the square root of the number of pixels. 'ortho' divides by that square root, so the loss of
+            noise is the same for every image size. 'forward' divides by the number of pixels.
     """
 
     def __init__(

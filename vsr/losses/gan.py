@@ -36,9 +36,10 @@ class GANLoss(Loss):
     (wgan); Lim and Ye, 2017 (hinge).
 
     Args:
-        gan_type: vanilla is cross entropy, lsgan the squared distance from the label, wgan_softplus StyleGAN2's.
-        real_label_val, fake_label_val: The labels of vanilla and lsgan; the others have none.
-        loss_weight: Factor on the generator's loss; the discriminator's has none.
+        gan_type: Type of GAN loss. vanilla is the cross entropy, lsgan is the squared distance from the label, wgan is
+            the Wasserstein loss, wgan_softplus is the loss of StyleGAN2, and hinge is the hinge loss.
+        real_label_val, fake_label_val: Labels of real and of fake images. Only the types vanilla and lsgan use labels.
+        loss_weight: Weight of the generator's loss. The discriminator's loss is not multiplied by this weight.
     """
 
     adversarial = True
@@ -95,14 +96,15 @@ class GANLoss(Loss):
 
 @LOSSES.register
 class MultiScaleGANLoss(GANLoss):
-    """GANLoss of a discriminator with several outputs: the mean of their losses.
+    """GANLoss for a discriminator with several outputs. The result is the mean of the losses of these outputs.
 
     Source: Wang et al., pix2pixHD, CVPR 2018.
 
     Args:
-        gan_type: vanilla is cross entropy, lsgan the squared distance from the label, wgan_softplus StyleGAN2's.
-        real_label_val, fake_label_val: The labels of vanilla and lsgan; the others have none.
-        loss_weight: Factor on the generator's loss; the discriminator's has none.
+        gan_type: Type of GAN loss. vanilla is the cross entropy, lsgan is the squared distance from the label, wgan is
+            the Wasserstein loss, wgan_softplus is the loss of StyleGAN2, and hinge is the hinge loss.
+        real_label_val, fake_label_val: Labels of real and of fake images. Only the types vanilla and lsgan use labels.
+        loss_weight: Weight of the generator's loss. The discriminator's loss is not multiplied by this weight.
     """
 
     def forward(

@@ -14,12 +14,13 @@ from vsr.registry import LOSSES
 
 @LOSSES.register
 class CleaningLoss(Loss):
-    """Mean absolute difference of RealBasicVSRNet's cleaned frames and GT, averaged down to their size.
+    """Mean absolute difference between the cleaned frames of RealBasicVSRNet and GT. GT is first downscaled to the size
+    of the cleaned frames by averaging.
 
     Source: Chan et al., RealBasicVSR, CVPR 2022.
 
     Args:
-        loss_weight: Factor on the result.
+        loss_weight: Weight of this loss: the loss is multiplied by this number.
     """
 
     def __init__(self, *, loss_weight: float = 1.0) -> None:
@@ -45,12 +46,12 @@ class CleaningLoss(Loss):
 
 @LOSSES.register
 class MaskLoss(Loss):
-    """Mean share of the features that MIAVSR recomputes instead of reusing those of the previous frame.
+    """Mean fraction of the features that MIAVSR recomputes instead of reusing them from the previous frame.
 
     Source: Zhou et al., MIA-VSR, CVPR 2024.
 
     Args:
-        loss_weight: Factor on the result.
+        loss_weight: Weight of this loss: the loss is multiplied by this number.
     """
 
     def __init__(self, *, loss_weight: float = 1e-4) -> None:

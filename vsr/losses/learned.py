@@ -32,8 +32,9 @@ class LPIPSLoss(_JudgedLoss):
     Source: Zhang et al., CVPR 2018.
 
     Args:
-        loss_weight: Factor on the result.
-        net: Network: 'vgg', which its authors advise for losses, 'alex' or 'squeeze'.
+        loss_weight: Weight of this loss: the loss is multiplied by this number.
+        net: Network that computes the features: 'vgg', 'alex' or 'squeeze'. The authors of LPIPS recommend 'vgg' for
+            losses.
     """
 
     def __init__(self, *, loss_weight: float = 1.0, net: Literal["vgg", "alex", "squeeze"] = "vgg") -> None:
@@ -47,7 +48,7 @@ class DISTSLoss(_JudgedLoss):
     Source: Ding et al., TPAMI 2020.
 
     Args:
-        loss_weight: Factor on the result.
+        loss_weight: Weight of this loss: the loss is multiplied by this number.
     """
 
     def __init__(self, *, loss_weight: float = 1.0) -> None:

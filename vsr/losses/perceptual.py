@@ -72,7 +72,8 @@ class VGGFeatures(nn.Module):
 
 @LOSSES.register
 class PerceptualLoss(Loss):
-    """Perceptual and style loss: distance of VGG features of two images, and of their Gram matrices.
+    """Perceptual loss and style loss. The perceptual loss is the distance between the VGG features of two images. The
+    style loss is the distance between the Gram matrices of these features.
 
     perceptual = perceptual_weight * sum over layers of weight * distance of the features;
     style = style_weight * the same of their Gram matrices (products of channels, over c h w).
@@ -85,18 +86,21 @@ class PerceptualLoss(Loss):
     Sources: Johnson et al., ECCV 2016; features before the ReLU: Wang et al., ESRGAN, ECCV workshops 2018.
 
     Args:
-        layer_weights: Weight of each layer's term by the layer's name: conv5_4 (before its ReLU), relu3_1, pool2 ...
+        layer_weights: The VGG layers to compare, each with the weight of its term. Layers have names such as conv5_4
+            (before the ReLU), relu3_1 and pool2.
         vgg_type: 'vgg19' or 'vgg16'.
         use_input_norm: Normalise images in [0, 1] with ImageNet's mean and standard deviation.
-        range_norm: The images are in [-1, 1], not [0, 1].
+        range_norm: Set this if the images are in [-1, 1] instead of [0, 1]. They are then converted to [0, 1].
         perceptual_weight: Weight of the perceptual loss; 0: off.
         style_weight: Weight of the style loss; 0: off.
-        criterion: Distance: 'l1' and 'l2' are the means of the absolute and the squared differences, 'fro' is the
-            root of the sum of squares.
-        weights: File of a VGG's state_dict (.pth, .safetensors), or its address, from where it is downloaded once:
-            a URL, or hf://owner/repo/file. None: the usual paths of the published weights.
-        sha256: SHA-256 of that file, whole or its first digits; a file that has another one is refused. A URL
-            needs it, unless it ends in the digest's first digits as torchvision's do, vgg19-dcbb9e9d.pth.
+        criterion: Distance between features. 'l1' is the mean absolute difference, 'l2' is the mean squared difference,
+            and 'fro' is the Frobenius norm: the square root of the sum of the squared differences.
+        weights: Pretrained VGG weights: a file with a state_dict (.pth, .safetensors), a URL, or hf://owner/repo/file.
+            A remote file is downloaded once. null: vsr looks for torchvision's file in $VSR_CACHE/weights, in torch's
+            hub folder and in experiments/pretrained_models, and downloads nothing.
+        sha256: SHA-256 checksum of the weights file, or its first digits. vsr refuses a file with another checksum. A
+            URL requires sha256, unless the file name ends in the first digits of the checksum, as torchvision's
+            vgg19-dcbb9e9d.pth does.
     """
 
     mean: Tensor

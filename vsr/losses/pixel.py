@@ -55,8 +55,8 @@ class L1Loss(_PixelLoss):
     """Mean absolute error: loss_weight * mean |pred - target|.
 
     Args:
-        loss_weight: Factor on the result.
-        reduction: 'mean', 'sum' or 'none'.
+        loss_weight: Weight of this loss: the loss is multiplied by this number.
+        reduction: How the losses of the pixels are combined: 'mean', 'sum', or 'none', which keeps each value.
     """
 
     def compare(self, pred: Tensor, target: Tensor) -> Tensor:
@@ -68,8 +68,8 @@ class MSELoss(_PixelLoss):
     """Mean squared error: loss_weight * mean (pred - target)^2.
 
     Args:
-        loss_weight: Factor on the result.
-        reduction: 'mean', 'sum' or 'none'.
+        loss_weight: Weight of this loss: the loss is multiplied by this number.
+        reduction: How the losses of the pixels are combined: 'mean', 'sum', or 'none', which keeps each value.
     """
 
     def compare(self, pred: Tensor, target: Tensor) -> Tensor:
@@ -83,10 +83,10 @@ class CharbonnierLoss(_PixelLoss):
     Source: Charbonnier et al., ICIP 1994; in super-resolution Lai et al., CVPR 2017.
 
     Args:
-        loss_weight: Factor on the result.
-        reduction: 'mean', 'sum' or 'none'.
-        eps: Added to the square, so sqrt(eps) is the half-width of the rounded bottom, in image
-            units. Other codebases give that half-width instead.
+        loss_weight: Weight of this loss: the loss is multiplied by this number.
+        reduction: How the losses of the pixels are combined: 'mean', 'sum', or 'none', which keeps each value.
+        eps: Small number that is added to the squared error. The loss is rounded for errors below about sqrt(eps), in
+            image units, and is like L1 for larger errors. Other codebases call sqrt(eps) their eps: square their value.
     """
 
     def __init__(self, *, loss_weight: float = 1.0, reduction: Reduction = "mean", eps: float = 1e-12) -> None:
@@ -101,15 +101,16 @@ class CharbonnierLoss(_PixelLoss):
 
 @LOSSES.register
 class PSNRLoss(Loss):
-    """Minus the PSNR in dB, capped at 80 by default: loss_weight * mean over images of 10 log10(mse + eps).
+    """Negative PSNR in dB: loss_weight * mean over images of 10 log10(mse + eps). The default eps caps PSNR at 80 dB.
 
     The value is negative: -30 means 30 dB. Source: Chen et al., HINet, CVPR 2021 workshops.
 
     Args:
-        loss_weight: Factor on the result.
+        loss_weight: Weight of this loss: the loss is multiplied by this number.
         reduction: Only 'mean' exists.
-        toY: Compare the luma (BT.601) of the two RGB images; grey images are compared as they are.
-        eps: Added to the MSE. A larger one, such as 1e-4, keeps flat crops from outweighing all others.
+        toY: Compare only the Y channel (luma of BT.601) of RGB images. Grey images are compared as they are.
+        eps: Small number that is added to the MSE. A larger value, such as 1e-4, keeps flat crops (whose error is
+            almost 0) from outweighing all other crops.
     """
 
     decibels = True

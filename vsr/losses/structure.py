@@ -22,7 +22,7 @@ class SSIMLoss(Loss):
     and the mean over the channels. Source: Wang et al., IEEE Trans. Image Processing 13, 2004.
 
     Args:
-        loss_weight: Factor on the result.
+        loss_weight: Weight of this loss: the loss is multiplied by this number.
     """
 
     def __init__(self, *, loss_weight: float = 1.0) -> None:
@@ -50,9 +50,10 @@ class MSSSIMLoss(Loss):
     Source: Wang, Simoncelli and Bovik, Asilomar 2003.
 
     Args:
-        loss_weight: Factor on the result.
-        levels: Number of sizes, 1 to 5. With fewer the first of the paper's five exponents are used, divided by their
-            sum. With n a side must have 11 * 2^(n-1) pixels: 176 for 5, 88 for 4.
+        loss_weight: Weight of this loss: the loss is multiplied by this number.
+        levels: Number of scales, 1 to 5. With n scales, the loss uses the first n of the paper's five exponents; for n
+            below 5 they are divided by their sum. Each side of an image needs at least 11 * 2^(n-1) pixels: 176 for 5
+            scales, and 88 for 4 scales.
     """
 
     def __init__(self, *, loss_weight: float = 1.0, levels: int = 5) -> None:

@@ -20,7 +20,8 @@ SHARPNESS = 50  # of the confidence: a difference of 0.1 in each channel reduces
 
 @LOSSES.register
 class TemporalLoss(Loss):
-    """Flicker loss: difference of a frame's error to that of the previous frame, warped by the optical flow.
+    """Temporal consistency loss against flicker. It compares the error of each frame with the error of the previous
+    frame, which is first warped by the optical flow.
 
     mean of c |e_t - w(e_t-1)|, where e = restored - GT, w moves and c = exp(-50 |GT_t - w(GT_t-1)|^2), which is near 0
     where something was hidden or the flow is wrong. Flow and confidence follow Lai et al., ECCV 2018; errors in the
@@ -28,9 +29,9 @@ class TemporalLoss(Loss):
     clips.
 
     Args:
-        loss_weight: Factor on the result.
-        flow: Optical flow of GT: 'dis', OpenCV's method, on the CPU; or 'network', the flow network within network_g,
-            on GT of LQ's size.
+        loss_weight: Weight of this loss: the loss is multiplied by this number.
+        flow: How the optical flow of GT is computed. 'dis' uses OpenCV's DIS method on the CPU. 'network' runs the flow
+            network inside network_g, on GT that is downscaled to the size of LQ.
     """
 
     def __init__(self, *, loss_weight: float = 1.0, flow: Literal["dis", "network"] = "dis") -> None:

@@ -18,7 +18,7 @@ class WeightedTVLoss(Loss):
     Source: Rudin, Osher and Fatemi, Physica D, 1992.
 
     Args:
-        loss_weight: Factor on the result.
+        loss_weight: Weight of this loss: the loss is multiplied by this number.
         reduction: 'mean' or 'sum'.
     """
 

@@ -101,22 +101,27 @@ class TLP(FollowingMetric):
 
 @METRICS.register
 def calculate_warping_error(*, input_order: Literal["HWC", "CHW"] = "HWC") -> WarpingError:
-    """Warping error x 1000: difference to the previous frame after optical flow; lower is better. GT is optional.
+    """Warping error x 1000, a measure of flicker: the difference between a restored frame and the previous restored
+    frame, which is first warped by the optical flow. Lower is better. GT is optional.
 
     Blur lowers it, too: read it beside PSNR, LPIPS or NIQE. Source: Lai et al., ECCV 2018.
 
     Args:
-        input_order: Order of the axes of arrays given to a call.
+        input_order: Order of the axes (height, width, channels) of the arrays that you pass when you call the metric
+            from Python.
     """
     return WarpingError(input_order=input_order)
 
 
 @METRICS.register
 def calculate_tlp(*, device: str = "cpu", input_order: Literal["HWC", "CHW"] = "HWC") -> TLP:
-    """Temporal consistency (tLP x 100), of videos; lower is better. Needs torchmetrics and torchvision.
+    """Temporal consistency of videos (tLP x 100). It compares the LPIPS between consecutive restored frames with the
+    LPIPS between their GT frames. Lower is better. Needs torchmetrics and torchvision.
 
     Args:
-        device: Where to compute: cpu, cuda ...; by default where the network is.
-        input_order: Order of the axes of arrays given to a call.
+        device: Device that computes the metric, such as cpu or cuda. If the option file sets no device, the metric uses
+            the device of the network.
+        input_order: Order of the axes (height, width, channels) of the arrays that you pass when you call the metric
+            from Python.
     """
     return TLP(device=device, input_order=input_order)

@@ -27,12 +27,13 @@ class L1(ImageMetric):
 def calculate_l1(
     *, crop_border: int = 0, test_y_channel: bool = False, input_order: Literal["HWC", "CHW"] = "HWC"
 ) -> L1:
-    """Mean absolute error of RGB in [0, 1], or of luma; lower is better.
+    """Mean absolute error (MAE) of the RGB values or of the Y channel (luma), on a scale of 0 to 1. Lower is better.
 
     Args:
-        crop_border: Pixels to ignore at each side.
-        test_y_channel: Compare luma (BT.601, not rounded).
-        input_order: Order of the axes of arrays given to a call.
+        crop_border: Number of border pixels to ignore at each side of the image.
+        test_y_channel: Compare only the Y channel (luma of BT.601, not rounded) instead of RGB.
+        input_order: Order of the axes (height, width, channels) of the arrays that you pass when you call the metric
+            from Python.
     """
     definition = describe("L1", test_y_channel=test_y_channel, crop_border=crop_border, left_only=False)
     return L1(

@@ -44,9 +44,11 @@ def calculate_lpips(
     """LPIPS of RGB (Zhang et al., CVPR 2018); lower is better. Needs torchmetrics and torchvision.
 
     Args:
-        net: Network: AlexNet, as for most published results, VGG-16 or SqueezeNet.
-        crop_border: Pixels to ignore at each side.
-        device: Where to compute: cpu, cuda ...; by default where the network is.
+        net: Network that computes the features: alex (AlexNet), vgg (VGG-16) or squeeze (SqueezeNet). Most published
+            results use AlexNet.
+        crop_border: Number of border pixels to ignore at each side of the image.
+        device: Device that computes the metric, such as cpu or cuda. If the option file sets no device, the metric uses
+            the device of the network.
     """
     module, compare = perceptual_judge(net, "calculate_lpips")
     module.to(device)
@@ -62,8 +64,9 @@ def calculate_dists(*, crop_border: int = 0, device: str = "cpu") -> Judged:
     """DISTS of RGB (Ding et al., TPAMI 2020); lower is better. Needs torchmetrics and torchvision.
 
     Args:
-        crop_border: Pixels to ignore at each side.
-        device: Where to compute: cpu, cuda ...; by default where the network is.
+        crop_border: Number of border pixels to ignore at each side of the image.
+        device: Device that computes the metric, such as cpu or cuda. If the option file sets no device, the metric uses
+            the device of the network.
     """
     module, compare = perceptual_judge("dists", "calculate_dists")
     module.to(device)
@@ -75,11 +78,13 @@ def calculate_dists(*, crop_border: int = 0, device: str = "cpu") -> Judged:
 
 @METRICS.register
 def calculate_ms_ssim(*, crop_border: int = 0, device: str = "cpu") -> Judged:
-    """SSIM at five scales of RGB (Wang et al., 2003), for images of 176 pixels or more a side. Needs torchmetrics.
+    """Multi-scale SSIM (MS-SSIM) of RGB images, at five scales (Wang et al., 2003). Each side of an image needs at
+    least 176 pixels. Needs torchmetrics.
 
     Args:
-        crop_border: Pixels to ignore at each side.
-        device: Where to compute: cpu, cuda ...; by default where the network is.
+        crop_border: Number of border pixels to ignore at each side of the image.
+        device: Device that computes the metric, such as cpu or cuda. If the option file sets no device, the metric uses
+            the device of the network.
     """
     library = require("torchmetrics.functional.image.ssim", "calculate_ms_ssim", TORCHMETRICS)
 
@@ -100,8 +105,9 @@ def calculate_clip_iqa(*, crop_border: int = 0, device: str = "cpu") -> Judged:
     Source: Wang et al., AAAI 2023.
 
     Args:
-        crop_border: Pixels to ignore at each side.
-        device: Where to compute: cpu, cuda ...; by default where the network is.
+        crop_border: Number of border pixels to ignore at each side of the image.
+        device: Device that computes the metric, such as cpu or cuda. If the option file sets no device, the metric uses
+            the device of the network.
     """
     name = "calculate_clip_iqa"
     require_torchvision(name)
@@ -156,15 +162,17 @@ class FID(Judged):
 
 @METRICS.register
 def calculate_fid(*, weights: str | None = None, crop_border: int = 0, device: str = "cpu") -> FID:
-    """FID between all restored images of a set and their ground truth; lower is better. Needs torch-fidelity, too.
+    """FID between all restored images of a set and their ground truth; lower is better. Needs torchmetrics, torchvision
+    and torch-fidelity.
 
     Sets of less than some thousand images give values that compare only among themselves. Each image is reduced to
-    299 x 299. Source: Heusel et al., NeurIPS 2017. Needs torchmetrics, torchvision and torch-fidelity.
+    299 x 299. Source: Heusel et al., NeurIPS 2017.
 
     Args:
-        weights: File of torch-fidelity's Inception-v3; null: it is downloaded once (96 MB).
-        crop_border: Pixels to ignore at each side.
-        device: Where to compute: cpu, cuda ...; by default where the network is.
+        weights: File with the weights of torch-fidelity's Inception-v3. null: the file is downloaded once (96 MB).
+        crop_border: Number of border pixels to ignore at each side of the image.
+        device: Device that computes the metric, such as cpu or cuda. If the option file sets no device, the metric uses
+            the device of the network.
     """
     name = "calculate_fid"
     require_torchvision(name)

@@ -26,12 +26,14 @@ class LossMetric(DeviceMetric):
 def calculate_loss(
     *, loss: Annotated[str | Mapping[str, Any], "LOSSES"], crop_border: int = 0, device: str = "cpu"
 ) -> LossMetric:
-    """A loss, with its weight, of each restored frame and its GT; lower is better.
+    """Use a loss as a metric: the loss between each restored frame and its GT, multiplied by the weight of the loss.
+    Lower is better.
 
     Args:
         loss: Name of a loss, or its type and arguments as in train.losses.
-        crop_border: Pixels to ignore at each side.
-        device: Where to compute: cpu, cuda ...; by default where the network is.
+        crop_border: Number of border pixels to ignore at each side of the image.
+        device: Device that computes the metric, such as cpu or cuda. If the option file sets no device, the metric uses
+            the device of the network.
     """
     option = {"type": loss} if isinstance(loss, str) else dict(loss)
     built = as_loss(LOSSES.build(option))

@@ -165,11 +165,14 @@ def calculate_niqe(
     """Naturalness (NIQE) of the restored image (no reference); lower is better.
 
     Args:
-        crop_border: Pixels to ignore at each side.
-        input_order: Order of the axes of arrays given to a call.
-        convert_to: Measure luma (BT.601), or OpenCV's grey.
-        weights: File of the model of photographs, BasicSR's niqe_pris_params.npz; null: it is downloaded once (11 KB).
-        device: Where to compute: cpu, cuda ...; by default where the network is.
+        crop_border: Number of border pixels to ignore at each side of the image.
+        input_order: Order of the axes (height, width, channels) of the arrays that you pass when you call the metric
+            from Python.
+        convert_to: Channel that is measured. y: the Y channel (luma of BT.601). gray: OpenCV's grey image.
+        weights: File with NIQE's statistics of natural photographs, BasicSR's niqe_pris_params.npz. null: the file is
+            downloaded once (11 KB).
+        device: Device that computes the metric, such as cpu or cuda. If the option file sets no device, the metric uses
+            the device of the network.
     """
     if weights is None:
         try:

@@ -64,8 +64,9 @@ def calculate_pyiqa(*, name: str, crop_border: int = 0, device: str = "cpu") -> 
 
     Args:
         name: Name of the metric in pyiqa: topiq_nr, liqe, lpips-vgg ...
-        crop_border: Pixels to ignore at each side.
-        device: Where to compute: cpu, cuda ...; by default where the network is.
+        crop_border: Number of border pixels to ignore at each side of the image.
+        device: Device that computes the metric, such as cpu or cuda. If the option file sets no device, the metric uses
+            the device of the network.
     """
     return _judged(name, name, crop_border, device)
 
@@ -75,8 +76,9 @@ def calculate_musiq(*, crop_border: int = 0, device: str = "cpu") -> Judged:
     """MUSIQ of the restored image (no reference), 0 to 100. Needs pyiqa (non-commercial use only) and torchvision.
 
     Args:
-        crop_border: Pixels to ignore at each side.
-        device: Where to compute: cpu, cuda ...; by default where the network is.
+        crop_border: Number of border pixels to ignore at each side of the image.
+        device: Device that computes the metric, such as cpu or cuda. If the option file sets no device, the metric uses
+            the device of the network.
     """
     return _judged("musiq", "MUSIQ", crop_border, device)
 
@@ -86,8 +88,9 @@ def calculate_maniqa(*, crop_border: int = 0, device: str = "cpu") -> Judged:
     """MANIQA of the restored image (no reference), 0 to 1. Needs pyiqa (non-commercial use only) and torchvision.
 
     Args:
-        crop_border: Pixels to ignore at each side.
-        device: Where to compute: cpu, cuda ...; by default where the network is.
+        crop_border: Number of border pixels to ignore at each side of the image.
+        device: Device that computes the metric, such as cpu or cuda. If the option file sets no device, the metric uses
+            the device of the network.
     """
     return _judged("maniqa", "MANIQA", crop_border, device)
 
@@ -99,8 +102,9 @@ def calculate_ntire_score(*, crop_border: int = 0, device: str = "cpu") -> Judge
     (1 - LPIPS) + (1 - DISTS) + CLIP-IQA + MANIQA + MUSIQ / 100 + max(0, (10 - NIQE) / 10), of each image.
 
     Args:
-        crop_border: Pixels to ignore at each side.
-        device: Where to compute: cpu, cuda ...; by default where the network is.
+        crop_border: Number of border pixels to ignore at each side of the image.
+        device: Device that computes the metric, such as cpu or cuda. If the option file sets no device, the metric uses
+            the device of the network.
     """
     names = ("lpips", "dists", "clipiqa", "maniqa", "musiq", "niqe")
     measures = [_measure(name, device) for name in names]

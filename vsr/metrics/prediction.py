@@ -32,19 +32,21 @@ class SummedError(ImageMetric):
 
 @METRICS.register
 def calculate_frame_mse(*, crop_border: int = 0) -> SummedError:
-    """The MSE of Moving MNIST's tables: squared errors of values in [0, 1], summed over a frame; lower is better.
+    """MSE as papers report it for Moving MNIST: the sum of the squared errors over a frame, for values in [0, 1]. Lower
+    is better.
 
     Args:
-        crop_border: Pixels to ignore at each side.
+        crop_border: Number of border pixels to ignore at each side of the image.
     """
     return SummedError("squared error summed over a frame in [0, 1]", 2, crop_border)
 
 
 @METRICS.register
 def calculate_frame_mae(*, crop_border: int = 0) -> SummedError:
-    """The MAE of Moving MNIST's tables: absolute errors of values in [0, 1], summed over a frame; lower is better.
+    """MAE as papers report it for Moving MNIST: the sum of the absolute errors over a frame, for values in [0, 1].
+    Lower is better.
 
     Args:
-        crop_border: Pixels to ignore at each side.
+        crop_border: Number of border pixels to ignore at each side of the image.
     """
     return SummedError("absolute error summed over a frame in [0, 1]", 1, crop_border)

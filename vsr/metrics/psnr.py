@@ -46,12 +46,13 @@ class PSNR(ImageMetric):
 def calculate_psnr(
     *, crop_border: int = 0, test_y_channel: bool = False, input_order: Literal["HWC", "CHW"] = "HWC"
 ) -> PSNR:
-    """PSNR in dB of RGB, or of luma.
+    """PSNR in dB, computed on RGB or on the Y channel (luma).
 
     Args:
-        crop_border: Pixels to ignore at each side.
-        test_y_channel: Compare luma (BT.601, not rounded).
-        input_order: Order of the axes of arrays given to a call.
+        crop_border: Number of border pixels to ignore at each side of the image.
+        test_y_channel: Compare only the Y channel (luma of BT.601, not rounded) instead of RGB.
+        input_order: Order of the axes (height, width, channels) of the arrays that you pass when you call the metric
+            from Python.
     """
     return _psnr(crop_border, test_y_channel, input_order, left_only=False)
 
@@ -60,7 +61,11 @@ def calculate_psnr(
 def calculate_psnr_left(
     *, crop_border: int = 0, test_y_channel: bool = False, input_order: Literal["HWC", "CHW"] = "HWC"
 ) -> PSNR:
-    """PSNR of the left view of a stereo pair without its first 64 columns; arguments as in calculate_psnr."""
+    """PSNR of the left view of a stereo pair, without the first 64 columns of that view.
+
+    Args:
+        crop_border, test_y_channel, input_order: Same meaning as in calculate_psnr.
+    """
     return _psnr(crop_border, test_y_channel, input_order, left_only=True)
 
 

@@ -49,14 +49,16 @@ def _means(values: Array) -> Array:
 def calculate_skimage_ssim(
     *, crop_border: int = 0, test_y_channel: bool = False, input_order: Literal["HWC", "CHW"] = "HWC"
 ) -> SkimageSSIM:
-    """SSIM of RGB or of luma by scikit-image's structural_similarity, as in NAFSSR's results.
+    """SSIM as scikit-image's structural_similarity defines it, computed on RGB or on the Y channel (luma). NAFSSR's
+    published results use this definition.
 
     Its window is flat, 7 x 7. Published NAFSSR figures are this one's; calculate_ssim's are others.
 
     Args:
-        crop_border: Pixels to ignore at each side.
-        test_y_channel: Compare luma (BT.601, not rounded).
-        input_order: Order of the axes of arrays given to a call.
+        crop_border: Number of border pixels to ignore at each side of the image.
+        test_y_channel: Compare only the Y channel (luma of BT.601, not rounded) instead of RGB.
+        input_order: Order of the axes (height, width, channels) of the arrays that you pass when you call the metric
+            from Python.
     """
     return _ssim(crop_border, test_y_channel, input_order, left_only=False)
 
@@ -65,7 +67,11 @@ def calculate_skimage_ssim(
 def calculate_skimage_ssim_left(
     *, crop_border: int = 0, test_y_channel: bool = False, input_order: Literal["HWC", "CHW"] = "HWC"
 ) -> SkimageSSIM:
-    """calculate_skimage_ssim of the left view of a stereo pair without its first 64 columns."""
+    """calculate_skimage_ssim of the left view of a stereo pair, without the first 64 columns of that view.
+
+    Args:
+        crop_border, test_y_channel, input_order: Same meaning as in calculate_skimage_ssim.
+    """
     return _ssim(crop_border, test_y_channel, input_order, left_only=True)
 
 

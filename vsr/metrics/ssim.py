@@ -150,14 +150,16 @@ def calculate_ssim(
     input_order: Literal["HWC", "CHW"] = "HWC",
     ssim3d: bool = False,
 ) -> SSIM:
-    """SSIM of RGB, mean over the channels, or of luma.
+    """SSIM, computed on RGB (as the mean over the channels) or on the Y channel (luma).
 
     Args:
-        crop_border: Pixels to ignore at each side.
-        test_y_channel: Compare luma (BT.601, not rounded).
-        input_order: Order of the axes of arrays given to a call.
-        ssim3d: The definition of NAFNet's repository instead of BasicSR's: the window reaches over the
-            channels too, and borders count. Its values are higher: 0.967 where the other says 0.948.
+        crop_border: Number of border pixels to ignore at each side of the image.
+        test_y_channel: Compare only the Y channel (luma of BT.601, not rounded) instead of RGB.
+        input_order: Order of the axes (height, width, channels) of the arrays that you pass when you call the metric
+            from Python.
+        ssim3d: Use the SSIM of NAFNet's repository instead of BasicSR's SSIM. The window then also extends over the
+            colour channels, and the border pixels count. NAFNet's SSIM is higher: for example 0.967, where BasicSR's
+            SSIM is 0.948.
     """
     return _ssim(crop_border, test_y_channel, input_order, ssim3d, left_only=False)
 
@@ -170,9 +172,12 @@ def calculate_ssim_left(
     input_order: Literal["HWC", "CHW"] = "HWC",
     ssim3d: bool = True,
 ) -> SSIM:
-    """SSIM of the left view of a stereo pair without its first 64 columns; arguments as in calculate_ssim.
+    """SSIM of the left view of a stereo pair, without the first 64 columns of that view.
 
     Only NAFNet's repository has it, so its definition of SSIM is the default here.
+
+    Args:
+        crop_border, test_y_channel, input_order, ssim3d: Same meaning as in calculate_ssim.
     """
     return _ssim(crop_border, test_y_channel, input_order, ssim3d, left_only=True)
 

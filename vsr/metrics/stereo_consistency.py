@@ -224,16 +224,19 @@ def warped(right: Array, disparity: Array, where: Array) -> Array:
 def calculate_disparity_error(
     *, crop_border: int = 0, max_disparity: int | None = None, input_order: Literal["HWC", "CHW"] = "HWC"
 ) -> PairMetric:
-    """End-point error in pixels of the disparity that matching finds between the two restored views; lower is better.
+    """End-point error (EPE) of the disparity, in pixels. Stereo matching finds the disparity between the two restored
+    views. Lower is better.
 
     The reference is the true disparity where the set gives one, else that between the views of the target. Pixels
     count that both views see, and of which matching finds something: see calculate_bad_disparity for the others.
 
     Args:
-        crop_border: Pixels of the left view to ignore at each side.
-        max_disparity: The largest disparity to look for plus one, a multiple of 16; None: 128, or if the true disparity
-            is known, enough for it.
-        input_order: Order of the axes of arrays given to a call.
+        crop_border: Number of border pixels to ignore at each side of the left view.
+        max_disparity: Stereo matching searches the disparities from 0 to max_disparity - 1. The value must be a
+            multiple of 16. null: 128, or, if the true disparity is known, a value that is large enough for the true
+            disparity.
+        input_order: Order of the axes (height, width, channels) of the arrays that you pass when you call the metric
+            from Python.
     """
     return PairMetric(
         _error,
@@ -254,12 +257,13 @@ def calculate_bad_disparity(
     max_disparity: int | None = None,
     input_order: Literal["HWC", "CHW"] = "HWC",
 ) -> PairMetric:
-    """Per cent of pixels seen in both views whose disparity is off by more than the threshold, or not found at all.
+    """Percentage of bad pixels among the pixels that are visible in both views. A pixel is bad if the error of its
+    disparity is above the threshold, or if stereo matching finds no disparity for it.
 
     Lower is better; the disparities and the reference are those of calculate_disparity_error.
 
     Args:
-        threshold: Pixels.
+        threshold: Largest disparity error, in pixels, that still counts as correct.
         crop_border, max_disparity, input_order: As in calculate_disparity_error.
     """
     if not 0 < threshold < math.inf:
@@ -283,16 +287,18 @@ def calculate_warped_psnr(
     max_disparity: int | None = None,
     input_order: Literal["HWC", "CHW"] = "HWC",
 ) -> PairMetric:
-    """PSNR in dB of RGB of the restored right view, warped to the left one, over pixels that both views see.
+    """PSNR in dB between a left view and the restored right view, which is first warped to the left view. It is
+    computed on RGB, over the pixels that are visible in both views.
 
     It is warped by the true disparity where the set gives one, else by that between the views of the target.
 
     Args:
-        against: What it is compared with: the restored left view, which measures their consistency (blurred views are
-            consistent, too), or the target's left view.
-        crop_border: Pixels of the left view to ignore at each side.
+        against: The left view that the warped right view is compared with. restored: the restored left view, which
+            measures the consistency of the two views (blurred views are consistent, too). target: the GT left view.
+        crop_border: Number of border pixels to ignore at each side of the left view.
         max_disparity: As in calculate_disparity_error.
-        input_order: Order of the axes of arrays given to a call.
+        input_order: Order of the axes (height, width, channels) of the arrays that you pass when you call the metric
+            from Python.
     """
     if against not in ("restored", "target"):
         raise ValueError(f"against: expected 'restored' or 'target', got {against!r}")

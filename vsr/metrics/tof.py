@@ -55,10 +55,12 @@ class TOF(FollowingMetric):
 
 @METRICS.register
 def calculate_tof(*, input_order: Literal["HWC", "CHW"] = "HWC") -> TOF:
-    """Temporal consistency (tOF) in pixels, of videos; lower is better; a clip's first frame has no value.
+    """Temporal consistency of videos (tOF): the difference in pixels between the optical flow of the restored frames
+    and the optical flow of GT. Lower is better. The first frame of a clip has no value.
 
     Args:
-        input_order: Order of the axes of arrays given to a call.
+        input_order: Order of the axes (height, width, channels) of the arrays that you pass when you call the metric
+            from Python.
     """
     return TOF(input_order=input_order)
 

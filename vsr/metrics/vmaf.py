@@ -138,11 +138,13 @@ def _usable(width: int) -> int:
 
 @METRICS.register
 def calculate_vmaf(*, neg: bool = False, crop_border: int = 0, input_order: Literal["HWC", "CHW"] = "HWC") -> VMAF:
-    """VMAF (model 0.6.1) of luma, 0 to 100; in clips with the motion to the neighbouring frames.
+    """VMAF (model 0.6.1) of the Y channel (luma), from 0 to 100. In clips, VMAF also uses the motion between
+    neighbouring frames.
 
     Args:
         neg: Use the model NEG (no enhancement gain), which does not reward sharpening or more contrast.
-        crop_border: Pixels to ignore at each side.
-        input_order: Order of the axes of arrays given to a call.
+        crop_border: Number of border pixels to ignore at each side of the image.
+        input_order: Order of the axes (height, width, channels) of the arrays that you pass when you call the metric
+            from Python.
     """
     return VMAF(model="vmaf_v0.6.1neg" if neg else "vmaf_v0.6.1", crop_border=crop_border, input_order=input_order)

@@ -174,14 +174,17 @@ def Muon(  # noqa: N802
     """Muon (Jordan et al., 2024) for the weights of convolutions and linear layers, AdamW for all other parameters.
 
     Args:
-        lr: Of both. Muon's update is scaled to the size of AdamW's (Liu et al., arXiv:2502.16982).
-        momentum: Of Muon.
-        weight_decay: Decoupled, of both.
-        betas: Of AdamW.
-        eps: Of AdamW.
-        adamw_parts: Substrings of the names of further parameters for AdamW, such as embeddings or conv_last.
-        muon_parts: Substrings of the names of further weights for Muon, such as the first convolution of a network for
-            grey images: by its shape it looks like a depthwise one.
+        lr: Learning rate of both Muon and AdamW. Muon's update is scaled to the size of AdamW's update (Liu et al.,
+            arXiv:2502.16982).
+        momentum: Momentum of Muon.
+        weight_decay: Decoupled weight decay of both Muon and AdamW.
+        betas: The betas of AdamW. Muon does not use them.
+        eps: The eps of AdamW. Muon does not use it.
+        adamw_parts: Parameters whose names contain one of these substrings use AdamW instead of Muon. Examples are
+            embeddings and conv_last.
+        muon_parts: Weights whose names contain one of these substrings use Muon instead of AdamW. An example is the
+            first convolution of a network for grey images: it has the shape of a depthwise convolution, so by default
+            it uses AdamW.
     """
     if not 0 <= momentum < 1:
         raise ValueError(f"momentum: expected a number from 0 to below 1, got {momentum}")

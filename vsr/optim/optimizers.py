@@ -216,7 +216,15 @@ def Adam(  # noqa: N802
     weight_decay: float = 0.0,
     amsgrad: bool = False,
 ) -> torch.optim.Optimizer:
-    """Adam (Kingma and Ba, ICLR 2015); ``weight_decay`` is added to the gradient."""
+    """Adam (Kingma and Ba, ICLR 2015); ``weight_decay`` is added to the gradient.
+
+    Args:
+        lr: Learning rate.
+        betas: Decay rates of the moving averages of the gradient and of the squared gradient.
+        eps: Small number that is added to the denominator of the update, to avoid a division by zero.
+        weight_decay: Weight decay (L2 penalty): the weights times this factor are added to the gradient.
+        amsgrad: Use the AMSGrad variant, which keeps the maximum of the moving average of the squared gradient.
+    """
     return torch.optim.Adam(
         params, lr=lr, betas=_pair(betas), eps=eps, weight_decay=weight_decay, amsgrad=amsgrad, fused=True
     )
@@ -232,7 +240,15 @@ def AdamW(  # noqa: N802
     weight_decay: float = 0.01,
     amsgrad: bool = False,
 ) -> torch.optim.Optimizer:
-    """Adam with decoupled weight decay (Loshchilov and Hutter, ICLR 2019)."""
+    """Adam with decoupled weight decay (Loshchilov and Hutter, ICLR 2019).
+
+    Args:
+        lr: Learning rate.
+        betas: Decay rates of the moving averages of the gradient and of the squared gradient.
+        eps: Small number that is added to the denominator of the update, to avoid a division by zero.
+        weight_decay: Decoupled weight decay: it shrinks the weights directly, and is not added to the gradient.
+        amsgrad: Use the AMSGrad variant, which keeps the maximum of the moving average of the squared gradient.
+    """
     return torch.optim.AdamW(
         params, lr=lr, betas=_pair(betas), eps=eps, weight_decay=weight_decay, amsgrad=amsgrad, fused=True
     )
@@ -247,7 +263,14 @@ def SGD(  # noqa: N802
     weight_decay: float = 0.0,
     nesterov: bool = False,
 ) -> torch.optim.Optimizer:
-    """Stochastic gradient descent with momentum."""
+    """Stochastic gradient descent with momentum.
+
+    Args:
+        lr: Learning rate.
+        momentum: Momentum factor. 0: no momentum.
+        weight_decay: Weight decay (L2 penalty): the weights times this factor are added to the gradient.
+        nesterov: Use Nesterov momentum.
+    """
     optimizer = torch.optim.SGD(
         params, lr=lr, momentum=momentum, weight_decay=weight_decay, nesterov=nesterov, fused=True
     )

@@ -83,6 +83,13 @@ def AdamWScheduleFree(  # noqa: N802
 
     It averages the weights itself: the average is validated and saved as params_ema. Leave out train.scheduler and
     train.ema_decay; train.warmup_iter helps.
+
+    Args:
+        lr: Learning rate.
+        betas: The first value acts as the momentum, and must be above 0 and below 1. The second value is the decay rate
+            of the moving average of the squared gradient.
+        eps: Small number that is added to the denominator of the update, to avoid a division by zero.
+        weight_decay: Strength of the weight decay.
     """
     if not 0 < betas[0] < 1:
         raise ValueError(f"betas: expected a first value between 0 and 1, got {betas[0]}")
@@ -99,7 +106,15 @@ def Adan(  # noqa: N802
     eps: float = 1e-8,
     weight_decay: float = 0.0,
 ) -> torch.optim.Optimizer:
-    """Adaptive Nesterov momentum (Xie et al., TPAMI 2024). Needs the package pytorch-optimizer."""
+    """Adaptive Nesterov momentum (Xie et al., TPAMI 2024). Needs the package pytorch-optimizer.
+
+    Args:
+        lr: Learning rate.
+        betas: Decay rates of the moving averages of the gradient, of the change of the gradient, and of the squared
+            corrected gradient.
+        eps: Small number that is added to the denominator of the update, to avoid a division by zero.
+        weight_decay: Strength of the weight decay.
+    """
     kind = _kind("Adan", "Adan", Skipping, ("exp_avg", "exp_avg_sq", "exp_avg_diff", "previous_grad"))
     return kind(params, lr=lr, betas=tuple(betas), eps=eps, weight_decay=weight_decay)
 
@@ -112,9 +127,14 @@ def Lion(  # noqa: N802
     betas: tuple[float, float] = (0.9, 0.99),
     weight_decay: float = 0.0,
 ) -> torch.optim.Optimizer:
-    """Lion: updates by the sign of the momentum (Chen et al., NeurIPS 2023).
+    """Lion: updates the weights by the sign of the momentum (Chen et al., NeurIPS 2023).
 
-    The rate is to be 3 to 10 times lower than Adam's, and the weight decay as many times higher.
+    Args:
+        lr: Learning rate. Set it 3 to 10 times lower than for Adam.
+        betas: The first value is the weight of the momentum, against the gradient, in the update. The second value is
+            the decay rate of the momentum.
+        weight_decay: Decoupled weight decay. Raise it by the same factor by which you lower the learning rate from
+            Adam's.
     """
     if len(betas) != 2 or not all(0 <= beta < 1 for beta in betas):
         raise ValueError(f"betas: expected two numbers from 0 to below 1, got {list(betas)}")
@@ -134,7 +154,13 @@ def SOAP(  # noqa: N802
 ) -> torch.optim.Optimizer:
     """Adam in the eigenbasis of Shampoo's preconditioner (Vyas et al., ICLR 2025). Needs the package pytorch-optimizer.
 
-    Small networks need far fewer steps than with Adam. The basis is renewed every ``precondition_frequency`` steps.
+    Small networks need far fewer steps than with Adam.
+
+    Args:
+        lr: Learning rate.
+        betas: Decay rates of the moving averages of the gradient and of the squared gradient.
+        weight_decay: Strength of the weight decay.
+        precondition_frequency: Number of steps (iterations) between two updates of the eigenbasis.
     """
     state = ("exp_avg", "exp_avg_sq", "GG", "Q", "precondition_frequency", "shampoo_beta")
     settings = {"weight_decay": weight_decay, "precondition_frequency": precondition_frequency}

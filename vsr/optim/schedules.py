@@ -74,7 +74,7 @@ class _Warmup:
 @SCHEDULERS.register
 @dataclass(frozen=True, kw_only=True)
 class ConstantLR:
-    """Constant learning rate ``base_lr``."""
+    """Constant learning rate. The rate is ``base_lr``, which in all schedulers is the ``lr`` of the optimiser."""
 
     base_lr: float
 
@@ -89,11 +89,12 @@ class MultiStepRestartLR:
 
     Args:
         base_lr: Learning rate of the first step.
-        milestones: Steps after which the learning rate drops; a step listed twice drops it twice.
-        gamma: Factor of each drop.
+        milestones: Steps (iterations) after which the learning rate is multiplied by gamma. If a step is listed twice,
+            the rate is multiplied twice.
+        gamma: Factor by which the learning rate is multiplied at each milestone.
         restarts: Steps after which the learning rate becomes base_lr times the restart weight. A milestone at the same
             step is ignored.
-        restart_weights: One for each restart.
+        restart_weights: One factor for each restart. The restart sets the learning rate to base_lr times this factor.
     """
 
     base_lr: float
@@ -125,21 +126,28 @@ class MultiStepRestartLR:
 def MultiStepLR(  # noqa: N802
     *, base_lr: float, milestones: Sequence[StepCount], gamma: float = 0.1
 ) -> MultiStepRestartLR:
-    """Multiply the learning rate by ``gamma`` at each milestone; arguments as in MultiStepRestartLR."""
+    """Multiply the learning rate by ``gamma`` at each milestone.
+
+    Args:
+        milestones: Steps (iterations) after which the learning rate is multiplied by gamma. If a step is listed twice,
+            the rate is multiplied twice.
+        gamma: Factor by which the learning rate is multiplied at each milestone.
+    """
     return MultiStepRestartLR(base_lr=base_lr, milestones=milestones, gamma=gamma)
 
 
 @SCHEDULERS.register
 @dataclass(frozen=True, kw_only=True)
 class CosineAnnealingRestartLR:
-    """Cosine annealing from weight * base_lr to ``eta_min`` in each period; constant after the last one.
+    """Cosine annealing with restarts. In each period, the learning rate falls from eta_min + restart weight x
+    (base_lr - eta_min) to ``eta_min``. After the last period, the rate stays constant.
 
     Source: Loshchilov and Hutter, SGDR, ICLR 2017 (arXiv:1608.03983), with a weight for each restart.
 
     Args:
         base_lr: Learning rate at the top.
-        periods: Lengths in steps.
-        restart_weights: Factor on base_lr at the start of each period.
+        periods: Length of each period, in steps (iterations).
+        restart_weights: One factor for each period. It scales the learning rate at the start of that period.
         eta_min: The lowest learning rate.
     """
 
@@ -169,8 +177,8 @@ class CosineAnnealingRestartCyclicLR:
 
     Args:
         base_lr: Learning rate at the top.
-        periods: Lengths in steps.
-        restart_weights: Factor on base_lr at the start of each period.
+        periods: Length of each period, in steps (iterations).
+        restart_weights: One factor for each period. It scales the learning rate at the start of that period.
         eta_mins: The lowest learning rate of each period.
     """
 
@@ -206,11 +214,13 @@ def _height(step: int, periods: Sequence[int], ends: Sequence[int]) -> tuple[int
 @SCHEDULERS.register
 @dataclass(frozen=True, kw_only=True)
 class TrueCosineAnnealingLR:
-    """Cosine annealing from base_lr at the first step to ``eta_min`` after ``T_max`` steps; then it rises again.
+    """Cosine annealing from base_lr at the first step to ``eta_min`` after ``T_max`` steps. After that, the learning
+    rate rises again.
 
     Args:
         base_lr: Learning rate at the top.
-        T_max: Half a period in steps: the length of the training.
+        T_max: Number of steps (iterations) in which the learning rate falls: half a period of the cosine. Set it to the
+            length of the training.
         eta_min: The lowest learning rate.
     """
 
@@ -230,14 +240,15 @@ class TrueCosineAnnealingLR:
 @SCHEDULERS.register
 @dataclass(frozen=True, kw_only=True)
 class OneCycleLR:
-    """Half a cosine up to base_lr, and half a cosine down: the rates of PyTorch's OneCycleLR, without its momentum.
+    """One-cycle schedule: the learning rate rises to base_lr along half a cosine, and then falls along half a cosine.
+    The rates are those of PyTorch's OneCycleLR, but the momentum does not change.
 
     Args:
         base_lr: The highest learning rate.
-        total_iter: Steps of the cycle; then the last rate stays.
-        pct_start: Share of the steps in which the rate rises.
-        div_factor: The first rate is base_lr divided by this.
-        final_div_factor: The last rate is the first one divided by this.
+        total_iter: Length of the cycle, in steps (iterations). After the cycle, the learning rate keeps its last value.
+        pct_start: Fraction of the steps in which the learning rate rises.
+        div_factor: The first learning rate is base_lr / div_factor.
+        final_div_factor: The last learning rate is the first learning rate / final_div_factor.
     """
 
     base_lr: float
@@ -266,7 +277,11 @@ class OneCycleLR:
 @SCHEDULERS.register
 @dataclass(frozen=True, kw_only=True)
 class LinearLR:
-    """Linear decay from base_lr at the first step to 0 after ``total_iter`` steps; then 0."""
+    """Linear decay from base_lr at the first step to 0 after ``total_iter`` steps. The learning rate then stays 0.
+
+    Args:
+        total_iter: Length of the decay, in steps (iterations).
+    """
 
     base_lr: float
     total_iter: StepCount
@@ -288,9 +303,9 @@ class WarmupStableDecayLR:
 
     Args:
         base_lr: Learning rate before the decay.
-        decay: Share of the run's steps in which the rate falls.
-        eta_min: The learning rate at which the decay aims.
-        total_iter: The last step. In a run it is train.total_iter: leave it out.
+        decay: Fraction of the run's steps, at its end, in which the learning rate falls.
+        eta_min: Final learning rate, which the decay reaches just after the last step.
+        total_iter: The last step. Do not set it in an option file: a run uses train.total_iter.
     """
 
     base_lr: float
@@ -337,7 +352,7 @@ def open_ended(option: Mapping[str, Any] | None) -> WarmupStableDecayLR | None:
 @SCHEDULERS.register
 @dataclass(frozen=True, kw_only=True)
 class VibrateLR:
-    """Triangular waves of total_iter // 80 steps with decreasing amplitude.
+    """The learning rate follows triangular waves of decreasing amplitude. Each wave lasts total_iter // 80 steps.
 
     The envelope falls from 1 to 0 over the first 3/8 of the training, is 0.2 up to 5/8, then 0.1. The first
     rise starts at 0.1 instead of 0. Source: NAFNet's code (VibrateLR).
