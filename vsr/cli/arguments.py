@@ -15,7 +15,8 @@ def add_option_file(
     parser.add_argument("-opt", "--opt", required=required, metavar="FILE", help=text)
     parser.add_argument(
         "--set", "--force_yml", nargs="+", action="extend", default=[], metavar="KEY=VALUE", dest="overrides",
-        help="change options: train.total_iter=100 network_g.num_feat=32 (also a:b=v)",
+        help="override options, for example train.total_iter=100 network_g.num_feat=32; BasicSR's form a:b=v also "
+        "works",
     )  # fmt: skip
     parser.add_argument(
         "--basicsr", action="append", dest="overrides", metavar="FORK",

@@ -1,7 +1,8 @@
 """Compare runs: curves, best values, options that differ, and the same frames side by side, in one HTML page.
 
-A RUN is the folder of a training run (finished, running or copied from elsewhere), its name below experiments/, or the
-folder of a test (results/NAME). Pictures are those saved by a test or by `val.save_img: true`.
+A RUN is the folder of a training run, the name of such a folder below experiments/, or the folder of a test
+(results/NAME). A training run may be finished, still running, or copied from another machine. The page shows the
+pictures that a test has saved, or that a training run has saved with `val.save_img: true`.
 
 examples:
   vsr compare experiments/edvr_l1 experiments/edvr_mse
@@ -31,16 +32,20 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--text", action="store_true", help="print values and options instead of writing a page")
     parser.add_argument(
         "--pictures", type=int, default=PICTURES, metavar="N",
-        help="frames per set with pictures, worst first; 0: none (default: %(default)s)",
+        help="number of frames to show for each data set, the worst first; 0 shows none (default: %(default)s)",
     )  # fmt: skip
     parser.add_argument("--names", nargs="+", metavar="NAME", help="labels of the runs; default: the folders' names")
     parser.add_argument("--curves", type=Path, metavar="FILE", help="also write the validation curves as PNG and PDF")
     figure = parser.add_argument_group("the figure for a paper: a frame with a box, and each run's crop with its PSNR")
-    figure.add_argument("--figure", type=Path, metavar="FILE", help="write it as PNG and PDF, instead of a page")
-    figure.add_argument("--frame", metavar="KEY", help="KEY or SET/KEY; default: the frame with the median value")
+    figure.add_argument(
+        "--figure", type=Path, metavar="FILE", help="write the figure as PNG and PDF, instead of a page"
+    )
+    figure.add_argument(
+        "--frame", metavar="KEY", help="the frame to show, as KEY or SET/KEY; default: the frame with the median value"
+    )
     figure.add_argument(
         "--box", nargs=4, type=int, metavar=("LEFT", "TOP", "WIDTH", "HEIGHT"),
-        help="in pixels of the restored frame; default: where it has the most detail",
+        help="the region to crop, in pixels of the restored frame; default: the region with the most detail",
     )  # fmt: skip
 
 

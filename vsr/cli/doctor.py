@@ -1,11 +1,12 @@
-"""Print the installed packages and devices, and for each operator which code runs here, why, its speed and accuracy.
+"""Print the installed packages and devices, and which implementation each operator uses, with its speed and accuracy.
 
     vsr doctor
     vsr doctor --json > machine.json
     vsr doctor --gpu                    in a checkout: build, test and measure vsr on this GPU, in under nine minutes
 
-exit status: 1 if code that vsr would run fails or differs from its reference, or if VSR_OPS=require cannot be
-satisfied; with --gpu, if a part of it fails. A GPU kernel that fails is a warning: vsr uses another implementation.
+The exit status is 1 if an implementation that vsr would use fails or differs from its reference, or if VSR_OPS=require
+cannot be satisfied. With --gpu, the exit status is 1 if one of the checks fails. A GPU kernel that fails causes only a
+warning, because vsr then uses another implementation.
 """
 
 import argparse

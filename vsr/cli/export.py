@@ -25,29 +25,53 @@ STAMP_BYTES = 50
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
-        "checkpoint", nargs="?", help="a file, a run folder or a published name; default: as `vsr test -opt` chooses"
-    )
+        "checkpoint", nargs="?",
+        help="a checkpoint file, a run folder or the name of published weights; default: the checkpoint that `vsr "
+        "test -opt` would use",
+    )  # fmt: skip
     parser.add_argument("file", help="the .onnx or .pt2 file to write")
     add_option_file(parser, "an option file or a recipe's name; default: as stated in the checkpoint", required=False)
-    parser.add_argument("--param_key", help="entry of the checkpoint; default: params_ema, else params, else the whole")
+    parser.add_argument(
+        "--param_key",
+        help="the entry of the checkpoint to load; default: params_ema if it exists, else params, else the whole file",
+    )  # fmt: skip
     parser.add_argument(
         "--layout", default="tensors", choices=("tensors", "players"),
-        help="players: frames on channels and any size, as vs-mlrt expects, with a .vpy script for VapourSynth and mpv",
+        help="players: the model takes frames of any size, stacked along the channel axis as vs-mlrt expects, and "
+        "comes with a .vpy script for VapourSynth and mpv",
     )  # fmt: skip
-    parser.add_argument("--size", nargs=2, type=int, metavar=("HEIGHT", "WIDTH"), help="input size; players need none")
+    parser.add_argument(
+        "--size", nargs=2, type=int, metavar=("HEIGHT", "WIDTH"),
+        help="size of the input; --layout players does not need it",
+    )  # fmt: skip
     parser.add_argument("--batch", type=int, default=1, help="batch size of the input")
-    parser.add_argument("--num_frame", type=int, help="frames of the input, for networks that take whole clips")
+    parser.add_argument("--num_frame", type=int, help="number of input frames, for networks that take whole clips")
     parser.add_argument("--dynamic", nargs="+", default=[], choices=AXES, help="axes that may change at run time")
     parser.add_argument("--opset", type=int, default=20, help="opset of the ONNX model")
-    parser.add_argument("--precision", default="float32", choices=("float32", "float16"), help="of the ONNX model")
+    parser.add_argument(
+        "--precision", default="float32", choices=("float32", "float16"), help="precision of the ONNX model"
+    )
     parser.add_argument(
         "--deform", choices=("DeformConv", "GridSample"),
-        help="ONNX operator for deformable convolutions; default: DeformConv, for players GridSample",
+        help="ONNX operator for deformable convolutions; default: DeformConv, or GridSample with --layout players",
     )  # fmt: skip
-    parser.add_argument("--center_frame", action="store_true", help="players: a clip network returns only this frame")
-    parser.add_argument("--state", action="store_true", help="players: one frame, and a recurrent state in and out")
-    parser.add_argument("--fade", action="store_true", help="players: recurrent features fade, as in long videos")
-    parser.add_argument("--overwrite", action="store_true", help="also replace a file that is no export of the weights")
+    parser.add_argument(
+        "--center_frame", action="store_true",
+        help="with --layout players: a network that restores a whole clip returns only the centre frame",
+    )  # fmt: skip
+    parser.add_argument(
+        "--state", action="store_true",
+        help="with --layout players: the model takes one frame and the recurrent state, and returns the restored "
+        "frame and the next state",
+    )  # fmt: skip
+    parser.add_argument(
+        "--fade", action="store_true",
+        help="with --layout players: let the recurrent features fade, as `vsr restore` does in long videos",
+    )  # fmt: skip
+    parser.add_argument(
+        "--overwrite", action="store_true",
+        help="replace an existing file even if it is not an unchanged export of the same checkpoint",
+    )  # fmt: skip
 
 
 def run(given: argparse.Namespace) -> int:

@@ -17,7 +17,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--size", nargs=2, type=int, metavar=("HEIGHT", "WIDTH"), help="size of the input in pixels")
     parser.add_argument("--frames", type=int, default=5, metavar="N", help="frames per clip (default: %(default)s)")
     parser.add_argument("--memory", action="store_true", help="also measure the peak memory, on the CPU")
-    parser.add_argument("--write", action="store_true", help="renew the table in docs/networks.md of a checkout")
+    parser.add_argument(
+        "--write", action="store_true", help="regenerate the table in docs/networks.md of vsr's source folder"
+    )
 
 
 def run(given: argparse.Namespace) -> int:

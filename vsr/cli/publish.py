@@ -1,6 +1,6 @@
 """Write a folder for sharing a trained network: weights (safetensors), options, results, model card, an example.
 
-`vsr restore in.mp4 out.mp4 --weights FOLDER` uses it. It is only uploaded with --push.
+To use the folder, run `vsr restore in.mp4 out.mp4 --weights FOLDER`. vsr uploads the folder only if you give --push.
 
 examples:
   vsr publish experiments/edvr_l1 --licence cc-by-4.0
@@ -14,10 +14,15 @@ import argparse
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("run", metavar="RUN", help="the folder of a training run")
     parser.add_argument("folder", nargs="?", help="output folder; default: published/NAME")
-    parser.add_argument("--licence", "--license", required=True, help="of the weights: cc-by-4.0, apache-2.0, mit ...")
-    parser.add_argument("-w", "--weights", metavar="FILE", help="default: the run's best weights; of a GAN the last")
+    parser.add_argument(
+        "--licence", "--license", required=True, help="the licence of the weights, such as cc-by-4.0, apache-2.0 or mit"
+    )
+    parser.add_argument(
+        "-w", "--weights", metavar="FILE",
+        help="the checkpoint to publish; default: the best checkpoint of the run, or the last one for a GAN",
+    )  # fmt: skip
     parser.add_argument("--push", metavar="OWNER/REPO", help="upload the folder to the Hugging Face Hub")
-    parser.add_argument("--private", action="store_true", help="with --push: to a private repository")
+    parser.add_argument("--private", action="store_true", help="with --push: upload to a private repository")
 
 
 def run(given: argparse.Namespace) -> int:

@@ -1,6 +1,6 @@
 """Restore a video, photos, a folder of them, frames or stereo pairs with a trained network.
 
-A video keeps its sound, subtitles, chapters and timing. The same command continues an interrupted job.
+A video keeps its sound, subtitles, chapters and timing. If a job is interrupted, run the same command to continue it.
 
 examples:
   vsr restore in.mp4 out.mp4 --weights builtin_x4
@@ -44,72 +44,120 @@ DEINTERLACE = ("auto", "off", "frames", "fields", "film")
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "files", nargs="+", metavar="INPUT [OUTPUT]",
-        help="videos, photos, patterns or folders, then a file or folder for the result (default: beside the input); "
-        "- is a pipe with y4m",
+        help="the inputs (videos, photos, file patterns or folders), then the file or folder for the result; by "
+        "default the result is written beside the input; the name - stands for a pipe in the y4m format",
     )  # fmt: skip
-    parser.add_argument("-o", "--output", metavar="PATH", help="an alternative to OUTPUT after any number of inputs")
+    parser.add_argument(
+        "-o", "--output", metavar="PATH",
+        help="the file or folder for the result, instead of OUTPUT; all other paths are then inputs",
+    )  # fmt: skip
     parser.add_argument(
         "-w", "--weights", metavar="WEIGHTS", action="append",
         help="a checkpoint, a run folder, a published name (`vsr weights list`), a URL or hf://owner/repo/file; "
-        f"default: {VIDEO_WEIGHTS} for videos, {PHOTO_WEIGHTS} for photos, and builtin_x4 without a connection",
+        f"default: {VIDEO_WEIGHTS} for videos, {PHOTO_WEIGHTS} for photos, and builtin_x4 if you are offline",
     )  # fmt: skip
     parser.add_argument(
-        "--then", metavar="WEIGHTS", action="append", help="restore the result further with these; may be repeated"
-    )
+        "--then", metavar="WEIGHTS", action="append",
+        help="pass the result through a further network with these weights; may be repeated",
+    )  # fmt: skip
     parser.add_argument(
         "--preview", action="store_true",
-        help="only show 3 seconds, or 3 photos, with each --weights beside Lanczos: a video and a page",
+        help="restore only 3 seconds or 3 photos, and write a video and an HTML page that show the result of each "
+        "--weights beside Lanczos upscaling",
     )  # fmt: skip
-    parser.add_argument("--overwrite", action="store_true", help="also replace your files, and results of other inputs")
+    parser.add_argument(
+        "--overwrite", action="store_true",
+        help="replace existing files, even your own files and the results of other inputs",
+    )  # fmt: skip
     parser.add_argument("--compare", action="store_true", help="also write a comparison with bicubic enlargement")
 
-    size = parser.add_argument_group("size", "default: that of the network's output")
-    size.add_argument("--outscale", type=float, metavar="S", help="size of the result / size of the input")
-    size.add_argument("--height", type=int, metavar="PIXELS", help="the picture keeps its shape, with square pixels")
-    size.add_argument("--width", type=int, metavar="PIXELS", help="with --height: as large as fits into both")
+    size = parser.add_argument_group("size", "by default, the result has the size of the network's output")
+    size.add_argument(
+        "--outscale", type=float, metavar="S",
+        help="upscaling factor: the size of the result divided by the size of the input",
+    )  # fmt: skip
+    size.add_argument(
+        "--height", type=int, metavar="PIXELS",
+        help="height of the result; the picture keeps its aspect ratio, and gets square pixels",
+    )  # fmt: skip
+    size.add_argument(
+        "--width", type=int, metavar="PIXELS",
+        help="width of the result; with --height, the result has the largest size that fits into both",
+    )  # fmt: skip
 
     network = parser.add_argument_group("network")
-    network.add_argument("--device", help="cpu, cuda, cuda:1, mps or xpu; default: the best one here")
+    network.add_argument("--device", help="cpu, cuda, cuda:1, mps or xpu; default: the best device of this machine")
     network.add_argument("--precision", choices=["auto", "float32", "tf32", "bfloat16", "float16"], default="auto")
-    network.add_argument("--tile", type=int, default=0, help="tile size in pixels; default: as large as memory allows")
-    network.add_argument("--self-ensemble", action="store_true", help="average 8 flips and rotations: 8 times slower")
+    network.add_argument(
+        "--tile", type=int, default=0, help="tile size in pixels; default: as large as the memory (VRAM) allows"
+    )
+    network.add_argument(
+        "--self-ensemble", action="store_true",
+        help="average the results of 8 flips and rotations; this takes 8 times as long",
+    )  # fmt: skip
     network.add_argument(
         "--exact", action="store_true",
-        help="recurrent networks: process the whole clip at once, with its features on disk",
+        help="for recurrent networks: process the whole clip at once, and offload its features to disk",
     )  # fmt: skip
     network.add_argument(
         "--extra", type=named_value, metavar="NAME=PATH", action="append",
         help="an extra input of the network: a folder, a video, one picture or array, or a number; may be repeated",
     )  # fmt: skip
-    network.add_argument("--compile", action="store_true", help="use torch.compile: a slow start, for long jobs")
+    network.add_argument(
+        "--compile", action="store_true", help="use torch.compile; the start is slow, so use it for long jobs"
+    )
 
     video = parser.add_argument_group("videos")
     video.add_argument(
         "--start", "--from", type=seconds, metavar="TIME",
-        help="of an excerpt: 90, 1:30 or 0:01:30.5; with torchrun write --from, because it takes --start for its own",
+        help="start of the excerpt to restore, such as 90, 1:30 or 0:01:30.5; with torchrun write --from, because "
+        "torchrun reads --start as one of its own flags",
     )  # fmt: skip
-    video.add_argument("--duration", type=seconds, metavar="TIME", help="of an excerpt; default: to the end")
+    video.add_argument(
+        "--duration", type=seconds, metavar="TIME",
+        help="length of the excerpt to restore; default: up to the end of the video",
+    )  # fmt: skip
     video.add_argument(
         "--deinterlace", choices=DEINTERLACE, default="auto",
-        help="frames: one picture per frame; fields: one per field; film: undo pulldown; default: by the pictures",
+        help="frames makes one picture per frame; fields makes one picture per field; film undoes pulldown (inverse "
+        "telecine); by default vsr detects the mode from the pictures",
     )  # fmt: skip
     video.add_argument("--codec", help="h264 (default), hevc, av1, vp9, prores or ffv1")
-    video.add_argument("--crf", type=int, help="lower is better quality and a larger file; default: 16 for h264")
+    video.add_argument(
+        "--crf", type=int, help="a lower value gives better quality and a larger file; default: 16 for h264"
+    )
     video.add_argument("--pix-fmt", metavar="FORMAT", help="pixel format as in ffmpeg; default: yuv420p")
     video.add_argument("--lossless", action="store_true", help="lossless compression")
-    video.add_argument("--hdr", choices=["bt709", "keep"], default="bt709", help="convert HDR (default), or keep it")
+    video.add_argument(
+        "--hdr", choices=["bt709", "keep"], default="bt709",
+        help="bt709 converts HDR video to SDR (default); keep leaves it HDR",
+    )  # fmt: skip
     video.add_argument("--fps", type=float, help="frame rate of a video made from pictures; default: 25")
 
     photos = parser.add_argument_group("photos")
-    photos.add_argument("--alpha", choices=["network", "bicubic"], default="network", help="how to enlarge alpha")
+    photos.add_argument(
+        "--alpha", choices=["network", "bicubic"], default="network",
+        help="how to upscale the alpha channel (transparency)",
+    )  # fmt: skip
     photos.add_argument("--quality", type=int, default=95, metavar="Q", help="JPEG and WebP quality, 1 to 100 (95)")
 
-    arrays = parser.add_argument_group("arrays", ".npy and TIFF with any bands; default: as in the run folder")
+    arrays = parser.add_argument_group(
+        "arrays", "for .npy and TIFF files with any number of bands; the defaults are the options of the run folder"
+    )
     ends: dict[str, Any] = {"type": float, "nargs": 2, "metavar": ("LOW", "HIGH")}
-    arrays.add_argument("--bands", action="store_true", help="take the channels as they are, like color: bands")
-    arrays.add_argument("--range", **ends, help="the values that are 0 and 1 for the network, like arrays.range")
-    arrays.add_argument("--lq-range", **ends, help="the same for the inputs, if it differs from that of the results")
-    arrays.add_argument("--axes", choices=["hwc", "chw"], help="channels last or first, like arrays.axes")
+    arrays.add_argument(
+        "--bands", action="store_true", help="treat the channels as bands, not as colours, like the option color: bands"
+    )
+    arrays.add_argument(
+        "--range", **ends, help="the two values that become 0 and 1 for the network, like the option arrays.range"
+    )
+    arrays.add_argument(
+        "--lq-range", **ends, help="the range of the inputs, if it differs from the range of the results"
+    )
+    arrays.add_argument(
+        "--axes", choices=["hwc", "chw"],
+        help="whether the channels are the last axis or the first, like the option arrays.axes",
+    )  # fmt: skip
 
 
 def named_value(text: str) -> tuple[str, str]:

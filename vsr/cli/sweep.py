@@ -13,8 +13,9 @@ A sweep file:
   last_stage_only: [train.optim_g.lr] overrides that the earlier stages do not get
   test: true                          as --test
 
-Runs train side by side if several GPUs are free, and wait if all are full.
-The same command continues an interrupted or a changed sweep. New run folders are named after the differences.
+If several GPUs are free, several runs train at the same time. If all GPUs are full, the runs wait. Run the same command
+again to continue a sweep that was interrupted, or whose file you have changed. The folder of a new run is named after
+the options in which the runs differ.
 
 examples:
   vsr sweep rates.yml
@@ -44,23 +45,33 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("file", metavar="FILE", help="the sweep file (YAML)")
     parser.add_argument("-o", "--output", metavar="PAGE", help="comparison page; default: FILE with .html")
     parser.add_argument("--curves", type=Path, metavar="FILE", help="also write the validation curves as PNG and PDF")
-    parser.add_argument("--fresh", action="store_true", help="archive and repeat runs that were trained in another way")
+    parser.add_argument(
+        "--fresh", action="store_true",
+        help="if an existing run was trained differently from what the sweep now asks for, archive it and train it "
+        "again",
+    )  # fmt: skip
     parser.add_argument(
         "--set", nargs="+", action="extend", default=[], metavar="KEY=VALUE", dest="overrides",
-        help="change options of all runs: val.tile=256",
+        help="override options of all runs, for example val.tile=256",
     )  # fmt: skip
     budget = parser.add_mutually_exclusive_group()
     budget.add_argument("--fraction", type=float, help="shorten or stretch the recipe by this factor (train.fraction)")
-    budget.add_argument("--hours", type=float, help="give each run this time instead of the same steps (train.hours)")
+    budget.add_argument(
+        "--hours", type=float,
+        help="train each run for this many hours, instead of for the same number of steps (train.hours)",
+    )  # fmt: skip
     parser.add_argument(
-        "--fit-batch", action="store_true", help="take the recipe's batch on the GPU at hand (train.fit_batch)"
-    )
+        "--fit-batch", action="store_true",
+        help="fit the recipe's batch into the VRAM of your GPU by gradient accumulation (train.fit_batch)",
+    )  # fmt: skip
     parser.add_argument("--all-stages", action="store_true", help="train the earlier stages of each run, too")
     parser.add_argument("--test", action="store_true", help="test each run when it has finished, and print the table")
     how = parser.add_mutually_exclusive_group()
     how.add_argument("--list", action="store_true", help="list the runs without training")
     how.add_argument("--only", type=int, metavar="N", help="train only run N of --list, after the stages that it needs")
-    how.add_argument("--slurm", metavar="ARGUMENTS", help="submit an array of jobs, with these arguments for sbatch")
+    how.add_argument(
+        "--slurm", metavar="ARGUMENTS", help="submit the runs as a Slurm job array, and pass these arguments to sbatch"
+    )
 
 
 def run(given: argparse.Namespace) -> int:

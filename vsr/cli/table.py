@@ -1,7 +1,8 @@
 """Print results of runs as a table for a paper: PSNR, SSIM ... on each set, parameters, multiply-adds, time.
 
-A RUN is a test folder (results/NAME), a sweep file, or the folder of a training run: then its test is used, or its
-newest validation. Runs that differ only in their seed share a row, with their mean and their difference to a baseline.
+A RUN is the folder of a test (results/NAME), a sweep file, or the folder of a training run. For a training run, the
+table uses the test of that run, or its newest validation if there is no test. Runs that differ only in their seed share
+one row. That row shows their mean, and their difference from the baseline.
 
 examples:
   vsr table results/edvr results/basicvsr --format latex > table.tex
@@ -29,17 +30,22 @@ log = logging.getLogger(__name__)
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("runs", nargs="+", metavar="RUN", help="folders of tests or runs, or sweep files")
-    parser.add_argument("--format", choices=["latex", "markdown", "csv"], default="markdown", help="%(default)s")
+    parser.add_argument(
+        "--format", choices=["latex", "markdown", "csv"], default="markdown",
+        help="format of the table (default: %(default)s)",
+    )  # fmt: skip
     parser.add_argument("--names", nargs="+", metavar="NAME", help="labels of the rows; default: the folders' names")
     parser.add_argument(
         "--size", nargs=2, type=int, metavar=("HEIGHT", "WIDTH"), help="input size for multiply-adds and time"
     )
-    parser.add_argument("--device", help="measure the time per frame on cpu, cuda ...; default: no time")
     parser.add_argument(
-        "--baseline",
-        metavar="NAME",
-        help="the variant that the others are compared with; default: the sweep's, or the first",
-    )
+        "--device",
+        help="measure the time per frame on this device, such as cpu or cuda; by default the time is not measured",
+    )  # fmt: skip
+    parser.add_argument(
+        "--baseline", metavar="NAME",
+        help="the variant that the others are compared with; default: the baseline of the sweep, or the first variant",
+    )  # fmt: skip
     parser.add_argument("--quote", type=Path, metavar="FILE", help="add the rows of this YAML file, marked as quoted")
 
 

@@ -1,6 +1,7 @@
 """Test a network on every test set of an option file: metrics, pictures and a report in results/NAME.
 
-A file with a section train tests its run, unless --set path.pretrain_network_g=FILE names other weights.
+If the option file has a section train, vsr tests the checkpoint of that training run. To test other weights, add
+`--set path.pretrain_network_g=FILE`.
 
 examples:
   vsr test -opt demo/edvr_bunny_x4
@@ -26,7 +27,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_launch(parser)
     parser.add_argument(
         "--restored", type=Path, metavar="PATH",
-        help="measure the folder or video that another program has restored, instead of a network",
+        help="run no network, but measure this folder or video, which another program has restored",
     )  # fmt: skip
 
 

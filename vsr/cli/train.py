@@ -20,20 +20,27 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_launch(parser)
     parser.add_argument("--fresh", action="store_true", help="start over; the earlier run's folder is archived")
     parser.add_argument(
-        "--force", action="store_true", help="continue although rates, budget or an earlier stage differ"
-    )
+        "--force", action="store_true",
+        help="continue even if the learning rates, the budget or an earlier stage have changed",
+    )  # fmt: skip
     budget = parser.add_mutually_exclusive_group()
     budget.add_argument("--fraction", type=float, help="shorten or stretch the recipe by this factor (train.fraction)")
-    budget.add_argument("--hours", type=float, help="shorten or stretch the recipe to this time (train.hours)")
-    parser.add_argument(
-        "--fit-batch", action="store_true", help="take the recipe's batch on the GPUs at hand (train.fit_batch)"
+    budget.add_argument(
+        "--hours", type=float, help="shorten or stretch the recipe so that it takes this many hours (train.hours)"
     )
     parser.add_argument(
-        "--all-stages", action="store_true", help="first train the unfinished stages that the file names, in one budget"
-    )
+        "--fit-batch", action="store_true",
+        help="fit the recipe's batch into the VRAM of your GPUs by gradient accumulation (train.fit_batch)",
+    )  # fmt: skip
     parser.add_argument(
-        "--finish", action="store_true", help="let a run with WarmupStableDecayLR begin its decay now, and finish"
-    )
+        "--all-stages", action="store_true",
+        help="first train the earlier stages that are not finished; all stages share the budget of --hours or "
+        "--fraction",
+    )  # fmt: skip
+    parser.add_argument(
+        "--finish", action="store_true",
+        help="for a run with WarmupStableDecayLR: begin the decay of the learning rate now, and then finish the run",
+    )  # fmt: skip
     parser.add_argument("--where", action="store_true", help="validate the options, print the run folder and exit")
 
 

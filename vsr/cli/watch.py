@@ -1,4 +1,4 @@
-"""Watch runs during training: serves the page of `vsr compare` on localhost, and refreshes it.
+"""Watch runs during training. vsr serves the page of `vsr compare` on localhost, and refreshes it.
 
 On a server, forward the port: `ssh -L 8008:localhost:8008 SERVER`. Ctrl-C stops the page, not the runs.
 
@@ -17,8 +17,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--port", type=int, default=8008, help="default: %(default)s; 0: any free port")
     parser.add_argument("--every", type=int, default=30, metavar="SECONDS", help="refresh interval (%(default)s)")
     parser.add_argument(
-        "--pictures", type=int, default=PICTURES, metavar="N", help="frames per set; 0: none (%(default)s)"
-    )
+        "--pictures", type=int, default=PICTURES, metavar="N",
+        help="number of frames to show for each data set; 0 shows none (%(default)s)",
+    )  # fmt: skip
 
 
 def run(given: argparse.Namespace) -> int:

@@ -3,9 +3,10 @@
     vsr data align dvd.mkv bluray.mkv datasets/film
     vsr data align photos/phone photos/camera datasets/phone --scale 2
 
-It finds the GT frame of each LQ frame, gives GT the geometry and colours of LQ, and rejects pairs that still differ.
-LQ is only cropped, also to avoid a logo. It writes OUT/lq, OUT/gt, pairs.csv and report.html, and prints the lines for
-an option file. The same command continues an interrupted run. See docs/pairs.md.
+The command finds the GT frame that belongs to each LQ frame, and transforms GT to the geometry and the colours of LQ.
+It rejects pairs that still differ. The only change to LQ is a crop, which can also remove a logo. The command writes
+OUT/lq, OUT/gt, pairs.csv and report.html, and prints the lines to put into an option file. If the command is
+interrupted, run it again to continue. See docs/pairs.md.
 """
 
 import argparse
@@ -23,13 +24,20 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add("output", metavar="OUT", help="folder for the pairs")
     add("--scale", type=int, help="GT size / LQ size of the pairs; default: the largest up to 4 that GT allows")
     add(
-        "--tolerance", type=float, default=20, metavar="LEVELS", help="largest local difference of a pair (%(default)s)"
-    )
-    add("--min_frames", type=int, default=7, metavar="N", help="shortest clip to write (%(default)s)")
+        "--tolerance", type=float, default=20, metavar="LEVELS",
+        help="reject a pair if a part of the picture differs by more than this many levels (%(default)s)",
+    )  # fmt: skip
+    add(
+        "--min_frames", type=int, default=7, metavar="N",
+        help="write only clips that have at least N frames (%(default)s)",
+    )  # fmt: skip
     add("--most", type=int, metavar="N", help="write only the first N frames of each shot; default: all")
-    add("--photos", action="store_true", help="align each image by itself; default: if sizes or scenes differ")
+    add(
+        "--photos", action="store_true",
+        help="align each image separately; vsr does this by default if the sizes or the scenes of the images differ",
+    )  # fmt: skip
     modes = ("auto", "off", "frames", "fields", "film")
-    add("--deinterlace", choices=modes, default="auto", help="for LQ, as in vsr restore (%(default)s)")
+    add("--deinterlace", choices=modes, default="auto", help="how to deinterlace LQ, as in `vsr restore` (%(default)s)")
 
 
 @printing

@@ -3,9 +3,10 @@
     vsr data check -opt options/train/EDVR/edvr_m_x4_reds_wotsa.yml
     vsr data check -opt FILE --full --json > report.json
 
-It reads all headers and decodes a sample of the images, or all of them with --full. It lists every problem, and then
-exits with status 1. Two machines with the same fingerprint (docs/datasets.md) have the same data. For arrays and with
-color: bands it prints the bands, the type and the range of the values.
+The command reads the headers of all files, and decodes some of the images. With --full it decodes all images. If it
+finds problems, it lists them and exits with status 1. It also prints a fingerprint (see docs/datasets.md): if the
+fingerprint is the same on two machines, they have the same data. For arrays, and with `color: bands`, the command
+prints the bands, the data type and the range of the values.
 """
 
 import argparse

@@ -4,9 +4,10 @@
     vsr data degrade clip.mp4 --stages Interlace AnalogTape --together --draws 4
     vsr data degrade clip.mp4 -opt train/RealBasicVSR/realbasicvsr_reds --draws 4
 
-CLIP is a video file or a folder of frames. Each stage gets a row: a whole frame, then a detail of it and of the next
-two frames, enlarged three times. `vsr options degradation` lists the stages. Arrays are read with color
-and arrays of -opt, and the picture shows the bands of val.show_bands.
+CLIP is a video file or a folder of frames. The picture has one row for each degradation. A row shows a whole frame, and
+then a detail of that frame and of the next two frames, enlarged three times. `vsr options degradation` lists the
+degradations. If CLIP holds arrays, vsr reads them with the options color and arrays of the file in -opt, and the
+picture shows the bands of val.show_bands.
 """
 
 import argparse
@@ -17,14 +18,22 @@ from vsr.cli.arguments import add_option_file
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("clip", metavar="CLIP", help="a video file or a folder of frames, in high quality")
-    parser.add_argument("--stages", nargs="+", default=[], metavar="STAGE", help="names, or YAML with arguments")
-    parser.add_argument("--together", action="store_true", help="apply the stages one after another, in one row")
+    parser.add_argument(
+        "--stages", nargs="+", default=[], metavar="STAGE",
+        help="the degradations to show, each as a name or as YAML with arguments",
+    )  # fmt: skip
+    parser.add_argument(
+        "--together", action="store_true",
+        help="apply the degradations one after another, and show the result in one row",
+    )  # fmt: skip
     add_option_file(parser, "show datasets.train.degradations of an option file or recipe", required=False)
     parser.add_argument("--scale", type=int, help="GT size / LQ size (default: from the option file, or 1)")
     parser.add_argument("--first", type=int, default=0, metavar="N", help="the first frame to use (%(default)s)")
-    parser.add_argument("--draws", type=int, default=1, metavar="N", help="random variants per stage (%(default)s)")
+    parser.add_argument(
+        "--draws", type=int, default=1, metavar="N", help="number of random variants of each degradation (%(default)s)"
+    )
     parser.add_argument("--seed", type=int, default=0, help="random seed (%(default)s)")
-    parser.add_argument("--output", default="degraded.png", metavar="FILE", help="(%(default)s)")
+    parser.add_argument("--output", default="degraded.png", metavar="FILE", help="the picture to write (%(default)s)")
 
 
 def run(given: argparse.Namespace) -> int:

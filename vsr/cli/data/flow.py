@@ -3,13 +3,13 @@
     vsr data flow datasets/REDS4/train_sharp_bicubic/X4 datasets/REDS4/val_sharp_bicubic/X4
     vsr data flow clips.lmdb --output clips_flow --method raft --weights raft-small.pth
 
-A ROOT is a folder of clips (image folders or videos, at any depth) or their LMDB. Its flows are written to
-OUTPUT/CLIP/{centre}_{neighbour}.npy: float32 (h, w, 2), dx and dy in pixels, so that neighbour(p + flow(p)) is
-centre(p). By default OUTPUT is ROOT_flow; for REDS's train_sharp_bicubic/X4 it is train_flow_bicubic/X4, where FMA-Net
-expects it. The same command continues an interrupted run.
+A ROOT is a folder of clips (image folders or videos, at any depth), or an LMDB of clips. The command writes each flow
+to OUTPUT/CLIP/{centre}_{neighbour}.npy. The file holds dx and dy in pixels as float32 (h, w, 2), so that neighbour(p +
+flow(p)) is centre(p). By default, OUTPUT is ROOT_flow. For REDS's train_sharp_bicubic/X4, the default is
+train_flow_bicubic/X4, where FMA-Net expects the flows. If the command is interrupted, run it again to continue.
 
-dis, the default, needs neither weights nor a GPU. raft needs torchvision and the official raft-small.pth; it is more
-robust to noise, blur and motion of more than ten pixels.
+The default method, dis, needs neither weights nor a GPU. The method raft needs torchvision and the official
+raft-small.pth. raft is more robust to noise, to blur and to motion of more than ten pixels.
 """
 
 import argparse
@@ -25,8 +25,13 @@ STOPPED = CONTINUES
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("roots", nargs="+", metavar="ROOT", help="folder of clips, a video, or an LMDB")
     parser.add_argument("--output", nargs="+", metavar="FOLDER", help="one per root; default: see above")
-    parser.add_argument("--method", choices=FLOW_METHODS, default="dis", help="(%(default)s)")
-    parser.add_argument("--preset", choices=PRESETS, help="dis: preset (medium; the others are much worse)")
+    parser.add_argument(
+        "--method", choices=FLOW_METHODS, default="dis", help="the method that computes the flow (%(default)s)"
+    )
+    parser.add_argument(
+        "--preset", choices=PRESETS,
+        help="dis: the preset; the default is medium, and the other presets are much less accurate",
+    )  # fmt: skip
     parser.add_argument("--weights", metavar="FILE", help="raft: path of raft-small.pth")
     parser.add_argument("--iterations", type=int, help="raft: refinement iterations (12)")
     parser.add_argument(

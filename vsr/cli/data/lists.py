@@ -3,9 +3,10 @@
     vsr data lists datasets/DIV2K/DIV2K_train_HR_sub --output meta_info_DIV2K800sub_GT.txt
     vsr data lists datasets/REDS/train_sharp datasets/Vid4.lmdb videos/
 
-ROOT is a folder of images or clips (image folders or videos, at any depth), a video, or an LMDB; only headers are
-read. The list of ROOT is written to meta_info_ROOT.txt beside it. Lines: 'name (h,w,c)' for images, 'clip n (h,w,c)'
-for clips. You only need a list to select images or clips: delete the lines of the others.
+ROOT is a folder of images or clips (image folders or videos, at any depth), a video, or an LMDB. The command reads only
+the headers of the files, and writes the list to meta_info_ROOT.txt beside ROOT. A line has the form 'name (h,w,c)' for
+an image, and 'clip n (h,w,c)' for a clip of n frames. You need a list only if you want to select some of the images or
+clips. To do that, delete the lines of all others.
 """
 
 import argparse

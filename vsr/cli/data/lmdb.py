@@ -3,9 +3,12 @@
     vsr data lmdb datasets/REDS/train_sharp datasets/REDS/train_sharp_bicubic/X4
     vsr data lmdb --gt DIV2K/HR --lq DIV2K/X4 --filename-tmpl '{}x4' --encoding tiles raw
 
-Each ROOT becomes ROOT.lmdb beside it, unless --output is given; --gt and --lq are first checked against each other.
-Encodings: png, the format of BasicSR; tiles, several times faster for training on crops, at about the same size;
-raw, the fastest as long as the LMDB fits into memory. `vsr data speed` measures the benefit on this machine.
+For each ROOT, the command writes ROOT.lmdb beside it, unless you give --output. With --gt and --lq, it first checks
+that the two sets of images match.
+
+There are three encodings. png is the format of BasicSR. tiles has about the same size, and is several times faster for
+training on crops. raw is the fastest encoding as long as the LMDB fits into RAM. `vsr data speed` measures how much
+each encoding helps on this machine.
 """
 
 import argparse
@@ -43,8 +46,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     going.add_argument("--resume", action="store_true", help="continue an interrupted run")
     going.add_argument("--fresh", action="store_true", help="discard the output of an interrupted run")
     parser.add_argument(
-        "--verify", choices=VERIFY, default="sample", help="images whose pixels are compared at the end (%(default)s)"
-    )
+        "--verify", choices=VERIFY, default="sample",
+        help="which images to compare with their source files at the end (%(default)s)",
+    )  # fmt: skip
     parser.add_argument("--dry-run", action="store_true", help="print the plan and the estimated size, write nothing")
 
 

@@ -1,11 +1,12 @@
-"""Find the shots of videos, and their bars; drop fades and black, flat, blurred and repeated frames.
+"""Find the shots and the black bars of videos. Drop fades, and frames that are black, flat, blurred or repeated.
 
     vsr data scan film.mp4
     vsr data scan footage/ --keep blurred
 
-ROOT is a video, a folder of frames, or a folder of these; of pairs scan the ground truth. The folder ROOT_scan gets
-sheet.html to look at, and shots.txt for the option meta_info_file: with it no sample spans a cut or shows bars.
-`vsr recipes new` uses that list. The same command continues an interrupted scan, and only reads new clips.
+ROOT is a video, a folder of frames, or a folder that contains videos or such folders. If you have pairs, scan the
+ground truth. The command writes two files into the folder ROOT_scan. sheet.html shows the result. shots.txt is a list
+for the option meta_info_file: with this list, no training sample spans a cut or shows bars. `vsr recipes new` uses that
+list. If you run the command again, it continues an interrupted scan, and reads only new clips.
 """
 
 import argparse
@@ -19,10 +20,13 @@ STOPPED = CONTINUES
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("root", metavar="ROOT", help="video or folder")
     parser.add_argument("--output", type=Path, metavar="FOLDER", help="default: ROOT_scan")
-    parser.add_argument("--keep", nargs="+", default=[], choices=("blurred", "repeated"), help="do not drop these")
     parser.add_argument(
-        "--deinterlace", choices=("auto", "off", "frames", "fields", "film"), help="as in the data set, if it sets this"
+        "--keep", nargs="+", default=[], choices=("blurred", "repeated"), help="keep these kinds of frames"
     )
+    parser.add_argument(
+        "--deinterlace", choices=("auto", "off", "frames", "fields", "film"),
+        help="if the data set has the option deinterlace, give the same value here",
+    )  # fmt: skip
     add_work(parser)
 
 

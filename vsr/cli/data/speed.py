@@ -2,8 +2,9 @@
 
     vsr data speed -opt train/EDVR/edvr_m_x4_reds_wotsa
 
-A part of the training set is copied (files as links) into a temporary folder, which is removed afterwards. Samples are
-drawn as in training, in one process, alternating between the storages, with all data in the page cache.
+The command copies a part of the training set into a temporary folder, and removes that folder afterwards. Image files
+are linked instead of copied. One process then reads samples as training does, from each kind of storage in turn. During
+the measurement, all data is in the page cache of the operating system.
 """
 
 import argparse
@@ -18,7 +19,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_option_file(parser, "an option file for training, or a recipe's name")
     parser.add_argument("--images", type=int, default=60, help="approximate number of images to copy (%(default)s)")
     parser.add_argument("--seconds", type=float, default=2.0, help="measuring time per storage (%(default)s)")
-    parser.add_argument("--folder", help="location of the temporary folder: on the disk with the training data")
+    parser.add_argument(
+        "--folder", help="where to create the temporary folder; choose the disk that holds the training data"
+    )
 
 
 def run(given: argparse.Namespace) -> int:

@@ -5,9 +5,9 @@
              datasets/DIV2K/DIV2K_train_LR_bicubic/X4
     vsr data subimages datasets/DIV2K/DIV2K_train_HR --lmdb tiles
 
-The parts of ROOT/0001.png become ROOT_sub/0001_s001.png ...; LQ images are cut at the same places, and their parts get
-the same names: 0001x4.png becomes X4_sub/0001_s001.png. crop_size, step and thresh_size are in pixels of ROOT.
-The same command continues an interrupted run.
+The parts of ROOT/0001.png are written as ROOT_sub/0001_s001.png and so on. LQ images are cut at the same places, and
+their parts get the same names: the first part of 0001x4.png is X4_sub/0001_s001.png. --crop_size, --step and
+--thresh_size are in pixels of the images in ROOT. If the command is interrupted, run it again to continue.
 """
 
 import argparse
@@ -25,8 +25,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--filename_tmpl", help="template for LQ names; {} is the name in ROOT; default: {} or {}x4, whichever fits"
     )
     parser.add_argument(
-        "--multiscale", action="store_true", help="also cut at 3/4, 1/2 and 1/3 of the size, and one crop high"
-    )
+        "--multiscale", action="store_true",
+        help="also cut four downscaled versions of each image: 3/4, 1/2 and 1/3 of its size, and one whose shorter "
+        "side is --crop_size",
+    )  # fmt: skip
     parser.add_argument("--lmdb", choices=ENCODINGS, help="write LMDBs (..._sub.lmdb) in this encoding, not files")
     add_grid(parser, crop_size=480, step=240)
     add_work(parser)

@@ -3,11 +3,13 @@
     vsr recipes new mine.yml --data film.mp4 --task x4 --from basicvsr_reds4
     vsr recipes new mine.yml --data photos/ --task denoise
 
-The data are the sharp material. If they have the folders gt and lq (or hr and lr, sharp and blur, clean and noisy,
-target and input), these are pairs. If they have the folders train and val, that split is used; otherwise some clips
-or photos are kept aside for validation. The list of `vsr data scan` is used if it is beside the data. Of long videos
-it takes excerpts, and it names all that it leaves out. Batch and workers are chosen for the free memory and the cores,
-so run this command on the machine that will train.
+--data names your high-quality material. If that folder has the subfolders gt and lq (or hr and lr, sharp and blur,
+clean and noisy, target and input), vsr uses them as pairs. If it has the subfolders train and val, vsr uses that split.
+Otherwise vsr keeps some clips or photos for validation. If the list of `vsr data scan` is beside the data, vsr uses
+that list. From long videos vsr takes excerpts, and it reports everything that it does not use.
+
+The batch size and the number of workers are chosen to fit the free memory and the CPU cores, so run this command on the
+machine that will train.
 """
 
 import argparse
@@ -25,13 +27,18 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--data", required=True, metavar="FOLDER", help="a video, or a folder of videos or images")
     parser.add_argument("--task", required=True, choices=TASKS, help="what the network shall learn")
     parser.add_argument(
-        "--from", dest="weights", metavar="WEIGHTS", help="fine-tune a checkpoint, run or published name"
-    )
+        "--from", dest="weights", metavar="WEIGHTS",
+        help="fine-tune these weights: a checkpoint, a run folder or the name of published weights",
+    )  # fmt: skip
     parser.add_argument("--lq", metavar="FOLDER", help="the same material in low quality; default: made from --data")
     parser.add_argument(
-        "--kind", choices=("videos", "frames", "photos"), help="what to train on; default: what the data mostly are"
-    )
-    parser.add_argument("--steps", type=int, help="default: 100000, with --from 10000; on a CPU a tenth")
+        "--kind", choices=("videos", "frames", "photos"),
+        help="the kind of data to train on; default: the most common kind in --data",
+    )  # fmt: skip
+    parser.add_argument(
+        "--steps", type=int,
+        help="number of training steps (iterations); default: 100000, or 10000 with --from; on a CPU, a tenth of that",
+    )  # fmt: skip
     parser.add_argument("--force", action="store_true", help="overwrite an existing file")
 
 

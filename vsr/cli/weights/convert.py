@@ -11,13 +11,14 @@ import argparse
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
-        "file", help="the checkpoint; for FMA-Net the folder, or model_R_best.pt with model_D_best.pt beside it"
-    )
+        "file",
+        help="the checkpoint; for FMA-Net, give the folder, or give model_R_best.pt with model_D_best.pt beside it",
+    )  # fmt: skip
     parser.add_argument("new_file", help="the .pth or .safetensors file to write")
     order = parser.add_mutually_exclusive_group()
     order.add_argument(
         "--bgr", action="store_true", default=None,
-        help="the network was trained on BGR images (NAFSSR; FMA-Net is recognised)",
+        help="the network was trained on BGR images, as NAFSSR was; for FMA-Net, vsr detects this without the flag",
     )  # fmt: skip
     order.add_argument(
         "--rgb", dest="bgr", action="store_false", default=None, help="the network was trained on RGB images"

@@ -10,7 +10,10 @@ import argparse
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("files", nargs="+", metavar="FILE", help="a checkpoint of any program, or as above")
+    parser.add_argument(
+        "files", nargs="+", metavar="FILE",
+        help="a checkpoint of any program, a run folder or the name of published weights",
+    )  # fmt: skip
 
 
 def run(given: argparse.Namespace) -> int:

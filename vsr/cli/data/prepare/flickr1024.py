@@ -3,11 +3,14 @@
     vsr data prepare flickr1024 Flickr1024.zip --output datasets/StereoSR
     vsr data prepare flickr1024 datasets/Flickr1024 --middlebury datasets/Middlebury --scale 2 4 --lmdb tiles
 
-ROOT has the downloaded folders Train, Validation and Test with NNNN_L.png and NNNN_R.png. The output is
-OUTPUT/patches_x4, patches of 30x90 LQ pixels as in iPASSR (NNNNNN/{hr0,hr1,lr0,lr1}.png), and OUTPUT/val/Flickr1024 and
-OUTPUT/test/Flickr1024 with hr, lr_x2 and lr_x4. --lmdb writes LMDBs of these names instead of hundreds of thousands of
-files. --middlebury adds patches of Middlebury's 60 pairs at half size before those of Flickr1024: this is NAFSSR's
-training set, with 49020 patches at x4 and 298143 at x2. The same command continues an interrupted run.
+ROOT has the downloaded folders Train, Validation and Test, with NNNN_L.png and NNNN_R.png. The command writes training
+patches of 30x90 LQ pixels, as in iPASSR, to OUTPUT/patches_x4/NNNNNN/{hr0,hr1,lr0,lr1}.png. It writes the folders hr,
+lr_x2 and lr_x4 into OUTPUT/val/Flickr1024 and OUTPUT/test/Flickr1024. With --lmdb, it writes LMDBs of these names
+instead of hundreds of thousands of files.
+
+--middlebury adds patches of Middlebury's 60 pairs, downscaled to half their size, before the patches of Flickr1024. The
+result is NAFSSR's training set, with 49020 patches at x4 and 298143 at x2. If the command is interrupted, run it again
+to continue.
 """
 
 import argparse

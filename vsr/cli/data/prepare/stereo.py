@@ -5,12 +5,15 @@
     vsr data prepare stereo middlebury datasets/MiddleburyTest
     vsr data prepare stereo pairs my/pictures --train --scale 2 4
 
-KITTI's ROOT has testing/colored_0 and colored_1 (2012) or testing/image_2 and image_3 (2015) with NNNNNN_10.png; --list
-selects the 20 test pairs. Other roots have a folder per scene (im0.png and im1.png, view1 and view5, im2 and im6), or
-the images themselves (NAME_L.png and NAME_R.png). The output is OUTPUT/test/NAME with hr, lr_x2 and lr_x4, HR cropped
-to multiples of 20, KITTI's to multiples of 4. It includes disparity for scenes with disp0.pfm (.npy, 16-bit .png) and
-for KITTI's training images with disp_noc. With --train the output is OUTPUT/patches_x4 as in
-`vsr data prepare flickr1024`, with Middlebury's images at half size. The same command continues an interrupted run.
+For KITTI, ROOT has testing/colored_0 and colored_1 (2012), or testing/image_2 and image_3 (2015), with files named
+NNNNNN_10.png. Use --list to select the 20 test pairs. For other data sets, ROOT has one folder per scene (with im0.png
+and im1.png, view1 and view5, or im2 and im6), or has the images themselves (NAME_L.png and NAME_R.png).
+
+The command writes the folders hr, lr_x2 and lr_x4 into OUTPUT/test/NAME. It crops the HR images to multiples of 20
+pixels, or of 4 pixels for KITTI. It also copies the disparities of scenes that have disp0.pfm, disp0.npy or a 16-bit
+disp0.png, and of KITTI's training images that have disp_noc. With --train, the command writes OUTPUT/patches_x4 as
+`vsr data prepare flickr1024` does, and first downscales Middlebury's images to half their size. If the command is
+interrupted, run it again to continue.
 """
 
 import argparse

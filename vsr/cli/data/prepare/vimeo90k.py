@@ -32,8 +32,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--scale", type=int, default=4, help="GT size / LR size (%(default)s)")
     parser.add_argument("--lmdb", choices=ENCODINGS, help="also make LMDBs of the training septuplets")
     parser.add_argument(
-        "--lmdb_gt", choices=GT_LMDB, default=GT_LMDB[0], help="GT frames in them; recurrent networks need all (im4)"
-    )
+        "--lmdb_gt", choices=GT_LMDB, default=GT_LMDB[0],
+        help="which GT frames the LMDBs hold; recurrent networks need all (default: im4)",
+    )  # fmt: skip
     parser.add_argument("--allow_incomplete", action="store_true", help="skip septuplets with missing frames")
     add_work(parser)
 
