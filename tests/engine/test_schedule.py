@@ -174,7 +174,7 @@ def test_a_stage_that_does_not_fit_in_memory_stops_the_run_before_its_first_step
 def test_a_stage_that_data_or_network_refuse_stops_the_run_before_its_first_step(
     tiny: Path, shapes: list[tuple[int, ...]], size: str, text: str
 ) -> None:
-    with pytest.raises(ValueError, match=rf"the stage from step 7: datasets\.train.*{text}"):
+    with pytest.raises(ValueError, match=rf"the phase from step 7: datasets\.train.*{text}"):
         train(options_of(tiny, f"datasets.train.schedule.late={{from_step: 7, {size}}}"))
     assert not shapes
 
@@ -186,7 +186,7 @@ def test_a_stage_that_data_or_network_refuse_stops_the_run_before_its_first_step
         ((*RESTORMER, "datasets.train.iters=[1]"), "expected 1 values"),
         ((*RESTORMER, "datasets.train.gt_sizes=[8, 9]"), "expected a multiple of scale 2, got 9"),
         ((*RESTORMER, SCHEDULE), "expected this or iters"),
-        ((SCHEDULE, "datasets.train.schedule.long.from_step=4"), "one stage from step 4"),
+        ((SCHEDULE, "datasets.train.schedule.long.from_step=4"), "one phase from step 4"),
         ((SCHEDULE, "datasets.train.schedule.long.gt_size=[8]"), r"a side or \[height, width\]"),
         (("datasets.val.schedule.a.from_step=2",), "in datasets.train only"),
     ],

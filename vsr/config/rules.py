@@ -123,7 +123,7 @@ def _schedule(facts: Facts, checker: Checker) -> None:
     for name in ("gt_sizes", "mini_batch_sizes"):
         values = facts.get(*train, name)
         if values and len(values) != stages:
-            text = f"expected {stages} values, one for each stage in iters, got {len(values)}. Change one of the lists."
+            text = f"expected {stages} values, one for each phase in iters, got {len(values)}. Change one of the lists."
             checker.add(facts.where(*train, name), text)
     clips = facts.get(*train, "datasets") or facts.get(*train, "num_frame") or not facts.get(*train, "dataset")
     seen = set()
@@ -131,7 +131,7 @@ def _schedule(facts: Facts, checker: Checker) -> None:
         step = facts.get(*path, "from_step")
         size = facts.get(*path, "gt_size")
         if step is not None and step in seen:
-            checker.add(facts.where(*path, "from_step"), f"expected one stage from step {step}, got two. Join them.")
+            checker.add(facts.where(*path, "from_step"), f"expected one phase from step {step}, got two. Join them.")
         seen.add(step)
         if isinstance(size, list) and len(size) != 2:
             checker.add(facts.where(*path, "gt_size"), f"expected a side or [height, width], got {size}. Correct it.")

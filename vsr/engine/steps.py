@@ -27,7 +27,7 @@ log = logging.getLogger(__name__)
 class StepBatches:
     """Loads the batches of the steps after ``start``, and can load those of an earlier step again.
 
-    Each stage of a schedule has its own data set and workers, which replace those before. So it draws the samples of a
+    Each phase of a schedule has its own data set and workers, which replace those before. So it draws the samples of a
     run that is resumed with its sizes.
 
     Args:
@@ -38,7 +38,7 @@ class StepBatches:
     Attributes:
         stages: All of the run.
         left: Those after ``start``, each with one of its samples; of a finished run the last one.
-        dataset: The training set of the current stage.
+        dataset: The training set of the current phase.
         summed_terms: With train.fit_batch: the names of the loss terms that sum over a batch.
     """
 
@@ -52,7 +52,7 @@ class StepBatches:
         left = [stage for stage in self.stages if stage.last > start] or self.stages[-1:]
         later: list[tuple[Stage, dict[str, Any]]] = []
         for stage in left[1:]:  # fail now, not after days; one set at a time, as an LMDB cannot be opened twice
-            muted = logging.WARNING if later else logging.NOTSET  # the sets of all stages warn of the same files
+            muted = logging.WARNING if later else logging.NOTSET  # the sets of all phases warn of the same files
             with self.naming(stage), logs.muted(muted):
                 later.append((stage, self._sample(stage, stage.dataset(options, cached=False))))
         self._stage = left[0]
@@ -60,7 +60,7 @@ class StepBatches:
         self.left = [(self._stage, self._sample(self._stage, self.dataset)), *later]
 
     def _sample(self, stage: Stage, dataset: Any) -> dict[str, Any]:
-        """Return a sample of a stage, and check that the shared memory suffices for its workers."""
+        """Return a sample of a phase, and check that the shared memory suffices for its workers."""
         if self._fits_batch:  # the batch is not chosen yet, and may become as small as this
             stage = stage.with_batch(1)
         self._check_loader(stage, dataset)
@@ -70,7 +70,7 @@ class StepBatches:
         build_train_loader(dataset, stage.section, self._sampler(stage, dataset, self._steps(stage)), pin_memory=False)
 
     def loader_fits(self, stage: Stage, size: int) -> bool:
-        """Return whether the shared memory suffices for the workers of a stage with batches of ``size``."""
+        """Return whether the shared memory suffices for the workers of a phase with batches of ``size``."""
         if stage is not self._stage:  # its data set is not open; with the recipe's size its loader reports a lack
             return size <= stage.recipe_batch
         try:
@@ -80,7 +80,7 @@ class StepBatches:
         return True
 
     def set_batch(self, stage: Stage, size: int) -> Stage:
-        """Divide the samples of each step of a stage into batches of ``size``; return the changed stage."""
+        """Divide the samples of each step of a phase into batches of ``size``; return the changed phase."""
         changed = stage.with_batch(size)
         self.stages[self.stages.index(stage)] = changed
         self.left = [(changed if each is stage else each, sample) for each, sample in self.left]
@@ -89,10 +89,10 @@ class StepBatches:
         return changed
 
     def naming(self, stage: Stage) -> AbstractContextManager[None]:
-        """Return a context that adds the stage to errors, if the run has several."""
+        """Return a context that adds the phase to errors, if the run has several."""
         if len(self.stages) == 1:
             return nullcontext()
-        return prefixed(f"the stage from step {stage.first}")
+        return prefixed(f"the phase from step {stage.first}")
 
     def samples_until(self, step: int) -> int:
         """Return the number of samples that all processes take in the steps 1 to ``step``."""
@@ -117,7 +117,7 @@ class StepBatches:
         return _Share(whole, stage.batches)
 
     def read_again(self, step: int) -> list[Batch]:
-        """Load this process's batches of a step of the current stage again; each stage ends with a check of faults."""
+        """Load this process's batches of a step of the current phase again; each phase ends with a check of faults."""
         sampler = self._sampler(self._stage, self.dataset, range(step, step + 1))
         no_workers = replace(self._stage.section, num_worker_per_gpu=0)
         with closing(build_train_loader(self.dataset, no_workers, sampler, pin_memory=False)) as batches:
@@ -150,7 +150,7 @@ class StepBatches:
     def trial_batches(
         self, model: RestorationModel, stage: Stage, sample: Batch, root: Path, *, period: int | None = None
     ) -> Generator[list[Batch], None, None]:
-        """Return the micro-batches of any number of steps of a stage, for a trial in the run folder ``root``.
+        """Return the micro-batches of any number of steps of a phase, for a trial in the run folder ``root``.
 
         With ``period``, the samples of that many first steps are read again and again.
         """
@@ -160,7 +160,7 @@ class StepBatches:
         return self._groups(model, stage, range(stage.first, stage.first + 10**9), bad, period)
 
     def _work_after(self, number: int) -> float:
-        """Return the work of the stages after ``left[number]``, in steps of that stage."""
+        """Return the work of the phases after ``left[number]``, in steps of that phase."""
         work = [stage.samples * values_of(sample, "lq") for stage, sample in self.left]
         later = sum(len(self._steps(self.left[i][0])) * work[i] for i in range(number + 1, len(work)))
         return later / work[number]

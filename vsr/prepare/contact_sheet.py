@@ -34,7 +34,7 @@ def contact_sheet(
     seed: int = 0,
     show_bands: Sequence[int] = (),
 ) -> Frame:
-    """Return a sheet, uint8 RGB: for each list of stages a whole frame, and a detail of it and of the next two.
+    """Return a sheet, uint8 RGB: for each list of degradations a whole frame, and a detail of it and of the next two.
 
     The detail is taken where the motion is largest. The first row shows the original clip in the size of LQ.
 
@@ -49,7 +49,7 @@ def contact_sheet(
 
     Raises:
         FileNotFoundError: The clip does not exist.
-        ValueError: A stage or argument is unknown, or the clip is too small or too short.
+        ValueError: A degradation or argument is unknown, or the clip is too small or too short.
     """
     if first < 0 or draws < 1:
         raise ValueError(f"first, draws: expected 0 or more and 1 or more, got {first} and {draws}.")

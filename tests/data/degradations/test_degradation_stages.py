@@ -136,8 +136,8 @@ def test_a_stage_within_a_group_acts_by_its_own_probability() -> None:
         (lambda: RandomResize(relative_to="gt"), "relative_to: expected 'input' or 'lq', got 'gt'"),
         (lambda: RandomResize(modes=["nearest"]), "modes: expected some of area, bilinear, bicubic, got"),
         (lambda: Resize(mode="nearest"), "mode: expected one of antialiased, area"),
-        (lambda: Shuffle(groups=[[{"type": "JPEG"}]]), "groups: expected two lists of stages or more, got 1"),
-        (lambda: Shuffle(groups=[[{"type": "USM"}], [{"type": "JPEG"}]]), "expected stages of single frames, got USM"),
+        (lambda: Shuffle(groups=[[{"type": "JPEG"}]]), "groups: expected two lists of degradations or more, got 1"),
+        (lambda: Shuffle(groups=[[{"type": "USM"}], [{"type": "JPEG"}]]), "degradations of single frames, got USM"),
         (lambda: Shuffle(groups=[[{"type": "JPG"}], [{"type": "JPEG"}]]), "'JPG'. Did you mean 'JPEG'"),
     ],
 )  # fmt: skip

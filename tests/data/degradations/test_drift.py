@@ -77,7 +77,7 @@ def test_a_shuffle_may_hold_stages_that_need_the_whole_clip_and_gives_them_one_s
     assert all(np.array_equal(image, out[0]) for image in out)
     assert out[0].mean() == pytest.approx(160)
     assert out[0].shape[0] < 40
-    with pytest.raises(ValueError, match="expected stages of single frames, got VideoCompression"):
+    with pytest.raises(ValueError, match="expected degradations of single frames, got VideoCompression"):
         Shuffle(groups=[[{"type": "VideoCompression"}], [{"type": "JPEG"}]], vary=True)
 
 

@@ -156,7 +156,7 @@ def test_images_need_no_time_axis_and_gt_stays_without_usm(images: np.ndarray) -
 
 
 def test_unsupported_stages_are_refused(images: np.ndarray) -> None:
-    with pytest.raises(ValueError, match="stages: expected stages that support the GPU, got FrameAverage"):
+    with pytest.raises(ValueError, match="stages: expected degradations that support the GPU, got FrameAverage"):
         Degrade(stages=[{"type": "FrameAverage", "num_frame": 3}])
     batch = clips(images, 2)
     batch["gt"] = batch["gt"][:, 0]

@@ -276,7 +276,7 @@ def test_reduced_gt_files_are_the_gt_that_is_degraded(root: Path) -> None:
         ([{"type": "JPGE"}], r"degradations\[0\]: unknown degradation 'JPGE'. Did you mean 'JPEG'"),
         ([{"type": "Resize"}, {"type": "JPEG", "range": [1, 2]}], r"\[1\]: JPEG: 'range' is not an argument"),
         ([{"type": "JPEG"}, {"type": "FrameAverage", "num_frame": 3}], r"\[1\]: expected FrameAverage as the first"),
-        ([{"type": "JPEG"}, {"type": "USM"}], r"degradations\[1\]: expected USM as the first stage"),
+        ([{"type": "JPEG"}, {"type": "USM"}], r"degradations\[1\]: expected USM as the first degradation"),
         ([{"type": "FrameAverage", "num_frame": 3}, {"type": "USM"}], r"\[0\]: expected FrameAverage as the first"),
     ],
 )  # fmt: skip
@@ -300,7 +300,7 @@ def test_degradations_require_gt_and_exclude_lq(root: Path) -> None:
     with pytest.raises(ValueError, match="degradations: expected a dataroot_gt"):
         DATASETS.build(option)
     option = {"type": "PairedImageDataset", "dataroot_gt": str(root), "scale": 4, "degradations": LOCAL["average"]}
-    with pytest.raises(ValueError, match="expected stages of single images, got FrameAverage"):
+    with pytest.raises(ValueError, match="expected degradations of single images, got FrameAverage"):
         DATASETS.build(option)
 
 

@@ -84,7 +84,7 @@ def test_shifted_and_flipped_crops_equal_those_of_bicubic_pairs(root):
 
 
 def test_stages_that_need_frames_and_lq_files_are_refused(root):
-    with pytest.raises(ValueError, match="expected stages of single images, got FrameAverage"):
+    with pytest.raises(ValueError, match="expected degradations of single images, got FrameAverage"):
         build(root, [{"type": "FrameAverage", "num_frame": 3}], "val")
     with pytest.raises(ValueError, match="Remove dataroot_lq, or degradations"):
         build(root, [NOISE], "val", dataroot_lq=str(root))

@@ -425,4 +425,4 @@ def _gather_mixing(train: Node, problems: list[str]) -> None:
         if stages:
             train.put("batch_augment", stages, mark)
         elif train.on_path:
-            log.info("%s: ignored: train.batch_augment is kept as it is; [] removes its stages", mark)
+            log.info("%s: ignored: train.batch_augment is kept as it is; [] removes its augmentations", mark)

@@ -1,4 +1,4 @@
-"""Translate Real-ESRGAN's option files: some 30 keys of its second-order degradation become a list of stages."""
+"""Translate Real-ESRGAN's option files: some 30 keys of its second-order pipeline become a list of degradations."""
 
 import logging
 from typing import Any
@@ -21,7 +21,7 @@ SHARPENING_KEYS = tuple(_USM)
 
 
 def translate_realesrgan(root: Node, over: Node | None = None) -> None:
-    """Translate such a file in place, and log the keys of each stage; ``over`` is the file that it is merged into."""
+    """Translate such a file in place, and log the keys of each degradation. It is merged into the file ``over``."""
     if (model := str(root.get("model_type"))) in _HAT:
         root["model_type"] = _HAT[model]
         train = root.get("train")
@@ -37,7 +37,7 @@ def translate_realesrgan(root: Node, over: Node | None = None) -> None:
         return
     own_keys = any(key.removesuffix("2") in (*DEGRADATION_KEYS, *_USM) for key in (*root, *dataset))
     if over is not None and not own_keys and find_paths(over, ["datasets", "train", "degradations"]):
-        if dataset.get("type") == "RealESRGANDataset":  # the stages of the base stay
+        if dataset.get("type") == "RealESRGANDataset":  # the degradations of the base stay
             dataset["type"] = "PairedImageDataset"
             _allow_small(dataset, over)
         return
@@ -64,7 +64,9 @@ def translate_realesrgan(root: Node, over: Node | None = None) -> None:
     if "degradations" not in dataset:
         dataset.put("degradations", stages, dataset.mark)
     else:
-        log.warning("%s: replaces the stages of Real-ESRGAN, whose keys are ignored", dataset.where("degradations"))
+        log.warning(
+            "%s: replaces the degradations of Real-ESRGAN, whose keys are ignored", dataset.where("degradations")
+        )
     if "gt_size" in root:  # the size of the crop after the degradations, which replaces that of the data set
         size, mark = root.take("gt_size")
         log.info("%s: read as datasets.train.gt_size, instead of %s", mark, show(dataset.get("gt_size")))
@@ -118,13 +120,13 @@ def _keep_pairs(root: Node, over: Node | None, dataset: Node) -> None:
     if stages and "degradations" not in dataset:
         dataset.put("degradations", stages, dataset.mark)
     elif stages:
-        log.warning("%s: replaces the stage USM", dataset.where("degradations"))
+        log.warning("%s: replaces the degradation USM", dataset.where("degradations"))
 
 
 def _stage(
     kind: str, node: Node, keys: dict[str, str], *, more: dict[str, tuple[Node, str]] | None = None, **fixed: str
 ) -> Node:
-    """Return a stage with the arguments that the file sets; ``keys`` is {argument: key of ``node``}."""
+    """Return a degradation with the arguments that the file sets; ``keys`` is {argument: key of ``node``}."""
     taken: dict[str, tuple[Any, Mark]] = {}
     sources = {name: (node, key) for name, key in keys.items()} | (more or {})
     for name, (where, key) in sources.items():
@@ -133,7 +135,7 @@ def _stage(
     mark = next((mark for _, mark in taken.values()), node.mark)
     if taken:
         names = ", ".join(sources[name][1] for name in taken)
-        log.info("%s: %s moved to the stage %s of datasets.train.degradations", mark, names, kind)
+        log.info("%s: %s moved to the degradation %s of datasets.train.degradations", mark, names, kind)
     stage = mapping(mark, type=kind, **fixed)
     for name, (value, mark) in taken.items():
         stage.put(name, value, mark)
@@ -141,7 +143,7 @@ def _stage(
 
 
 def _last_stage(root: Node, dataset: Node) -> Node:
-    """Return the last stage: resizing with the sinc filter, and JPEG, in random order."""
+    """Return the last degradation: resizing with the sinc filter, and JPEG, in random order."""
     sinc = _stage("SincFilter", dataset, {"prob": "final_sinc_prob"})
     jpeg = _stage("JPEG", root, {"jpeg_range": "jpeg_range2"})
     resize = mapping(sinc.mark, type="Resize", mode="random")
@@ -149,7 +151,7 @@ def _last_stage(root: Node, dataset: Node) -> Node:
 
 
 def _sharpening(root: Node, over: Node | None, *, pairs: bool = False, replaced: bool = False) -> list[Node]:
-    """Return the stage USM, if GT or LQ is sharpened; add SharpenGT if the discriminator's real images are not.
+    """Return the degradation USM, if GT or LQ is sharpened; add SharpenGT if the discriminator's real images are not.
 
     RealESRGANModel always makes LQ from sharpened GT. GT of pairs is sharpened only by RealESRGANModel, and only if
     the file sets it. The pixel loss and the perceptual loss get the same GT in vsr.
@@ -181,7 +183,7 @@ def _sharpening(root: Node, over: Node | None, *, pairs: bool = False, replaced:
     if pairs and spares_real_images:
         return []
 
-    log.info("%s: read as the stage USM of datasets.train.degradations", mark)
+    log.info("%s: read as the degradation USM of datasets.train.degradations", mark)
     stage = mapping(mark, type="USM")
     if spares_real_images or (flags and not sharpened):
         stage.put("gt", False, mark)

@@ -1,4 +1,4 @@
-"""Base classes of degradation stages: random parameters, processing of frames, and receptive field."""
+"""Base classes of degradations: random parameters, processing of frames, and receptive field."""
 
 from collections.abc import Sequence
 from typing import Any, TypeAlias
@@ -13,7 +13,7 @@ Rng: TypeAlias = np.random.Generator
 
 
 class Stage:
-    """A stage of degradation between the scene and the file.
+    """One degradation between the scene and the file.
 
     ``draw`` draws parameters that are constant in a clip (kernel, quality, strength); ``apply`` processes one
     frame, and draws what is new in each (noise).
@@ -25,9 +25,9 @@ class Stage:
         resizes: Size of the output: that of LQ ('lq'), any ('free'), or that of the input ('').
         of_clip: The output for a frame depends on neighbouring frames.
         of_lines: Rows and columns differ, so the result must not be transposed.
-        needs_rgb: The stage is refused with color: bands.
+        needs_rgb: The degradation is refused with color: bands.
         clip: False: LQ is float32, neither clipped to black and white nor rounded.
-        seed: If set, the stage does the same to every frame, which only suits tests.
+        seed: If set, the degradation does the same to every frame, which only suits tests.
         extra_name: If set, samples get an entry of this name: a map of LQ's size, filled with ``extra_value``.
     """
 
@@ -47,7 +47,7 @@ class Stage:
         return 0
 
     def align(self) -> int:
-        """Return the side of the blocks into which the stage divides an image, in pixels of its input."""
+        """Return the side of the blocks into which the degradation divides an image, in pixels of its input."""
         return 1
 
     def draw(self, rng: Rng) -> Any:
@@ -65,7 +65,7 @@ class Stage:
         raise NotImplementedError
 
     def extra_value(self, drawn: Any) -> float:
-        """Return the strength of what ``draw`` returned. Frames to which the stage is not applied get 0."""
+        """Return the strength of what ``draw`` returned. Frames to which the degradation is not applied get 0."""
         raise NotImplementedError
 
     def drifted(self, drawn: Any, rng: Rng) -> Any:
@@ -81,7 +81,7 @@ class Stage:
 
 
 class ClipStage(Stage):
-    """A stage that needs all frames of a clip at once, resized to the size of the first."""
+    """A degradation that needs all frames of a clip at once, resized to the size of the first."""
 
     vary, local, of_clip = False, False, True
 
@@ -90,7 +90,7 @@ class ClipStage(Stage):
 
     def apply_all(self, images: list[Image], drawn: Any, rngs: Sequence[Rng], size: Size) -> list[Image]:
         height, width = images[0].shape[:2]
-        for i, image in enumerate(images):  # earlier stages may give each frame a different size
+        for i, image in enumerate(images):  # earlier degradations may give each frame a different size
             if image.shape[:2] != (height, width):
                 images[i] = np.asarray(cv2.resize(image, (width, height), interpolation=cv2.INTER_CUBIC), np.float32)
         return self.apply_clip(images, drawn, size)
@@ -119,7 +119,7 @@ class Drift:
 
 
 class DriftingStage(Stage):
-    """A stage whose parameters may change from frame to frame; ``drift`` as for ``Drift``."""
+    """A degradation whose parameters may change from frame to frame; ``drift`` as for ``Drift``."""
 
     def __init__(self, drift: float) -> None:
         self.drift = Drift(drift)

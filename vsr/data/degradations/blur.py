@@ -1,4 +1,4 @@
-"""Stages that blur or sharpen; their arguments come from the option file."""
+"""Degradations that blur or sharpen; their arguments come from the option file."""
 
 import functools
 import logging
@@ -104,7 +104,7 @@ class BlurDown(Stage):
         if given != (step * size[0], step * size[1]):
             raise ValueError(
                 f"{type(self).__name__}: expected an image whose size is a multiple of LQ's {size[0]}x{size[1]}, got "
-                f"{given[0]}x{given[1]}. Put it before stages that resize."
+                f"{given[0]}x{given[1]}. Put it before degradations that resize."
             )
         return step
 

@@ -30,15 +30,15 @@ def degrade(
         stages: Each with ``type`` and its arguments; none: antialiased bicubic downscaling.
         scale: GT size / LQ size.
         seed: The same seed gives the same result; None: one from torch's random generator.
-        color: bands: any number of channels, and floats stay unrounded; stages that need RGB are refused.
+        color: bands: any number of channels, and floats stay unrounded; degradations that need RGB are refused.
 
     Returns:
         'lq' and 'gt' in the layout, type and device of ``images``; GT is cropped to a multiple of the scale, and
-        sharpened by a stage USM. A stage with ``extra`` adds its map. Maps are float32, and so is the LQ of integers
+        sharpened by USM. A degradation with ``extra`` adds its map. Maps are float32, and so is the LQ of integers
         after ``Noise`` with ``clip: false``, with white at 1.
 
     Raises:
-        ValueError: The images or a stage are not as described.
+        ValueError: The images or a degradation are not as described.
     """
     keeps_bands = color == "bands"
     frames = _as_frames(images, scale, keeps_bands=keeps_bands)
@@ -93,7 +93,7 @@ def _as_they_are(frames: Tensor) -> Planes:
 
 
 def _rgb_levels(frames: Tensor) -> Planes:
-    """Return frames as the stages read them from files: (t, 3, h, w), with 16 bits for floats."""
+    """Return frames as the degradations read them from files: (t, 3, h, w), with 16 bits for floats."""
     if frames.is_floating_point():
         frames = (frames.float() * WHITE[torch.uint16]).round().to(torch.uint16)
     return frames.expand(-1, 3, -1, -1).numpy()

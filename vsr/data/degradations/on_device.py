@@ -1,7 +1,7 @@
-"""Degradations of batches on the device: the stages of ``vsr.data.degradations.stages`` in PyTorch.
+"""Degradations of batches on the device: those of ``vsr.data.degradations.stages`` in PyTorch.
 
 Images are float (n, c, h, w), RGB or any bands, in [0, 255]; n covers the frames of all samples. Kernels, factors and
-qualities are drawn on the host by the stages themselves; noise is drawn on the device.
+qualities are drawn on the host by the degradations themselves; noise is drawn on the device.
 """
 
 import functools
@@ -64,7 +64,9 @@ class Degrade(BatchAugment):
                 raise ValueError("stages: expected Resize without lanczos, which the GPU lacks. Use mode: antialiased.")
             if not isinstance(stage, _SUPPORTED):
                 name = type(stage).__name__
-                raise ValueError(f"stages: expected stages that support the GPU, got {name}. Use it in the data set.")
+                raise ValueError(
+                    f"stages: expected degradations that support the GPU, got {name}. Use it in the data set."
+                )
             if stage.seed is not None:
                 raise ValueError(f"stages: {SEED_IN_TRAINING}")
         check_colours(self.stages, "stages")
@@ -74,7 +76,7 @@ class Degrade(BatchAugment):
         self.adds = tuple(extra_names(self.stages))
         if self.adds and prob < 1:
             raise ValueError(
-                f"prob: expected 1, as every batch needs {self.adds[0]}, got {prob}. Set prob in the stages."
+                f"prob: expected 1, as every batch needs {self.adds[0]}, got {prob}. Set prob in each degradation."
             )
 
     def note_loaded(self, batch: Mapping[str, Any]) -> None:
@@ -85,7 +87,7 @@ class Degrade(BatchAugment):
         return batch["lq"], batch["gt"]
 
     def apply_to_batch(self, batch: Mapping[str, Any], rng: Rng) -> dict[str, Any]:
-        """Return the batch with a new LQ, and with the maps of stages that have ``extra``."""
+        """Return the batch with a new LQ, and with the maps of degradations that have ``extra``."""
         lq, gt = batch["lq"], batch["gt"]
         _check_layouts(lq, gt)
         loaded, self._loaded_gt = gt if self._loaded_gt is None else self._loaded_gt, None
@@ -166,14 +168,14 @@ class SharpenGT(BatchAugment):
 
 @dataclass(frozen=True)
 class _Run:
-    """What all stages need to degrade one batch.
+    """What all degradations need to degrade one batch.
 
     Args:
         size: Size of LQ.
         frames: Number of consecutive images of each sample; 2 for a stereo pair.
         of_views: These images are the views of a pair, which get the same parameters.
         is_grey: The three channels are equal, and get equal noise.
-        drawn: The value of each image by the name of an entry; stages with ``extra`` fill it in.
+        drawn: The value of each image by the name of an entry; degradations with ``extra`` fill it in.
     """
 
     rng: Rng
@@ -186,7 +188,7 @@ class _Run:
 
 
 def _applied(stage: Stage, x: Tensor, run: _Run) -> Tensor:
-    """Apply a stage to a batch."""
+    """Apply a degradation to a batch."""
     rng, size = run.rng, run.size
     if isinstance(stage, Shuffle):
         order = rng.permutation(len(stage.groups)) if rng.random() < stage.shuffle else range(len(stage.groups))

@@ -1,4 +1,4 @@
-"""Make LQ from GT by a list of stages, with equal results for crops and whole frames.
+"""Make LQ from GT by a list of degradations, with equal results for crops and whole frames.
 
 Random values only depend on the sample: on (seed, draw, index) in training, and on the names of clip and frame
 otherwise, so that a frame has the same LQ in all windows.
@@ -26,14 +26,14 @@ from vsr.registry import DEGRADATIONS
 Root = TypeVar("Root", str | None, str | list[str] | None)
 Frame = TypeVar("Frame", bound=Hashable)  # whatever names a frame for the function that reads it
 
-# GT pixels to read around a crop if the receptive field of the following stages is unknown: this keeps most border
+# GT pixels to read around a crop if the receptive field of later degradations is unknown: this keeps most border
 # effects out of the crop, at a limited cost.
 _MARGIN = 32
 
 
 @dataclass(frozen=True)
 class Degraded:
-    """An LQ frame (c, h, w), with the values that stages with ``extra`` drew for it, by the entry's name."""
+    """An LQ frame (c, h, w), with the values that degradations with ``extra`` drew for it, by the entry's name."""
 
     lq: Planes
     drawn: Mapping[str, float]
@@ -50,23 +50,23 @@ def drawn_maps(frames: Sequence[Degraded]) -> dict[str, Tensor]:
 
 
 class Degradations:
-    """A list of stages that makes LQ frames from GT frames.
+    """A list of degradations that makes LQ frames from GT frames.
 
-    If the last stage returns another size than LQ's, the result is resized by antialiased bicubic interpolation.
+    If the last degradation returns another size than LQ's, the result is resized by antialiased bicubic interpolation.
 
     Args:
-        options: The stages, each with ``type`` and arguments.
+        options: The degradations, each with ``type`` and arguments.
         scale: GT size / LQ size.
         keep: Number of whole LQ frames to cache, for overlapping windows.
 
     Attributes:
         exact: A crop's LQ equals the crop of the whole frame's LQ, up to rounding and noise.
         neighbours: Number of frames before and after each frame that affect it.
-        of_lines: Name of a stage whose result must not be transposed; '': none.
-        extra_names: Names of the entries that the stages add to samples.
+        of_lines: Name of a degradation whose result must not be transposed; '': none.
+        extra_names: Names of the entries that the degradations add to samples.
 
     Raises:
-        ValueError: A stage is unknown, has an invalid argument, or is at an invalid position.
+        ValueError: A degradation is unknown, has an invalid argument, or is at an invalid position.
     """
 
     def __init__(self, options: Sequence[Mapping[str, Any]], *, scale: int, keep: int = 1) -> None:
@@ -77,7 +77,7 @@ class Degradations:
                 self.stages.append(DEGRADATIONS.build(option))
             except ValueError as error:
                 raise ValueError(f"degradations[{number}]: {error}") from error
-        # These two kinds of stages process the frames as they are read, before all others.
+        # These two kinds of degradations process the frames as they are read, before all others.
         self.sharpen = next((stage for stage in self.stages if isinstance(stage, USM) and stage.gt), None)
         self.average = next((stage for stage in self.stages if isinstance(stage, FrameAverage)), None)
         self._check_order()
@@ -94,11 +94,11 @@ class Degradations:
             name = type(stage).__name__
             if isinstance(stage, FrameAverage) and number != (0 if self.sharpen is None else 1):
                 raise ValueError(
-                    f"degradations[{number}]: expected {name} as the first stage, or after USM. Move it to the top."
+                    f"degradations[{number}]: expected {name} as the first degradation, or after USM. Move it up."
                 )
             if isinstance(stage, USM) and stage.gt and number > 0:
                 raise ValueError(
-                    f"degradations[{number}]: expected {name} as the first stage. Move it up, or set gt: false."
+                    f"degradations[{number}]: expected {name} as the first degradation. Move it up, or set gt: false."
                 )
 
     def _surroundings(self) -> tuple[int, int, bool]:
@@ -142,7 +142,7 @@ class Degradations:
             frames: For each frame the frames that affect it, with itself in the middle; see ``neighbours``.
             size: Height and width of a whole LQ frame.
             region: The crop in LQ pixels.
-            rng: Generator of the sample. It seeds a separate one for every stage and frame.
+            rng: Generator of the sample. It seeds a separate one for every degradation and frame.
         """
         if any(stage.seed is not None for stage in self.stages):
             raise ValueError(f"degradations: {SEED_IN_TRAINING}")
@@ -190,7 +190,7 @@ class Degradations:
         return _planes(image, depth if all(stage.clip for stage in self.stages) else np.dtype(np.float32))
 
     def _first_image(self, sources: Sequence[Planes]) -> Image:
-        """Return the image for the first stage, given the GT of the frames that affect it."""
+        """Return the image for the first degradation, given the GT of the frames that affect it."""
         if self.average is None:
             return _image(_middle(sources))
         return np.ascontiguousarray(self.average.average(sources).transpose(1, 2, 0), np.float32)
@@ -206,12 +206,12 @@ class Degradations:
     def _degrade(
         self, gt: Sequence[Sequence[Planes]], streams: Sequence[Rng], noises: Sequence[Sequence[Rng]], size: Size
     ) -> list[Degraded]:
-        """Apply all stages.
+        """Apply all degradations.
 
         Args:
             gt: For each frame the GT of the frames that affect it.
-            streams: For each stage the generator of what is constant in the clip.
-            noises: For each stage a generator for each frame.
+            streams: For each degradation the generator of what is constant in the clip.
+            noises: For each degradation a generator for each frame.
             size: Size of LQ.
         """
         images = [self._first_image(sources) for sources in gt]
@@ -254,7 +254,7 @@ def neighbours_of(position: int, total: int, count: int) -> list[int]:
 def _run_stage(
     stage: Stage, stream: Rng, images: list[Image], rngs: Sequence[Rng], size: Size, drawn: Sequence[dict[str, float]]
 ) -> list[Image]:
-    """Draw a stage's parameters from ``stream``, and apply it with its probability; note extra values in ``drawn``."""
+    """Draw a degradation's parameters from ``stream``; apply it with its probability; note extras in ``drawn``."""
     applies = stream.random() < stage.prob
     parameters = stage.draw(stream)  # always drawn, so that prob does not affect the other draws
     if not applies:

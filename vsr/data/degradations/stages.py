@@ -1,4 +1,4 @@
-"""Stages that resize, add noise or compress; their arguments come from the option file."""
+"""Degradations that resize, add noise or compress; their arguments come from the option file."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -251,7 +251,7 @@ class Shuffle(Stage):
 
     def __init__(self, *, groups: Sequence[Sequence[Mapping[str, Any]]], prob: float = 1.0, vary: bool = False) -> None:
         if len(groups) < 2 or not all(groups):
-            raise ValueError(f"groups: expected two lists of stages or more, got {len(groups)}.")
+            raise ValueError(f"groups: expected two lists of degradations or more, got {len(groups)}.")
         self.groups: list[list[Stage]] = [[DEGRADATIONS.build(stage) for stage in group] for group in groups]
         stages = [stage for group in self.groups for stage in group]
         self.of_clip = any(stage.of_clip for stage in stages)
@@ -260,11 +260,11 @@ class Shuffle(Stage):
         self.seed = next((stage.seed for stage in stages if stage.seed is not None), None)
         for stage in stages:
             if isinstance(stage, FrameAverage | USM | Shuffle) or (vary and stage.of_clip):
-                raise ValueError(f"groups: expected stages of single frames, got {type(stage).__name__}.")
+                raise ValueError(f"groups: expected degradations of single frames, got {type(stage).__name__}.")
         self.shuffle, self.vary, self.prob = check_prob(prob), vary, 1.0
 
     def draw(self, rng: Rng) -> list[tuple[Stage, Any]]:
-        """Return the stages to apply, in order, each with its parameters."""
+        """Return the degradations to apply, in order, each with its parameters."""
         shuffled, order = rng.random() < self.shuffle, rng.permutation(len(self.groups))
         drawn = [[(stage, rng.random() < stage.prob, stage.draw(rng)) for stage in group] for group in self.groups]
         groups = [drawn[i] for i in order] if shuffled else drawn
@@ -280,22 +280,22 @@ class Shuffle(Stage):
 
 
 def extra_names(stages: Sequence[Stage]) -> list[str]:
-    """Return the names of the entries that stages add to samples; raise ValueError if two have the same."""
+    """Return the names of the entries that degradations add to samples; raise ValueError if two have the same."""
     names = [stage.extra_name for stage in ungrouped(stages) if stage.extra_name]
     if twice := [name for name in names if names.count(name) > 1]:
-        raise ValueError(f"extra: expected another name in each stage, got '{twice[0]}' twice. Rename one.")
+        raise ValueError(f"extra: expected another name in each degradation, got '{twice[0]}' twice. Rename one.")
     return names
 
 
 def check_colours(stages: Sequence[Stage], option: str) -> None:
-    """Raise ValueError if a stage needs RGB, but the data set that is being built keeps the bands of its files."""
+    """Raise ValueError if a degradation needs RGB, but the data set being built keeps the bands of its files."""
     for stage in ungrouped(stages):
         if stage.needs_rgb:
             require_rgb(option, type(stage).__name__)
 
 
 def ungrouped(stages: Sequence[Stage]) -> list[Stage]:
-    """Return the stages with each ``Shuffle`` replaced by the stages of its groups."""
+    """Return the degradations with each ``Shuffle`` replaced by the degradations of its groups."""
     found: list[Stage] = []
     for stage in stages:
         found += [part for group in stage.groups for part in group] if isinstance(stage, Shuffle) else [stage]

@@ -19,7 +19,7 @@ class StereoDegradations(Degradations):
     def __init__(self, options: Sequence[Mapping[str, Any]], *, scale: int) -> None:
         super().__init__(options, scale=scale, keep=0)
         if self.neighbours:
-            raise ValueError("degradations: expected stages of single images, got FrameAverage. Remove it.")
+            raise ValueError("degradations: expected degradations of single images, got FrameAverage. Remove it.")
         for stage in self.stages:
             stage.vary = False
 

@@ -108,7 +108,9 @@ class PairedImageDataset(Dataset[Sample]):
             degradations, scale=scale, dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq
         )
         if self.degradations and self.degradations.neighbours:
-            raise ValueError("degradations: expected stages of single images, got FrameAverage. Use a set of clips.")
+            raise ValueError(
+                "degradations: expected degradations of single images, got FrameAverage. Use a set of clips."
+            )
         check_roots(dataroot_gt, dataroot_lq, scale)
         self.is_train = gt_size is not None
         storage = open_image_storage(io_backend)

@@ -1,4 +1,4 @@
-"""Try the largest stages of a schedule in advance, and give advice for a step that runs out of memory."""
+"""Try the largest phases of a schedule in advance, and give advice for a step that runs out of memory."""
 
 import contextlib
 import logging
@@ -21,7 +21,7 @@ log = logging.getLogger(__name__)
 
 
 def try_largest(stages: Sequence[tuple[Stage, Batch]], build: Callable[[], RestorationModel]) -> None:
-    """Run the stage with the largest batch and the one with the largest sample, unless the run begins with it.
+    """Run the phase with the largest batch and the one with the largest sample, unless the run begins with it.
 
     A model is built for this and discarded, so that the run's own model is as it would be without the trial.
 
@@ -59,7 +59,7 @@ def _two_steps(model: RestorationModel, stage: Stage, sample: Batch) -> None:
 
 
 def trial_step(model: RestorationModel, stage: Stage, batches: list[Batch]) -> None:
-    """Take the step of a stage that needs most memory: a late one, in which all parts learn."""
+    """Take the step of a phase that needs most memory: a late one, in which all parts learn."""
     options = model.options.training
     every = 1
     if model.adversary:  # a step that also updates network_g, and has the R1 penalty

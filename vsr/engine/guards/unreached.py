@@ -34,7 +34,7 @@ def warn_of_unreached(options: Options) -> None:
 
     firsts = [entry.from_step for entry in options.datasets["train"].schedule.values()]
     for first in sorted({first for first in firsts if firsts.count(first) > 1 and first <= total}):
-        log.warning("datasets.train.schedule: several stages begin at step %d, so only the last one gets steps", first)
+        log.warning("datasets.train.schedule: several phases begin at step %d, so only the last one gets steps", first)
 
     late = [step for step in options.val.val_at if step > total]
     if late:
@@ -75,7 +75,7 @@ def _unreached_stages(options: Options, last: int) -> Iterator[str]:
     key = "iters"
     if options.datasets["train"].schedule:
         key = "schedule"
-    yield f"it never reaches the stage of datasets.train.{key} from step {', '.join(late)}"
+    yield f"it never reaches the phase of datasets.train.{key} from step {', '.join(late)}"
 
 
 def _unreached_updates(options: Options, last: int) -> Iterator[str]:

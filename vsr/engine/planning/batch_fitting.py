@@ -30,7 +30,7 @@ MOST_WAITING = 1.15  # a step may take this much longer than the best one, if th
 def fit_batches(
     data: StepBatches, build: Callable[[], RestorationModel], before: Mapping[str, Any] | None
 ) -> dict[str, Any]:
-    """Set the batch of each stage that is left. All processes call it, and get the same sizes.
+    """Set the batch of each phase that is left. All processes call it, and get the same sizes.
 
     Args:
         data: Of the run.
@@ -284,7 +284,7 @@ def _parts_that_see_the_order(model: RestorationModel) -> list[str]:
 
 
 def _describe(stage: Stage, model: RestorationModel, per_batch: list[str]) -> None:
-    """Log the choice for a stage, and in what its steps differ from the recipe's."""
+    """Log the choice for a phase, and in what its steps differ from the recipe's."""
     size = stage.section.batch_size_per_gpu
     log.info(
         "train.fit_batch: from step %d, a step takes the recipe's %d samples in %d batches of %d",

@@ -85,7 +85,7 @@ def _batch_by_hand(options: Options, reference: int) -> str | None:
 
     changes = []
     if batch != section.batch_size_per_gpu:
-        if section.schedule or section.mini_batch_sizes:  # the later stages have batches of their own
+        if section.schedule or section.mini_batch_sizes:  # the later phases have batches of their own
             return None
         changes.append(f"datasets.train.batch_size_per_gpu: {batch}")
     if per_process // batch != options.training.accumulate:

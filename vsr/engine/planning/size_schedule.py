@@ -1,4 +1,4 @@
-"""Sizes by step: the stages of ``datasets.train.schedule``, or of Restormer's keys for progressive training."""
+"""Sizes by step: the phases of ``datasets.train.schedule``, or of Restormer's keys for progressive training."""
 
 import itertools
 import logging
@@ -43,15 +43,15 @@ class Stage:
         return self.samples // self.section.batch_size_per_gpu
 
     def with_batch(self, size: int) -> "Stage":
-        """Return the stage with the same samples per step in batches of ``size``."""
+        """Return the phase with the same samples per step in batches of ``size``."""
         return replace(self, section=replace(self.section, batch_size_per_gpu=size))
 
     def batch_of(self, sample: Mapping[str, Any], size: int | None = None) -> Any:
-        """Return a batch of copies of a sample, by default of the stage's size."""
+        """Return a batch of copies of a sample, by default of the phase's size."""
         return collated([sample] * (size or self.section.batch_size_per_gpu))
 
     def dataset(self, options: Options, *, cached: bool = True) -> Any:
-        """Build the training set of this stage; unless ``cached``, without cache_data."""
+        """Build the training set of this phase; unless ``cached``, without cache_data."""
         section = self.section
         if not cached:
             section = _with_arguments(section, {"cache_data": False})
@@ -65,7 +65,7 @@ class Stage:
         return self.section.batch_size_per_gpu * values_of(sample, "lq")
 
     def describe_step(self, sample: Mapping[str, Any]) -> str:
-        """Return a text that is equal for stages whose steps take the same memory, whatever their numbers."""
+        """Return a text that is equal for phases whose steps take the same memory, whatever their numbers."""
         return f"{self.samples} samples of {values_of(sample, 'lq')} values"
 
     def describe(self, sample: Mapping[str, Any]) -> str:
@@ -86,7 +86,7 @@ def values_of(sample: Mapping[str, Any], name: str) -> int:
 
 
 def stages_of(options: Options) -> list[Stage]:
-    """Return the stages that a run reaches, in order; without a schedule there is one."""
+    """Return the phases that a run reaches, in order; without a schedule there is one."""
     section = options.datasets["train"]
     total = options.training.total_iter
     stages = [Stage(1, total, section, None)]
@@ -106,7 +106,7 @@ def stages_of(options: Options) -> list[Stage]:
 
 
 def _with_samples(stage: Stage, options: Options) -> Stage:
-    """Set the samples of a step: they grow and shrink with the stage's batch."""
+    """Set the samples of a step: they grow and shrink with the phase's batch."""
     batch = stage.section.batch_size_per_gpu
     first_batch = options.datasets["train"].batch_size_per_gpu
     samples = max(1, samples_a_step(options) * batch // first_batch)

@@ -63,7 +63,7 @@ class Timing:
 
 @dataclass(frozen=True, kw_only=True)
 class _Pace:
-    """The timed steps of a stage, or of one of its phases.
+    """The timed steps of a phase, or of one of its parts.
 
     Args:
         step: Seconds of one step, including the wait for data.
@@ -122,7 +122,7 @@ def measure_speed(options: Options, weights: str | None, device: torch.device, r
 
 
 def _time_training(model: RestorationModel, data: StepBatches, root: Path, seconds: float) -> Timing:
-    """Time the steps of all stages; where they wait for data, once more with the samples that a cache may hold now."""
+    """Time the steps of all phases; where they wait for data, once more with the samples that a cache may hold now."""
     total = model.options.training.total_iter
     step = start = cold = 0.0
     cold_steps = 0
@@ -145,7 +145,7 @@ def _time_training(model: RestorationModel, data: StepBatches, root: Path, secon
 
 
 def _time_stage(model: RestorationModel, stage: Stage, batches: Iterator[list[Batch]], seconds: float) -> _Pace:
-    """Time each phase of a stage, and return the mean over its steps."""
+    """Time each part of a phase, and return the mean over its steps."""
     step = waiting = start = 0.0
     count = 0
     for steps in _phases(model.options, stage):
@@ -159,10 +159,10 @@ def _time_stage(model: RestorationModel, stage: Stage, batches: Iterator[list[Ba
 
 
 def _phases(options: Options, stage: Stage) -> list[range]:
-    """Divide the steps of a stage where their cost may change, as when parameters thaw."""
+    """Divide the steps of a phase where their cost may change, as when parameters thaw."""
     changes = set()
     for setting in step_options(options):
-        if setting.trait.affects != "result" or setting.path[0] == "datasets":  # those have made the stages
+        if setting.trait.affects != "result" or setting.path[0] == "datasets":  # those have made the phases
             continue
         if setting.trait.steps in ("first", "next"):
             changes.add(int(setting.value))

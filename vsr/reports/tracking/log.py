@@ -67,7 +67,7 @@ class TrainLog:
     def begin_stage(self, last: int, later: float, terms: Mapping[str, Term], samples: int | None = None) -> None:
         """Begin steps of one size. Their ``last`` one is logged, so that no mean is over two sizes.
 
-        The stages after it are expected to take as long as ``later`` of these steps. ``samples`` is their number in a
+        The phases after it are expected to take as long as ``later`` of these steps. ``samples`` is their number in a
         step of all processes; None: each process has as many as this one.
         """
         self._last = last
