@@ -181,7 +181,8 @@ def recipes(shapes: Shapes, names: list[str]) -> Rows:
     for name in names or NETWORKS:
         recipe, sizes, training, *theirs = NETWORKS[name]
         options = vsr.load_options(ROOT / "options" / "train" / f"{recipe}.yml").network_g.as_option()
-        network = vsr.build_network({k: v for k, v in options.items() if not k.endswith("_path")}).train(training)
+        with torch._C._DisableTorchDispatch():  # building is no work of the device
+            network = vsr.build_network({k: v for k, v in options.items() if not k.endswith("_path")}).train(training)
         yield compared(name, counted(shapes, accelerate(network), sizes, training=training), tuple(theirs))
 
 

@@ -60,6 +60,7 @@ def test_after_a_failed_kernel_the_notebook_continues_and_shows_the_benchmark(tm
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_the_notebook_trains_and_shows_a_curve_a_table_a_figure_and_a_video(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("PYTHONPATH", str(ROOT))

@@ -147,7 +147,7 @@ def test_the_programs_accept_every_command(monkeypatch: pytest.MonkeyPatch) -> N
 def test_every_yaml_snippet_is_a_part_of_an_option_file(tmp_path: Path) -> None:
     file, bases, wrong = tmp_path / "mine.yml", list(BASES), []
     for place, text in blocks("yaml"):
-        if "my_lab" in text:  # these pages have tests of their own
+        if "my_lab" in text or place.startswith("README.md"):  # these pages have tests of their own
             continue
         if re.search(r"^grid:", text, re.MULTILINE):
             file.write_text(text, encoding="utf-8")

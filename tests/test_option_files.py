@@ -102,7 +102,9 @@ SLOW_RUNS = {  # seconds each
     "options/train/EDVR/edvr_l_deblur_reds.yml",
     "options/train/EDVR/edvr_m_x2_reds.yml",
     "options/train/EDVR/edvr_m_x4_vimeo90k_wotsa.yml",
+    "options/train/FMANet/stage2_reds_x4.yml",
     "options/train/FastDVDnet/fastdvdnet_davis.yml",
+    "options/train/HAT/hat_x4_df2k.yml",
     "options/train/IART/iart_n16_reds.yml",
     "options/train/MIAVSR/miavsr_reds.yml",
     "options/train/MemoryEDVR/train1/pixwise.yml",
@@ -399,6 +401,7 @@ def test_the_data_sets_of_all_recipes_find_the_prepared_data(place: Path) -> Non
 @pytest.mark.parametrize(
     "file", [pytest.param(file, marks=pytest.mark.slow if file in SLOW_RUNS else (), id=file) for file in RUNS]
 )
+@pytest.mark.long_cases("*/IART/*", "*/MIAVSR/*", "*/RealViformer/*", "*/iconvsr_*", "*_one_frame.yml")
 def test_a_reduced_copy_trains_validates_resumes_and_tests(file: str, place: Path) -> None:
     complete = load_options(file)
     (place / "copy.yml").write_text(dump_options(complete), encoding="utf-8")

@@ -3,6 +3,7 @@
 The first two blocks, an installation with a demo and the tests, are run by CI itself.
 """
 
+import os
 import re
 import shlex
 import subprocess
@@ -42,9 +43,13 @@ BASICSR = {
 }  # fmt: skip
 
 
+def blocks(language: str) -> list[str]:
+    return re.findall(rf"^```{language}\n(.*?)^```", (ROOT / "README.md").read_text(encoding="utf-8"), re.S | re.M)
+
+
 def commands() -> list[str]:
-    blocks = re.findall(r"^```sh\n(.*?)^```", (ROOT / "README.md").read_text(encoding="utf-8"), re.S | re.M)
-    return [line for block in blocks[2:] for line in block.splitlines()]
+    """Return the commands after the first two and those of the idea."""
+    return [line for block in blocks("sh")[3:] for line in block.splitlines()]
 
 
 def save(network: dict, *paths) -> None:
@@ -87,3 +92,19 @@ def test_every_command_of_the_readme_runs(tmp_path):
         assert status == 0, line
     for name in ("out.mp4", "restored/a.png", "sharp_compared.html", "results/edvr_bunny_x4/report.html"):
         assert (tmp_path / name).is_file()
+
+
+def test_the_idea_of_the_readme_gives_a_table_in_an_empty_folder(tmp_path):
+    (idea,), (sweep,) = blocks("python"), blocks("yaml")
+    (tmp_path / "idea.py").write_text(idea, encoding="utf-8")
+    (tmp_path / "sweep.yml").write_text(sweep.replace("[0, 1, 2]", "[0]"), encoding="utf-8")
+    environment = {**os.environ, "PYTHONPATH": os.pathsep.join((".", str(ROOT)))}
+    for line in blocks("sh")[2].splitlines():
+        variable, *words = shlex.split(line, comments=True)
+        assert variable == "PYTHONPATH=."
+        short = ["--set", *SHORT] if "sweep" in words else []
+        command = [sys.executable, "-m", *words, *short]
+        done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False)
+        assert done.returncode == 0, done.stderr
+    for variant in ("plain", "gated"):
+        assert f"| {variant}_seed=0 | 23.1 | 93.8 |" in done.stdout

@@ -6,7 +6,7 @@ import shutil
 from pathlib import Path
 
 import pytest
-from kit import ROOT, history, validations
+from kit import ROOT, history, validations, write_frames
 
 from vsr.cli.main import run_command
 from vsr.engine.sweeps.sweep import read_sweep
@@ -26,9 +26,15 @@ def clone(tmp_path_factory):
     studies = shutil.copytree(FOLDER, root / "examples" / "studies")
     for file in [*studies.glob("*/options.yml"), *studies.glob("*/stage1.yml")]:
         whole = file.rename(file.with_stem(f"whole_{file.stem}"))
-        file.write_text(f"base: {whole.name}\n{TWO_STEPS}", encoding="utf-8")
+        few_frames = "datasets: {val: {frames: [0, 2]}}\n" if file.parent.name == "alignment" else ""
+        file.write_text(f"base: {whole.name}\n{TWO_STEPS}{few_frames}", encoding="utf-8")
     for file in studies.glob("*/sweep.yml"):
-        file.write_text(file.read_text(encoding="utf-8").replace("[0, 1, 2]", "[0]"), encoding="utf-8")
+        one_seed = file.read_text(encoding="utf-8").replace("[0, 1, 2]", "[0]")
+        file.write_text(re.sub(r"total_iter: \d+", "total_iter: 2", one_seed), encoding="utf-8")
+    for seed, clip in enumerate(("bear", "blackswan", "camel", "car-shadow", "goat")):
+        side = 192 if clip == "bear" else 32  # only the first one is for training
+        write_frames(root / "datasets/DAVIS/JPEGImages/480p" / clip, 4, (side, side), seed=seed)
+    write_frames(root / "datasets/Vid4/GT/city", 3, (16, 16), seed=9)
     with pytest.MonkeyPatch.context() as patch:
         patch.syspath_prepend(FOLDER)
         patch.chdir(root)
@@ -38,6 +44,7 @@ def clone(tmp_path_factory):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", STUDIES)
+@pytest.mark.long_cases("edvr", "fmanet", "nafnet", "nafssr")
 def test_every_variant_trains_and_enters_the_table_and_the_picture(clone, name, monkeypatch, capsys) -> None:
     monkeypatch.chdir(clone)
     sweep = Path("examples/studies") / name / "sweep.yml"
@@ -50,7 +57,7 @@ def test_every_variant_trains_and_enters_the_table_and_the_picture(clone, name, 
         run.store_membership()
         train(run.options)
         assert sorted(history(run.root)) == [1, 2]
-        assert validations(run.root)[2, "test"]["psnr"] > 10
+        assert validations(run.root)[2, run.options.datasets["val"].name]["psnr"] > 10
 
     capsys.readouterr()
     assert run_command("table", [str(sweep), "--format", "csv"]) == 0

@@ -13,6 +13,7 @@ from pathlib import Path
 from material import write_material
 
 HERE = Path(__file__).parent
+ON_DOWNLOADS = ("alignment",)  # studies whose pages name the data that they need
 
 
 def vsr(*arguments: str | Path) -> None:
@@ -29,7 +30,8 @@ def main() -> None:
         parser.error(f"expected the root of the clone as the current folder, got {Path.cwd()}. Change to it.")
     sweep = HERE / name / "sweep.yml"
 
-    write_material()
+    if name not in ON_DOWNLOADS:
+        write_material()
     vsr("sweep", sweep, "-o", f"experiments/study_{name}.html", "--curves", f"experiments/study_{name}.png")
     vsr("table", sweep)
 

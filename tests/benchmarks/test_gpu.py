@@ -95,11 +95,11 @@ def test_a_part_that_fails_or_hangs_costs_only_itself(
 
 
 @pytest.mark.slow
-def test_the_command_reports_results_in_its_reduced_form(gpu: Any, tmp_path: Path) -> None:
-    parts = ["kernels", "deform", "edvr"]
-    assert gpu.main(["--reduced", "--parts", *parts, "--out", str(tmp_path)]) == 0, (tmp_path / "gpu.md").read_text()
+@pytest.mark.parametrize("part", ["kernels", "deform", "edvr"])
+def test_the_command_reports_results_in_its_reduced_form(gpu: Any, tmp_path: Path, part: str) -> None:
+    assert gpu.main(["--reduced", "--parts", part, "--out", str(tmp_path)]) == 0, (tmp_path / "gpu.md").read_text()
     rows = json.loads((tmp_path / "gpu.json").read_text())["rows"]
-    assert {row["part"] for row in rows if "value" in row} == set(parts)
+    assert {row["part"] for row in rows if "value" in row} == {part}
 
 
 @pytest.mark.slow
