@@ -1,7 +1,7 @@
 # RecurrentLKVSR, x4, from scratch on DAVIS and on pans over photos; small enough for a CPU.
 # Batch: 4, 1 process x 4
 # Before: none
-# Expected: see docs/vid4.md
+# Expected: no published results; benchmarks/RESULTS.md has ours on Vid4
 # Loss: logarithm of the MSE of each clip
 # GPU-hours: not published
 # Data: DAVIS, Urban100, BSD100 and Vid4: docs/vid4.md

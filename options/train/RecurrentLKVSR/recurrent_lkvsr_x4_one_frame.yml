@@ -1,7 +1,7 @@
 # The twin of recurrent_lkvsr_x4 that sees one frame: the same network, material and training time.
 # Batch: 16, 1 process x 16
 # Before: none
-# Expected: see docs/vid4.md
+# Expected: no published results; benchmarks/RESULTS.md has ours on Vid4
 # Loss: logarithm of the MSE of each frame
 # GPU-hours: not published
 # Data: DAVIS, Urban100, BSD100 and Vid4: docs/vid4.md
