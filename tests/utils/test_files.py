@@ -61,6 +61,19 @@ def test_a_fault_after_the_renaming_is_reported(tmp_path: Path, monkeypatch: pyt
         pass
 
 
+def test_another_process_may_remove_the_folder_once_the_file_is_there(tmp_path, monkeypatch) -> None:
+    def used_at_once(new: Path, path: Path) -> None:
+        new.rename(path)
+        path.rename(tmp_path / "joined")
+        path.parent.rmdir()
+
+    monkeypatch.setattr("vsr.utils.files.take_place", used_at_once)
+    (tmp_path / "parts").mkdir()
+    with atomic_write(tmp_path / "parts" / "segment") as file:
+        file.write(b"frames")
+    assert (tmp_path / "joined").read_bytes() == b"frames"
+
+
 def test_without_links_the_files_are_copied(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "clip").mkdir()
     (tmp_path / "clip" / "0.png").write_bytes(b"frame")

@@ -221,7 +221,10 @@ def _second_name(source: str | Path, path: str | Path) -> None:
 def _sync_folder(folder: Path) -> None:
     if sys.platform == "win32":  # folders cannot be opened there; the file system's journal protects the new name
         return
-    descriptor = os.open(folder, os.O_RDONLY)
+    try:
+        descriptor = os.open(folder, os.O_RDONLY)
+    except FileNotFoundError:  # another process has already used the new file, and removed the folder
+        return
     try:
         os.fsync(descriptor)
     except OSError as error:
