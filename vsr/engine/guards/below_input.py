@@ -112,7 +112,7 @@ def _enlarged(batch: Mapping[str, Any]) -> Tensor | None:
     if "lq" not in batch or "gt" not in batch:
         return None
     lq, gt = batch["lq"], batch["gt"]
-    if "interval" in batch:  # a prediction is compared with a copy of the last frame
+    if "interval" in batch:  # future frames are compared with a copy of the last frame
         lq = lq[:, -1] if gt.dim() == 4 else lq[:, -1:].expand(-1, gt.shape[1], -1, -1, -1)
     elif lq.dim() > gt.dim():  # a window
         lq = lq[:, lq.shape[1] // 2]
