@@ -20,7 +20,7 @@ onnx = pytest.importorskip("onnx")
 onnxruntime = pytest.importorskip("onnxruntime")
 
 PYRAMID = "SpyNet resizes images to multiples of 32, which torch.export cannot follow for a size that it does not know"
-PAIRS = "how many pairs of frames SpyNet takes at once depends on their size and on the batch"
+PAIRS = "how many pairs of frames the flow takes at once depends on their size and on the batch"
 FLOW = "its network for flow resizes images to multiples of 16"
 LOCAL = "pools over a window that is smaller than large images only: other computations for other sizes"
 VIEWS = "splits its batch into views, whose number torch.export cannot derive from an unknown batch"
@@ -28,6 +28,7 @@ VIEWS = "splits its batch into views, whose number torch.export cannot derive fr
 NO_DYNAMIC_SIZE = {"SpyNet": PYRAMID, "NAFSSR": LOCAL, "TOFlow": FLOW}
 NO_DYNAMIC_BATCH = {
     **dict.fromkeys(("BasicVSR", "BasicVSRPlusPlus", "IconVSR", "RealBasicVSRNet", "IART", "MIAVSR"), PAIRS),
+    "RecurrentLKVSR": PAIRS,
     **dict.fromkeys(("NAFNetSR", "NAFSSR"), VIEWS),
 }
 EXPORTED = [name for name in NAMES if not name.startswith("EDVR_")]  # those are MemoryEDVR with other arguments
