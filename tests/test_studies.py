@@ -44,7 +44,7 @@ def clone(tmp_path_factory):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", STUDIES)
-@pytest.mark.long_cases("edvr", "fmanet", "nafnet", "nafssr")
+@pytest.mark.long_cases("alignment", "edvr", "fmanet", "nafnet", "nafssr")
 def test_every_variant_trains_and_enters_the_table_and_the_picture(clone, name, monkeypatch, capsys) -> None:
     monkeypatch.chdir(clone)
     sweep = Path("examples/studies") / name / "sweep.yml"
