@@ -50,11 +50,11 @@ network_g:
   memory: {type: none}
 
 train:
-  total_iter: 3800
+  total_iter: 4500
   warmup_iter: 100
   losses:
     pixel: {type: PSNRLoss, eps: 1e-4}
-  optim_g: {type: Muon, lr: 4e-3, weight_decay: 0.01}
+  optim_g: {type: Muon, lr: 2e-3, weight_decay: 0.01}
   scheduler: {type: WarmupStableDecayLR, decay: 0.9}
 
 val: # only after the last step, so the best weights are the last ones
