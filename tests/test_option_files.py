@@ -37,6 +37,7 @@ FAMILIES = {
     # Windows of REDS; stage 2, which loads and freezes the fitting weights of stage 1. Covers its stage 1, its size L,
     # and tests with the same metrics.
     "train/EDVR/edvr_m_x4_reds": r"(train|test)/EDVR/edvr_[ml]_(wotsa_)?x4_(reds4?(_wotsa|_fast|_muon)?|vid4)",
+    "train/EDVR/edvr_m_x4_reds_guided": "",  # a flow within the network
     # Scale 1 and the predeblurring module. The others have another type of LQ.
     "train/EDVR/edvr_l_deblur_reds": r"(train|test)/EDVR/edvr_l_(deblur|deblurcomp|srblur)_reds4?",
     "train/EDVR/edvr_m_x4_vimeo90k_wotsa": r"train/EDVR/edvr_[ml]_x4_vimeo90k(_wotsa)?",  # septuplets

@@ -85,6 +85,15 @@ def test_a_further_sweep_gives_the_runs_that_it_shares_the_same_options(file, mo
     assert [run.root for run in shared if run.options != study[run.root]] == []
 
 
+def test_the_study_without_noise_repeats_variants_of_that_with_noise(monkeypatch) -> None:
+    monkeypatch.chdir(ROOT)
+    noisy = {run.root.name: run.options for run in read_sweep(FOLDER / "alignment/sweep.yml")}
+    for run in read_sweep(FOLDER / "alignment/clean.yml"):
+        twin = noisy[run.root.name.replace("clean_", "alignment_")]
+        assert (run.options.network_g, run.options.train) == (twin.network_g, twin.train)
+        assert [name for name, section in run.options.datasets.items() if section.degradations] == []
+
+
 @pytest.mark.parametrize("name", STUDIES)
 def test_a_page_is_short_and_names_files_that_exist(name) -> None:
     page = (FOLDER / name / "README.md").read_text(encoding="utf-8")

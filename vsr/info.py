@@ -173,7 +173,8 @@ def _published(entry: Entry) -> str:
 
 def _checked(entry: Entry) -> str:
     checks = []
-    if code := COMPARED_WITH.get(network_of(entry)["type"]):
+    network = network_of(entry)
+    if (code := COMPARED_WITH.get(network["type"])) and not network.get("flow_guided"):  # that option is vsr's own
         checks.append(f"same outputs as {code}")
     if entry.checked:
         checks.append(entry.checked)

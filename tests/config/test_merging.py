@@ -119,6 +119,7 @@ def test_an_empty_section_keeps_that_of_the_base(folder: Path, heading: str, cap
         ("path: {pretrain_network_g: }", (), "removes 'start.pth', set at 0.yml:8"),
         ("network_g: {type: EDSR}", (), "replaces the section at 0.yml:7, with its keys num_feat"),
         ("datasets: {train: {degradations: [{type: JPEG}]}}", (), "list at 0.yml:5, with its entries ['Noise']"),
+        ("datasets: {train: {degradations: null}}", (), "removes ['JPEG', 'Noise'], set at 0.yml:5"),
         ("", ("val={val_freq: 5}",), "replaces the section at 0.yml:10, with its keys metrics"),
         ("", ("train.total_iter=5", "train.niter=7"), "--set train.total_iter=5: overruled by --set train.niter=7"),
         ("val: {tile: 64}\ntile: {tile_size: 32, tile_pad: 4}", (), "1.yml:2 val.tile: overruled by 1.yml:3"),

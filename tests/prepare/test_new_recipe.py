@@ -285,6 +285,7 @@ def test_each_task_has_a_network_and_degradations(task: str, kind: str) -> None:
     assert options.model_type == ("ImageModel" if kind == "photos" else "VideoModel")
     assert options.datasets["train"].degradations == options.datasets["val"].degradations != []
     assert not torch.equal(train[0]["lq"], train[0]["gt"])
+    assert options.network_g.args.get("flow_guided", False) == (kind == "frames")
 
 
 @pytest.mark.slow

@@ -132,11 +132,17 @@ def _log_loss(old: Any, old_mark: Mark, new: Any, mark: Mark) -> None:
             verb = "removes" if new is None else "replaces"
             log.info("%s: %s the section at %s, with its keys %s", mark, verb, old_mark.source, ", ".join(lost))
     elif new is None:
-        log.info("%s: removes %s, set at %s", mark, show(old), old_mark.source)
+        removed = _named(old) if isinstance(old, list) else old
+        log.info("%s: removes %s, set at %s", mark, show(removed), old_mark.source)
     elif isinstance(old, list) and isinstance(new, list):
-        gone = [entry.get("type") if isinstance(entry, Node) else entry for entry in old if entry not in new]
+        gone = _named([entry for entry in old if entry not in new])
         if any(isinstance(entry, str) for entry in gone):  # names and components, not numbers such as milestones
             log.info("%s: replaces the list at %s, with its entries %s", mark, old_mark.source, show(gone))
+
+
+def _named(entries: list[Any]) -> list[Any]:
+    """Return the entries of a list, with its type in place of each component."""
+    return [entry.get("type") if isinstance(entry, Node) else entry for entry in entries]
 
 
 def _fit_together(value: Node, target: Any) -> bool:

@@ -85,6 +85,8 @@ CATALOG["clean video, x4"] = [
     Entry("IconVSR", "train/BasicVSR/iconvsr_reds", "test/BasicVSR/iconvsr_reds4", "iconvsr_reds4"),
     Entry("EDVR-M", "train/EDVR/edvr_m_x4_reds", "test/EDVR/edvr_m_x4_reds4", "edvr_m_reds_official"),
     Entry("EDVR-L", "train/EDVR/edvr_l_x4_reds", "test/EDVR/edvr_l_x4_reds4", "edvr_l_reds_official"),
+    Entry("EDVR-M, [flow-guided](#flow-guided-edvr): aligns in short runs", "train/EDVR/edvr_m_x4_reds_guided",
+        checked="a small one gains over plain PCD on Vid4, in ten minutes of training"),
     Entry("IART", "train/IART/iart_n16_reds", "test/IART/iart_reds4", "iart_reds"),
     Entry("MIA-VSR", "train/MIAVSR/miavsr_reds", "test/MIAVSR/miavsr_reds4", "miavsr_reds"),
     Entry("NanoVSR: small", "train/NanoVSR/nanovsr_reds", "test/NanoVSR/nanovsr_reds4", "nanovsr_644k"),
@@ -92,7 +94,7 @@ CATALOG["clean video, x4"] = [
     Entry("RecurrentLKVSR: [trains on a CPU](vid4.md)", "train/RecurrentLKVSR/recurrent_lkvsr_x4",
         checked="trained from scratch, and measured on Vid4"),
     Entry("EDVR-M [with a memory](memory-edvr.md)", "train/MemoryEDVR/pixpatch_pcd",
-        checked="not measured with PCD; the memory gains in a small network without it, on noisy frames"),
+        checked="in a small network, the memory gains less than a flow does, and adds nothing to it"),
     Entry("DUF, 52 layers: for blurred and subsampled frames", weights="duf_x4_52l", network={"type": "DUF"}),
     Entry("TOFlow: takes frames that are enlarged already", weights="toflow_x4", network={"type": "TOFlow"}),
 ]

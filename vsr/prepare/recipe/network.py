@@ -60,7 +60,8 @@ def choose_network(scale: int, *, photos: bool, weights: str | None) -> Chosen:
         if weights not in TABLE:
             weights = file.as_posix()
     elif not photos:
-        option = {"type": "EDVR", "num_feat": 64, "num_frame": 5, "with_tsa": False}
+        # This variant of EDVR won examples/studies/alignment. Without the flow, PCD does not align in a short run.
+        option = {"type": "EDVR", "num_feat": 64, "num_frame": 5, "flow_guided": True, "with_tsa": False}
         option |= {"hr_in": True, "with_predeblur": True} if scale == 1 else {"scale": scale}
     elif scale > 1:
         option = {"type": "MSRResNet", "num_feat": 64, "num_block": 16, "upscale": scale}
