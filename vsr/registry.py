@@ -272,6 +272,7 @@ DATASETS = Registry(
         "PhotoClipDataset": "vsr.data.sets.photo_clips",
         "PhotoClipRecurrentDataset": "vsr.data.sets.photo_clips",
         "PhotoClipTestDataset": "vsr.data.sets.photo_clips",
+        "PhotoStereoDataset": "vsr.data.sets.photo_stereo",
         "REDSDataset": "vsr.data.sets.reds",
         "REDSRecurrentDataset": "vsr.data.sets.reds",
         "SingleImageDataset": "vsr.data.sets.single_image",

@@ -28,6 +28,7 @@ TYPES: dict[str, tuple[str, dict[str, Any]]] = {
     "PhotoClipDataset": ("photos", VIDEO),
     "PhotoClipRecurrentDataset": ("photos", VIDEO),
     "PhotoClipTestDataset": ("photos", VIDEO),
+    "PhotoStereoDataset": ("photos", {"gt_size": 16, "disparity_range": [0, 4]}),
     "PairedStereoImageDataset": ("stereo", {}),
     "SingleImageDataset": ("alone", {}),
     "CharadesDataset": ("charades", {"partition": "test", "input_size": 2, "frame_interval": 1}),

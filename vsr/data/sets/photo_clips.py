@@ -118,7 +118,7 @@ class Scene(NamedTuple):
                 assert mask is not None
                 opacity = motion.view(mask, self.side, time, cv2.BORDER_CONSTANT).clip(0, 1)
                 near = motion.view(pictures[cutout], self.side, time).astype(np.float32)
-                blended = _blended(near, frame.astype(np.float32), opacity)
+                blended = blend(near, frame.astype(np.float32), opacity)
                 frame = blended if frame.dtype.kind == "f" else np.rint(blended).astype(frame.dtype)
             return region.scaled(self.scale).of(frame.reshape(self.side, self.side, -1).transpose(2, 0, 1))
 
@@ -141,8 +141,17 @@ class Scene(NamedTuple):
         return cv2.resize(opacity, (region.width, region.height), interpolation=cv2.INTER_AREA) > 0.5
 
 
-class _Photos(PairedImageDataset):
-    other_advice = ""  # clips of photos have no enlarge_small
+class Photos(PairedImageDataset):
+    """The photos from which a data set cuts its layers."""
+
+    other_advice = ""  # such sets have no enlarge_small
+
+    def read_part(self, pair: Pair, region: Region) -> Planes:
+        """Return a region, in LQ pixels, of a photo."""
+        # The layers read several parts, so decode a picture once. Arrays may be huge, and LMDBs may have tiles.
+        if os.path.isfile(pair.name) and not self.reader.storage.is_array(pair.name):
+            return region.scaled(self.reader.scale).of(self.reader.gt(pair))
+        return self.reader.gt(pair, region)
 
 
 @DATASETS.register
@@ -216,7 +225,7 @@ class PhotoClipDataset(Dataset[Sample]):
         self.layers = check_range("layer_range", layer_range, least=0, most=16)
         self.factors = check_range("downscale_range", downscale_range, least=1)
         self.still_prob, self.cut_prob = check_prob(still_prob, "still_prob"), check_prob(cut_prob, "cut_prob")
-        self.photos = _Photos(
+        self.photos = Photos(
             dataroot_gt=dataroot_gt, dataroot_lq=dataroot_gt if scale == 1 else None, scale=scale, gt_size=gt_size,
             extra=extra, meta_info_file=meta_info_file, cache_data=cache_data, io_backend=io_backend, seed=seed,
         )  # fmt: skip
@@ -284,11 +293,7 @@ class PhotoClipDataset(Dataset[Sample]):
         return flows if self.window else flows.unflatten(0, (2, len(forward)))
 
     def _read(self, photo: int, region: Region) -> Planes:
-        _, pair = self._named[photo]
-        # The layers read several parts, so decode a picture once. Arrays may be huge, and LMDBs may have tiles.
-        if os.path.isfile(pair.name) and not self.reader.storage.is_array(pair.name):
-            return region.scaled(self.scale).of(self.reader.gt(pair))
-        return self.reader.gt(pair, region)
+        return self.photos.read_part(self._named[photo][1], region)
 
     def _moved(self, extra: Extra, index: int, scene: Scene, times: Sequence[float], region: Region) -> Tensor:
         """Return a further entry for the frames at these times: a map is rendered like the photo, at GT's size."""
@@ -314,17 +319,17 @@ class PhotoClipDataset(Dataset[Sample]):
         layers = []
         for number in range(1 + int(rng.integers(int(self.layers[0]), int(self.layers[1]) + 1))):
             moves = rng.random() >= self.still_prob or number > 0
-            motion = Motion.draw(rng, moves * _log_uniform(rng, self.speeds), side)
+            motion = Motion.draw(rng, moves * log_uniform(rng, self.speeds), side)
             cutout = self._cutout(photo, 2 * motion.reach(side, time), rng)
             size = cutout.size(self.scale)
-            mask = _blob(size[::-1] if cutout.flips.transposed else size, side, rng) if number else None
+            mask = draw_mask(size[::-1] if cutout.flips.transposed else size, (side, side), rng) if number else None
             layers.append(Layer(cutout, mask, motion))
         return layers
 
     def _cutout(self, photo: int, side: int, rng: Rng) -> Cutout:
         """Draw a square of the reduced photo; it is smaller than ``side`` where the photo is."""
         size = self._named[photo][1].size
-        factor = min(_log_uniform(rng, self.factors), max(1.0, self.scale * min(size) / side))
+        factor = min(log_uniform(rng, self.factors), max(1.0, self.scale * min(size) / side))
         height, width = (min(length, math.ceil(side * factor / self.scale)) for length in size)  # in LQ pixels
         region = draw_region(rng, size, (height, width))
         return Cutout(photo, region, factor, draw_flips(rng, use_hflip=self.use_hflip, use_rot=self.use_rot))
@@ -352,7 +357,7 @@ class PhotoClipTestDataset(PhotoClipRecurrentDataset):
         return {**super().__getitem__(item), "frames": [f"{number:08d}" for number in range(self.num_frame)]}
 
 
-def _blended(near: Picture, far: Picture, opacity: Picture) -> Picture:
+def blend(near: Picture, far: Picture, opacity: Picture) -> Picture:
     """Return a float32 picture (h, w, c) in front of another."""
     if near.shape[2] > OPENCV_CHANNELS:
         blended: Picture = far + opacity[..., None] * (near - far)
@@ -360,15 +365,17 @@ def _blended(near: Picture, far: Picture, opacity: Picture) -> Picture:
     return cv2.blendLinear(near, far, opacity, 1 - opacity).reshape(near.shape)
 
 
-def _log_uniform(rng: Rng, within: tuple[float, float]) -> float:
+def log_uniform(rng: Rng, within: tuple[float, float]) -> float:
+    """Draw a number between two others; each factor of two is equally likely."""
     return math.exp(rng.uniform(math.log(within[0]), math.log(within[1])))
 
 
-def _blob(size: tuple[int, ...], side: int, rng: Rng) -> Picture:
-    """Return the mask of a random shape, round or with corners, that overlaps the middle square of this side."""
+def draw_mask(size: tuple[int, ...], frame: tuple[int, int], rng: Rng) -> Picture:
+    """Return the mask of a random shape, round or with corners, that overlaps a frame of (h, w) in its middle."""
     angles = np.sort(rng.uniform(0, 2 * np.pi, rng.choice([4, 6, 200])))
     waves = sum(rng.uniform(0, 0.4 / n) * np.cos(n * angles + rng.uniform(0, 2 * np.pi)) for n in range(2, 7))
-    centre = complex(size[1], size[0]) / 2 + complex(*rng.uniform(-0.4, 0.4, 2)) * side
+    centre = complex(size[1], size[0]) / 2 + complex(*rng.uniform(-0.4, 0.4, 2) * frame[::-1])
+    side = math.sqrt(frame[0] * frame[1])
     outline = centre + side * rng.uniform(0.15, 0.5) * (1 + waves) * np.exp(1j * angles)
     mask = np.zeros(size, np.uint8)
     points = np.rint(16 * np.stack((outline.real, outline.imag), 1)).astype(np.int32)
