@@ -75,6 +75,7 @@ SMALL: dict[str, dict[str, Any]] = {
     "VGGStyleDiscriminator": {"num_feat": 4},
     "NAFNet": {"width": 8, "enc_blk_nums": [1, 1], "dec_blk_nums": [1, 1]},
     "NAFNetLocal": {"width": 8, "enc_blk_nums": [1, 1], "dec_blk_nums": [1, 1], "train_size": [1, 3, 4, 4]},
+    "GuidedNAFSSR": {"width": 8, "num_blks": 2, "train_size": [1, 6, 4, 4], "max_disparity": 4},
     "NAFNetSR": {"width": 8, "num_blks": 2},
     "NAFSSR": {"width": 8, "num_blks": 2, "train_size": [1, 6, 4, 4]},
     "SpyNet": {},

@@ -69,6 +69,7 @@ FAMILIES = {
     # Single images and pairs. The others differ in scale, size and data set.
     "train/NAFNet/nafnet_w64_gopro": r"(train|test)/NAFNet/\w+",
     "train/NAFSSR/nafssr_t_x4": r"((train|test)/NAFSSR/|demo/naf(net)?s?sr_motorcycle_)\w+",
+    "train/GuidedNAFSSR/guided_nafssr_x4": "",  # a mixture of real pairs and pairs of photos
     "train/EDSR/edsr_m_x3_div2k": r"(train|test)/(EDSR|MSRResNet)/\w+",  # two orders of the same layers
     "train/RCAN/rcan_x2_div2k": r"(train|test)/RCAN/\w+",
     "train/RRDBNet/esrgan_x4_div2k": r"(train|test)/RRDBNet/\w+|demo/esrgan_bunny",
@@ -102,9 +103,11 @@ SLOW_RUNS = {  # seconds each
     "options/train/ConvLSTM/convlstm_moving_mnist.yml",
     "options/train/EDVR/edvr_l_deblur_reds.yml",
     "options/train/EDVR/edvr_m_x2_reds.yml",
+    "options/train/EDVR/edvr_m_x4_reds_guided.yml",
     "options/train/EDVR/edvr_m_x4_vimeo90k_wotsa.yml",
     "options/train/FMANet/stage2_reds_x4.yml",
     "options/train/FastDVDnet/fastdvdnet_davis.yml",
+    "options/train/GuidedNAFSSR/guided_nafssr_x4.yml",
     "options/train/HAT/hat_x4_df2k.yml",
     "options/train/IART/iart_n16_reds.yml",
     "options/train/MIAVSR/miavsr_reds.yml",
@@ -142,7 +145,7 @@ SMALL: dict[str, object] = {
     "mid_channels": 8, "num_blocks": 1, "num_group": 1, "squeeze_factor": 4, "num_grow_ch": 4,
     "num_propagation_blocks": 1, "num_cleaning_blocks": 1, "nc": 8, "nb": 3,
     "depths": [2], "num_heads": [2], "embed_dim": 8, "window_size": 4, "feature_channels": 8, "dim": 4,
-    "num_hidden": [4], "hid_S": 4, "hid_T": 8, "N_T": 2,
+    "num_hidden": [4], "hid_S": 4, "hid_T": 8, "N_T": 2, "fusion_after": [0],
 }  # fmt: skip
 SMALL_FMANET: dict[str, object] = {
     "dim": 12, "ds_kernel_size": 6, "us_kernel_size": 3, "num_RDB": 1, "growth_rate": 4, "num_dense_layer": 1,
@@ -197,6 +200,7 @@ def test_the_parameter_counts_equal_those_of_the_official_classes() -> None:
         "ConvLSTM",
         "SimVP",
         "RecurrentLKVSR",
+        "GuidedNAFSSR",
         *(name for name in COUNTS if COUNTS[name] is memory_edvr),
     }
     assert {manifest["arch"] for manifest in official} == set(COUNTS) - unpublished
@@ -300,6 +304,8 @@ def small_samples(options: Options) -> dict[str, Any]:
     side = 32 if options.scale == 1 else 8 * options.scale
     if options.model_type == "PredictionModel":
         return {}
+    if options.model_type == "StereoModel" and section.type == "MixedDataset":
+        return {"datasets": [dict(member) | {"gt_size": [16, 48]} for member in section.args["datasets"]]}
     if options.model_type == "StereoModel":
         return {"gt_size_h": side, "gt_size_w": 2 * side}
     if section.type == "MixedDataset":

@@ -25,11 +25,11 @@ FLOW = "its network for flow resizes images to multiples of 16"
 LOCAL = "pools over a window that is smaller than large images only: other computations for other sizes"
 VIEWS = "splits its batch into views, whose number torch.export cannot derive from an unknown batch"
 # Known failures with their reasons; docs/export.md lists them, too. An entry that is no longer true fails its test.
-NO_DYNAMIC_SIZE = {"SpyNet": PYRAMID, "NAFSSR": LOCAL, "TOFlow": FLOW}
+NO_DYNAMIC_SIZE = {"SpyNet": PYRAMID, "NAFSSR": LOCAL, "GuidedNAFSSR": LOCAL, "TOFlow": FLOW}
 NO_DYNAMIC_BATCH = {
     **dict.fromkeys(("BasicVSR", "BasicVSRPlusPlus", "IconVSR", "RealBasicVSRNet", "IART", "MIAVSR"), PAIRS),
     "RecurrentLKVSR": PAIRS,
-    **dict.fromkeys(("NAFNetSR", "NAFSSR"), VIEWS),
+    **dict.fromkeys(("NAFNetSR", "NAFSSR", "GuidedNAFSSR"), VIEWS),
 }
 EXPORTED = [name for name in NAMES if not name.startswith("EDVR_")]  # those are MemoryEDVR with other arguments
 # These behave like another network with the same structure; testing them takes minutes.

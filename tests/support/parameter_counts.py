@@ -179,6 +179,11 @@ def nafssr(a: Arguments) -> int:
     return nafnetsr(a) + a["num_blks"] * cross
 
 
+def guided_nafssr(a: Arguments) -> int:
+    c = a["width"]
+    return nafnetsr(a) + len(a["fusion_after"]) * (2 * conv(c, c, 1) + conv(c + 3, c, 1))
+
+
 def deformable(c: int, groups: int) -> int:
     return conv(c, c) + conv(c, groups * 27)
 
@@ -451,6 +456,7 @@ COUNTS: dict[str, Callable[[Arguments], int]] = {
     ),
     "NAFNet": nafnet,
     "NAFNetLocal": nafnet,
+    "GuidedNAFSSR": guided_nafssr,
     "NAFNetSR": nafnetsr,
     "NAFSSR": nafssr,
     "NanoVSR": nanovsr,

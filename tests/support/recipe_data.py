@@ -42,6 +42,7 @@ COUNTS = {  # images that each set of this tree is measured on, by the names tha
     "KITTI2012": 2,
     "KITTI2015": 2,
     "Middlebury": 2,
+    "Middlebury_aside": 1,
     "Flickr1024": 2,
     "Flickr1024-test": 2,
     "BunnyVal": 22,
@@ -74,6 +75,10 @@ def make_tree(root: Path) -> None:
     _super_resolution(root)
     _same_size(root)
     _stereo(root / "StereoSR")
+    for seed, part in enumerate(("train", "aside")):
+        for side, view in zip(("left", "right"), made_pair((SIDE, 2 * SIDE), disparity=4, seed=seed), strict=True):
+            _write(root / "Middlebury" / part / side / "scene.png", view)
+    write_frames(root / "CamVid" / "train", 2, (SIDE, SIDE), seed=210)
     _motorcycle(root / "motorcycle")
     _video(root / "demo" / "bigbuckbunny.mp4", frames=132, size=(192, 256))
     _predictions(root)

@@ -108,6 +108,7 @@ NAFNET = {"type": "NAFNet", "width": 8, "enc_blk_nums": [1, 2], "middle_blk_num"
         {**NAFNET, "attention": "eca", "skip": "fft", "depthwise": "doconv"},
         {**NAFNET, "attention": "none", "img_channel": 1},
         {**NAFNET, "type": "Baseline", "dw_expand": 2, "ffn_expand": 1},
+        {"type": "GuidedNAFSSR", "up_scale": 2, "width": 8, "num_blks": 4, "fusion_after": [0, 2]},
         {"type": "NAFNetSR", "up_scale": 3, "width": 8, "num_blks": 2},
         {"type": "NAFSSR", "up_scale": 2, "width": 8, "num_blks": 4, "fusion_from": 1, "fusion_to": 2},
         {"type": "VGGStyleDiscriminator", "num_feat": 4, "input_size": 256},

@@ -173,6 +173,7 @@ CATALOG["blurred photos"] = [
 CATALOG["stereo pairs, x4"] = [
     Entry("[NAFSSR](stereo.md)-S", "train/NAFSSR/nafssr_s_x4", "test/NAFSSR/nafssr_s_x4", "nafssr_s_x4"),
     Entry("NAFSSR-L", "train/NAFSSR/nafssr_l_x4", "test/NAFSSR/nafssr_l_x4", "nafssr_l_x4"),
+    Entry("GuidedNAFSSR: [trains on a CPU](kitti.md)", "train/GuidedNAFSSR/guided_nafssr_x4"),
 ]
 CATALOG["frame prediction"] = [
     Entry("U-Net [with a memory](prediction.md)", "train/MemoryPrediction/unet_spatial_weight_pixwise_humaneva",

@@ -279,6 +279,11 @@ def _nafssr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
         "num_blks": num_blks,
         "img_channel": channels,
     }
+    if guided := [i for i in range(num_blks) if f"fusions.{i}.gate.weight" in shapes]:
+        assume("it only affects training", drop_path_rate=0.0)
+        assume("it searches the other view this far", max_disparity=24)
+        assume("it averages over windows of 1.5 times the size of its training images", train_size=[1, 6, 30, 90])
+        return {"type": "GuidedNAFSSR", **option, "fusion_after": guided}
     assume("these only affect training", drop_path_rate=0.0, drop_out_rate=0.0)
     if not fused:
         assume("a network without fusion of the views restores single images", dual=False)

@@ -1,0 +1,110 @@
+"""Disparity without weights for rectified stereo pairs: block matching along rows, refined by Lucas-Kanade.
+
+Shapes: b batch, h w size of a view, s shifts. The views are concatenated along the batch, (2 * b, c, h, w): all left
+ones first.
+"""
+
+from typing import NamedTuple
+
+import torch
+import torch.nn.functional as F
+from torch import Tensor
+
+from vsr.ops.warp import flow_warp
+
+WINDOWS = (3, 9, 15)  # sides of the means that the search takes one after another; it adds up all their results
+SHARPNESS = 100  # a shift whose difference is 1% larger is e times less likely
+REFINEMENTS = 3
+NEIGHBOURS = 7  # side of the window of a refinement
+DAMPING = 0.3  # how firmly a pixel keeps its disparity, in 1 / pixels^2
+TOLERANCE = 0.3  # the trust is 1/2 where the views differ by this share of their contrast
+FLOOR = 1e-5  # of a squared difference: about one level of 8 bits
+
+
+class Match(NamedTuple):
+    """Where each pixel is in the other view; both tensors are (2 * b, 1, h, w).
+
+    Attributes:
+        disparity: Its column there minus its own, in pixels.
+        trust: From 0 where the views differ, as at an occlusion, to 1 where they agree.
+    """
+
+    disparity: Tensor
+    trust: Tensor
+
+
+def match_views(views: Tensor, reach: int) -> Match:
+    """Match views (2 * b, c, h, w) in [0, 1], up to ``reach`` pixels to either side; in float32 or float64."""
+    exact = torch.promote_types(views.dtype, torch.float32)  # autocast lowers none of the operations here
+    grey = views.detach().to(exact).mean(1, keepdim=True)
+    detail = grey - _mean(grey, 5)  # two cameras differ in brightness
+    disparity = _search(detail, reach)
+    for _ in range(REFINEMENTS):
+        disparity = _refined(disparity, detail)
+
+    difference = _mean((_other_at(detail, disparity) - detail).square(), 3)
+    tolerated = TOLERANCE**2 * _mean(detail.square(), 3) + FLOOR
+    is_inside = flow_warp(torch.ones_like(detail), along_rows(disparity))
+    return Match(disparity, trust=is_inside / (1 + (difference / tolerated).square()))
+
+
+def other_views(views: Tensor) -> Tensor:
+    """Exchange the left and the right views (2 * b, c, h, w)."""
+    left, right = views.chunk(2)
+    return torch.cat((right, left))
+
+
+def along_rows(disparity: Tensor) -> Tensor:
+    """Return a disparity (n, 1, h, w) as a flow (n, 2, h, w)."""
+    return torch.cat((disparity, torch.zeros_like(disparity)), 1)
+
+
+def _search(detail: Tensor, reach: int) -> Tensor:
+    """Return the disparity within about a pixel."""
+    padded = F.pad(detail, (1, 1, 0, 0), mode="replicate")
+    smooth = (padded[..., 2:] + 2 * detail + padded[..., :-2]) / 4  # so that shifts between two pixels match too
+    shifted = F.unfold(other_views(smooth), (1, 2 * reach + 1), padding=(0, reach)).unflatten(2, detail.shape[2:])
+    difference = (shifted - smooth).abs().contiguous(memory_format=torch.channels_last)  # (2 * b, s, h, w)
+
+    # The small window follows objects, and the large ones decide where it is ambiguous.
+    cost = torch.full_like(difference, FLOOR)
+    for side in WINDOWS:
+        difference = F.avg_pool2d(difference, (1, side), 1, (0, side // 2))
+        difference = F.avg_pool2d(difference, (side, 1), 1, (side // 2, 0))
+        cost = cost + difference
+
+    # A weighted mean, unlike the best shift, does not jump with rounding.
+    shifts = torch.arange(-reach, reach + 1, dtype=detail.dtype, device=detail.device).reshape(-1, 1, 1)
+    return (torch.softmax(-SHARPNESS * torch.log(cost), 1) * shifts).sum(1, keepdim=True)
+
+
+def _refined(disparity: Tensor, detail: Tensor) -> Tensor:
+    """Take one step of Lucas and Kanade (1981) along the rows.
+
+    It solves for the whole disparity instead of a correction, so the window also averages out the earlier errors.
+    """
+    other = _other_at(detail, disparity)
+    mean = F.pad((detail + other) / 2, (1, 1, 0, 0), mode="replicate")
+    dx = (mean[..., 2:] - mean[..., :-2]) / 2
+    dt = detail - other
+
+    # A pixel counts less where the views differ, and for neighbours at another depth.
+    weight = dx / (_mean(dt * dt, 3) + FLOOR)
+    same_depth = 1 / (1 + (_around(disparity) - disparity).square()).square()
+    xx = (same_depth * _around(weight * dx)).sum(1, keepdim=True)
+    xt = (same_depth * _around(weight * (dt + dx * disparity))).sum(1, keepdim=True)
+    return (xt + DAMPING * disparity) / (xx + DAMPING)
+
+
+def _other_at(detail: Tensor, disparity: Tensor) -> Tensor:
+    return flow_warp(other_views(detail), along_rows(disparity), "bicubic", "border")
+
+
+def _around(x: Tensor) -> Tensor:
+    """Map (n, 1, h, w) to the window of each pixel, (n, NEIGHBOURS^2, h, w), with zeros around the image."""
+    return F.unfold(x, NEIGHBOURS, padding=NEIGHBOURS // 2).unflatten(2, x.shape[2:])
+
+
+def _mean(x: Tensor, side: int) -> Tensor:
+    """Return the means in squares of an odd side."""
+    return F.avg_pool2d(F.pad(x, (side // 2,) * 4, mode="replicate"), side, 1)
