@@ -2,7 +2,7 @@
 #   python train.py -opt options/demo/edvr_bunny_x4.yml
 #   python train.py -opt options/demo/memory_edvr_bunny_x4.yml
 # The validation before the first step equals that of EDVR, as a new memory has no effect. The best weights are never
-# worse. Such a short run brings no notable gain; examples/studies/memory has a memory that does.
+# worse. Such a short run brings no notable gain; examples/studies/alignment has a memory that does.
 name: memory_edvr_bunny_x4
 model_type: VideoModel
 scale: 4

@@ -1,8 +1,8 @@
 # EDVR-M with PCD and the memory pixpatch, x4, REDS: an untested combination.
 # Batch: 4, 1 process x 4: python train.py -opt THIS
 # Before: none
-# Expected: no results: this file has not been trained to its end. pixpatch was measured only in a small EDVR without
-#   PCD, with Muon, on noisy frames (examples/studies/memory)
+# Expected: no results: this file has not been trained to its end. In a small EDVR, pixpatch gains without PCD, and
+#   adds nothing to flow-guided PCD; it was not measured with plain PCD (examples/studies/alignment)
 # Loss: Charbonnier, mean over all values. The first gradients of the offset layers are then below Adam's eps of 1e-8,
 #   which EDVR's published sum avoids. The effect on training is not measured.
 # GPU-hours: not published
