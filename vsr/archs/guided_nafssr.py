@@ -48,7 +48,7 @@ class GuidedFusion(nn.Module):
         """Map the views (2 * b, c, h, w) to the same shape."""
         own = self.send(x)
         news = fine_warp(other_views(own), match.disparity) - own
-        # The other view tells most where its pixels lie between those of this one.
+        # The other view adds most detail where its pixels lie between those of this one.
         phase = 2 * math.pi * match.disparity
         hints = torch.cat((4 * match.trust - 2, phase.sin(), phase.cos()), 1).to(news.dtype)
         gate = self.gate(torch.cat((news.abs(), hints), 1)).sigmoid()

@@ -10,6 +10,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor
 
+from vsr.archs.matching_flow import box_mean
 from vsr.ops.warp import flow_warp
 
 WINDOWS = (3, 9, 15)  # sides of the means that the search takes one after another; it adds up all their results
@@ -69,8 +70,7 @@ def _search(detail: Tensor, reach: int) -> Tensor:
     # The small window follows objects, and the large ones decide where it is ambiguous.
     cost = torch.full_like(difference, FLOOR)
     for side in WINDOWS:
-        difference = F.avg_pool2d(difference, (1, side), 1, (0, side // 2))
-        difference = F.avg_pool2d(difference, (side, 1), 1, (side // 2, 0))
+        difference = box_mean(difference, side)
         cost = cost + difference
 
     # A weighted mean, unlike the best shift, does not jump with rounding.

@@ -40,10 +40,10 @@ def _search(reference: Tensor, other: Tensor) -> Tensor:
     inside = F.avg_pool2d(inside, 2)
 
     # The window of 36 pixels overcomes the noise; that of 12 follows objects.
-    wide_difference, wide_inside = _box(difference, 9), _box(inside, 9)
+    wide_difference, wide_inside = box_mean(difference, 9), box_mean(inside, 9)
     typical = wide_difference.sum(1, keepdim=True) / wide_inside.sum(1, keepdim=True)
     wide = (wide_difference + UNSEEN * typical) / (wide_inside + UNSEEN)
-    narrow = (_box(difference, 3) + UNSEEN * wide) / (_box(inside, 3) + UNSEEN)
+    narrow = (box_mean(difference, 3) + UNSEEN * wide) / (box_mean(inside, 3) + UNSEEN)
 
     # Ratios of differences need no noise level. A weighted mean, unlike the best shift, does not jump with rounding.
     steps = 2 * torch.arange(-radius, radius + 1, dtype=other.dtype, device=other.device)
@@ -68,11 +68,11 @@ def _refined(flow: Tensor, reference: Tensor, other: Tensor) -> Tensor:
     target = dt + dx * u + dy * v
 
     # A pixel counts less where the frames differ, by noise or by occlusion, and not at all if it has left the frame.
-    weight = flow_warp(torch.ones_like(other), flow) / (_box(dt * dt, 5) + 1e-5)
+    weight = flow_warp(torch.ones_like(other), flow) / (box_mean(dt * dt, 5) + 1e-5)
     wx, wy = weight * dx, weight * dy
     damping = DAMPING + 0.001 * (wx * dx + wy * dy)  # along a clean edge the equations would be singular
     terms = (wx * dx + damping, wy * dy + damping, wx * dy, wx * target + damping * u, wy * target + damping * v)
-    xx, yy, xy, xt, yt = _box(_box(F.avg_pool2d(torch.cat(terms, 1), 2), 5), 5).split(1, 1)
+    xx, yy, xy, xt, yt = box_mean(box_mean(F.avg_pool2d(torch.cat(terms, 1), 2), 5), 5).split(1, 1)
     solved = torch.cat((yy * xt - xy * yt, xx * yt - xy * xt), 1) / (xx * yy - xy * xy)
     return F.interpolate(solved, scale_factor=2, mode="bilinear")
 
@@ -89,7 +89,7 @@ def _halved(image: Tensor) -> Tensor:
     return F.avg_pool2d(F.avg_pool2d(F.avg_pool2d(padded, 2, 1), 2, 1), 2)
 
 
-def _box(x: Tensor, side: int) -> Tensor:
+def box_mean(x: Tensor, side: int) -> Tensor:
     """Return the means in squares of an odd side, with zeros around the image."""
     rows = F.avg_pool2d(x, (1, side), 1, (0, side // 2))
     return F.avg_pool2d(rows, (side, 1), 1, (side // 2, 0))

@@ -141,7 +141,7 @@ def _log_loss(old: Any, old_mark: Mark, new: Any, mark: Mark) -> None:
 
 
 def _named(entries: list[Any]) -> list[Any]:
-    """Return the entries of a list, with its type in place of each component."""
+    """Return the entries of a list, with the name of its type instead of each component."""
     return [entry.get("type") if isinstance(entry, Node) else entry for entry in entries]
 
 
