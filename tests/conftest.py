@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 import second_device
 import torch
-from clip_fixtures import textured, write_clip  # noqa: F401  (fixtures)
+from clip_fixtures import photos, textured, write_clip  # noqa: F401  (fixtures)
 from hypothesis import settings
 from kit import write_frames
 

@@ -56,7 +56,7 @@ def root(tmp_path_factory):
 
 
 def folder_of(root: Path, name: str, kind: str) -> str:
-    return str(root / ("stereo" if "Stereo" in name else "clips") / kind)
+    return str(root / ("stereo" if "PairedStereo" in name else "clips") / kind)
 
 
 def sample_of(root: Path, name: str, kind: str = "pictures", color: str = "rgb", **arguments):
@@ -64,7 +64,7 @@ def sample_of(root: Path, name: str, kind: str = "pictures", color: str = "rgb",
     inner = "VideoTrainDataset" if name == "MixedDataset" else name
     known = parameters_of(DATASETS.get(inner))
     usual = {"num_frame": 3, "gt_size": 24, "use_hflip": False, "use_vflip": False, "use_rot": False}
-    usual |= {"speed_range": [2, 2], "still_prob": 0, "val_partition": None}
+    usual |= {"speed_range": [2, 2], "still_prob": 0, "disparity_range": [0, 4], "val_partition": None}
     if "partition" in known:
         usual |= {"partition": "train", "input_size": 3, "frame_interval": 1, "H": 16, "W": 24}
         usual["meta_info_file"] = str(root / "list.csv")
@@ -141,6 +141,7 @@ CHECKS = {
 }
 REFUSALS = {
     "degradations": "degradations: expected none, .* makes no LQ",
+    "extra": "extra",
     "flow": "dataroot_flow",
     "bands": "expected no set of stereo pairs with color: bands.* PairedImageDataset",
 }

@@ -3,9 +3,11 @@
 from collections.abc import Callable
 from pathlib import Path
 
+import cv2
 import numpy as np
 import numpy.typing as npt
 import pytest
+import skimage.data
 
 from vsr.media.images import write_image
 
@@ -43,3 +45,11 @@ def textured(tmp_path: Path) -> Path:
     for frame in range(4):
         write_image(tmp_path / "gt" / "a" / f"{frame}.png", rng.integers(0, 256, (43, 58, 3), dtype=np.uint8))
     return tmp_path / "gt"
+
+
+@pytest.fixture(scope="module")
+def photos(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("photos")
+    cv2.imwrite(str(folder / "cat.png"), skimage.data.chelsea()[..., ::-1])
+    cv2.imwrite(str(folder / "gravel.png"), skimage.data.gravel())
+    return folder

@@ -74,6 +74,7 @@ def registered(write_clip: Any, tmp_path: Path) -> dict[str, Any]:
         "PairedImageDataset": {**gt, "gt_size": 16, "degradations": [{"type": "Noise"}, {"type": "Resize"}]},
         "PairedStereoImageDataset": {**pairs, "gt_size": 16},
         **{f"PhotoClip{kind}Dataset": {**gt, **VIDEO} for kind in ("", "Recurrent", "Test")},
+        "PhotoStereoDataset": {**gt, "gt_size": 16, "disparity_range": [0, 4]},
         "REDSDataset": {**gt, **VIDEO},
         "REDSRecurrentDataset": {**gt, **VIDEO},
         "SingleImageDataset": {"dataroot_lq": root},

@@ -14,14 +14,6 @@ from vsr.utils.resize import imresize
 CAMERA_ONLY = {"layer_range": [0, 0], "still_prob": 0.0}
 
 
-@pytest.fixture(scope="module")
-def photos(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("photos")
-    cv2.imwrite(str(folder / "cat.png"), skimage.data.chelsea()[..., ::-1])
-    cv2.imwrite(str(folder / "gravel.png"), skimage.data.gravel())
-    return folder
-
-
 def clips(photos, kind="PhotoClipRecurrentDataset", *, scale=4, degradations=(), **arguments):
     option = {"type": kind, "dataroot_gt": str(photos), "num_frame": 5, "gt_size": 64, **arguments}
     return DATASETS.build(option, scale=scale, seed=3, degradations=degradations)

@@ -12,14 +12,6 @@ from vsr.utils.resize import imresize
 ONE_WALL = {"layer_range": [0, 0], "slant_prob": 0.0, "gain_range": [1, 1]}
 
 
-@pytest.fixture(scope="module")
-def photos(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("photos")
-    cv2.imwrite(str(folder / "cat.png"), skimage.data.chelsea()[..., ::-1])
-    cv2.imwrite(str(folder / "gravel.png"), skimage.data.gravel())
-    return folder
-
-
 def pairs(photos, *, scale=4, degradations=(), **arguments):
     option = {"type": "PhotoStereoDataset", "dataroot_gt": str(photos), "gt_size": [64, 160], **arguments}
     return DATASETS.build(option, scale=scale, seed=3, degradations=degradations)

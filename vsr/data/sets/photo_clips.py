@@ -154,8 +154,36 @@ class Photos(PairedImageDataset):
         return self.reader.gt(pair, region)
 
 
+class MadeOfPhotos(Dataset[Sample]):
+    """A data set that renders its samples from photos; ``of_photos`` are further arguments of ``Photos``."""
+
+    def __init__(
+        self, *, dataroot_gt: str | list[str], scale: int, is_degraded: bool, seed: int, **of_photos: Any
+    ) -> None:
+        if scale == 1 and not is_degraded:
+            raise ValueError("degradations: expected at least one at scale 1, got none. LQ would equal GT.")
+        dataroot_lq = dataroot_gt if scale == 1 else None
+        self.photos = Photos(dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq, scale=scale, seed=seed, **of_photos)
+        if self.photos.crop is None:
+            raise ValueError("gt_size: expected a side or [height, width] for views of photos, got whole. Set a size.")
+        self.scale, self.crop, self.seed = scale, self.photos.crop, seed
+        self.reader, self.stored_files = self.photos.reader, self.photos.stored_files
+        self._named = self.photos.named_pairs()
+
+    def __len__(self) -> int:
+        return len(self.photos)
+
+    @property
+    def gt_files(self) -> list[str]:
+        return self.photos.gt_files
+
+    def named_pairs(self) -> list[tuple[str, Pair]]:
+        """Return each photo's key and its file."""
+        return self._named
+
+
 @DATASETS.register
-class PhotoClipDataset(Dataset[Sample]):
+class PhotoClipDataset(MadeOfPhotos):
     """Windows of frames made of photos, with the GT of the centre frame, for window networks such as EDVR.
 
     The camera pans, and zooms and turns a little. Layers, which are cut from other places of the photo, move in front
@@ -219,24 +247,17 @@ class PhotoClipDataset(Dataset[Sample]):
             check_window(num_frame)
         if num_frame < 1:
             raise ValueError(f"num_frame: expected 1 or more, got {num_frame}.")
-        if scale == 1 and not degradations:
-            raise ValueError("degradations: expected at least one at scale 1, got none. LQ would equal GT.")
         self.speeds = check_range("speed_range", speed_range, above=0, most=256)
         self.layers = check_range("layer_range", layer_range, least=0, most=16)
         self.factors = check_range("downscale_range", downscale_range, least=1)
         self.still_prob, self.cut_prob = check_prob(still_prob, "still_prob"), check_prob(cut_prob, "cut_prob")
-        self.photos = Photos(
-            dataroot_gt=dataroot_gt, dataroot_lq=dataroot_gt if scale == 1 else None, scale=scale, gt_size=gt_size,
-            extra=extra, meta_info_file=meta_info_file, cache_data=cache_data, io_backend=io_backend, seed=seed,
+        super().__init__(
+            dataroot_gt=dataroot_gt, scale=scale, is_degraded=bool(degradations), seed=seed, gt_size=gt_size,
+            extra=extra, meta_info_file=meta_info_file, cache_data=cache_data, io_backend=io_backend,
         )  # fmt: skip
-        if self.photos.crop is None:
-            raise ValueError("gt_size: expected a side or [height, width] for clips of photos, got whole. Set a size.")
         self.degradations = Degradations(degradations, scale=scale)
         check_one_source(extra or {}, self.degradations.extra_names)
-        self.scale, self.num_frame, self.crop, self.seed = scale, num_frame, self.photos.crop, seed
-        self.use_hflip, self.use_rot = use_hflip, use_rot
-        self._named = self.photos.named_pairs()
-        self.reader, self.stored_files = self.photos.reader, self.photos.stored_files
+        self.num_frame, self.use_hflip, self.use_rot = num_frame, use_hflip, use_rot
         self.extras, self.with_flow = self.photos.extras, with_flow
         self.extras.refuse_flows("type", "a data set of real clips", "a photo has no motion. Set with_flow instead")
         gt_frames = 1 if self.window else num_frame
@@ -244,17 +265,6 @@ class PhotoClipDataset(Dataset[Sample]):
         lq_bytes = pixel_bytes + self.extras.bytes_per_lq_pixel + DRAWN_BYTES * len(self.degradations.extra_names)
         lq_bytes += FLOW_BYTES * with_flow * (1 if self.window else 2)
         self.sample_bytes = math.prod(self.crop) * (num_frame * lq_bytes + pixel_bytes * gt_frames * scale**2)
-
-    def __len__(self) -> int:
-        return len(self.photos)
-
-    @property
-    def gt_files(self) -> list[str]:
-        return self.photos.gt_files
-
-    def named_pairs(self) -> list[tuple[str, Pair]]:
-        """Return each photo's key and its file."""
-        return self._named
 
     def __getitem__(self, item: Item) -> Sample:
         index, draw = index_and_draw(item, is_train=self.is_train)

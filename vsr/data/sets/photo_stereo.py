@@ -7,17 +7,15 @@ from typing import Any, NamedTuple
 
 import cv2
 import numpy as np
-from torch.utils.data import Dataset
 
 from vsr.data.augment import Planes, Region, draw_flips, draw_region
 from vsr.data.checks import check_prob, check_range
 from vsr.data.degradations.pipeline import drawn_maps
 from vsr.data.degradations.stereo import StereoDegradations
 from vsr.data.files.extras import DRAWN_BYTES
-from vsr.data.files.pairs import Pair
 from vsr.data.files.reading import require_rgb
 from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked, with_entries
-from vsr.data.sets.photo_clips import BLOCK, Cutout, Photos, Picture, Rng, blend, draw_mask, log_uniform
+from vsr.data.sets.photo_clips import BLOCK, Cutout, MadeOfPhotos, Picture, Rng, blend, draw_mask, log_uniform
 from vsr.registry import DATASETS
 
 Size = tuple[int, int]  # height and width
@@ -85,7 +83,7 @@ def render(layers: Sequence[Layer], size: Size, side: float, gains: Picture) -> 
 
 
 @DATASETS.register
-class PhotoStereoDataset(Dataset[Sample]):
+class PhotoStereoDataset(MadeOfPhotos):
     """Rectified stereo pairs made of single photos, to train stereo networks without many real pairs.
 
     A background and layers, which are cut from other places of the photo, lie on planes at different depths. Nearer
@@ -140,20 +138,15 @@ class PhotoStereoDataset(Dataset[Sample]):
         seed: int = 0,
     ) -> None:
         require_rgb("type", "set of stereo pairs", "Restore each view by itself, with PairedImageDataset")
-        if scale == 1 and not degradations:
-            raise ValueError("degradations: expected at least one at scale 1, got none. LQ would equal GT.")
         self.disparities = check_range("disparity_range", disparity_range)
         self.layers = check_range("layer_range", layer_range, least=0, most=16)
         self.gains = check_range("gain_range", gain_range, above=0)
         self.factors = check_range("downscale_range", downscale_range, least=1)
         self.slant_prob = check_prob(slant_prob, "slant_prob")
-        self.photos = Photos(
-            dataroot_gt=dataroot_gt, dataroot_lq=dataroot_gt if scale == 1 else None, scale=scale, gt_size=gt_size,
-            meta_info_file=meta_info_file, cache_data=cache_data, io_backend=io_backend, seed=seed,
+        super().__init__(
+            dataroot_gt=dataroot_gt, scale=scale, is_degraded=bool(degradations), seed=seed, gt_size=gt_size,
+            meta_info_file=meta_info_file, cache_data=cache_data, io_backend=io_backend,
         )  # fmt: skip
-        if self.photos.crop is None:
-            raise ValueError("gt_size: expected a side or [height, width] for pairs of photos, got whole. Set a size.")
-        self.scale, self.crop, self.seed = scale, self.photos.crop, seed
         if max(map(abs, self.disparities)) >= scale * self.crop[1]:
             raise ValueError(
                 f"disparity_range: expected disparities below the width of the views, {scale * self.crop[1]}, got "
@@ -161,22 +154,9 @@ class PhotoStereoDataset(Dataset[Sample]):
             )
         self.degradations = StereoDegradations(degradations, scale=scale)
         self.use_hflip, self.use_rot, self.flip_RGB = use_hflip, use_rot, flip_RGB
-        self._named = self.photos.named_pairs()
-        self.reader, self.stored_files = self.photos.reader, self.photos.stored_files
         self.gt_images = self.photos.gt_images
         pixel_bytes = self.reader.gt_bytes * (1 + scale**2) + DRAWN_BYTES * len(self.degradations.extra_names)
         self.sample_bytes = 2 * math.prod(self.crop) * pixel_bytes
-
-    def __len__(self) -> int:
-        return len(self.photos)
-
-    @property
-    def gt_files(self) -> list[str]:
-        return self.photos.gt_files
-
-    def named_pairs(self) -> list[tuple[str, Pair]]:
-        """Return each photo's key and its file."""
-        return self._named
 
     def __getitem__(self, item: Item) -> Sample:
         index, draw = index_and_draw(item, is_train=self.is_train)
