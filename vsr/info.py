@@ -173,8 +173,7 @@ def _published(entry: Entry) -> str:
 
 def _checked(entry: Entry) -> str:
     checks = []
-    network = network_of(entry)
-    if (code := COMPARED_WITH.get(network["type"])) and not network.get("flow_guided"):  # that option is vsr's own
+    if (code := COMPARED_WITH.get(network_of(entry)["type"])) and not entry.has_own_option:
         checks.append(f"same outputs as {code}")
     if entry.checked:
         checks.append(entry.checked)

@@ -28,6 +28,7 @@ class Entry:
         network: The option network_g of an entry without recipes.
         checked: What was checked besides ``COMPARED_WITH``. A test or benchmarks/RESULTS.md must show it.
         weights_were_run: Whether that check used these very weights.
+        has_own_option: Whether it uses an option that the code of ``COMPARED_WITH`` does not have.
     """
 
     title: str
@@ -37,6 +38,7 @@ class Entry:
     network: Mapping[str, Any] | None = None
     checked: str = ""
     weights_were_run: bool = False
+    has_own_option: bool = False
 
 
 _OF_THE_AUTHORS = (
@@ -86,7 +88,7 @@ CATALOG["clean video, x4"] = [
     Entry("EDVR-M", "train/EDVR/edvr_m_x4_reds", "test/EDVR/edvr_m_x4_reds4", "edvr_m_reds_official"),
     Entry("EDVR-L", "train/EDVR/edvr_l_x4_reds", "test/EDVR/edvr_l_x4_reds4", "edvr_l_reds_official"),
     Entry("EDVR-M, [flow-guided](#flow-guided-edvr): aligns in short runs", "train/EDVR/edvr_m_x4_reds_guided",
-        checked="a small one gains over plain PCD on Vid4, in ten minutes of training"),
+        checked="a small one gains over plain PCD on Vid4, in ten minutes of training", has_own_option=True),
     Entry("IART", "train/IART/iart_n16_reds", "test/IART/iart_reds4", "iart_reds"),
     Entry("MIA-VSR", "train/MIAVSR/miavsr_reds", "test/MIAVSR/miavsr_reds4", "miavsr_reds"),
     Entry("NanoVSR: small", "train/NanoVSR/nanovsr_reds", "test/NanoVSR/nanovsr_reds4", "nanovsr_644k"),

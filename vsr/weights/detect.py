@@ -273,16 +273,18 @@ def _nafssr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
     width, channels, *_ = shapes["intro.weight"]
     num_blks = count(shapes, r"body\.(\d+)\.")
     fused = [i for i in range(num_blks) if f"body.{i}.module.fusion.beta" in shapes]
+    guided = [i for i in range(num_blks) if f"fusions.{i}.gate.weight" in shapes]
     option: dict[str, Any] = {
         "up_scale": root(shapes["up.0.weight"][0] // channels, "up.0.weight: channels out / of the image"),
         "width": width,
         "num_blks": num_blks,
         "img_channel": channels,
     }
-    if guided := [i for i in range(num_blks) if f"fusions.{i}.gate.weight" in shapes]:
+    if guided or fused:
+        assume("it averages over windows of 1.5 times the size of its training images", train_size=[1, 6, 30, 90])
+    if guided:
         assume("it only affects training", drop_path_rate=0.0)
         assume("it searches the other view this far", max_disparity=24)
-        assume("it averages over windows of 1.5 times the size of its training images", train_size=[1, 6, 30, 90])
         return {"type": "GuidedNAFSSR", **option, "fusion_after": guided}
     assume("these only affect training", drop_path_rate=0.0, drop_out_rate=0.0)
     if not fused:
@@ -291,7 +293,6 @@ def _nafssr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
     if len(fused) < num_blks:
         option |= {"fusion_from": fused[0], "fusion_to": fused[-1]}
     assume("NAFNetSR with dual has the same tensors, but averages over the whole image", type="NAFSSR")
-    assume("it averages over windows of 1.5 times the size of its training images", train_size=[1, 6, 30, 90])
     return option
 
 
