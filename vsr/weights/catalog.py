@@ -175,7 +175,8 @@ CATALOG["blurred photos"] = [
 CATALOG["stereo pairs, x4"] = [
     Entry("[NAFSSR](stereo.md)-S", "train/NAFSSR/nafssr_s_x4", "test/NAFSSR/nafssr_s_x4", "nafssr_s_x4"),
     Entry("NAFSSR-L", "train/NAFSSR/nafssr_l_x4", "test/NAFSSR/nafssr_l_x4", "nafssr_l_x4"),
-    Entry("GuidedNAFSSR: [trains on a CPU](kitti.md)", "train/GuidedNAFSSR/guided_nafssr_x4"),
+    Entry("GuidedNAFSSR: [trains on a CPU](kitti.md)", "train/GuidedNAFSSR/guided_nafssr_x4",
+        checked="trained from scratch, and measured on KITTI 2015"),
 ]
 CATALOG["frame prediction"] = [
     Entry("U-Net [with a memory](prediction.md)", "train/MemoryPrediction/unet_spatial_weight_pixwise_humaneva",

@@ -1,7 +1,7 @@
 # GuidedNAFSSR, x4, from scratch on Middlebury and on pairs made of photos; small enough for a CPU.
 # Batch: 2, 1 process x 2
 # Before: none
-# Expected: no results: this file has not been trained to its end
+# Expected: no published results; benchmarks/RESULTS.md has ours on KITTI 2015
 # Loss: logarithm of the MSE of each pair
 # GPU-hours: not published
 # Data: Middlebury, Urban100, BSD100, CamVid and KITTI 2015: docs/kitti.md
