@@ -37,7 +37,7 @@ def section_of(name, root):
     stages = [{"type": "Noise"}, {"type": "VideoCompression"}]
     offered = {"dataroot_gt": str(root / "gt"), "num_frame": 3, "gt_size": 32, "degradations": stages}
     offered |= {"dataroot": str(root / "eva"), "partition": "train", "input_size": 2, "frame_interval": 1}
-    offered |= {"with_flow": True, "find_flow": True}
+    offered |= {"with_flow": True, "find_flow": True, "disparity_range": [0, 8]}
     if name == "PairedStereoImageDataset":
         offered["dataroot_gt"] = str(root / "stereo")
     if name in ("CharadesDataset", "NextFrameDataset"):
