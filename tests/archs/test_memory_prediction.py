@@ -280,6 +280,24 @@ def test_with_motion_the_encoder_sees_beside_each_frame_its_difference_to_the_on
     assert not seen["whole"].unflatten(0, (2, 4))[:, 0, 3:].any()  # nothing lies before the first frame
 
 
+@pytest.mark.parametrize("encoder", ["unet_conv", "resnet"])
+@pytest.mark.parametrize("motion", [0, 5])
+def test_with_stacked_frames_each_frame_reaches_the_prediction_of_its_own_sample(encoder: str, motion: float) -> None:
+    network = build(stack_frames=True, hops=0, memory_size=2, motion=motion, encoder=encoder, noskip=[True] * 3)
+    x = frames().requires_grad_()
+    network(x)[0].square().sum().backward()
+    assert x.grad.flatten(2).any(2).tolist() == [[True] * 4, [False] * 4]
+
+
+@pytest.mark.parametrize("read", READS)
+def test_a_memory_cannot_tell_the_order_of_earlier_frames_and_stacked_frames_can(read: str) -> None:
+    x = frames()
+    swapped = x[:, [2, 1, 0, 3]]
+    memory, stacked = build(read=read), build(stack_frames=True, hops=0)
+    assert (memory(x) - memory(swapped)).abs().max() < 1e-5
+    assert (stacked(x) - stacked(swapped)).abs().max() > 1e-2
+
+
 def test_without_motion_there_are_the_tensors_of_a_network_that_does_not_know_it() -> None:
     plain, moving = (build(motion=motion).state_dict() for motion in (0, 1))
     assert plain.keys() == moving.keys()
@@ -312,6 +330,7 @@ def test_with_zero_last_a_fresh_network_predicts_nothing_and_learns_from_its_fir
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
+        ({"stack_frames": True}, "hops: expected 0 with stack_frames, .* got 1"),
         ({"encoder": "vgg"}, "encoder: expected unet_conv, resnet, got 'vgg'"),
         ({"encoder": "resnet"}, "noskip: expected true for each level of the resnet"),
         ({"noskip": [True]}, "noskip: expected one value for each of 3 levels"),

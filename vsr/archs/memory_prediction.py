@@ -235,6 +235,8 @@ class MemoryPrediction(Network):
             first frame. 0: frames only.
         zero_last: Initialise the decoder's last convolution with zeros: a network that predicts the difference to the
             last frame then starts by predicting a copy of it.
+        stack_frames: Give the encoder all input frames at once, concatenated along the channels. It needs hops: 0, and
+            is the baseline that sees the same frames as a memory does.
     """
 
     kind, temporal, scale = "prediction", "window", 1
@@ -261,6 +263,7 @@ class MemoryPrediction(Network):
         num_out_ch: int = 3,
         motion: float = 0,
         zero_last: bool = False,
+        stack_frames: bool = False,
     ) -> None:
         super().__init__()
         check_positive(
@@ -273,16 +276,19 @@ class MemoryPrediction(Network):
         _check_parts(encoder, channels, noskip, read, embedding, flat2d)
         if QSsep and not hops:
             raise ValueError("QSsep: expected false for hops 0, which use no sentences, got true.")
+        if stack_frames and hops:
+            raise ValueError(f"hops: expected 0 with stack_frames, which replaces the memory, got {hops}. Set it to 0.")
         levels = len(channels) - 1
+        frames_at_once = input_size if stack_frames else 1
         self.num_in_ch, self.num_out_ch, self.num_frame = channels[0], num_out_ch, input_size
-        self.used = memory_size if hops else 1  # number of frames used: the last ones
-        self.motion = motion
+        self.used = memory_size if hops else frames_at_once  # number of frames used: the last ones
+        self.motion, self.stack_frames = motion, stack_frames
         self.fixed_size = H, W  # 0: any size
         self.noskip = tuple(noskip)
         self.size_multiple = self.min_size = 2**levels
         self._check_size(embedding)
         unet = encoder == "unet_conv"
-        seen = [channels[0] * (2 if motion else 1), *channels[1:]]
+        seen = [frames_at_once * channels[0] * (2 if motion else 1), *channels[1:]]
         self.encoder = UNetDown(seen) if unet else ResNetDown(seen)
         self.query_encoder = (UNetDown(seen) if unet else ResNetDown(seen)) if QSsep else None
         skips = [level for level in range(1, levels + 1) if not noskip[level - 1]]
@@ -321,6 +327,8 @@ class MemoryPrediction(Network):
             before = torch.cat((x[:, :1], x[:, :-1]), 1)
             x = torch.cat((x, self.motion * (x - before)), 2)
         used = x[:, -self.used :]
+        if self.stack_frames:
+            used = used.flatten(1, 2)[:, None]  # (b, 1, input_size * c, h, w)
         count = used.shape[1]
         bottom, features = self.encoder(used.flatten(0, 1))
         bottom, features = bottom.unflatten(0, (-1, count)), [f.unflatten(0, (-1, count)) for f in features]
