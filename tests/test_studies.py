@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 from kit import ROOT, history, validations, write_frames
+from stereo_pairs import made_pair, write_pair
 
 from vsr.cli.main import run_command
 from vsr.engine.sweeps.sweep import read_sweep
@@ -19,12 +20,23 @@ STUDIES = sorted(file.parent.name for file in FOLDER.glob("*/sweep.yml"))
 TWO_STEPS = "train: {total_iter: 2, warmup_iter: -1}\nlogger: {print_freq: 1, use_tb_logger: false}\n"
 
 
+def write_stereo_downloads(datasets):
+    """Write one picture or pair for each data set of docs/kitti.md."""
+    for seed, photos in enumerate(("Urban100/original", "BSD100/original", "CamVid"), start=10):
+        write_frames(datasets / photos, 1, (360, 480), seed=seed)
+    for seed, part in enumerate(("train", "aside")):
+        write_pair(datasets / "Middlebury" / part, part, *made_pair((96, 320), disparity=8, seed=seed), scale=4)
+    street = made_pair((32, 96), disparity=8, seed=2)
+    for folder in ("hr", "lr_x4"):
+        write_pair(datasets / "StereoSR/test/KITTI2015" / folder, "000000", *street, scale=4)
+
+
 @pytest.fixture(scope="module")
 def clone(tmp_path_factory):
     """A folder with the studies, shortened to two steps and one seed, and with their material."""
     root = tmp_path_factory.mktemp("clone")
     studies = shutil.copytree(FOLDER, root / "examples" / "studies")
-    for file in [*studies.glob("*/options.yml"), *studies.glob("*/stage1.yml")]:
+    for file in [*studies.glob("*/options.yml"), *studies.glob("*/stage1.yml"), studies / "nafssr/quick_options.yml"]:
         whole = file.rename(file.with_stem(f"whole_{file.stem}"))
         few_frames = "datasets: {val: {frames: [0, 2]}}\n" if file.parent.name == "alignment" else ""
         file.write_text(f"base: {whole.name}\n{TWO_STEPS}{few_frames}", encoding="utf-8")
@@ -35,6 +47,8 @@ def clone(tmp_path_factory):
         side = 192 if clip == "bear" else 32  # only the first one is for training
         write_frames(root / "datasets/DAVIS/JPEGImages/480p" / clip, 4, (side, side), seed=seed)
     write_frames(root / "datasets/Vid4/GT/city", 3, (16, 16), seed=9)
+    write_stereo_downloads(root / "datasets")
+    shutil.copytree(ROOT / "options/train/GuidedNAFSSR", root / "options/train/GuidedNAFSSR")  # a study's base
     with pytest.MonkeyPatch.context() as patch:
         patch.syspath_prepend(FOLDER)
         patch.chdir(root)
@@ -83,6 +97,14 @@ def test_a_further_sweep_gives_the_runs_that_it_shares_the_same_options(file, mo
     shared = [run for run in read_sweep(further) if run.root in study]
     assert shared
     assert [run.root for run in shared if run.options != study[run.root]] == []
+
+
+@pytest.mark.slow
+def test_the_quick_stereo_study_trains_on_the_material(clone, monkeypatch) -> None:
+    monkeypatch.chdir(clone)
+    for run in read_sweep(Path("examples/studies/nafssr/quick.yml"))[:3]:  # the first seed
+        train(run.options)
+        assert validations(run.root)[2, "real"]["psnr"] > 10
 
 
 def test_the_study_without_noise_repeats_variants_of_that_with_noise(monkeypatch) -> None:

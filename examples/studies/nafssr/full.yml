@@ -1,4 +1,4 @@
-# The same question on Flickr1024, with NAFSSR-T and without noise, for a tenth of the recipe's steps.
+# The variants of quick.yml on Flickr1024, with NAFSSR-T and without noise, for a tenth of the recipe's steps.
 opt: train/NAFSSR/nafssr_t_x2
 seeds: [0, 1, 2]
 runs:
