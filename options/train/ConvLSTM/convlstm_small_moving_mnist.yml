@@ -1,0 +1,67 @@
+# A small ConvLSTM, ten frames to ten, Moving MNIST; small enough for a CPU.
+# Batch: 8, 1 process x 8
+# Before: none
+# Expected: no published results; benchmarks/RESULTS.md has ours
+# Loss: MSE of the 19 frames after the first, mean over all values
+# GPU-hours: not published
+# Data: MNIST's two files of images, and mnist_test_seq.npy if you have it, in datasets/moving_mnist
+name: ConvLSTM_small_MovingMNIST
+model_type: PredictionModel
+color: gray
+manual_seed: 0
+
+datasets:
+  train:
+    name: MovingMNIST
+    type: MovingMNISTDataset
+    dataroot: datasets/moving_mnist
+    partition: train
+    batch_size_per_gpu: 8
+    num_worker_per_gpu: 0
+  val:
+    name: MovingMNIST-val
+    type: MovingMNISTDataset
+    dataroot: datasets/moving_mnist
+    partition: val
+    num_sequence: 100
+    num_worker_per_gpu: 0
+  test:
+    name: MovingMNIST-test
+    type: MovingMNISTDataset
+    dataroot: datasets/moving_mnist
+    partition: test
+    num_worker_per_gpu: 0
+    test_only: true
+
+network_g:
+  type: ConvLSTM
+  num_in_ch: 1
+  num_hidden: [32, 32, 32]
+  filter_size: 3
+  patch_size: 4
+
+train:
+  total_iter: 6500
+  warmup_iter: 50
+  reference_batch: 8
+  channels_last: true # faster here, also on a CPU
+  losses:
+    pixel: {type: MSELoss}
+  optim_g: {type: Muon, lr: 6e-3, weight_decay: 0.05}
+  scheduler: {type: WarmupStableDecayLR, decay: 0.9}
+
+val:
+  val_freq: 500
+  save_img: false # a test would write 100,000 files
+  best: {metric: mse}
+  metrics:
+    mse: {type: calculate_frame_mse}
+    mae: {type: calculate_frame_mae}
+
+logger:
+  print_freq: 100
+  save_checkpoint_freq: 500
+
+prediction:
+  scheduled_sampling: 4000
+  loss_on_inputs: true
