@@ -205,3 +205,11 @@ def test_a_run_of_ten_frames_ahead_killed_and_resumed_in_two_processes_ends_with
         assert status == 0, output
     assert logged_steps(parts).count(1) == 1  # it did not begin again
     assert_same_run(whole, parts, end)
+
+
+def test_the_progress_counts_every_predicted_frame(digits, monkeypatch, caplog):
+    monkeypatch.setattr("vsr.engine.validating.evaluate.SECONDS_BETWEEN_LINES", 0)
+    options = load_options(digits)
+    with caplog.at_level("INFO", logger="vsr"):
+        EvaluationSet("val", options).measure(model_of(options))
+    assert "30 of 30 frames, about 0 s left" in caplog.text

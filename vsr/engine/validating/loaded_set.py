@@ -163,7 +163,8 @@ class LoadedSet:
         samples = loader.items
         if isinstance(samples, Subset) and hasattr(samples.dataset, "frame"):
             return sum(self.dataset.clips.lengths[index] for index in samples.indices)
-        return len(loader)
+        frames_per_sample: int = getattr(self.dataset, "frames_ahead", 1)
+        return len(loader) * frames_per_sample
 
     @cached_property
     def fingerprint(self) -> str | None:
