@@ -283,10 +283,18 @@ def test_with_motion_the_encoder_sees_beside_each_frame_its_difference_to_the_on
 @pytest.mark.parametrize("encoder", ["unet_conv", "resnet"])
 @pytest.mark.parametrize("motion", [0, 5])
 def test_with_stacked_frames_each_frame_reaches_the_prediction_of_its_own_sample(encoder: str, motion: float) -> None:
-    network = build(stack_frames=True, hops=0, memory_size=2, motion=motion, encoder=encoder, noskip=[True] * 3)
+    network = build(stack_frames=True, hops=0, motion=motion, encoder=encoder, noskip=[True] * 3)
     x = frames().requires_grad_()
     network(x)[0].square().sum().backward()
     assert x.grad.flatten(2).any(2).tolist() == [[True] * 4, [False] * 4]
+
+
+@pytest.mark.parametrize(("memory_size", "seen"), [(2, [False, False, True, True]), (6, [True] * 4)])
+def test_stacked_frames_are_those_that_a_memory_holds(memory_size, seen) -> None:
+    for network in (build(memory_size=memory_size), build(memory_size=memory_size, stack_frames=True, hops=0)):
+        x = frames().requires_grad_()
+        network(x).square().sum().backward()
+        assert x.grad[0].flatten(1).any(1).tolist() == seen
 
 
 @pytest.mark.parametrize("read", READS)

@@ -235,8 +235,8 @@ class MemoryPrediction(Network):
             first frame. 0: frames only.
         zero_last: Initialise the decoder's last convolution with zeros: a network that predicts the difference to the
             last frame then starts by predicting a copy of it.
-        stack_frames: Give the encoder all input frames at once, concatenated along the channels. It needs hops: 0, and
-            is the baseline that sees the same frames as a memory does.
+        stack_frames: Give the encoder the last memory_size frames at once, concatenated along the channels. It needs
+            hops: 0, and is the baseline that sees the same frames as a memory does.
     """
 
     kind, temporal, scale = "prediction", "window", 1
@@ -279,7 +279,7 @@ class MemoryPrediction(Network):
         if stack_frames and hops:
             raise ValueError(f"hops: expected 0 with stack_frames, which replaces the memory, got {hops}. Set it to 0.")
         levels = len(channels) - 1
-        frames_at_once = input_size if stack_frames else 1
+        frames_at_once = min(input_size, memory_size) if stack_frames else 1
         self.num_in_ch, self.num_out_ch, self.num_frame = channels[0], num_out_ch, input_size
         self.used = memory_size if hops else frames_at_once  # number of frames used: the last ones
         self.motion, self.stack_frames = motion, stack_frames
@@ -328,7 +328,7 @@ class MemoryPrediction(Network):
             x = torch.cat((x, self.motion * (x - before)), 2)
         used = x[:, -self.used :]
         if self.stack_frames:
-            used = used.flatten(1, 2)[:, None]  # (b, 1, input_size * c, h, w)
+            used = used.flatten(1, 2)[:, None]  # (b, 1, frames * c, h, w)
         count = used.shape[1]
         bottom, features = self.encoder(used.flatten(0, 1))
         bottom, features = bottom.unflatten(0, (-1, count)), [f.unflatten(0, (-1, count)) for f in features]
