@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 from kit import ROOT, history, validations, write_frames
+from mnist_files import write_mnist
 from stereo_pairs import made_pair, write_pair
 
 from vsr.cli.main import run_command
@@ -18,6 +19,10 @@ from vsr.media.images import read_image
 FOLDER = ROOT / "examples" / "studies"
 STUDIES = sorted(file.parent.name for file in FOLDER.glob("*/sweep.yml"))
 TWO_STEPS = "train: {total_iter: 2, warmup_iter: -1}\nlogger: {print_freq: 1, use_tb_logger: false}\n"
+FEW_FRAMES = {
+    "alignment/options.yml": "datasets: {val: {frames: [0, 2]}}\n",
+    "prediction/moving_mnist_options.yml": "datasets: {val: {num_sequence: 1}}\nprediction: {results: false}\n",
+}
 
 
 def write_stereo_downloads(datasets):
@@ -36,17 +41,18 @@ def clone(tmp_path_factory):
     """A folder with the studies, shortened to two steps and one seed, and with their material."""
     root = tmp_path_factory.mktemp("clone")
     studies = shutil.copytree(FOLDER, root / "examples" / "studies")
-    for file in [*studies.glob("*/options.yml"), *studies.glob("*/stage1.yml"), studies / "nafssr/quick_options.yml"]:
+    for file in [*studies.glob("*/*options.yml"), *studies.glob("*/stage1.yml")]:
         whole = file.rename(file.with_stem(f"whole_{file.stem}"))
-        few_frames = "datasets: {val: {frames: [0, 2]}}\n" if file.parent.name == "alignment" else ""
+        few_frames = FEW_FRAMES.get(file.relative_to(studies).as_posix(), "")
         file.write_text(f"base: {whole.name}\n{TWO_STEPS}{few_frames}", encoding="utf-8")
-    for file in studies.glob("*/sweep.yml"):
+    for file in [*studies.glob("*/sweep.yml"), studies / "prediction/moving_mnist.yml"]:
         one_seed = file.read_text(encoding="utf-8").replace("[0, 1, 2]", "[0]")
         file.write_text(re.sub(r"total_iter: \d+", "total_iter: 2", one_seed), encoding="utf-8")
     for seed, clip in enumerate(("bear", "blackswan", "camel", "car-shadow", "goat")):
         side = 192 if clip == "bear" else 32  # only the first one is for training
         write_frames(root / "datasets/DAVIS/JPEGImages/480p" / clip, 4, (side, side), seed=seed)
-    write_frames(root / "datasets/Vid4/GT/city", 3, (16, 16), seed=9)
+    (studies / "prediction/train_clips.csv").write_text("clip\nbear\n", encoding="utf-8")
+    write_frames(root / "datasets/Vid4/GT/city", 4, (16, 16), seed=9)
     write_stereo_downloads(root / "datasets")
     shutil.copytree(ROOT / "options/train/GuidedNAFSSR", root / "options/train/GuidedNAFSSR")  # a study's base
     with pytest.MonkeyPatch.context() as patch:
@@ -58,7 +64,7 @@ def clone(tmp_path_factory):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", STUDIES)
-@pytest.mark.long_cases("alignment", "edvr", "fmanet", "nafnet", "nafssr")
+@pytest.mark.long_cases("alignment", "edvr", "fmanet", "nafnet", "nafssr", "prediction")
 def test_every_variant_trains_and_enters_the_table_and_the_picture(clone, name, monkeypatch, capsys) -> None:
     monkeypatch.chdir(clone)
     sweep = Path("examples/studies") / name / "sweep.yml"
@@ -89,7 +95,7 @@ def test_the_sweep_at_full_size_has_the_same_number_of_variants(name, monkeypatc
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("file", ["memory/why.yml", "fmanet/longer.yml"])
+@pytest.mark.parametrize("file", ["memory/why.yml", "fmanet/longer.yml", "prediction/why.yml"])
 def test_a_further_sweep_gives_the_runs_that_it_shares_the_same_options(file, monkeypatch) -> None:
     monkeypatch.chdir(ROOT)
     further = FOLDER / file
@@ -105,6 +111,18 @@ def test_the_quick_stereo_study_trains_on_the_material(clone, monkeypatch) -> No
     for run in read_sweep(Path("examples/studies/nafssr/quick.yml"))[:3]:  # the first seed
         train(run.options)
         assert validations(run.root)[2, "real"]["psnr"] > 10
+
+
+@pytest.mark.slow
+def test_every_variant_on_moving_mnist_trains_and_is_measured_on_the_same_sequences(clone, monkeypatch) -> None:
+    monkeypatch.chdir(clone)
+    write_mnist(clone / "datasets/moving_mnist")
+    errors_of_a_copy = []
+    for run in read_sweep(Path("examples/studies/prediction/moving_mnist.yml")):
+        train(run.options)
+        assert sorted(history(run.root)) == [1, 2]
+        errors_of_a_copy.append(validations(run.root)[2, "aside"]["mse of copy-last"])
+    assert errors_of_a_copy == errors_of_a_copy[:1] * 5
 
 
 def test_the_study_without_noise_repeats_variants_of_that_with_noise(monkeypatch) -> None:

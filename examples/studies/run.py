@@ -13,7 +13,7 @@ from pathlib import Path
 from material import write_material
 
 HERE = Path(__file__).parent
-ON_DOWNLOADS = ("alignment", "nafssr")  # studies whose pages name the data that they need
+ON_DOWNLOADS = ("alignment", "nafssr", "prediction")  # studies whose pages name the data that they need
 
 
 def vsr(*arguments: str | Path) -> None:

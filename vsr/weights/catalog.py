@@ -179,13 +179,14 @@ CATALOG["stereo pairs, x4"] = [
         checked="trained from scratch, and measured on KITTI 2015"),
 ]
 CATALOG["frame prediction"] = [
-    Entry("U-Net [with a memory](prediction.md)", "train/MemoryPrediction/unet_spatial_weight_pixwise_humaneva",
-        "test/MemoryPrediction/unet_spatial_weight_pixwise_humaneva",
-        checked="its demo beats a copy of the last frame"),
     Entry("[ConvLSTM](prediction.md)", "train/ConvLSTM/convlstm_moving_mnist", "test/ConvLSTM/convlstm_moving_mnist",
         checked="same outputs as OpenSTL"),
     Entry("[SimVP](prediction.md)", "train/SimVP/simvp_moving_mnist", "test/SimVP/simvp_moving_mnist",
         checked="same outputs as OpenSTL"),
+    Entry("U-Net with a memory; in short runs it is [better without](prediction.md)",
+        "train/MemoryPrediction/unet_spatial_weight_pixwise_humaneva",
+        "test/MemoryPrediction/unet_spatial_weight_pixwise_humaneva",
+        checked="its demo beats a copy of the last frame"),
 ]
 CATALOG["part of a training"] = [
     Entry("optical flow of the BasicVSR family", weights="spynet_sintel_final", network={"type": "SpyNet"}),
