@@ -183,7 +183,7 @@ CATALOG["frame prediction"] = [
         checked="same outputs as OpenSTL"),
     Entry("[SimVP](prediction.md)", "train/SimVP/simvp_moving_mnist", "test/SimVP/simvp_moving_mnist",
         checked="same outputs as OpenSTL"),
-    Entry("U-Net with a memory; in short runs it is [better without](prediction.md)",
+    Entry("U-Net with a memory; in short runs on DAVIS it is [better without](prediction.md)",
         "train/MemoryPrediction/unet_spatial_weight_pixwise_humaneva",
         "test/MemoryPrediction/unet_spatial_weight_pixwise_humaneva",
         checked="its demo beats a copy of the last frame"),
