@@ -1,5 +1,5 @@
 # A small ConvLSTM, ten frames to ten, Moving MNIST; small enough for a CPU.
-# Batch: 8, 1 process x 8
+# Batch: 16, 2 processes x 8
 # Before: none
 # Expected: no published results; benchmarks/RESULTS.md has ours
 # Loss: MSE of the 19 frames after the first, mean over all values
@@ -41,17 +41,17 @@ network_g:
   patch_size: 4
 
 train:
-  total_iter: 6500
+  total_iter: 5400
   warmup_iter: 50
-  reference_batch: 8
+  reference_batch: 16
   channels_last: true # faster here, also on a CPU
   losses:
     pixel: {type: MSELoss}
-  optim_g: {type: Muon, lr: 6e-3, weight_decay: 0.05}
+  optim_g: {type: Muon, lr: 1e-2, weight_decay: 0.05}
   scheduler: {type: WarmupStableDecayLR, decay: 0.9}
 
 val:
-  val_freq: 500
+  val_freq: 1000
   save_img: false # a test would write 100,000 files
   best: {metric: mse}
   metrics:
