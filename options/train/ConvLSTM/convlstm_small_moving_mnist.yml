@@ -1,5 +1,5 @@
 # A small ConvLSTM, ten frames to ten, Moving MNIST; small enough for a CPU.
-# Batch: 16, 2 processes x 8
+# Batch: 16, 2 processes x 8: torchrun --standalone --nproc_per_node=2 train.py -opt THIS
 # Before: none
 # Expected: no published results; benchmarks/RESULTS.md has ours
 # Loss: MSE of the 19 frames after the first, mean over all values
