@@ -3,7 +3,6 @@
 import contextlib
 import io
 import math
-import tokenize
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Protocol
@@ -12,6 +11,7 @@ import numpy as np
 
 from vsr.media.array_content import Array, Content
 from vsr.media.geo_tags import GeoTag
+from vsr.media.npy_header import read_npy_header
 
 ARRAY_SUFFIXES = (".npy", ".tif", ".tiff")
 _SLICES = "and save each slice with numpy.save"
@@ -69,6 +69,13 @@ def open_array(path: str | Path, data: bytes | None = None) -> Iterator[ArrayFil
             raise ValueError(f"{path}: expected a .npy or TIFF file, got {_other_format(path, start)}")
 
 
+def map_npy(path: str | Path) -> Array:
+    """Return the array of a .npy file without reading it. Unlike ``numpy.load``, this is safe in any thread."""
+    with Path(path).open("rb") as file:
+        array = NpyFile(Content(path, file))
+        return array.read([slice(0, side) for side in array.shape])
+
+
 def unread_array_format(path: str | Path) -> str:
     """Name the format of a file such as DICOM by its suffix, and how to convert it; '' for other files."""
     name = str(path).lower()
@@ -90,18 +97,18 @@ class NpyFile:
     def __init__(self, content: Content) -> None:
         self._content = content
         try:
-            major, _ = np.lib.format.read_magic(content.file)
-            read_header = np.lib.format.read_array_header_1_0 if major == 1 else np.lib.format.read_array_header_2_0
-            self.shape, self._in_fortran_order, self.dtype = read_header(content.file)
-        except (ValueError, SyntaxError, tokenize.TokenError) as error:
+            header = read_npy_header(content.file)
+        except ValueError as error:
             raise ValueError(
                 f"{content.name}: expected a .npy file, got a truncated or damaged header ({error}). Copy it again"
             ) from error
-        if self.dtype.hasobject:
+        if header.dtype is None or header.dtype.hasobject:
+            got = "records with named fields" if header.dtype is None else "Python objects, which vsr does not unpickle"
             raise ValueError(
-                f"{content.name}: expected an array of numbers, got Python objects, which vsr does not unpickle. "
+                f"{content.name}: expected an array of numbers, got {got}. "
                 "Save one array of integers or floats per file"
             )
+        self.shape, self.dtype, self._in_fortran_order = header.shape, header.dtype, header.in_fortran_order
         self.geo_tags: tuple[GeoTag, ...] = ()
         self.axes = "Q" * len(self.shape)
         self._offset = content.file.tell()

@@ -15,6 +15,7 @@ import numpy as np
 import numpy.typing as npt
 
 from vsr.data.files.roots import existing
+from vsr.media.array_files import map_npy
 from vsr.media.image_headers import PNG, most_pixels
 from vsr.utils.text import some
 
@@ -132,12 +133,11 @@ def _pfm(path: Path) -> npt.NDArray[np.float32]:
 
 def _numpy(path: Path) -> npt.NDArray[np.float32]:
     try:
-        array = np.load(path, mmap_mode="r", allow_pickle=False)
-    except (ValueError, OSError, EOFError) as error:
+        array = map_npy(path)
+    except (ValueError, OSError) as error:
         raise ValueError(f"{path}: expected a NumPy array of numbers, got something else: {error}") from error
-    if not isinstance(array, np.ndarray) or array.ndim != 2 or array.dtype.kind not in "uif":
-        got = f"{array.dtype} {array.shape}" if isinstance(array, np.ndarray) else "an archive"
-        raise ValueError(f"{path}: expected a NumPy array (h, w) of numbers, got {got}.")
+    if array.ndim != 2 or array.dtype.kind not in "uif":
+        raise ValueError(f"{path}: expected a NumPy array (h, w) of numbers, got {array.dtype} {array.shape}.")
     _check_pixels(path, array.size)
     return np.array(array, np.float32)  # a copy: a view would keep the file open
 

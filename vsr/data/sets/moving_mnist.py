@@ -19,6 +19,7 @@ from vsr.data.files.clips import check_seed
 from vsr.data.files.roots import existing
 from vsr.data.sample import Item, Sample, index_and_draw
 from vsr.data.sets.prediction_lists import PARTITIONS
+from vsr.media.array_files import map_npy
 from vsr.registry import DATASETS
 from vsr.utils.records import names_ahead
 from vsr.utils.text import require_known
@@ -118,7 +119,7 @@ class MovingMNISTDataset(Dataset[Sample]):
         if not 0 <= index < len(self):
             raise IndexError(f"index: expected 0 to {len(self) - 1}, got {index}.")
         if self._digits is None:  # mapped anew, since a map that is kept would be copied to workers that are spawned
-            frames = np.array(np.load(self._file, mmap_mode="r")[: self.shape[0], index], order="C")
+            frames = np.array(map_npy(self._file)[: self.shape[0], index], order="C")
         else:
             rng = np.random.default_rng((self.seed, draw, index, PARTITIONS.index(self.partition)))
             frames = moving_digits(self._digits, self.shape, rng)
@@ -146,8 +147,8 @@ class MovingMNISTDataset(Dataset[Sample]):
             return 0
         expected = f"{file}: expected an array of uint8 (frames, sequences, height, width)"
         try:
-            sequences = np.load(file, mmap_mode="r")
-        except (ValueError, EOFError) as error:
+            sequences = map_npy(file)
+        except ValueError as error:
             raise ValueError(f"{expected}, got a damaged file. Download it again, or remove it.") from error
         if sequences.ndim != 4 or sequences.dtype != np.uint8:
             raise ValueError(f"{expected}, got {sequences.dtype} {sequences.shape}. Download it again, or remove it.")
