@@ -8,7 +8,7 @@ from typing import Any
 
 from vsr.config.dialects.foreign import read_option_file
 from vsr.config.dialects.renames import MOVES
-from vsr.config.packaged import find_recipe
+from vsr.config.named_files import Kind, find_base
 from vsr.config.reader import Mark, Node, OptionError, one_line, plain, show
 
 log = logging.getLogger(__name__)
@@ -16,23 +16,24 @@ log = logging.getLogger(__name__)
 MAX_CHAIN = 10  # files
 
 
-def read_chain(path: str | Path, overrides: Sequence[Node] = ()) -> list[Node]:
-    """Read an option file and its bases; return them with the lowest base first.
+def read_chain(source: str | Path | Node, overrides: Sequence[Node] = (), kind: Kind | None = None) -> list[Node]:
+    """Read an option file, or take the nodes of a dict, and read its bases; return all with the lowest base first.
 
-    ``base`` names one file, relative to the file that names it, or else a recipe of vsr. An experiment.cfg takes its
-    own keys out of the files above it and out of ``overrides``.
+    ``find_base`` finds each base, with ``kind``. An experiment.cfg takes its own keys out of the files above it and out
+    of ``overrides``.
     """
-    chain, files = [read_option_file(path, overrides)], [Path(path)]
+    chain = [source if isinstance(source, Node) else read_option_file(source, overrides)]
+    files = [] if isinstance(source, Node) else [Path(source)]
     while "base" in chain[0]:
         name, mark = chain[0].take("base")
         if not isinstance(name, str) or not name:
             raise OptionError([f"{mark}: expected the path of an option file, got {show(name)}. Name one file."])
-        file = _find_base(name, files[0])
+        # A file for training can be tested, too, and must then get the same base.
+        file = find_base(name, files[0] if files else None, mark, "train" if any(map(_trains, chain)) else kind)
         if not os.path.isfile(file):
             found = f"found {'a folder' if os.path.isdir(file) else 'nothing'} at {one_line(str(file))}"
-            raise OptionError(
-                [f"{mark}: expected an option file, {found}. The path is relative to this file.{mark.hint}"]
-            )
+            advice = "The path is relative to this file." if files else "`vsr recipes list` prints the recipes."
+            raise OptionError([f"{mark}: expected an option file, {found}. {advice}{mark.hint}"])
         if any(file.samefile(each) for each in files) or len(files) == MAX_CHAIN:
             names = " -> ".join(each.name for each in [*reversed(files), file])
             raise OptionError([f"{mark}: expected at most {MAX_CHAIN} files, each once, got {names}."])
@@ -44,14 +45,9 @@ def read_chain(path: str | Path, overrides: Sequence[Node] = ()) -> list[Node]:
     return chain
 
 
-def _find_base(name: str, file: Path) -> Path:
-    """Return the base that ``file`` names. With links: beside the file, beside its target, or along the typed path."""
-    given = os.path.expanduser(name)
-    typed = Path(os.path.normpath(file.parent / given))  # 'link/..' is not the folder that holds the link
-    for place in (file.parent / given, file.resolve().parent / given):
-        if os.path.exists(place):
-            return typed if os.path.exists(typed) and typed.samefile(place) else place.parent.resolve() / place.name
-    return typed if os.path.exists(typed) else find_recipe(name) or typed
+def _trains(layer: Node) -> bool:
+    sets = layer.get("datasets")
+    return layer.get("train") is not None or (isinstance(sets, Node) and sets.get("train") is not None)
 
 
 def mark_merging(layer: Node, below: Node) -> None:

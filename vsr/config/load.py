@@ -1,7 +1,7 @@
 """Load option files: read, translate, merge, override, check."""
 
 import os
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +13,9 @@ from vsr.config.dialects.basicsr import MODEL_TYPES, refuse_absent, translate
 from vsr.config.dialects.dependent import move_down
 from vsr.config.dialects.edvr_2019 import gpus_of_2019
 from vsr.config.dialects.fmanet_cfg import CFG_ADVICE, is_cfg
+from vsr.config.dump import to_data
+from vsr.config.from_python import Overrides, override_texts, read_dict
+from vsr.config.named_files import Kind, find_stage
 from vsr.config.own_folder import in_own_folder
 from vsr.config.packaged import find_demo_data, option_file
 from vsr.config.protocols import expand_protocol
@@ -20,45 +23,58 @@ from vsr.config.reader import Node, OptionError, read_override
 from vsr.config.rules import check_rules
 from vsr.config.schema import Options
 
+Source = str | Path | Mapping[str, Any] | Options  # see ``load_options``
 
-def load_options(path: str | Path, overrides: Sequence[str] = ()) -> Options:
-    """Read, translate and check an option file. Data files and checkpoints are not opened.
+
+def load_options(path: Source, overrides: Overrides = (), *, kind: Kind | None = None) -> Options:
+    """Read, translate and check options. Data files and checkpoints are not opened.
 
     A file with ``base: other.yml`` states only what differs from that file, which may have a base, too. The
     options.yml of a run or a test gets the name and the place of the folder that it lies in.
 
     Args:
         path: A YAML file in the vocabulary of vsr, BasicSR, NAFNet, or EDVR's and mmsr's code of 2019; or FMA-Net's
-            experiment.cfg. Or the name of a recipe of vsr: 'demo/edvr_bunny_x4'.
+            experiment.cfg. Or the name of a recipe of vsr: 'demo/edvr_bunny_x4'. Or a dict with the keys of such a
+            file, or options that are loaded already.
         overrides: 'key.path=value' (or 'key:path=value') each, applied in this order, with values in YAML; null removes
-            a loss, a metric or a data set.
+            a loss, a metric or a data set. Or a dict: {'train.total_iter': 100}.
+        kind: 'train' or 'test': the recipes among which a ``base`` is searched that does not lie beside its file.
+            None: all recipes.
 
     Raises:
         FileNotFoundError: there is no such file.
         OptionError: the file has errors; lists all of them, one per line.
     """
-    return read_options(path, overrides)[0]
+    if isinstance(path, Options):
+        return load_options(to_data(path), overrides) if overrides else path
+    return read_options(path, overrides, kind)[0]
 
 
-def read_options(path: str | Path, overrides: Sequence[str] = ()) -> tuple[Options, Node]:
+def read_options(
+    path: str | Path | Mapping[str, Any], overrides: Overrides = (), kind: Kind | None = None
+) -> tuple[Options, Node]:
     """Return the options, and the merged nodes of all files and overrides, translated to vsr's keys."""
     problems: list[str] = []
     checker = Checker()
-    root = _merged(path, [overrides] if isinstance(overrides, str) else overrides, problems, checker)
+    source = read_dict(path) if isinstance(path, Mapping) else option_file(path)
+    root = _merged(source, override_texts(overrides), kind, problems, checker)
     _expand_home(root.get("path"))
+    find_stage(root)
     refuse_absent(root)
     expand_protocol(root)
     options = checker.options(root)
     check_rules(options, root, checker)
     problems = [*checker.lines(), *problems]
-    if problems and is_cfg(path):
+    if problems and isinstance(source, Path) and is_cfg(source):
         problems[-1] += CFG_ADVICE
     if problems:
         raise OptionError(problems) from checker.cause
     return in_own_folder(find_demo_data(options), root), root
 
 
-def _merged(path: str | Path, overrides: Sequence[str], problems: list[str], checker: Checker) -> Node:
+def _merged(
+    source: Path | Node, overrides: Sequence[str], kind: Kind | None, problems: list[str], checker: Checker
+) -> Node:
     """Translate the files and the overrides, and merge them in their order."""
     changes = []
     for text in overrides:
@@ -70,7 +86,7 @@ def _merged(path: str | Path, overrides: Sequence[str], problems: list[str], che
         if "base" in changes[-1]:
             _, mark = changes[-1].take("base")
             problems.append(f"{mark}: expected a base in an option file, got an override. Write a file with it.")
-    files = read_chain(option_file(path), changes)
+    files = read_chain(source, changes, kind)
     root, *above = layers = [*files, *changes]
     moved, gpus = move_down(layers), gpus_of_2019(layers)
     code = _import_code(layers, checker)

@@ -7,7 +7,7 @@ from dataclasses import replace
 from pathlib import Path, PureWindowsPath
 
 from vsr.config.dump import stored_options
-from vsr.config.reader import Mark, Node
+from vsr.config.reader import Node
 from vsr.config.schema import Options
 from vsr.runs import names
 from vsr.utils.files import read_json
@@ -25,7 +25,7 @@ def in_own_folder(options: Options, root: Node) -> Options:
     Args:
         root: The merged nodes of ``options``, which know the file of each key.
     """
-    file = _file_of(root.where("name"))
+    file = root.where("name").file
     paths = root.get("path")
     if file is None or file.name != names.OPTIONS or not isinstance(paths, Node):
         return options
@@ -42,7 +42,7 @@ def in_own_folder(options: Options, root: Node) -> Options:
         return options
     stated = getattr(options.path, key)
     is_edited = bool(recorded) and stated != (recorded.get("path") or {}).get(key)
-    is_set = is_edited or _file_of(paths.where(key)) != file
+    is_set = is_edited or paths.where(key).file != file
     if Path(stated, options.name).resolve() == folder.resolve():
         return options
 
@@ -53,7 +53,7 @@ def in_own_folder(options: Options, root: Node) -> Options:
     if key == "results_root":
         return replace(options, name=folder.name, path=replace(options.path, results_root=parent))
     results = options.path.results_root
-    if _file_of(paths.where("results_root")) == file:
+    if paths.where("results_root").file == file:
         results = results_root_of(folder, options.name, stated, results)
     return replace(options, name=folder.name, path=replace(options.path, experiments_root=parent, results_root=results))
 
@@ -88,12 +88,6 @@ def _logged_name(folder: Path) -> str | None:
         return None
     logged = re.findall(r"(?m) run folder: (.+)$", text)
     return PureWindowsPath(logged[-1]).name if logged else None  # it splits at both kinds of slash
-
-
-def _file_of(mark: Mark) -> Path | None:
-    """Return the file that has set a key; None for an override."""
-    is_override, file, _ = mark.place
-    return None if is_override else Path(file)
 
 
 def _root_option(folder: Path) -> str | None:

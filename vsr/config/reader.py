@@ -82,6 +82,11 @@ class Mark:
         """The sort key of marks: file and line; overrides last, in their order."""
         return (False, self.source.rpartition(":")[0], self.line) if self.line else (True, "", 0)
 
+    @property
+    def file(self) -> Path | None:
+        """The file that has the key; None for an override, or for a dict."""
+        return Path(self.source.rpartition(":")[0]) if self.line else None
+
     def below(self, key: str | int) -> "Mark":
         """Return the mark of an entry that has no separate line."""
         if isinstance(key, int):

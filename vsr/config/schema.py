@@ -71,7 +71,8 @@ _OF_BASICSR_MODELS = dict.fromkeys(("train.tsa_iter", "train.fix_flow"), Trait(s
 class StageOptions:
     """Start from the weights of an earlier training stage, named by its option file."""
 
-    # Option file of the earlier stage, relative to the current folder, or the name of a recipe.
+    # Option file of the earlier stage, relative to the current folder or to this file, or the name of a recipe. If you
+    # have no such file, vsr takes the recipe that has this file name.
     stage: str = option(REQUIRED, "result")
     # Which weights of that stage to load: those of its last step, or those with the best validation result.
     weights: Literal["last", "best"] = option("last", "result")
@@ -150,7 +151,8 @@ class FileOptions:
     so does a component with another `type`. null removes a data set, a loss or a metric, and the log names what was
     removed. vsr saves the complete options in the run folder."""
 
-    # The option file to inherit from: a path relative to this file, or the name of a recipe.
+    # The option file to inherit from: a path relative to this file, or the name of a recipe. If you have no such file,
+    # vsr takes the recipe that has this file name.
     base: str | None = option(None, "place")
 
 

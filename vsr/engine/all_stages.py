@@ -15,6 +15,7 @@ import torch
 
 from vsr.config import OptionError, Options, StageOptions, load_options
 from vsr.config.dump import to_data
+from vsr.config.load import Source
 from vsr.config.traits import trait_at
 from vsr.engine.planning.hours_to_steps import Unplanned, plan_hours, stored_budget
 from vsr.engine.planning.plan import check_same_budget
@@ -43,6 +44,7 @@ class RecipeStage:
     file: str
     options: Options
     overrides: Sequence[str] = ()
+    source: Source | None = None  # the options before the overrides, if they come from Python and have no file
 
 
 def read_stages(
@@ -63,8 +65,8 @@ def read_stages(
     while isinstance(named, StageOptions):
         try:
             with logs.muted(logging.INFO):
-                shared = _shared_overrides(overrides, last.file, named.stage)
-                options = load_options(named.stage, shared)
+                shared = _shared_overrides(overrides, last.source or last.file, named.stage)
+                options = load_options(named.stage, shared, kind="train")
         except OptionError as error:
             raise OptionError([f"--all-stages: in the earlier stage {named.stage}:", *error.problems]) from error
         if adapt is not None:
@@ -81,7 +83,7 @@ def read_stages(
     return stages
 
 
-def _shared_overrides(overrides: Sequence[str], last_file: str, file: str) -> list[str]:
+def _shared_overrides(overrides: Sequence[str], last_file: Source, file: str) -> list[str]:
     """Return the overrides for an earlier stage; not those that change a part that only the last stage has."""
     last = _as_written(last_file)
     earlier = _as_written(file)
@@ -104,11 +106,11 @@ def _is_per_stage(keys: list[str]) -> bool:
     return is_gan_loss or trait_at(".".join(keys)).per_stage
 
 
-def _as_written(file: str) -> Any:
+def _as_written(source: Source) -> Any:
     """Return the options of a file as plain data; None if they are only complete with the overrides."""
     try:
         with logs.muted(logging.WARNING):
-            return to_data(load_options(file))
+            return to_data(load_options(source, kind="train"))
     except OptionError:
         return None
 

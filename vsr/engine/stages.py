@@ -34,7 +34,7 @@ def starting_weights(options: Options, earlier_stage: Options | None = None) -> 
     named = options.path.pretrain_network_g
     if not isinstance(named, StageOptions):
         return named
-    before = earlier_stage or load_options(named.stage)
+    before = earlier_stage or load_options(named.stage, kind="train")
     if options.train is not None and _models(before) == _models(options):
         raise ValueError(
             f"path.pretrain_network_g.stage: expected the option file of another run than this one "

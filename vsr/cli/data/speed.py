@@ -29,7 +29,7 @@ def run(given: argparse.Namespace) -> int:
     from vsr.data.files.pairs import free_memory
     from vsr.prepare.storage_speed import advice, compare
 
-    options = load_options(given.opt, given.overrides)
+    options = load_options(given.opt, given.overrides, kind="train")
     with tempfile.TemporaryDirectory(prefix="vsr-bench-", dir=given.folder) as folder:
         found = compare(options, Path(folder), images=given.images, seconds=given.seconds)
     print(f"{found.section.dataset.type}: {found.images} images, measured on {found.measured}, in one process")

@@ -71,7 +71,7 @@ def _start(named: str | StageOptions | None) -> Start | None:
         return start_of(None)
     if isinstance(named, StageOptions):
         find = best_weights if named.weights == "best" else newest_weights
-        weights = find(run_root(load_options(named.stage)) / MODELS)
+        weights = find(run_root(load_options(named.stage, kind="train")) / MODELS)
     else:
         weights = None if is_download(named) else local_path(named)
     return start_of(weights) if weights else None

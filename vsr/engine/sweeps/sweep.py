@@ -57,7 +57,7 @@ def read_sweep(path: Path, flags: Flags = NO_FLAGS) -> list[SweepRun]:
         # What reading the options logs is the same for each seed.
         is_further_seed = planned.membership is not None and any(planned.membership == run.membership for run in runs)
         with logs.muted(logging.WARNING if is_further_seed else logging.NOTSET):
-            options = load_options(planned.option_file, planned.overrides)
+            options = load_options(planned.option_file, planned.overrides, kind="train")
             if options.train is None:
                 raise OptionError([f"{path}: expected opt to have a section train, got none. Name a training file."])
             stated.append(options)

@@ -115,7 +115,7 @@ def _runs(given: Mapping[str, Any], path: Path, common: Sequence[str]) -> list[P
         variants.insert(0, baseline)
     _check_common(common, variants, path, has_seeds=seeds is not None)
 
-    base = load_options(given["opt"], common).name
+    base = load_options(given["opt"], common, kind="train").name
     names = _names(base, variants, given.get("grid") or {})
     baseline_number = _baseline_number(baseline, variants, names, path)
     prefix = f"{base}_" if "name" in map(key_of, common) else ""  # derived names begin with it anyway
