@@ -2,7 +2,7 @@
 
 vsr._legacy
 vsr.cli
-vsr.jobs
+vsr.jobs        vsr.calls
 vsr.engine      vsr.prepare   vsr.compat
 vsr.reports
 vsr.models
@@ -52,6 +52,7 @@ LAYERS = {
     "compat": 8,
     "engine": 8,
     "prepare": 8,
+    "calls": 9,
     "jobs": 9,
     "recipes": 9,
     "doctor": 10,

@@ -10,6 +10,10 @@ from vsr._legacy import finder as _finder
 __version__ = "0.2.0.dev0"
 
 if TYPE_CHECKING:
+    from vsr.calls import TestResult as TestResult
+    from vsr.calls import TrainResult as TrainResult
+    from vsr.calls import test as test
+    from vsr.calls import train as train
     from vsr.config import load_options as load_options
     from vsr.inference.complexity import complexity as complexity
     from vsr.jobs.run import restore as restore
@@ -22,6 +26,10 @@ if sys.platform == "darwin":  # read when torch is imported: operators that Appl
 _finder.install()
 # Imported at first use, so that `import vsr` is fast.
 _LAZY = {
+    "train": "vsr.calls",
+    "test": "vsr.calls",
+    "TrainResult": "vsr.calls",
+    "TestResult": "vsr.calls",
     "load_options": "vsr.config",
     "build_network": "vsr.weights.load",
     "load_network": "vsr.weights.load",
@@ -54,7 +62,19 @@ _SUBPACKAGES = frozenset(
         "weights",
     ]
 )
-__all__ = ["__version__", "build_network", "complexity", "list_networks", "load_network", "load_options", "restore"]
+__all__ = [
+    "TestResult",
+    "TrainResult",
+    "__version__",
+    "build_network",
+    "complexity",
+    "list_networks",
+    "load_network",
+    "load_options",
+    "restore",
+    "test",
+    "train",
+]
 
 
 def __getattr__(name: str) -> Any:

@@ -67,9 +67,9 @@ def test_launch_arguments_without_effect_are_accepted_and_logged(
     assert flag[0].split("=")[0].replace("local-rank", "local_rank") in error
 
 
-def test_a_launcher_without_its_environment_is_an_error(tiny: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    error = message(capsys, "-opt", str(tiny), "--launcher", "pytorch")
-    assert "expected the environment of several processes" in error
+def test_a_launcher_without_its_environment_runs_alone(tiny: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    assert train_main(["-opt", str(tiny), "--launcher", "pytorch", "--where"]) == 0
+    assert "this one runs alone. For several, start the command with torchrun" in capsys.readouterr().err
 
 
 def test_one_task_of_srun_trains_alone(

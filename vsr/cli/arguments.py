@@ -2,10 +2,6 @@
 
 import argparse
 import json
-import re
-from pathlib import Path
-
-from vsr.runs.names import MEASURED
 
 
 def add_option_file(
@@ -23,12 +19,6 @@ def add_option_file(
         type=lambda folder: f"basicsr={json.dumps(folder, ensure_ascii=False)}",
         help="run the code of this fork of BasicSR, a folder: its networks, data sets, losses and model classes",
     )  # fmt: skip
-
-
-def names_weights(given: argparse.Namespace) -> bool:
-    """Return whether the command line names weights: by ``--set``, or by the saved options of an earlier test."""
-    repeats = (Path(given.opt).parent / MEASURED).is_file()
-    return repeats or any(re.search(r"pretrain_(network|model)_g\s*[=:]", text, re.I) for text in given.overrides)
 
 
 def add_launch(parser: argparse.ArgumentParser) -> None:

@@ -13,7 +13,7 @@ import struct
 import tempfile
 from pathlib import Path
 
-from vsr.cli.arguments import add_option_file, names_weights
+from vsr.cli.arguments import add_option_file
 from vsr.utils.provenance import Seal, short_digest
 
 AXES = ("batch", "size")
@@ -77,6 +77,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(given: argparse.Namespace) -> int:
     from vsr.config import load_options
     from vsr.engine.stages import for_test
+    from vsr.engine.validating.tested_weights import names_weights
     from vsr.inference.export import export_onnx, export_program, save_program
     from vsr.inference.players import export_for_players, for_players, write_script
     from vsr.processes import logs
@@ -92,7 +93,7 @@ def run(given: argparse.Namespace) -> int:
         raise ValueError("checkpoint: expected a file, or an option file that names one. Add it.")
     param_key = given.param_key
     if checkpoint is None and options is not None:
-        path = for_test(options, named=names_weights(given)).path
+        path = for_test(options, named=names_weights(given.opt, given.overrides)).path
         checkpoint = path.pretrain_network_g
         param_key = param_key or path.param_key_g
     source = find_weights(checkpoint)

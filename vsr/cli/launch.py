@@ -7,7 +7,7 @@ import logging
 import os
 import sys
 import sysconfig
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from traceback import walk_tb
 
@@ -84,13 +84,13 @@ def _only_on_stderr() -> Iterator[None]:
             os.close(kept)
 
 
-def load(given: argparse.Namespace) -> Options:
-    """Load the option file from the arguments, and log which arguments are ignored."""
+def load(given: argparse.Namespace, read: Callable[[str, Sequence[str]], Options] | None = None) -> Options:
+    """Load the option file for training, or by ``read(file, overrides)``; log which arguments are ignored."""
     logs.setup()
     if slurm.adopt():
         logs.setup()  # again, now that the rank is known
     _explain(given)
-    options = load_options(given.opt, given.overrides)
+    options = read(given.opt, given.overrides) if read else load_options(given.opt, given.overrides, kind="train")
     return debugging(options) if given.debug else options
 
 
@@ -171,7 +171,7 @@ def _explain(given: argparse.Namespace) -> None:
         log.info("ignored: %s (the environment sets the processes, and runs always resume)", ", ".join(ignored))
     one_task = given.launcher == "slurm" and "SLURM_PROCID" in os.environ  # srun has started a single process
     if given.launcher in ("pytorch", "slurm") and "WORLD_SIZE" not in os.environ and not one_task:
-        raise ValueError(
-            f"--launcher {given.launcher}: expected the environment of several processes (WORLD_SIZE, RANK ...), found "
-            f"none. Start with {'srun' if given.launcher == 'slurm' else 'torchrun'}, or remove it for one process."
-        )
+        log.warning(
+            "--launcher %s: does not start processes, so this one runs alone. For several, start the command with %s",
+            given.launcher, "srun" if given.launcher == "slurm" else "torchrun",
+        )  # fmt: skip

@@ -23,6 +23,7 @@ from vsr.engine.validating.evaluate import EvaluationSet, evaluate
 from vsr.engine.validating.frame_pictures import frame_writer
 from vsr.engine.validating.restored_frames import RestoredFrames, find_restored
 from vsr.engine.validating.restored_names import place_digest, place_name
+from vsr.engine.validating.tested_weights import advice_on_runs
 from vsr.models.restoration import RestorationModel
 from vsr.models.restorer import OnFrame
 from vsr.processes import dist, logs
@@ -43,7 +44,7 @@ from vsr.runs.names import BEST_WEIGHTS, PICTURES, REPORT, TEST_LOG, TOTALS, val
 from vsr.runs.origin import weights_digest
 from vsr.utils.devices import device_name
 from vsr.utils.records import Record
-from vsr.weights.find import local_path
+from vsr.weights.find import find_checkpoint
 from vsr.weights.published import TABLE
 
 log = logging.getLogger(__name__)
@@ -70,6 +71,15 @@ class Subject:
     restored_by: str = ""
 
 
+@dataclass(frozen=True, kw_only=True)
+class Tested:
+    """A finished test: its folder, its checkpoint, and the results of each set by the key of its section."""
+
+    folder: Path
+    weights: Path
+    sets: Mapping[str, Results]
+
+
 def test(options: Options, *, named: bool | None = None) -> dict[str, list[Record]]:
     """Test on every section of ``datasets`` except ``train``; option files for training work as well.
 
@@ -83,10 +93,20 @@ def test(options: Options, *, named: bool | None = None) -> dict[str, list[Recor
     Returns:
         The records of each set, by the key of its section.
     """
+    return _records(run_test(options, named=named).sets)
+
+
+def run_test(options: Options, *, named: bool | None = None) -> Tested:
+    """Do what ``test`` describes, and return all results."""
     keys = _test_keys(options)
     device = dist.init(options.dist.timeout)
-    options = for_test(options, named=named)
-    weights = local_path(str(options.path.pretrain_network_g))
+    try:
+        options = for_test(options, named=named)
+        weights = find_checkpoint(str(options.path.pretrain_network_g))
+    except FileNotFoundError as error:
+        if advice := advice_on_runs(options):
+            raise FileNotFoundError(f"{str(error).rstrip('.')}.{advice}") from error
+        raise
     with contextlib.closing(ResultsFolder(options)) as folder:
         model = _build_model(options, device)
         model.load_pretrained(str(weights))
@@ -95,9 +115,13 @@ def test(options: Options, *, named: bool | None = None) -> dict[str, list[Recor
         for test_set in test_sets:
             model.check_sample(test_set.first_sample(model), f"datasets.{test_set.key}", train=False)
         subject = _of_weights(model, Path(weights))
-        records = _test(model, test_sets, subject, folder)
+        measured = _test(model, test_sets, subject, folder)
         _warn_of_lag(options, Path(weights), subject.step)
-        return records
+        return Tested(folder=folder.root, weights=weights, sets=measured)
+
+
+def _records(sets: Mapping[str, Results]) -> dict[str, list[Record]]:
+    return {key: list(results.records) for key, results in sets.items()}
 
 
 def measure_restored(options: Options, restored: Path) -> dict[str, list[Record]]:
@@ -136,7 +160,7 @@ def measure_restored(options: Options, restored: Path) -> dict[str, list[Record]
         frames = find_restored(restored, test_sets, stereo=model.of_pairs)
         subject = Subject(digest=place_digest(restored), frames=frames, restored_by=place_name(restored))
         try:
-            return _test(model, [part for part in test_sets if part.key in frames], subject, folder)
+            return _records(_test(model, [part for part in test_sets if part.key in frames], subject, folder))
         finally:
             for each in frames.values():
                 each.close()
@@ -173,7 +197,7 @@ def _warn_of_lag(options: Options, weights: Path, step: int | None) -> None:
 
 def _test(
     model: RestorationModel, test_sets: Sequence[EvaluationSet], subject: Subject, folder: ResultsFolder
-) -> dict[str, list[Record]]:
+) -> dict[str, Results]:
     """Measure every set, and write its results before the next one starts."""
     options = model.options
     root = folder.root
@@ -194,12 +218,12 @@ def _test(
     def other_frames(part: EvaluationSet) -> RestoredFrames:
         return subject.frames[part.key]
 
-    records: dict[str, list[Record]] = {}
+    measured: dict[str, Results] = {}
     reports: list[Results] = []
     fingerprints: dict[str, str | None] = {}
     published: list[str] = []
     for part, results in evaluate(model, test_sets, save, restore=other_frames if subject.frames else None):
-        records[part.key] = list(results.records)
+        measured[part.key] = results
         log.info("\n%s", results.table())
         if subject.frames and (shift := subject.frames[part.key].shift_watch.warn(results.name)):
             subject = replace(subject, restored_by=f"{subject.restored_by} (shifted in time: {shift})")
@@ -227,7 +251,7 @@ def _test(
             log.info("pictures: %s", root / PICTURES)
         log.info("report: %s", root / REPORT)
     dist.wait_for_all()  # rank 0 needs minutes for the fingerprint of large sets
-    return records
+    return measured
 
 
 def _compare_with_published(model: RestorationModel, part: EvaluationSet, results: Results) -> str:

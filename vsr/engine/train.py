@@ -55,6 +55,8 @@ def train(
     Raises:
         KeyboardInterrupt: After Ctrl-C, when the state is saved.
     """
+    if not isinstance(options, Options):
+        raise TypeError(f"options: expected the result of vsr.load_options, got {options!r}. Call vsr.train instead.")
     is_deterministic = options.training.deterministic  # options without that section fail before a folder is made
     began = began or time.monotonic()
     launch = Launch(device=dist.init(options.dist.timeout), force=force, began=began, earlier_stage=earlier_stage)

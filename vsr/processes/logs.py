@@ -1,6 +1,7 @@
 """Set up logging: rank 0 to the screen and a file, other ranks only errors to the screen."""
 
 import contextlib
+import functools
 import logging
 import logging.handlers
 import os
@@ -102,16 +103,40 @@ class _Early(logging.Handler):
         self.records.append(record)
 
 
+class _OwnHandlers(logging.Handler):
+    """Passes lines on to the handlers that a program has given to a logger and to its parents."""
+
+    def __init__(self, logger: logging.Logger) -> None:
+        super().__init__(logger.getEffectiveLevel())
+        self._handlers = [*logger.handlers, *(logging.root.handlers if logger.propagate else ())]
+
+    def emit(self, record: logging.LogRecord) -> None:
+        for handler in self._handlers:
+            if record.levelno >= handler.level:
+                handler.handle(record)
+
+    def shows(self, record: logging.LogRecord) -> bool:
+        """Return whether one of the handlers writes this line to the screen."""
+        return any(
+            record.levelno >= max(self.level, handler.level)
+            and (isinstance(handler, _Screen) or getattr(handler, "stream", None) in (sys.stdout, sys.stderr))
+            for handler in self._handlers
+        )
+
+
 def _own_screen_lock() -> None:
     """Replace tqdm's lock, which forks share: a worker that is killed while it logs would block all others for ever."""
     tqdm.set_lock(threading.RLock())
 
 
-def setup() -> None:
-    """Log to the screen, and keep the lines for ``to_file``. Called once, by the entry points."""
-    _own_screen_lock()
+@functools.cache  # once in a process
+def _renew_lock_in_forks() -> None:
     if sys.platform != "win32":
         os.register_at_fork(after_in_child=_own_screen_lock)  # another thread may hold the parent's at the fork
+
+
+def setup() -> None:
+    """Log to the screen, and keep the lines for ``to_file``. Called once, by the entry points."""
     for name in ("stdout", "stderr"):
         stream = getattr(sys, name)
         if not isinstance(stream, _Stream):  # None if it was closed before the program started
@@ -120,14 +145,45 @@ def setup() -> None:
     for handler in logger.handlers[:]:
         logger.removeHandler(handler)
         handler.close()
+    _add_handlers(logger, logging.INFO)
+
+
+def _add_handlers(logger: logging.Logger, level: int) -> logging.Handler:
+    """Let a logger without handlers log to the screen, and keep its lines for a file; return the screen's handler."""
+    _own_screen_lock()
+    _renew_lock_in_forks()
     logger.setLevel(logging.DEBUG)
     logger.propagate = False
-    screen = _Screen(logging.INFO if dist.is_main() else logging.ERROR)
+    screen = _Screen(level if dist.is_main() else logging.ERROR)
     prefix = "" if dist.is_main() else f"[rank {dist.rank()}] "
     screen.setFormatter(logging.Formatter(f"%(asctime)s {prefix}%(message)s", "%H:%M:%S"))
     logger.addHandler(screen)
     if dist.is_main():
         logger.addHandler(_Early())
+    return screen
+
+
+@contextlib.contextmanager
+def shown() -> Iterator[None]:
+    """Log as the commands do in this block, which runs inside another program; then restore that program's logging.
+
+    The program's own handlers get the lines that they would get otherwise. If it has set the level of the logger
+    'vsr', that is the level of the screen.
+    """
+    logger = logging.getLogger("vsr")
+    handlers, level, propagates, lock = logger.handlers, logger.level, logger.propagate, tqdm.get_lock()
+    own = _OwnHandlers(logger)
+    logger.handlers = [own]
+    screen = _add_handlers(logger, level or logging.INFO)
+    screen.addFilter(lambda record: not own.shows(record))
+    try:
+        yield
+    finally:
+        for handler in logger.handlers:
+            handler.close()
+        logger.handlers, logger.propagate = handlers, propagates
+        logger.setLevel(level)
+        tqdm.set_lock(lock)
 
 
 @contextlib.contextmanager

@@ -1,6 +1,9 @@
 """Choose the device to compute on."""
 
+import contextlib
 import os
+import sys
+from collections.abc import Iterator
 from typing import Any
 
 import torch
@@ -36,6 +39,16 @@ def choose_device(asked: str | torch.device | None = None) -> torch.device:
             "Choose one of these, or install the driver and the torch for it."
         )
     return device
+
+
+@contextlib.contextmanager
+def keeping_denormals() -> Iterator[None]:
+    """Undo, after this block, that ``choose_device`` lets the CPU flush tiny numbers to zero."""
+    flushed = sys.float_info.min / 2 == 0  # PyTorch has no function that reads the setting
+    try:
+        yield
+    finally:
+        torch.set_flush_denormal(flushed)
 
 
 def uploaded(values: Any, like: torch.Tensor) -> torch.Tensor:

@@ -42,15 +42,24 @@ def set_tf32(allowed: bool) -> None:
 def tf32(allowed: bool) -> Iterator[None]:
     """Apply ``set_tf32`` within this block, then restore the previous settings."""
     global _blocks
+    _blocks += 1
+    try:
+        with keeping_tf32():
+            set_tf32(allowed)
+            yield
+    finally:
+        _blocks -= 1
+
+
+@contextlib.contextmanager
+def keeping_tf32() -> Iterator[None]:
+    """Restore, after this block, all that ``set_tf32`` changes."""
     flags, products = [_flag(owner) for owner in _LEGACY], _asked(torch.get_float32_matmul_precision)
     operations = [(operation, operation.fp32_precision) for operation in (*_ON_GPU, *_ON_CPU)]
     kernels = os.environ.get(KERNELS)
-    _blocks += 1
     try:
-        set_tf32(allowed)
         yield
     finally:
-        _blocks -= 1
         for owner, flag in zip(_LEGACY, flags, strict=True):
             if flag is not None:
                 owner.allow_tf32 = flag

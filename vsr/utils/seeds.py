@@ -17,10 +17,27 @@ def derive_seed(*numbers: int) -> int:
 @contextlib.contextmanager
 def seeded(seed: int) -> Iterator[None]:
     """Seed Python's, numpy's and torch's global random numbers inside the block, for code that draws from them."""
+    with _keeping_host_state():
+        random.seed(seed)
+        np.random.seed(seed % 2**32)  # noqa: NPY002
+        torch.default_generator.manual_seed(seed)
+        yield
+
+
+@contextlib.contextmanager
+def keeping_random_state() -> Iterator[None]:
+    """Restore the global random numbers after this block, including those of the GPUs that are in use already."""
+    of_gpus = torch.cuda.get_rng_state_all() if torch.cuda.is_initialized() else []
+    try:
+        with _keeping_host_state():
+            yield
+    finally:
+        torch.cuda.set_rng_state_all(of_gpus)
+
+
+@contextlib.contextmanager
+def _keeping_host_state() -> Iterator[None]:
     before = random.getstate(), np.random.get_state(), torch.get_rng_state()  # noqa: NPY002
-    random.seed(seed)
-    np.random.seed(seed % 2**32)  # noqa: NPY002
-    torch.default_generator.manual_seed(seed)
     try:
         yield
     finally:

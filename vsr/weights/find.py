@@ -45,6 +45,14 @@ def find_weights(named: str | Path, *, report: Report | None = None) -> Path:
     )
 
 
+def find_checkpoint(named: str | Path) -> Path:
+    """Return ``local_path``; raise FileNotFoundError, with the likely reason, if nothing is there."""
+    path = local_path(named)
+    if not os.path.exists(path):
+        raise FileNotFoundError(f"{path}: expected a checkpoint, found no such file. {not_found(path)}")
+    return path
+
+
 def local_path(named: str | Path, *, report: Report | None = None) -> Path:
     """Download a published name, a URL or hf://owner/repo/file once, and return its file; return any other path.
 

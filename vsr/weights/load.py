@@ -21,7 +21,7 @@ from vsr.weights import fmanet_weights
 from vsr.weights.channel_order import expects_bgr
 from vsr.weights.detect import deduce
 from vsr.weights.files import holds, read_file, write_file
-from vsr.weights.find import is_download, local_path, not_found
+from vsr.weights.find import find_checkpoint, is_download, local_path
 from vsr.weights.grey import folded_to_grey
 from vsr.weights.hub import refuse_imports
 from vsr.weights.input_kind import state_size_multiple, state_temporal
@@ -247,7 +247,7 @@ def read_weights(
         bgr: See ``load_network``.
         foreign_bgr: Replaces a ``bgr`` of None, unless vsr has written the file.
     """
-    path = _existing(path)
+    path = find_checkpoint(path)
     content, *others = fmanet_weights.read_parts(path, _read)
     official = param_key is None and fmanet_weights.is_official(content)
     if official:
@@ -287,20 +287,13 @@ def read_weights(
 
 def read_discriminator(path: str | Path, param_key: str | None = None) -> dict[str, Tensor]:
     """Return the tensors of a discriminator: from a file of its own, or from one that also has the generator."""
-    path = _existing(path)
+    path = find_checkpoint(path)
     content = _read(path) if path.is_file() else {}
     found = find_discriminator(content if param_key is None else get_entry(content, param_key))
     if found is None:
         return read_weights(path, param_key)
     log.info("weights: %s, entry '%s'", path, found[0])
     return {unwrap(name): value for name, value in found[1].items()}
-
-
-def _existing(named: str | Path) -> Path:
-    path = local_path(named)
-    if not os.path.exists(path):
-        raise FileNotFoundError(f"{path}: expected a checkpoint, found no such file. {not_found(path)}")
-    return path
 
 
 def _read(path: Path) -> dict[Any, Any]:
