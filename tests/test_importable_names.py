@@ -11,13 +11,22 @@ from torch.utils.data import DataLoader
 
 import vsr
 from vsr.data import build_dataset, to_device
-from vsr.registry import LOSSES, NETWORKS
+from vsr.registry import DATASETS, LOSSES, MODELS, NETWORKS, OPTIMIZERS, SCHEDULERS
 
 ROOT = Path(vsr.__file__).parents[1]
 
 
-@pytest.mark.parametrize(("package", "registry"), [("losses", LOSSES), ("archs", NETWORKS)])
-def test_type_checkers_see_every_registered_class_where_it_is(package: str, registry: object) -> None:
+TABLES = {
+    "losses": LOSSES.table,
+    "archs": NETWORKS.table,
+    "data": DATASETS.table,
+    "optim": OPTIMIZERS.table | SCHEDULERS.table,
+    "models": MODELS.table | {"build_model": "vsr.models.build", "RestorationModel": "vsr.models.restoration"},
+}
+
+
+@pytest.mark.parametrize("package", TABLES)
+def test_type_checkers_see_every_registered_class_where_it_is(package: str) -> None:
     source = ast.parse((ROOT / "vsr" / package / "__init__.py").read_text(encoding="utf-8"))
     shown = {
         alias.asname: node.module
@@ -26,11 +35,51 @@ def test_type_checkers_see_every_registered_class_where_it_is(package: str, regi
         for alias in node.names
         if alias.asname
     }
-    assert shown == registry.table, f"add the new class to the imports in vsr/{package}/__init__.py"
+    assert shown == TABLES[package], f"add the new class to the imports in vsr/{package}/__init__.py"
     module = importlib.import_module(f"vsr.{package}")
-    assert set(registry.table) <= set(dir(module))
+    assert set(shown) <= set(dir(module))
+    assert {name: getattr(module, name).__module__ for name in shown} == shown
     with pytest.raises(AttributeError, match="has no attribute 'Nonsense'"):
         module.Nonsense  # noqa: B018
+
+
+def test_a_registry_is_listed_and_indexed_like_a_dict() -> None:
+    assert list(MODELS) == MODELS.names() == list(dict(MODELS)) == [name for name, _ in MODELS.items()]
+    assert len(MODELS) == len(MODELS.names())
+    assert "EDVR" in NETWORKS
+    assert "EDVR" in repr(NETWORKS)
+    assert NETWORKS["EDVR"] is vsr.archs.EDVR
+    with pytest.raises(KeyError, match="Did you mean 'EDVR'"):
+        NETWORKS["edvr"]
+
+
+@pytest.mark.parametrize("name", OPTIMIZERS.table)
+def test_an_optimiser_takes_parameters_as_those_of_pytorch_do(name: str) -> None:
+    layer = torch.nn.Conv2d(4, 4, 3)
+    before = layer.weight.clone()
+    optimizer = getattr(vsr.optim, name)(layer.parameters(), lr=0.1)
+    layer(torch.rand(2, 4, 8, 8)).sum().backward()
+    for _ in range(2):  # the first step of SOAP only prepares it
+        optimizer.step()
+    assert not torch.equal(layer.weight, before)
+
+
+def test_a_model_class_trains_on_a_data_set_in_a_loop_of_ones_own(tiny: Path, clips: Path) -> None:
+    dataset = vsr.data.VideoTrainDataset(dataroot_gt=str(clips / "train"), scale=2, num_frame=3, gt_size=16)
+    model = vsr.build_model(tiny, "cpu")
+    assert isinstance(model, vsr.models.VideoModel)
+    batch = next(iter(vsr.data.build_loader(dataset, batch_size=2)))
+    first, *_, last = (float(model.train_step([batch], step)["total"]) for step in (1, 2, 3))
+    assert last < first
+
+
+@pytest.mark.parametrize("name", ["L1Loss", "CharbonnierLoss", "PSNRLoss", "FFTLoss", "EdgeLoss", "SSIMLoss"])
+def test_a_loss_says_what_to_do_with_a_batch_of_bytes(name: str) -> None:
+    gt = torch.zeros(1, 3, 16, 16, dtype=torch.uint8)
+    with pytest.raises(ValueError, match=r"torch\.uint8.*vsr\.data\.to_device"):
+        LOSSES[name]()(torch.rand(1, 3, 16, 16), gt)
+    with pytest.warns(UserWarning, match="to_device"):
+        LOSSES[name]()(gt + 1, gt)
 
 
 def test_losses_and_networks_are_imported_as_classes() -> None:
@@ -84,7 +133,7 @@ train:
     dataset = build_dataset(options.datasets["train"], scale=options.scale, seed=0, key="train")
     keys = []
     for batch in map(to_device, DataLoader(dataset, batch_size=4, shuffle=True, num_workers=1)):
-        assert float(loss(network(batch["lq"]), batch["gt"])) > 0
+        assert loss(network(batch["lq"]), batch["gt"]).item() > 0
         keys += batch["key"]
     assert len(set(keys)) == len(dataset)
 

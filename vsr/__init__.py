@@ -15,8 +15,10 @@ if TYPE_CHECKING:
     from vsr.calls import test as test
     from vsr.calls import train as train
     from vsr.config import load_options as load_options
+    from vsr.data.build import build_dataset as build_dataset
     from vsr.inference.complexity import complexity as complexity
     from vsr.jobs.run import restore as restore
+    from vsr.models.build import build_model as build_model
     from vsr.weights.load import build_network as build_network
     from vsr.weights.load import list_networks as list_networks
     from vsr.weights.load import load_network as load_network
@@ -32,6 +34,8 @@ _LAZY = {
     "TestResult": "vsr.calls",
     "load_options": "vsr.config",
     "build_network": "vsr.weights.load",
+    "build_dataset": "vsr.data.build",
+    "build_model": "vsr.models.build",
     "load_network": "vsr.weights.load",
     "list_networks": "vsr.weights.load",
     "restore": "vsr.jobs.run",
@@ -66,6 +70,8 @@ __all__ = [
     "TestResult",
     "TrainResult",
     "__version__",
+    "build_dataset",
+    "build_model",
     "build_network",
     "complexity",
     "list_networks",

@@ -4,7 +4,7 @@ import difflib
 import functools
 import importlib
 import inspect
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from typing import Any, Protocol, TypeVar, overload
 
 C = TypeVar("C", bound=Callable[..., Any])
@@ -100,6 +100,8 @@ def measures_images(entry: Callable[..., Any], given: Collection[str]) -> bool:
 class Registry:
     """Maps a YAML ``type`` to a class or function, importing its module on first use.
 
+    Like a dict, it can be listed, searched with ``in`` and indexed: ``NETWORKS["EDVR"]``.
+
     Args:
         kind: What the registry contains, in the singular ('network'); used in messages.
         table: {name: module that registers it}. ``get`` imports the module.
@@ -155,7 +157,31 @@ class Registry:
             self.table[name] = self._entries[name].__module__
 
     def names(self) -> list[str]:
+        """Return all names, sorted; nothing is imported."""
         return sorted(self.table.keys() | self._entries.keys())
+
+    keys = names  # so that dict(NETWORKS) works
+
+    def items(self) -> list[tuple[str, Callable[..., Any]]]:
+        """Return each name with its class or function; this imports all of them."""
+        return [(name, self.get(name)) for name in self]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self.names())
+
+    def __len__(self) -> int:
+        return len(self.names())
+
+    def __contains__(self, name: object) -> bool:
+        return name in self.table or name in self._entries
+
+    def __getitem__(self, name: str) -> Callable[..., Any]:
+        if name not in self:
+            raise KeyError(f"unknown {self.kind} {name!r}.{suggest(str(name), self.names())}")
+        return self.get(name)
+
+    def __repr__(self) -> str:
+        return f"Registry({self.kind!r}: {', '.join(self.names())})"
 
     def get(self, name: str) -> Callable[..., Any]:
         """Return the class or function ``name``; raise ValueError with a suggestion if it is unknown."""
@@ -189,6 +215,31 @@ class Registry:
         if self.kind in ("metric", "loss") and measures_images(entry, arguments):
             return functools.partial(entry, **arguments)
         return entry(**arguments)
+
+
+def importable(
+    package: Mapping[str, Any], *registries: Registry, **modules: str
+) -> tuple[Callable[[str], Any], Callable[[], list[str]]]:
+    """Return ``__getattr__`` and ``__dir__`` for a package that imports its components at their first use.
+
+    Args:
+        package: The ``globals()`` of the package.
+        registries: Their built-in components become attributes of the package.
+        modules: Further attributes, each with its module.
+    """
+
+    def attribute(name: str) -> Any:
+        for registry in registries:
+            if name in registry.table:
+                return registry.get(name)
+        if name in modules:
+            return getattr(importlib.import_module(modules[name]), name)
+        raise AttributeError(f"module '{package['__name__']}' has no attribute '{name}'")
+
+    def names() -> list[str]:
+        return sorted({*package, *modules, *(name for registry in registries for name in registry.table)})
+
+    return attribute, names
 
 
 NETWORKS = Registry(

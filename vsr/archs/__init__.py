@@ -1,8 +1,8 @@
 """Networks, by the names of option files: ``from vsr.archs import EDVR``."""
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
-from vsr.registry import NETWORKS
+from vsr.registry import NETWORKS, importable
 
 if TYPE_CHECKING:  # for type checkers and editors; a test compares them with the registry
     from vsr.archs.basicvsr import BasicVSR as BasicVSR
@@ -58,12 +58,4 @@ if TYPE_CHECKING:  # for type checkers and editors; a test compares them with th
     from vsr.archs.tspan import TSPANv2 as TSPANv2
 
 
-def __getattr__(name: str) -> Any:
-    """Import a network at first use."""
-    if name in NETWORKS.table:
-        return NETWORKS.get(name)
-    raise AttributeError(f"module '{__name__}' has no attribute '{name}'")
-
-
-def __dir__() -> list[str]:
-    return sorted({*globals(), *NETWORKS.table})
+__getattr__, __dir__ = importable(globals(), NETWORKS)

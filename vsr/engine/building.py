@@ -10,16 +10,16 @@ from vsr.engine.guards.memory import try_largest
 from vsr.engine.planning.batch_fitting import fit_batches
 from vsr.engine.planning.reference_batch import has_own_step
 from vsr.engine.steps import StepBatches
+from vsr.models.build import build_model
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist
-from vsr.registry import MODELS
 from vsr.utils.memory import empty_cache
 
 
 def checked_model(options: Options, data: StepBatches, device: torch.device) -> RestorationModel:
     """Build the model, and check that it accepts the samples of all stages that are left."""
     dist.wait_for_all()  # scanning the data may take one process much longer than another
-    model: RestorationModel = MODELS.build({"type": options.model_type}, options=options, device=device)
+    model = build_model(options, device)
     model.take_added_layers()
     for stage, sample in data.left:
         with data.naming(stage):

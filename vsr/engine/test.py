@@ -24,10 +24,10 @@ from vsr.engine.validating.frame_pictures import frame_writer
 from vsr.engine.validating.restored_frames import RestoredFrames, find_restored
 from vsr.engine.validating.restored_names import place_digest, place_name
 from vsr.engine.validating.tested_weights import advice_on_runs
+from vsr.models.build import build_model
 from vsr.models.restoration import RestorationModel
 from vsr.models.restorer import OnFrame
 from vsr.processes import dist, logs
-from vsr.registry import MODELS
 from vsr.reports.costs import Cost, cost_to_store
 from vsr.reports.ema_lag import decay_of_run, warn_of_lagging_average
 from vsr.reports.measured import write_about
@@ -108,7 +108,7 @@ def run_test(options: Options, *, named: bool | None = None) -> Tested:
             raise FileNotFoundError(f"{str(error).rstrip('.')}.{advice}") from error
         raise
     with contextlib.closing(ResultsFolder(options)) as folder:
-        model = _build_model(options, device)
+        model = build_model(options, device, train=False)
         model.load_pretrained(str(weights))
         warn_of_other_pooling(options.network_g.type, Path(weights))
         test_sets = [EvaluationSet(key, options) for key in keys]
@@ -150,7 +150,7 @@ def measure_restored(options: Options, restored: Path) -> dict[str, list[Record]
                 f"--restored: expected frames outside {folder.root}, which this test replaces, got {restored}. "
                 "Choose another name: --set name=NAME."
             )
-        model = _build_model(options, device)
+        model = build_model(options, device, train=False)
         if model.validates_itself:
             raise ValueError(
                 f"--restored: expected a model class of vsr, got {options.model_type}, which runs its own validation. "
@@ -171,10 +171,6 @@ def _test_keys(options: Options) -> list[str]:
     if not keys:
         raise ValueError("datasets: expected a section to test on (test, test_2 or val ...), found none. Add one.")
     return keys
-
-
-def _build_model(options: Options, device: torch.device) -> RestorationModel:
-    return MODELS.build({"type": options.model_type}, options=options, device=device, train=False)
 
 
 def _of_weights(model: RestorationModel, weights: Path) -> Subject:

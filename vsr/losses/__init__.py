@@ -1,11 +1,11 @@
 """Losses: ``from vsr.losses import CharbonnierLoss``, or built by their names in option files."""
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vsr.interfaces import as_loss
 from vsr.losses.routes import split_route
-from vsr.registry import LOSSES, Option
+from vsr.registry import LOSSES, Option, importable
 
 if TYPE_CHECKING:  # for type checkers and editors; a test compares this list with the registry
     from torch import nn
@@ -38,12 +38,4 @@ def build(option: Option) -> "nn.Module":
     return as_loss(LOSSES.build(arguments))
 
 
-def __getattr__(name: str) -> Any:
-    """Import a loss at first use."""
-    if name in LOSSES.table:
-        return LOSSES.get(name)
-    raise AttributeError(f"module '{__name__}' has no attribute '{name}'")
-
-
-def __dir__() -> list[str]:
-    return sorted({*globals(), *LOSSES.table})
+__getattr__, __dir__ = importable(globals(), LOSSES)

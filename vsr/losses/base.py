@@ -2,6 +2,7 @@
 
 import contextlib
 import math
+import warnings
 from typing import Literal
 
 import torch
@@ -26,14 +27,29 @@ def checked_pair(pred: Tensor, target: Tensor) -> tuple[Tensor, Tensor]:
     """Return both in float32 or float64: half precision would round 1e-12 and small errors to 0.
 
     Raises:
-        ValueError: the shapes differ or are not those of images (..., c, h, w).
+        ValueError: the shapes differ or are not those of images (..., c, h, w), or only one of them has integers.
     """
+    _check_levels(pred, target)
     if pred.shape != target.shape:
         raise ValueError(f"pred and target: expected equal shapes, got {tuple(pred.shape)} and {tuple(target.shape)}")
     if pred.dim() < 3:
         raise ValueError(f"pred: expected images (..., c, h, w), got {tuple(pred.shape)}")
     dtype = torch.promote_types(torch.promote_types(pred.dtype, target.dtype), torch.float32)
     return pred.to(dtype), target.to(dtype)
+
+
+def _check_levels(pred: Tensor, target: Tensor) -> None:
+    """Notice images as vsr's data sets return them, with values up to 255 or 65535."""
+    with_levels = [each.dtype for each in (pred, target) if each.dtype in (torch.uint8, torch.uint16)]
+    if not with_levels:
+        return
+    text = (
+        f"pred and target: expected floating point images in [0, 1], got {pred.dtype} and {target.dtype}. "
+        "Convert the batch of a data set first: batch = vsr.data.to_device(batch, device)"
+    )
+    if len(with_levels) == 1:
+        raise ValueError(text)
+    warnings.warn(text, stacklevel=2)  # both have the same scale, so the value has a meaning
 
 
 def as_rgb(images: Tensor) -> Tensor:

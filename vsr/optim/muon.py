@@ -18,7 +18,7 @@ from torch.optim.adamw import adamw
 from torch.optim.sgd import sgd
 
 from vsr.optim.optimizers import check_parts
-from vsr.optim.optional import Groups, Skipping
+from vsr.optim.optional import Groups, Skipping, copied_groups
 from vsr.registry import OPTIMIZERS
 
 NEWTON_SCHULZ = (3.4445, -4.7750, 2.0315)  # coefficients of the polynomial that pushes singular values towards 1
@@ -67,7 +67,7 @@ class _Muon(Skipping):
         muon_parts: Sequence[str] | str,
     ) -> None:
         # With 'fused', load_state_dict keeps AdamW's counters of steps on the device.
-        super().__init__([dict(group) for group in groups], {**defaults, "fused": True})
+        super().__init__(copied_groups(groups), {**defaults, "fused": True})
         names: dict[Tensor, str] = {}
         for group in self.param_groups:
             unnamed = ["weight"] * len(group["params"])  # a class written for BasicSR passes no names
@@ -161,8 +161,8 @@ def _orthogonal_updates(weights: Sequence[Tensor], directions: Sequence[Tensor])
 
 @OPTIMIZERS.register
 def Muon(  # noqa: N802
-    *,
     params: Groups,
+    *,
     lr: float,
     momentum: float = 0.95,
     weight_decay: float = 0.0,

@@ -10,7 +10,7 @@ from torch import Tensor, nn
 from vsr.optim.optional import Skipping
 from vsr.registry import OPTIMIZERS, suggest
 
-Groups = Iterable[dict[str, Any]]
+Groups = Iterable[Any]  # parameters, or dicts with groups of them, as PyTorch's optimisers take
 Named = Iterable[tuple[str, nn.Parameter]]
 
 
@@ -208,8 +208,8 @@ def _names(optimizer: torch.optim.Optimizer, named_parameters: Named) -> list[st
 
 @OPTIMIZERS.register
 def Adam(  # noqa: N802
-    *,
     params: Groups,
+    *,
     lr: float,
     betas: tuple[float, float] = (0.9, 0.999),
     eps: float = 1e-8,
@@ -232,8 +232,8 @@ def Adam(  # noqa: N802
 
 @OPTIMIZERS.register
 def AdamW(  # noqa: N802
-    *,
     params: Groups,
+    *,
     lr: float,
     betas: tuple[float, float] = (0.9, 0.999),
     eps: float = 1e-8,
@@ -256,8 +256,8 @@ def AdamW(  # noqa: N802
 
 @OPTIMIZERS.register
 def SGD(  # noqa: N802
-    *,
     params: Groups,
+    *,
     lr: float,
     momentum: float = 0.0,
     weight_decay: float = 0.0,

@@ -1,6 +1,6 @@
 """Lion; and from the package pytorch-optimizer (Apache-2.0) schedule-free AdamW, Adan and SOAP."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Annotated, Any
 
@@ -12,7 +12,7 @@ from vsr.config import Trait
 from vsr.registry import OPTIMIZERS
 from vsr.utils.optional import require
 
-Groups = Sequence[Mapping[str, Any]]
+Groups = Iterable[Any]  # parameters, or dicts with groups of them, as PyTorch's optimisers take
 
 
 class Skipping(torch.optim.Optimizer):
@@ -71,8 +71,8 @@ class ScheduleFree(Skipping):
 
 @OPTIMIZERS.register
 def AdamWScheduleFree(  # noqa: N802
-    *,
     params: Groups,
+    *,
     lr: float,
     betas: tuple[float, float] = (0.9, 0.999),
     eps: float = 1e-8,
@@ -99,8 +99,8 @@ def AdamWScheduleFree(  # noqa: N802
 
 @OPTIMIZERS.register
 def Adan(  # noqa: N802
-    *,
     params: Groups,
+    *,
     lr: float,
     betas: tuple[float, float, float] = (0.98, 0.92, 0.99),
     eps: float = 1e-8,
@@ -121,8 +121,8 @@ def Adan(  # noqa: N802
 
 @OPTIMIZERS.register
 def Lion(  # noqa: N802
-    *,
     params: Groups,
+    *,
     lr: float,
     betas: tuple[float, float] = (0.9, 0.99),
     weight_decay: float = 0.0,
@@ -140,13 +140,13 @@ def Lion(  # noqa: N802
         raise ValueError(f"betas: expected two numbers from 0 to below 1, got {list(betas)}")
     if not weight_decay >= 0:
         raise ValueError(f"weight_decay: expected a number >= 0, got {weight_decay}")
-    return _Lion([dict(group) for group in params], {"lr": lr, "betas": tuple(betas), "weight_decay": weight_decay})
+    return _Lion(copied_groups(params), {"lr": lr, "betas": tuple(betas), "weight_decay": weight_decay})
 
 
 @OPTIMIZERS.register
 def SOAP(  # noqa: N802
-    *,
     params: Groups,
+    *,
     lr: float,
     betas: tuple[float, float] = (0.95, 0.95),
     weight_decay: float = 0.0,
@@ -165,6 +165,11 @@ def SOAP(  # noqa: N802
     state = ("exp_avg", "exp_avg_sq", "GG", "Q", "precondition_frequency", "shampoo_beta")
     settings = {"weight_decay": weight_decay, "precondition_frequency": precondition_frequency}
     return _kind("SOAP", "SOAP", Skipping, state)(params, lr=lr, betas=tuple(betas), **settings)
+
+
+def copied_groups(params: Groups) -> list[Any]:
+    """Return parameters or their groups as a list; an optimiser adds its settings to the groups that it gets."""
+    return [dict(each) if isinstance(each, Mapping) else each for each in params]
 
 
 def _kind(name: str, wanted_by: str, adds: type[Skipping], moments: tuple[str, ...]) -> Callable[..., Skipping]:

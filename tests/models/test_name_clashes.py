@@ -1,0 +1,139 @@
+"""A user's model class that has a name of vsr's is reported before the first step."""
+
+import logging
+import re
+
+import pytest
+from kit import ROOT
+
+import vsr
+from vsr.models import VideoModel
+from vsr.models.name_clashes import OVERRIDABLE, SETTABLE, names_of_vsr
+from vsr.registry import MODELS
+
+
+@pytest.fixture
+def build(tiny, caplog, monkeypatch):
+    """A function that builds a model class, and returns the warnings."""
+    monkeypatch.setattr(logging.getLogger("vsr"), "propagate", True)
+
+    def build(kind, *, train=True):
+        MODELS.register(kind)
+        caplog.clear()
+        try:
+            vsr.build_model(vsr.load_options(tiny, {"model_type": kind.__name__}), "cpu", train=train)
+        finally:
+            MODELS.remove(kind.__name__)
+        return "\n".join(record.getMessage() for record in caplog.records if record.name.endswith("name_clashes"))
+
+    return build
+
+
+class HidesAMethod(VideoModel):
+    def __init__(self, **arguments):
+        super().__init__(**arguments)
+        self.weights = {"edge": 0.5}
+
+
+class HidesAMethodInTheClass(VideoModel):
+    rate = 0.5
+
+
+class HasAMethodThatNeverRuns(VideoModel):
+    def schedule(self, step):
+        return 0.5
+
+
+class SetsAProperty(VideoModel):
+    def __init__(self, **arguments):
+        self.streams = 2
+        super().__init__(**arguments)
+
+
+@pytest.mark.parametrize(
+    ("kind", "name"),
+    [
+        (HidesAMethod, "weights"),
+        (HidesAMethodInTheClass, "rate"),
+        (HasAMethodThatNeverRuns, "schedule"),
+        (SetsAProperty, "streams"),
+    ],
+)
+def test_a_class_that_cannot_work_is_refused(build, kind, name):
+    with pytest.raises(ValueError, match=f"model_type {kind.__name__}: .* got {name}, .* Rename it"):
+        build(kind)
+
+
+def test_a_test_only_warns(build):
+    assert "its own weights, which hides a method" in build(HidesAMethod, train=False)
+
+
+class Mixin:
+    def losses(self, outputs, batch, step):
+        self.schedule = lambda step: 0.5  # only in a step
+        return super().losses(outputs, batch, step)
+
+
+class SetsItLate(Mixin, VideoModel):
+    pass
+
+
+class SetsItTooEarly(VideoModel):
+    def __init__(self, **arguments):
+        self.offsets, self._layers = [1, 2], 3
+        super().__init__(**arguments)
+
+
+class HasItsOwnMethods(VideoModel):
+    criteria = ("sharp", "smooth")
+
+    def rate(self, step):
+        return 0.5
+
+    def compare(self, first, second):
+        return first - second
+
+
+@pytest.mark.parametrize(
+    ("kind", "names"),
+    [
+        (SetsItLate, ["schedule"]),
+        (SetsItTooEarly, ["_layers", "offsets"]),
+        (HasItsOwnMethods, ["compare", "criteria", "rate"]),
+    ],
+)
+def test_each_replaced_name_gets_a_warning(build, kind, names):
+    assert re.findall(rf"{kind.__name__}: .* its own (\w+),", build(kind)) == names
+
+
+class MeansIt(VideoModel):
+    option_sections = ("mine",)
+
+    def __init__(self, *, options, device, train=True):
+        super().__init__(options=options, device=device, train=train)
+        self.options, self.device = options, device
+        self.term_weights = {"edge": 0.5}
+        self.network_g.weights = 1
+
+    @staticmethod
+    def check_options(facts, checker):
+        pass
+
+    def losses(self, outputs, batch, step):
+        return {"own": outputs["restored"].mean()}
+
+    def rate(self, step):
+        return super().rate(step) / 2
+
+
+def test_overrides_that_are_meant_get_no_warning(build):
+    assert build(MeansIt) == ""
+
+
+def test_the_page_lists_every_public_name_where_it_belongs():
+    page = (ROOT / "docs/model-classes.md").read_text(encoding="utf-8")
+    _, methods, attributes, reserved, _ = page.split("\n## ")
+    assert set(re.findall(r"(?m)^\| `(\w+)\(", methods)) == OVERRIDABLE
+    assert set(re.findall(r"(?m)^\| `(\w+)`", attributes)) == SETTABLE
+    public = {name for kind in MODELS.table for name in names_of_vsr(MODELS[kind]) if not name.startswith("_")}
+    assert set(re.findall(r"`(\w+)`", reserved)) == public - OVERRIDABLE - SETTABLE

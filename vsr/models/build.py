@@ -1,0 +1,33 @@
+"""Build the model class that the options name."""
+
+from typing import cast
+
+import torch
+
+from vsr.config import load_options
+from vsr.config.load import Source
+from vsr.models.name_clashes import check_class, check_model
+from vsr.models.restoration import RestorationModel
+from vsr.registry import MODELS
+from vsr.utils.devices import choose_device
+
+
+def build_model(options: Source, device: str | torch.device | None = None, *, train: bool = True) -> RestorationModel:
+    """Build the model class ``model_type`` with its network and metrics. No weights are loaded, and no data are read.
+
+    Args:
+        options: The options, in any form that ``vsr.load_options`` takes.
+        device: The device of the network; None: the best GPU, or else the CPU.
+        train: Also build the losses, the optimiser, the schedule and the moving average.
+
+    Raises:
+        ValueError: The options have a mistake, or the user's model class hides a part of vsr's.
+    """
+    loaded = load_options(options, kind="train" if train else "test")
+    given = {"options": loaded, "device": device if isinstance(device, torch.device) else choose_device(device)}
+    kind = MODELS.get(loaded.model_type)
+    if isinstance(kind, type):
+        check_class(kind)
+    model = MODELS.build({"type": loaded.model_type}, train=train, **given)
+    check_model(model, dict(given), train=train)
+    return cast(RestorationModel, model)
