@@ -17,8 +17,9 @@ from torch import Tensor
 from torch.optim.adamw import adamw
 from torch.optim.sgd import sgd
 
+from vsr.optim.groups import Groups, copied_groups, params_first
 from vsr.optim.optimizers import check_parts
-from vsr.optim.optional import Groups, Skipping, copied_groups
+from vsr.optim.optional import Skipping
 from vsr.registry import OPTIMIZERS
 
 NEWTON_SCHULZ = (3.4445, -4.7750, 2.0315)  # coefficients of the polynomial that pushes singular values towards 1
@@ -160,9 +161,10 @@ def _orthogonal_updates(weights: Sequence[Tensor], directions: Sequence[Tensor])
 
 
 @OPTIMIZERS.register
+@params_first
 def Muon(  # noqa: N802
-    params: Groups,
     *,
+    params: Groups,
     lr: float,
     momentum: float = 0.95,
     weight_decay: float = 0.0,

@@ -7,10 +7,10 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
+from vsr.optim.groups import Groups, params_first
 from vsr.optim.optional import Skipping
 from vsr.registry import OPTIMIZERS, suggest
 
-Groups = Iterable[Any]  # parameters, or dicts with groups of them, as PyTorch's optimisers take
 Named = Iterable[tuple[str, nn.Parameter]]
 
 
@@ -207,9 +207,10 @@ def _names(optimizer: torch.optim.Optimizer, named_parameters: Named) -> list[st
 
 
 @OPTIMIZERS.register
+@params_first
 def Adam(  # noqa: N802
-    params: Groups,
     *,
+    params: Groups,
     lr: float,
     betas: tuple[float, float] = (0.9, 0.999),
     eps: float = 1e-8,
@@ -231,9 +232,10 @@ def Adam(  # noqa: N802
 
 
 @OPTIMIZERS.register
+@params_first
 def AdamW(  # noqa: N802
-    params: Groups,
     *,
+    params: Groups,
     lr: float,
     betas: tuple[float, float] = (0.9, 0.999),
     eps: float = 1e-8,
@@ -255,9 +257,10 @@ def AdamW(  # noqa: N802
 
 
 @OPTIMIZERS.register
+@params_first
 def SGD(  # noqa: N802
-    params: Groups,
     *,
+    params: Groups,
     lr: float,
     momentum: float = 0.0,
     weight_decay: float = 0.0,

@@ -1,6 +1,6 @@
 """Lion; and from the package pytorch-optimizer (Apache-2.0) schedule-free AdamW, Adan and SOAP."""
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Annotated, Any
 
@@ -9,10 +9,9 @@ from torch import Tensor
 from torch.optim.sgd import sgd
 
 from vsr.config import Trait
+from vsr.optim.groups import Groups, copied_groups, params_first
 from vsr.registry import OPTIMIZERS
 from vsr.utils.optional import require
-
-Groups = Iterable[Any]  # parameters, or dicts with groups of them, as PyTorch's optimisers take
 
 
 class Skipping(torch.optim.Optimizer):
@@ -70,9 +69,10 @@ class ScheduleFree(Skipping):
 
 
 @OPTIMIZERS.register
+@params_first
 def AdamWScheduleFree(  # noqa: N802
-    params: Groups,
     *,
+    params: Groups,
     lr: float,
     betas: tuple[float, float] = (0.9, 0.999),
     eps: float = 1e-8,
@@ -98,9 +98,10 @@ def AdamWScheduleFree(  # noqa: N802
 
 
 @OPTIMIZERS.register
+@params_first
 def Adan(  # noqa: N802
-    params: Groups,
     *,
+    params: Groups,
     lr: float,
     betas: tuple[float, float, float] = (0.98, 0.92, 0.99),
     eps: float = 1e-8,
@@ -120,9 +121,10 @@ def Adan(  # noqa: N802
 
 
 @OPTIMIZERS.register
+@params_first
 def Lion(  # noqa: N802
-    params: Groups,
     *,
+    params: Groups,
     lr: float,
     betas: tuple[float, float] = (0.9, 0.99),
     weight_decay: float = 0.0,
@@ -144,9 +146,10 @@ def Lion(  # noqa: N802
 
 
 @OPTIMIZERS.register
+@params_first
 def SOAP(  # noqa: N802
-    params: Groups,
     *,
+    params: Groups,
     lr: float,
     betas: tuple[float, float] = (0.95, 0.95),
     weight_decay: float = 0.0,
@@ -165,11 +168,6 @@ def SOAP(  # noqa: N802
     state = ("exp_avg", "exp_avg_sq", "GG", "Q", "precondition_frequency", "shampoo_beta")
     settings = {"weight_decay": weight_decay, "precondition_frequency": precondition_frequency}
     return _kind("SOAP", "SOAP", Skipping, state)(params, lr=lr, betas=tuple(betas), **settings)
-
-
-def copied_groups(params: Groups) -> list[Any]:
-    """Return parameters or their groups as a list; an optimiser adds its settings to the groups that it gets."""
-    return [dict(each) if isinstance(each, Mapping) else each for each in params]
 
 
 def _kind(name: str, wanted_by: str, adds: type[Skipping], moments: tuple[str, ...]) -> Callable[..., Skipping]:
