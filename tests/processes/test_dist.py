@@ -2,6 +2,7 @@
 
 import math
 import sys
+import threading
 import time
 from pathlib import Path
 
@@ -12,6 +13,7 @@ from kit import history, run_in_processes
 from torch.distributed.elastic.multiprocessing.errors import ProcessFailure
 
 from vsr.processes import dist
+from vsr.processes.failures import within
 
 SCRIPT = """
 import json, math, sys
@@ -55,6 +57,30 @@ def test_an_error_about_another_process_is_distinguished_from_a_local_one(monkey
     assert dist.lost_another(nccl)
     assert not dist.lost_another(RuntimeError("step 5: 101 steps in a row had a gradient that is not finite"))
     assert not dist.lost_another(ConnectionResetError("Connection reset by peer"))  # of a download, perhaps
+
+
+@pytest.mark.parametrize(
+    ("text", "is_of_another"),
+    [
+        ("NCCL error: remote process exited or there was a network error\nncclRemoteError", True),
+        ("Watchdog caught collective operation timeout: WorkNCCL(SeqNum=5, OpType=ALLREDUCE)", True),
+        ("NCCL error: unhandled cuda error\nLast error:\nCuda failure 101 'invalid device ordinal'", False),
+        ("NCCL error: unhandled system error\nError while creating shared memory segment /dev/shm/nccl-x", False),
+        ("NCCL error: remote process exited or there was a network error\nsocketStartConnect: failed", False),
+    ],
+)
+def test_nccl_blames_another_process_only_for_a_connection_that_has_ended(
+    monkeypatch: pytest.MonkeyPatch, text: str, is_of_another: bool
+) -> None:
+    monkeypatch.setattr("torch.distributed.is_initialized", lambda: True)
+    assert dist.lost_another(torch.distributed.DistBackendError(text)) == is_of_another
+
+
+def test_a_store_that_does_not_answer_is_given_up() -> None:
+    answered = threading.Event()
+    assert within(0.01, answered.wait) is None
+    answered.set()
+    assert within(60, answered.wait) is True
 
 
 def test_machines_that_gloo_cannot_connect_name_the_setting(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -7,18 +7,21 @@ import logging
 import os
 import sys
 import sysconfig
+import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from traceback import walk_tb
 
-from vsr.cli.main import leave, run_command
-from vsr.config import OptionError, Options, load_options
-from vsr.processes import dist, logs, slurm
+from vsr.cli.main import START_AGAIN, leave, run_command
+from vsr.config import Options, load_options
+from vsr.processes import dist, failures, logs, machines, slurm
+from vsr.processes.rendezvous import SharedError
 
 __all__ = ["debugging", "leave", "load", "print_folder", "reporting", "test_main", "train_main"]
 log = logging.getLogger(__name__)
 
 DEBUG_EVERY = 8  # steps between validations and checkpoints of --debug
+HEAD_START = 1.0  # seconds for the process that reports an error: the launcher kills all as soon as one has exited
 
 
 def train_main(arguments: Sequence[str] | None = None) -> int:
@@ -42,11 +45,14 @@ class Outcome:
 def reporting() -> Iterator[Outcome]:
     """Train or test in this block: an error is logged, reported to the other processes, and sets the exit status."""
     outcome = Outcome()
+    dist.on_loss = failures.exit_if_stuck
     try:
         yield outcome
         dist.shutdown()
     except (Exception, KeyboardInterrupt) as error:
-        outcome.status = _report(error)
+        outcome.status = _report_at_start(error) if dist.is_expected() else _report(error)
+    finally:
+        dist.on_loss = None
 
 
 def print_folder(given: argparse.Namespace) -> int:
@@ -94,6 +100,22 @@ def load(given: argparse.Namespace, read: Callable[[str, Sequence[str]], Options
     return debugging(options) if given.debug else options
 
 
+def _report_at_start(error: BaseException) -> int:
+    """Like ``_report``, before the processes have met. Of those with the same error, only the first logs it."""
+    if isinstance(error, KeyboardInterrupt):
+        return _report(error)
+    text = _plain(error) or type(error).__name__
+    if dist.is_main():
+        status = _report(error)
+        failures.announce(text)
+        return status
+    dist.report_to_launcher(text)
+    if text not in failures.announce(text):
+        return _report(error)
+    time.sleep(HEAD_START)
+    return 1
+
+
 def _report(error: BaseException) -> int:
     """Log the error that stopped train.py or test.py, and return the exit status; call in the except block.
 
@@ -115,10 +137,18 @@ def _report(error: BaseException) -> int:
         )
         log.debug("the traceback of it", exc_info=error)
         dist.wait_for_root_cause()
+        dist.report_to_launcher(f"another process has ended, or does not answer: {_plain(error)}")  # of another machine
         return 1
     dist.report_to_launcher(_plain(error))
-    if isinstance(error, OptionError) and not dist.is_main():
-        return 1  # every process reads the same file: rank 0 reports it
+    if isinstance(error, failures.MachineLeftError):
+        if machines.is_first_here():
+            log.error("%s", error)
+        return START_AGAIN
+    if isinstance(error, SharedError) and not dist.is_main():
+        if machines.is_first_here():
+            log.error("stopped with an error that rank 0 reports")
+        time.sleep(HEAD_START)
+        return 1
     # Keep the traceback in the log file, in case this is a bug. Only rank 0 has a log file.
     traceback = error if isinstance(error, RuntimeError) and not dist.is_main() else None
     log.error("error: %s%s", _plain(error), _own_place(error), exc_info=traceback)
@@ -138,7 +168,7 @@ def debugging(options: Options) -> Options:
     )
 
 
-def _plain(error: Exception) -> str:
+def _plain(error: BaseException) -> str:
     """Return an error's message without the traceback that a loader's worker adds."""
     text = str(error)
     return text.rpartition(f"\n{type(error).__name__}: ")[2].strip() if "Original Traceback" in text else text

@@ -29,7 +29,7 @@ from vsr.registry import suggest
 from vsr.utils.allocator import restart_tuned
 from vsr.utils.pasted import pasted_hint
 
-DONE, ERROR, USAGE, STOPPED = 0, 1, 2, 130  # exit statuses; docs/commands.md
+DONE, ERROR, USAGE, START_AGAIN, STOPPED = 0, 1, 2, 75, 130  # exit statuses; docs/commands.md
 COMMANDS = {  # and groups of commands, in the order of ``--help``
     "train": "train a network with an option file, or continue its run",
     "test": "test a network on every test set of an option file",

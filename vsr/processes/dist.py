@@ -11,9 +11,10 @@ import json
 import logging
 import math
 import os
+import re
 import signal
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -24,6 +25,7 @@ from torch.distributed.distributed_c10d import Store
 from torch.distributed.rendezvous import rendezvous
 
 from vsr.processes import network_interface as interfaces
+from vsr.processes.heartbeat import Heartbeat, LostProcessError
 from vsr.processes.orphans import by_torchrun, die_with_torchrun
 from vsr.processes.rendezvous import meet
 from vsr.utils.devices import choose_device
@@ -31,15 +33,20 @@ from vsr.utils.devices import choose_device
 log = logging.getLogger(__name__)
 
 _hosts: torch_dist.ProcessGroup | None = None  # gloo besides NCCL, for data on the hosts; None: there is one group
-_waiting: torch_dist.ProcessGroup | None = None  # gloo, for long waits
+_heartbeat: Heartbeat | None = None
+_has_called = False  # whether this process has tried to meet the others
 _store: Store | None = None
 _timeout = math.inf  # of the process group, in seconds
 _alone = False  # see ``alone``
 
 sigterm_received = False  # SIGTERM was received and recorded, but not obeyed yet: torchrun stops processes this way
+on_loss: Callable[[float], None] | None = None  # see ``Heartbeat``; set it before ``init``
 
 GRACE = 5.0  # seconds within which torchrun stops the remaining processes after one has failed
-PATIENCE = 24 * 3600.0  # timeout of ``wait_for_all`` in seconds
+
+# NCCL raises one type of error for everything. Its text shows whether a connection that worked has ended.
+_OF_A_LOST_PROCESS = re.compile(r"remote process|ncclRemoteError|aborted|timed? ?out|connection (closed|reset)", re.I)
+_OF_A_FIRST_CONNECTION = re.compile(r"socket(Start|Poll)Connect|connection refused|no route to host", re.I)
 
 
 def init(timeout: float, device: str | torch.device | None = None) -> torch.device:
@@ -53,7 +60,7 @@ def init(timeout: float, device: str | torch.device | None = None) -> torch.devi
         device: As for ``choose_device``; 'cuda' is the GPU of this process's local rank.
 
     Raises:
-        ValueError: More processes than GPUs on this machine.
+        ValueError: More processes than GPUs on this machine; or another process has failed before it came here.
         TimeoutError: Other processes did not connect.
     """
     local_rank = int(os.environ.get("LOCAL_RANK", "0"))
@@ -80,8 +87,7 @@ def init(timeout: float, device: str | torch.device | None = None) -> torch.devi
         # exits.
         importlib.import_module("torch.distributed.nn.functional")
         limit = datetime.timedelta(seconds=timeout)
-        store, rank, world_size = next(rendezvous("env://", timeout=limit))
-        store = meet(store, rank, world_size, timeout)
+        store, rank, world_size = meet_others(timeout)
         several_machines = world_size > local_world_size()
         if several_machines:
             interfaces.choose_interface(store, rank, world_size, os.environ["MASTER_ADDR"])
@@ -101,14 +107,27 @@ def init(timeout: float, device: str | torch.device | None = None) -> torch.devi
     return device
 
 
+def meet_others(timeout: float, fault: str = "") -> tuple[Store, int, int]:
+    """Meet the other processes, see ``meet``; return the store, the rank and the world size."""
+    global _has_called
+    _has_called = True
+    store, rank, world_size = next(rendezvous("env://", timeout=datetime.timedelta(seconds=timeout)))
+    return meet(store, rank, world_size, timeout, fault), rank, world_size
+
+
+def is_expected() -> bool:
+    """Return whether other processes wait for this one to meet them."""
+    return int(os.environ.get("WORLD_SIZE", "1")) > 1 and not _has_called and not torch_dist.is_initialized()
+
+
 def _connect(store: Store, rank: int, world_size: int, device: torch.device, limit: datetime.timedelta) -> None:
     """Create the process groups: one for tensors on the device, and gloo groups for data on the hosts."""
-    global _hosts, _waiting
+    global _hosts, _heartbeat
     backend = "nccl" if device.type == "cuda" else "gloo"
     torch_dist.init_process_group(backend, store=store, rank=rank, world_size=world_size, timeout=limit)
     if device.type == "cuda":
         _hosts = _gloo(limit)
-    _waiting = _gloo(datetime.timedelta(seconds=PATIENCE))
+    _heartbeat = Heartbeat(_gloo(limit), limit.total_seconds(), on_loss)
 
 
 def _gloo(limit: datetime.timedelta) -> torch_dist.ProcessGroup:
@@ -119,9 +138,20 @@ def _gloo(limit: datetime.timedelta) -> torch_dist.ProcessGroup:
 
 def lost_another(error: BaseException) -> bool:
     """Return whether an error only means that another process has exited, or does not answer in time."""
-    if "gloo/transport" in str(error):
+    text = str(error)
+    if isinstance(error, LostProcessError) or "gloo/transport" in text:
         return isinstance(error, RuntimeError)
-    return isinstance(error, torch_dist.DistError) and torch_dist.is_initialized()  # otherwise they never connected
+    if not isinstance(error, torch_dist.DistError) or not torch_dist.is_initialized():  # or they never connected
+        return False
+    if isinstance(error, torch_dist.DistBackendError):
+        return bool(_OF_A_LOST_PROCESS.search(text)) and not _OF_A_FIRST_CONNECTION.search(text)
+    return True
+
+
+def check_others() -> None:
+    """Raise LostProcessError if another process has exited, or has not answered within dist.timeout. Does not wait."""
+    if _heartbeat is not None:
+        _heartbeat.check()
 
 
 def wait_for_root_cause() -> None:
@@ -146,8 +176,11 @@ def report_to_launcher(text: str) -> None:
 
 def shutdown() -> None:
     """Leave the process group, if there is one."""
-    global _hosts, _waiting, _store, _timeout
-    _hosts = _waiting = _store = None
+    global _hosts, _heartbeat, _store, _timeout, _has_called
+    if _heartbeat is not None:
+        _heartbeat.close()
+    _hosts = _heartbeat = _store = None
+    _has_called = False
     _timeout = math.inf
     if torch_dist.is_initialized():
         torch_dist.destroy_process_group()
@@ -202,12 +235,15 @@ def barrier() -> None:
 
 
 def wait_for_all() -> None:
-    """Wait until every process has called this, for up to a day.
+    """Wait until every process has called this, as long as all of them are alive.
 
     For work that may keep one process much longer than another. Use HangWatch to stop a process that hangs there.
+
+    Raises:
+        LostProcessError: Another process has exited, or has not answered within dist.timeout.
     """
-    if _waiting is not None and not _alone:
-        torch_dist.barrier(group=_waiting)
+    if _heartbeat is not None and not _alone:
+        _heartbeat.wait_for_all()
 
 
 def patience() -> float:
@@ -231,6 +267,16 @@ def mean(values: Tensor) -> Tensor:
     total = values.clone()
     torch_dist.all_reduce(total)
     return total / world_size()
+
+
+def host_group() -> torch_dist.ProcessGroup | None:
+    """Return the group for data on the hosts; None: the default group."""
+    return _hosts
+
+
+def host_data_device() -> str:
+    """Return where ``host_group`` needs its tensors: a program that has made its own group may have only NCCL."""
+    return "cuda" if _hosts is None and torch_dist.get_backend() == "nccl" else "cpu"
 
 
 def gather_json(value: Any) -> list[Any]:

@@ -4,6 +4,8 @@ torchrun keeps one store across restarts (pytorch/pytorch#135712), including the
 exist. A process that starts early would read those, and fail to connect.
 """
 
+import datetime
+import socket
 import time
 import uuid
 
@@ -12,7 +14,25 @@ from torch.distributed.distributed_c10d import PrefixStore, Store
 _POLL = 0.02  # seconds
 
 
-def meet(store: Store, rank: int, world_size: int, timeout: float) -> Store:
+class SharedError(ValueError):
+    """An error that all processes raise alike, so that one report of it is enough."""
+
+
+class StartError(SharedError):
+    """A process has failed before the processes met.
+
+    Args:
+        faults: The error of each rank; '' if it has none.
+        hosts: The machine of each rank.
+    """
+
+    def __init__(self, faults: list[str], hosts: list[str]) -> None:
+        first = next(rank for rank, fault in enumerate(faults) if fault)
+        super().__init__(f"{hosts[first]} (rank {first}) could not start: {faults[first]}")
+        self.faults = faults
+
+
+def meet(store: Store, rank: int, world_size: int, timeout: float, fault: str = "") -> Store:
     """Wait for the other processes, and return a part of ``store`` that only this attempt uses.
 
     Each process writes a new random token. Rank 0 answers with its own token and all that it reads, including old ones,
@@ -20,9 +40,11 @@ def meet(store: Store, rank: int, world_size: int, timeout: float) -> Store:
 
     Args:
         timeout: In seconds.
+        fault: The error with which this process has failed, if it comes only to report that.
 
     Raises:
         TimeoutError: Not all processes arrived in time.
+        StartError: One of them has come with a fault.
     """
     word = uuid.uuid4().hex
     end = time.monotonic() + timeout
@@ -38,7 +60,22 @@ def meet(store: Store, rank: int, world_size: int, timeout: float) -> Store:
             _pause(end, "process 0", timeout)
         word = answer[0]
         store.set(f"heard/{rank}", word)
-    return PrefixStore(word, store)
+    attempt = PrefixStore(word, store)
+    _exchange_faults(attempt, rank, world_size, timeout, fault)
+    return attempt
+
+
+def _exchange_faults(store: Store, rank: int, world_size: int, timeout: float, fault: str) -> None:
+    report = f"{socket.gethostname()}\n{fault}"
+    store.set(f"fault/{rank}", report.encode(errors="replace").decode())  # a path in it may not be UTF-8
+    reports = [store.get(f"fault/{other}").decode().partition("\n") for other in range(world_size)]
+    faults = [text for _, _, text in reports]
+    if not any(faults):
+        return
+    store.set(f"read/{rank}", "")
+    if rank == 0:  # the store may end with this process
+        store.wait([f"read/{other}" for other in range(world_size)], datetime.timedelta(seconds=timeout))
+    raise StartError(faults, [host for host, _, _ in reports])
 
 
 def _read(store: Store, key: str) -> str:

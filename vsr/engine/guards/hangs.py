@@ -39,10 +39,14 @@ class HangWatch:
 
         For work that is unevenly distributed, and after which the processes wait for each other without a time limit
         (``dist.wait_for_all``): nothing else would end a hang there.
+
+        Raises:
+            LostProcessError: Another process was lost, so the rest of the items would be in vain.
         """
         try:
             self._watch(ITEM_SHARE * self._timeout, ends=True)
             for item in items:
+                dist.check_others()
                 yield item
                 self._watch(ITEM_SHARE * self._timeout, ends=True)
         finally:

@@ -2,6 +2,7 @@
 
 import json
 import logging
+import os
 import signal
 import threading
 import time
@@ -10,7 +11,9 @@ from pathlib import Path
 from types import FrameType
 from typing import Any, TypeVar
 
-from vsr.processes import dist
+from vsr.processes import dist, machines
+from vsr.processes.failures import MachineLeftError
+from vsr.processes.orphans import by_torchrun
 from vsr.runs.names import PREEMPTED
 from vsr.utils.files import atomic_write
 
@@ -64,9 +67,35 @@ class StopRequest:
 
         Raises:
             KeyboardInterrupt: This process was stopped by Ctrl-C.
+            MachineLeftError: The signal went to another machine, and this one's torchrun has to start the run again.
         """
+        if self._noted != signal.SIGINT:
+            self._record(folder, step)
+        leaving = self._other_machines_that_leave()
         if self._noted == signal.SIGINT:
             raise KeyboardInterrupt
+        if leaving:
+            raise MachineLeftError(
+                f"{machines.named(leaving)} got a signal, and the run has stopped after step {step}. Its state is "
+                "saved: the same command continues, and so does torchrun with --max-restarts"
+            )
+
+    def _other_machines_that_leave(self) -> list[machines.Machine]:
+        """Return where the signal went, unless it came from this process's torchrun, or there is no other torchrun.
+
+        With status 0, a torchrun that got no signal would take the run for finished. A process cannot see who has
+        signalled it, but torchrun signals all of its processes.
+        """
+        if not machines.are_several():
+            return []
+        own_torchrun = os.environ.get("GROUP_RANK") if by_torchrun() else None
+        answers = machines.gather([own_torchrun, self.here()])
+        is_signalled = all(noted for _, (torchrun, noted) in answers if torchrun == own_torchrun)
+        if not by_torchrun() or is_signalled:
+            return []
+        return [machine for machine, (_, noted) in answers if noted]
+
+    def _record(self, folder: Path, step: int) -> None:
         name = "a signal to another process"
         if self._noted:
             name = signal.Signals(self._noted).name

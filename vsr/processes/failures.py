@@ -1,0 +1,78 @@
+"""How one of several processes fails: it tells those that wait for it, and it does not wait for a lost one."""
+
+import logging
+import os
+import threading
+import time
+from collections.abc import Callable
+from typing import TypeVar
+
+from vsr.processes import dist
+from vsr.processes.rendezvous import StartError
+
+log = logging.getLogger(__name__)
+
+Result = TypeVar("Result")
+
+MEETING_TIME = 15.0  # seconds that a process which could not start waits for the others, to report that
+LAST_SHARE = 2  # of dist.timeout: how long a process may take to save and exit after it has lost another one
+
+
+class MachineLeftError(RuntimeError):
+    """A signal to another machine has stopped the run. Its state is saved, and it has to be started again."""
+
+
+def within(seconds: float, call: Callable[[], Result]) -> Result | None:
+    """Return the result of a call to the store of the processes; None if it fails, or takes longer.
+
+    The store's own timeout does not apply if the link to its machine is cut. So the call runs in a thread, which is
+    left behind in that case.
+    """
+    results = []
+
+    def attempt() -> None:
+        try:
+            results.append(call())
+        except (OSError, RuntimeError, ValueError) as error:
+            log.debug("the store of the processes does not answer: %s", error)
+
+    thread = threading.Thread(target=attempt, name="store", daemon=True)
+    thread.start()
+    thread.join(seconds)
+    return results[0] if results else None
+
+
+def announce(fault: str) -> list[str]:
+    """Report why this process cannot start to the others, which would wait for it until dist.timeout.
+
+    Returns:
+        The faults of the lower ranks, '' for each one that has none; empty if the processes did not meet.
+    """
+
+    def meet() -> list[str]:
+        try:
+            dist.meet_others(MEETING_TIME, fault)
+        except StartError as error:
+            return error.faults[: dist.rank()]
+        return []
+
+    return within(MEETING_TIME, meet) or []
+
+
+def exit_if_stuck(timeout: float) -> None:
+    """Exit, unless this process ends by itself soon after it has lost another one; for ``dist.on_loss``.
+
+    It may be blocked for good, for example in a folder that the lost machine has served.
+    """
+
+    def wait_and_exit() -> None:
+        seconds = LAST_SHARE * timeout
+        time.sleep(seconds)
+        text = f"another process of the run was lost {seconds:g} s ago, and this one is still blocked"
+        try:
+            os.write(2, f"[rank {dist.rank()}] error: {text}\n".encode())  # the log file may be what blocks
+            dist.report_to_launcher(text)
+        finally:
+            os._exit(1)
+
+    threading.Thread(target=wait_and_exit, name="last exit", daemon=True).start()

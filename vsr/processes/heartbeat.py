@@ -1,0 +1,92 @@
+"""Wait for slow processes without a time limit, and still notice a lost one.
+
+A machine that loses its power or its link closes no connection. It differs from a slow one only in that it no longer
+answers. So a thread of each process exchanges two numbers with all the others, about once a second.
+"""
+
+import atexit
+import threading
+from collections.abc import Callable
+
+import torch
+from torch import distributed as torch_dist
+
+LONGEST_PAUSE = 1.0  # seconds between two exchanges
+
+
+class LostProcessError(RuntimeError):
+    """Another process of the run has exited, or has not answered within dist.timeout."""
+
+
+class Heartbeat:
+    """The thread that answers the other processes, and the barrier that it serves.
+
+    Args:
+        group: A gloo group of all processes, which nothing else uses.
+        timeout: Of that group, in seconds.
+        on_loss: The thread calls it with ``timeout`` when it has lost another process.
+    """
+
+    def __init__(
+        self, group: torch_dist.ProcessGroup, timeout: float, on_loss: Callable[[float], None] | None = None
+    ) -> None:
+        self._timeout = timeout
+        self._on_loss = on_loss
+        self._pause = min(LONGEST_PAUSE, timeout / 10)
+        self._changed = threading.Condition()
+        self._entered = 0  # barriers that this process has entered
+        self._passed = 0  # barriers that all processes have entered
+        self._is_closing = False
+        self._has_ended = False
+        self._loss = ""  # the error of the exchange that failed
+        self._thread = threading.Thread(target=self._beat, args=(group,), name="heartbeat", daemon=True)
+        self._thread.start()
+        atexit.register(self.close)  # a thread that is inside PyTorch aborts the process when the interpreter exits
+
+    def wait_for_all(self) -> None:
+        """Wait until every process has called this, as long as all of them answer.
+
+        Raises:
+            LostProcessError: One does not answer, or has ended without this call.
+        """
+        with self._changed:
+            self._entered += 1
+            self._changed.notify_all()
+            self._changed.wait_for(lambda: not self._is_waiting() or self._has_ended)
+            if self._is_waiting():
+                raise LostProcessError(self._loss or "it has left the run while this process waited for it")
+
+    def check(self) -> None:
+        """Raise LostProcessError if another process was lost."""
+        if self._loss:
+            raise LostProcessError(self._loss)
+
+    def close(self) -> None:
+        """End the thread, and those of the other processes."""
+        atexit.unregister(self.close)
+        with self._changed:
+            self._is_closing = True
+            self._changed.notify_all()
+        self._thread.join()
+
+    def _is_waiting(self) -> bool:
+        return self._passed < self._entered
+
+    def _beat(self, group: torch_dist.ProcessGroup) -> None:
+        while not self._has_ended:
+            with self._changed:
+                self._changed.wait_for(lambda: self._is_waiting() or self._is_closing, self._pause)
+                numbers = torch.tensor([self._entered, int(not self._is_closing)], device="cpu")
+            try:
+                # The group's own method: vsr.compat replaces torch.distributed.all_reduce while a fork validates.
+                group.allreduce(numbers, torch_dist.ReduceOp.MIN).wait()
+                passed, all_stay = numbers.tolist()
+            except RuntimeError as error:
+                passed, all_stay = self._passed, False
+                self._loss = str(error)
+            with self._changed:
+                self._passed = passed
+                self._has_ended = not all_stay
+                self._changed.notify_all()
+        if self._loss and self._on_loss and not self._is_closing:
+            self._on_loss(self._timeout)
