@@ -39,9 +39,9 @@ def inventory(dataset: Any) -> Inventory:
     Names are relative to the roots, so that a data set may be moved. For an LMDB it is the names of its images and
     their total size, for a video its own size. If a data set does not list its files, only the samples are counted.
     """
-    files = dict(_files(dataset))
+    files = dict(files_of(dataset))
     names = sorted(files)
-    sizes = dict(zip(names, _sizes(files[name] for name in names), strict=True))
+    sizes = dict(zip(names, sizes_of(files[name] for name in names), strict=True))
     for number, database in enumerate(_databases(path for name, path in files.items() if sizes[name] == UNKNOWN)):
         sizes[f"data.mdb of LMDB {number + 1}"] = _held(database)
     text = json.dumps({"samples": len(dataset), "files": sizes})
@@ -79,7 +79,7 @@ def unpacked(found: Inventory) -> tuple[int, dict[str, int]]:
     return content["samples"], content["files"]
 
 
-def _files(dataset: Any) -> Iterator[tuple[str, str]]:
+def files_of(dataset: Any) -> Iterator[tuple[str, str]]:
     """Yield (name, path) of the files of a data set, with the path used by its storage."""
     for part_name, part in parts_of(dataset).items():
         prefix = f"{part_name}/" if part_name else ""
@@ -111,7 +111,7 @@ def _of_clip(name: str, clip: Clip, videos: Mapping[Path, Path]) -> Iterator[tup
     yield from ((f"{name}/{file}", os.path.join(folder, file)) for file in clip.files)
 
 
-def _sizes(paths: Iterable[str]) -> Iterator[int]:
+def sizes_of(paths: Iterable[str]) -> Iterator[int]:
     """Yield the size of each file in bytes; UNKNOWN if it is not a separate file, or the time limit is exceeded."""
     end, missing = time.monotonic() + SECONDS, ""
     for path in paths:

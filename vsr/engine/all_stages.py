@@ -17,6 +17,9 @@ from vsr.config import OptionError, Options, StageOptions, load_options
 from vsr.config.dump import to_data
 from vsr.config.load import Source
 from vsr.config.traits import trait_at
+from vsr.engine.machines.checks import check_start
+from vsr.engine.machines.folders import check_run_folder
+from vsr.engine.machines.restarts import starts_over
 from vsr.engine.planning.hours_to_steps import Unplanned, plan_hours, stored_budget
 from vsr.engine.planning.plan import check_same_budget
 from vsr.engine.planning.stage_changes import BUDGET_KEYS, described, stage_changes
@@ -26,6 +29,8 @@ from vsr.engine.stages import is_finished
 from vsr.engine.train import Outcome, train
 from vsr.models.algorithms import deterministic
 from vsr.processes import dist, logs
+from vsr.processes.failures import MachineLeftError
+from vsr.processes.rendezvous import SharedError
 from vsr.runs.budget import read_budget, write_budget
 from vsr.runs.differences import Difference
 from vsr.runs.folder import run_root
@@ -150,17 +155,13 @@ def train_all_stages(
     last = stages[-1].options
     hours = last.training.hours
     device = dist.init(last.dist.timeout)
-    if fresh:
-        for stage in stages[:-1]:
-            RunFolder(stage.options, fresh=True).close()
-    RunFolder(last, fresh=fresh).close()  # fail now if it is locked or not writable, not after the earlier stages
-    if dist.is_main():
-        (run_root(last) / PREEMPTED).unlink(missing_ok=True)
+    _check_stages(stages)
+    _open_folders(stages, fresh=starts_over(last.name, fresh=fresh))
 
     first = dist.broadcast_json(_first_needed(stages) if dist.is_main() else None)
     refusal = dist.broadcast_json(_compare_skipped(stages, first, force=force) if dist.is_main() else None)
     if refusal:
-        raise ValueError(refusal)
+        raise SharedError(refusal)
     for stage in stages[:first]:
         log.info("--all-stages: skipping %s; the stage after it has its weights", stage.file)
     if hours is not None:
@@ -170,7 +171,12 @@ def train_all_stages(
         stage = stages[index]
         log.info("stage %d of %d: %s", index + 1, len(stages), stage.file)
         earlier = stages[index - 1].options if index else None
-        if train(stage.options, force=force, earlier_stage=earlier) is Outcome.STOPPED:
+        try:
+            outcome = train(stage.options, force=force, earlier_stage=earlier)
+        except MachineLeftError:
+            _mark_as_preempted(last, stage)
+            raise
+        if outcome is Outcome.STOPPED:
             _mark_as_preempted(last, stage)
             return Outcome.STOPPED
         if stage is not stages[-1]:
@@ -178,6 +184,24 @@ def train_all_stages(
         gc.collect()
         empty_cache()
     return Outcome.FINISHED
+
+
+def _check_stages(stages: Sequence[RecipeStage]) -> None:
+    """Raise SharedError if the processes differ in any stage: now, not after the stages before it."""
+    for stage in reversed(stages):
+        check_start(stage.options, "train --all-stages")
+
+
+def _open_folders(stages: Sequence[RecipeStage], *, fresh: bool) -> None:
+    """Archive the folders if ``fresh``. Fail now if the last one is locked or not writable, not after other stages."""
+    *earlier, last = (stage.options for stage in stages)
+    for options in earlier if fresh else ():
+        with closing(RunFolder(options, fresh=True)) as folder:
+            check_run_folder(folder, fresh=True)
+    with closing(RunFolder(last, fresh=fresh)) as folder:
+        check_run_folder(folder, fresh=fresh, earlier=[run_root(options) for options in earlier])
+    if dist.is_main():
+        (folder.root / PREEMPTED).unlink(missing_ok=True)
 
 
 def _first_needed(stages: Sequence[RecipeStage]) -> int:

@@ -6,15 +6,17 @@ from collections.abc import Callable
 from types import TracebackType
 from typing import Any
 
-from torch import distributed as torch_dist
 from torch.distributed.distributed_c10d import Store, _get_default_store
 
 from vsr.engine import checkpoint
+from vsr.engine.machines.folders import sees_folder
 from vsr.processes import dist
+from vsr.processes.failures import within
 
 log = logging.getLogger(__name__)
 
 WAIT = 600.0  # seconds that the other processes wait for the one that saves
+ANSWER_TIME = 10.0  # seconds after which the store of the processes counts as lost
 
 
 class EmergencyCheckpoint:
@@ -71,14 +73,26 @@ class EmergencyCheckpoint:
             return
         if self._step == self._start or self.has_saved(self._step):
             return
-        store = _get_default_store() if torch_dist.is_initialized() else None
-        if not _is_first(store):
-            return
-        try:
+        if dist.world_size() == 1:
             self._save()
-        finally:
-            if store is not None:
-                store.set("rescued", "")
+        elif sees_folder(self._saver.folder.root):  # no later start would find a state on another machine's disk
+            self._save_if_first(_get_default_store())
+
+    def _save_if_first(self, store: Store) -> None:
+        """Save, or wait for the process that has failed before this one."""
+        answer_time = min(ANSWER_TIME, dist.patience())
+        place = within(answer_time, lambda: store.add("rescuers", 1))
+        if place is None:  # the machine of the store is lost, so the processes cannot choose one of them
+            if dist.is_main():
+                self._save()
+        elif place == 1:
+            try:
+                self._save()
+            finally:
+                within(answer_time, lambda: store.set("rescued", ""))
+        else:
+            seconds = min(WAIT, dist.patience())
+            within(seconds, lambda: store.wait(["rescued"], datetime.timedelta(seconds=seconds)))
 
     def _save(self) -> None:
         saver = self._saver
@@ -92,16 +106,3 @@ class EmergencyCheckpoint:
         else:
             saver.saved = step
             log.error("the run stops with an error; the state of step %d is saved, the same command continues", step)
-
-
-def _is_first(store: Store | None) -> bool:
-    """Return whether this process is the first to save; if another one is, wait until it has finished."""
-    if store is None or dist.world_size() == 1:
-        return True
-    try:
-        if store.add("rescuers", 1) == 1:
-            return True
-        store.wait(["rescued"], datetime.timedelta(seconds=min(WAIT, dist.patience())))
-    except RuntimeError as error:  # the process that hosts the store has exited
-        log.debug("no state is saved: %s", error)
-    return False

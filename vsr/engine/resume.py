@@ -12,14 +12,15 @@ from vsr.data.degradations.blur import note_on_earlier_bd
 from vsr.data.inventory import compare_inventories
 from vsr.engine import basicsr_runs, checkpoint
 from vsr.engine.identities import continued, training_identity, training_start
+from vsr.engine.machines.run_files import starting_weights
 from vsr.engine.planning.reference_batch import samples_a_step
 from vsr.engine.run_folder import RunFolder
-from vsr.engine.stages import starting_weights
 from vsr.engine.states import choose_state, load
 from vsr.models.restoration import RestorationModel
 from vsr.optim import build_schedule
 from vsr.optim.schedules import open_ended
-from vsr.processes import dist, logs
+from vsr.processes import dist, logs, machines
+from vsr.processes.transfer import broadcast_state
 from vsr.runs import names
 from vsr.runs.differences import Difference, differences
 from vsr.runs.identity import identity_of_state
@@ -43,12 +44,17 @@ def find_state(options: Options, folder: RunFolder) -> tuple[str, dict[str, Any]
         named = options.path.resume_state
         found = basicsr_runs.choose_state(folder, named) or choose_state(folder, named, checkpoint.finish_save)
         path = str(found) if found else None
+    dist.wait_for_all()
     path, folder.resumed_from = dist.broadcast_json((path, folder.resumed_from))  # any process may have to save
     if path is None:
         return None
     if basicsr_runs.continues_basicsr(folder, path):
         return path, basicsr_runs.read_state(Path(path), samples_a_step(options))
-    return path, load(Path(path))
+    if not machines.are_several():
+        return path, load(Path(path))
+    state = load(Path(path)) if dist.is_main() else None  # another machine may not see the file, or not yet
+    dist.wait_for_all()
+    return path, broadcast_state(state)
 
 
 def start_from(

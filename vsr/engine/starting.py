@@ -14,6 +14,7 @@ from vsr.engine import checkpoint
 from vsr.engine.building import checked_model, plan_memory
 from vsr.engine.guards.sanity_checks import warn_of_idle_steps, warn_of_random_frozen
 from vsr.engine.guards.unreached import warn_of_unreached
+from vsr.engine.machines.checks import check_data, check_model
 from vsr.engine.planning.plan import Launch, RunPlan, plan_run
 from vsr.engine.resume import find_state, start_from
 from vsr.engine.run_folder import RunFolder, write_options
@@ -57,6 +58,7 @@ def start_run(options: Options, folder: RunFolder, launch: Launch) -> StartedRun
 
     run = _build(plan, folder, launch)
     start_from(run.model, plan.stated, folder, found, force=launch.force, earlier_stage=launch.earlier_stage)
+    check_model(run.model)
     check_validation(run.model, run.val_sets, folder, is_finished=plan.start >= plan.last_step)
     _record_start(plan, folder)
     _describe(run, folder)
@@ -70,6 +72,7 @@ def _build(plan: RunPlan, folder: RunFolder, launch: Launch) -> StartedRun:
     data = StepBatches(options, plan.start, plan.draw)
     val_sets = [EvaluationSet(key, options) for key in validation_keys(options.datasets)]
     datasets = {"train": data.dataset, **{part.key: part.dataset for part in val_sets}}
+    check_data(datasets)
     folder.data = inventories(datasets)
     warn_of_faulty_pairs(datasets)
 

@@ -52,13 +52,14 @@ def request_finish(options: Options) -> bool:
             f"--finish: expected train.scheduler of the type WarmupStableDecayLR, got {name}. To end this run "
             "without a decay, stop it by Ctrl-C: it saves its weights."
         )
+    if not dist.is_main():  # another machine may not see the run folder
+        return False
     root = run_root(options)
     is_single = os.environ.get("WORLD_SIZE", "1") == "1"  # several processes would find the locks of each other
     is_training = is_single and _is_locked(root)
     if not is_training and not by_step(root / STATES):
         raise ValueError(f"--finish: expected a run that has begun, found no state in {root}. Check the name.")
-    if dist.is_main():
-        (root / FINISH_REQUEST).touch()
+    (root / FINISH_REQUEST).touch()
     return is_training
 
 

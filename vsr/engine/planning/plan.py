@@ -11,11 +11,11 @@ import torch
 from vsr.config import Component, Options
 from vsr.config.dump import stored_options
 from vsr.config.effects import differences
+from vsr.engine.machines.run_files import starting_weights
 from vsr.engine.planning.early_finish import answer_request, ended_at
 from vsr.engine.planning.hours_to_steps import Unplanned, plan_hours, stored_budget
 from vsr.engine.planning.reference_batch import batch_factor, report_batch, samples_a_step
 from vsr.engine.planning.scaling import budget_by_fraction, describe_scaling, scaled
-from vsr.engine.stages import starting_weights
 from vsr.models.corrected_recipes import keep_as_begun
 from vsr.processes import dist, logs
 from vsr.registry import SCHEDULERS

@@ -1,0 +1,177 @@
+"""Find out whether the machines share the folder of a run or a test, and do without that if they do not.
+
+Rank 0 writes all files but the pictures. It sends the others what they need, and collects their pictures.
+"""
+
+import contextlib
+import logging
+import shutil
+import socket
+import time
+import uuid
+from collections.abc import Sequence
+from pathlib import Path
+
+from vsr.engine.run_folder import RunFolder
+from vsr.engine.states import has_description, set_aside
+from vsr.processes import dist, machines
+from vsr.processes.rendezvous import SharedError
+from vsr.processes.transfer import move_to_rank_0
+from vsr.runs import names
+from vsr.runs.folder import by_step, has_started
+
+log = logging.getLogger(__name__)
+
+# Seconds until a network file system has to show a new file. One that is slower counts as not shared, which is safe.
+LATENESS = 20.0
+POLL = 0.05  # seconds
+ELSEWHERE = "RUN_IS_ELSEWHERE"
+
+# The folders that some process does not see, each with whether this process sees it.
+_unshared: dict[Path, bool] = {}
+
+
+def sees_folder(root: Path) -> bool:
+    """Return whether the folder of a run or a test is the same for this process as for rank 0."""
+    return _unshared.get(root, True)
+
+
+def check_run_folder(folder: RunFolder, *, fresh: bool, earlier: Sequence[Path] = ()) -> None:
+    """Warn if the machines do not share a run folder that rank 0 has opened. All processes call it.
+
+    Args:
+        fresh: The run starts over.
+        earlier: The folders of its earlier stages.
+
+    Raises:
+        ValueError: The run has come further on another machine than in the folder of rank 0.
+    """
+    root = folder.root
+    outside = _find_outsiders(root)
+    if outside:
+        if fresh and not sees_folder(root) and machines.is_first_here():
+            with contextlib.suppress(FileNotFoundError):  # a machine that shares this folder has moved them
+                set_aside(folder, -1)
+        for each in (*earlier, root):
+            _check_newest_states(each, is_outside=not sees_folder(root))
+    if dist.is_main():
+        for each in (*earlier, root):
+            _check_not_elsewhere(each)
+    if not outside:
+        return
+
+    host, path = dist.broadcast_json([socket.gethostname(), str(root.absolute())])
+    log.warning(
+        "the run folder %s is not shared with %s. Only %s keeps the states, weights, logs and pictures. The run can "
+        "continue, and be tested, only while that machine is rank 0, and it is lost with that machine's disk. See "
+        "docs/distributed.md", root, machines.named(outside), host,
+    )  # fmt: skip
+    if not sees_folder(root):
+        folder.visualization = pictures_folder(root)
+        with contextlib.suppress(OSError):  # this machine needs no writable disk
+            root.mkdir(parents=True, exist_ok=True)
+            (root / ELSEWHERE).write_text(f"{host}:{path}", encoding="utf-8", errors="replace")
+
+
+def check_results_folder(root: Path) -> None:
+    """Warn if the machines do not share a test's folder that rank 0 has made. All processes call it."""
+    if outside := _find_outsiders(root):
+        log.warning(
+            "the folder %s is not shared with %s. Only %s gets the results; the pictures are sent there after each set",
+            root, machines.named(outside), socket.gethostname(),
+        )  # fmt: skip
+
+
+def pictures_folder(root: Path) -> Path:
+    """Return where this process saves the pictures of a run or a test; call ``collect_pictures`` afterwards."""
+    if sees_folder(root):
+        return root / names.PICTURES
+    return root.with_name(f".{root.name}.pictures_of_rank_{dist.rank()}")
+
+
+def collect_pictures(root: Path, *, required: bool = True) -> None:
+    """Move the pictures of the processes that do not see a folder into it. All processes call it.
+
+    Raises:
+        OSError: With ``required``: rank 0 could not write one.
+    """
+    if root not in _unshared:
+        return
+    try:
+        move_to_rank_0(None if sees_folder(root) else pictures_folder(root), root / names.PICTURES)
+    except OSError as error:
+        if required or not dist.is_main():
+            raise
+        log.warning("could not save a picture of another machine: %s; the run continues", error)
+
+
+def newest_step(root: Path) -> int:
+    """Return the step of the newest complete state that this process sees in a run folder; -1 if there is none."""
+    try:
+        return max((step for step, path in by_step(root / names.STATES).items() if has_description(path)), default=-1)
+    except OSError:
+        return -1
+
+
+def _find_outsiders(root: Path) -> list[machines.Machine]:
+    """Return the machines that do not see a file which rank 0 writes into a folder."""
+    if not machines.are_several():
+        _unshared.pop(root, None)
+        return []
+    # The name is new, so no machine has cached that it is missing. The next start removes it if this one is killed.
+    probe = root / f".{dist.broadcast_json(uuid.uuid4().hex)}.tmp"
+    if dist.is_main():
+        probe.touch()
+    dist.wait_for_all()
+    has_waited = any(other.parent == root.parent and not seen for other, seen in _unshared.items())
+    is_seen = _appears(probe, 0 if has_waited else LATENESS)
+    dist.wait_for_all()
+    if dist.is_main():
+        probe.unlink(missing_ok=True)
+
+    outside = [machine for machine, seen in machines.gather(is_seen) if not seen]
+    _unshared.pop(root, None)
+    if outside:
+        _unshared[root] = is_seen
+    if not is_seen:
+        shutil.rmtree(pictures_folder(root), ignore_errors=True)  # of a start that was interrupted
+    return outside
+
+
+def _appears(file: Path, seconds: float) -> bool:
+    end = time.monotonic() + seconds
+    while True:
+        with contextlib.suppress(OSError):
+            if file.exists():
+                return True
+        if time.monotonic() >= end:
+            return False
+        # NFS forgets what it has cached of a folder when that is opened.
+        for folder in file.absolute().parents[:3]:
+            with contextlib.suppress(OSError):
+                next(folder.iterdir(), None)
+        time.sleep(POLL)
+
+
+def _check_newest_states(root: Path, *, is_outside: bool) -> None:
+    """Raise SharedError if another machine has later states of a run in its own folder than rank 0."""
+    (first, first_step), *others = machines.gather(newest_step(root) if is_outside or dist.is_main() else -1)
+    machine, step = max(others, key=lambda answer: answer[1], default=(first, first_step))
+    if step > first_step:
+        here = "none" if first_step < 0 else f"that of step {first_step}"
+        raise SharedError(
+            f"{root}: expected the newest state of the run on rank 0, but {first.host} has {here}, and {machine} has "
+            f"that of step {step}, in a folder that is not shared. Make that machine rank 0 (--node-rank=0), or copy "
+            f"its folder to {first.host}; --fresh starts over."
+        )
+
+
+def _check_not_elsewhere(root: Path) -> None:
+    """Raise ValueError if this machine has only helped with a run, so that it would begin that run again."""
+    note = root / ELSEWHERE
+    if note.is_file() and not has_started(root) and newest_step(root) < 0:
+        raise ValueError(
+            f"{root}: expected the states of the run here, on rank 0, but they are in "
+            f"{note.read_text(encoding='utf-8', errors='replace')}, which is not shared. Make that machine rank 0 "
+            "(--node-rank=0), or copy its folder here; --fresh starts over."
+        )
