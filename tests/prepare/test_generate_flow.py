@@ -166,7 +166,7 @@ def test_several_processes_give_the_same(reds: Path, tmp_path: Path) -> None:
         ({"method": "farneback"}, "method: expected dis or raft, got 'farneback'"),
         ({"method": "rafd"}, "Did you mean 'raft'"),
         ({"preset": "slow"}, "preset: expected ultrafast"),
-        ({"method": "raft"}, "weights: expected the path of raft-small"),
+        ({"method": "raft"}, "weights: expected the path of raft-sintel"),
         ({"method": "raft", "weights": "x", "iterations": 0}, "iterations: expected 1 or more"),
         ({"distance": 0}, "distance: expected 1 or more"),
         ({"distance": 2}, "expected clips of 5 or more frames"),
@@ -230,7 +230,7 @@ def batches(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[int]:
         return np.stack([dis_flow(centre, neighbour) for centre, neighbour in zip(centres, neighbours, strict=True)])
 
     monkeypatch.setattr(module, "raft_flows", answer)
-    monkeypatch.setattr(module, "load_raft_small", lambda *_: nn.Identity())
+    monkeypatch.setattr(module, "load_raft", lambda *_: nn.Identity())
     monkeypatch.setattr(module, "pairs_at_a_time", lambda _: 4)
     (tmp_path / "raft.pth").write_bytes(b"weights")
     return sizes

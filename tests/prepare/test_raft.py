@@ -1,6 +1,8 @@
-"""RAFT-small's official weights in torchvision's network.
+"""RAFT's official weights in torchvision's networks.
 
-raft_small_names.json lists what the official checkpoint and torchvision 0.28's raft_small call the same tensor.
+raft_small_names.json and raft_large_names.json list what the official code and torchvision 0.28 call the same tensor.
+With these names both give the same flows, to the bit: the small network with its published weights, and the large one
+with random weights.
 """
 
 import json
@@ -15,7 +17,7 @@ import torch
 from torch import Tensor, nn
 
 from vsr.media.images import Frame
-from vsr.prepare.raft import MOST_PAIRS, load_raft_small, pairs_at_a_time, raft_flows, torchvision_name
+from vsr.prepare.raft import MOST_PAIRS, load_raft, pairs_at_a_time, raft_flows, torchvision_name
 
 NAMES: list[tuple[str, str, list[int]]] = json.loads(
     (Path(__file__).parents[1] / "golden/raft_small_names.json").read_text()
@@ -54,7 +56,7 @@ def test_every_official_name_becomes_torchvisions() -> None:
 
 @needs_torchvision
 def test_official_weights_fill_torchvisions_network(checkpoint: Path) -> None:
-    network = load_raft_small(checkpoint)
+    network = load_raft(checkpoint)
     weights, own = torch.load(checkpoint, weights_only=True), network.state_dict()
     assert list(own) == [name for _, name, _ in NAMES]
     for official, name, _ in NAMES:
@@ -67,7 +69,7 @@ def test_official_weights_fill_torchvisions_network(checkpoint: Path) -> None:
     assert np.isfinite(flow).all()
     again = checkpoint.with_name("torchvision.pth")
     torch.save(own, again)  # a file with torchvision's own names
-    np.testing.assert_array_equal(raft_flows(load_raft_small(again), [first], [second]), flow)
+    np.testing.assert_array_equal(raft_flows(load_raft(again), [first], [second]), flow)
 
 
 @needs_torchvision
@@ -81,22 +83,45 @@ def test_weights_of_another_network_are_refused(checkpoint: Path, change: str) -
         weights[name if change == "shape" else "module.fnet.conv9.bias"] = torch.zeros(3)
     torch.save(weights, checkpoint)
     with pytest.raises(ValueError, match=r"raft-small\.pth: expected weights of RAFT's small network .* 1 differ"):
-        load_raft_small(checkpoint)
+        load_raft(checkpoint)
 
 
-@pytest.mark.parametrize(
-    "name",
-    ["module.update_block.gru.convz1.weight", "module.update_block.mask.0.weight", "mask_predictor.conv.weight"],
-)
-def test_the_large_network_is_distinguished_and_refused(tmp_path: Path, name: str) -> None:
-    torch.save({"module.fnet.conv1.weight": torch.zeros(64, 3, 7, 7), name: torch.zeros(3)}, tmp_path / "sintel.pth")
-    with pytest.raises(ValueError, match=r"sintel\.pth: .* the large one, which is not supported\. Use raft-small"):
-        load_raft_small(tmp_path / "sintel.pth")
+LARGE = json.loads((Path(__file__).parents[1] / "golden/raft_large_names.json").read_text())
+
+
+@pytest.mark.parametrize("with_torchvision", [False, pytest.param(True, marks=needs_torchvision)])
+def test_weights_of_the_large_network_are_loaded_into_the_large_network(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, with_torchvision: bool
+) -> None:
+    by_name = {name: torch.rand(shape) for _, name, shape in LARGE}
+    weights = {official: by_name[name] for official, name, _ in LARGE}
+    counters = {name.replace("running_mean", "num_batches_tracked") for name in weights if "running_mean" in name}
+    torch.save(weights | dict.fromkeys(counters, torch.tensor(1)), tmp_path / "raft-sintel.pth")
+    if not with_torchvision:
+        monkeypatch.setattr("vsr.prepare.raft._raft", {"large": with_tensors(by_name)}.__getitem__)
+    loaded = load_raft(tmp_path / "raft-sintel.pth").state_dict()
+    assert all(torch.equal(loaded[name], value) for name, value in by_name.items())
+
+
+def with_tensors(like: dict[str, Tensor]) -> nn.Module:
+    """Return a module that has only tensors of these names and shapes, and the counters of its batch norms."""
+    root = nn.Module()
+    for name, value in like.items():
+        module = root
+        *parents, last = name.split(".")
+        for parent in parents:
+            if not hasattr(module, parent):
+                module.add_module(parent, nn.Module())
+            module = getattr(module, parent)
+        module.register_buffer(last, torch.zeros_like(value))
+        if last == "running_mean":
+            module.register_buffer("num_batches_tracked", torch.tensor(0))
+    return root
 
 
 def test_a_missing_file_is_reported_as_missing(tmp_path: Path) -> None:
     with pytest.raises(FileNotFoundError, match=r"none\.pth: expected a checkpoint, found no such file"):
-        load_raft_small(tmp_path / "none.pth")
+        load_raft(tmp_path / "none.pth")
 
 
 # --- a torchvision that is not there, or broken ---------------------------------------------------------
@@ -124,7 +149,7 @@ def test_a_broken_torchvision_is_called_broken(
     (tmp_path / "torchvision/__init__.py").write_text(source)
     monkeypatch.syspath_prepend(tmp_path)
     with pytest.raises(ImportError, match="is installed, but cannot be imported with torch") as caught:
-        load_raft_small(checkpoint)
+        load_raft(checkpoint)
     assert reason in str(caught.value)
     assert "--method dis" in str(caught.value)
     assert torch.__version__ in str(caught.value)
@@ -139,7 +164,7 @@ def test_a_missing_torchvision_is_called_missing(checkpoint: Path, monkeypatch: 
 
     monkeypatch.setattr(sys, "meta_path", [Nowhere(), *sys.meta_path])
     with pytest.raises(ImportError, match="the package torchvision, which is not installed"):
-        load_raft_small(checkpoint)
+        load_raft(checkpoint)
 
 
 # --- what the network is shown ------------------------------------------------------------------------
@@ -236,6 +261,6 @@ def test_official_weights_find_a_shift() -> None:
     noise = np.random.default_rng(0).integers(0, 256, (180, 220, 3), dtype=np.uint8)
     large = cv2.normalize(cv2.GaussianBlur(noise, (0, 0), 2), None, 0, 255, cv2.NORM_MINMAX)  # type: ignore[call-overload]
     centre, neighbour = large[10:150, 10:180], large[12:152, 7:177]  # what is at p is at p + (3, -2) in the second
-    flow = raft_flows(load_raft_small(path), [centre], [neighbour])[0]
+    flow = raft_flows(load_raft(path), [centre], [neighbour])[0]
     assert np.median(flow[0]) == pytest.approx(3, abs=0.2)
     assert np.median(flow[1]) == pytest.approx(-2, abs=0.2)

@@ -68,7 +68,7 @@ def test_several_roots_and_their_folders_go_through_one_command(tmp_path: Path, 
     ("arguments", "status", "message"),
     [
         (["train_sharp/X5"], 1, "error: root: expected an existing file or folder, got 'train_sharp/X5'"),
-        (["train_sharp/X4", "--method", "raft"], 1, "error: weights: expected the path of raft-small.pth"),
+        (["train_sharp/X4", "--method", "raft"], 1, "error: weights: expected the path of raft-sintel.pth"),
         (["train_sharp/X4", "--method", "raft", "--weights", "x.pth"], 1, "error: x.pth: expected a checkpoint"),
         (["train_sharp/X4", "--distance", "0"], 1, "error: distance: expected 1 or more"),
         (["train_sharp/X4", "--weights", "x.pth"], 2, "--weights has no effect with --method dis"),

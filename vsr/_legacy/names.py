@@ -196,6 +196,7 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
         "write_once": "vsr.utils.files:write_once",
     },
     "vsr.prepare.lmdb_sources": {"Source": ":ImageToStore"},
+    "vsr.prepare.raft": {"load_raft_small": ":load_raft"},
     "vsr.prepare.recipe.material": {"divided": "vsr.prepare.recipe.split:divided"},
     "vsr.prepare.reds": {"MAX_SAID": ":MAX_NAMED", "option_lines": "vsr.prepare.reds_options:option_lines"},
     "vsr.prepare.stereo_files": {"MULTIPLE": "vsr.data.files.disparity:MULTIPLE"},

@@ -24,9 +24,10 @@ from vsr.data.sample import naming
 from vsr.media.images import Frame
 from vsr.media.optical_flow import PRESETS, dis_flow
 from vsr.prepare.jobs import run_jobs, target_folder
-from vsr.prepare.raft import ITERATIONS, load_raft_small, pairs_at_a_time, raft_flows
+from vsr.prepare.raft import ITERATIONS, load_raft, pairs_at_a_time, raft_flows
 from vsr.registry import suggest
 from vsr.utils.devices import choose_device
+from vsr.utils.disk_space import announce_need
 from vsr.utils.files import sha256, way_to
 from vsr.utils.progress import Progress, size_text
 from vsr.utils.text import require_known
@@ -85,7 +86,7 @@ def generate_flow(
         root: Folder of clips (images or videos), or their LMDB; the sharp frames in low resolution.
         folder: Target for the flows; None: see ``vsr.data.files.flow.default_flow_root``.
         method: 'dis' runs on the CPU and needs no weights; 'raft' runs in batches, on the GPU if there is one.
-        weights: For RAFT: path of raft-small.pth.
+        weights: For RAFT: path of raft-sintel.pth, raft-small.pth or other weights of RAFT.
         iterations, bgr: For RAFT, see ``vsr.prepare.raft.raft_flows``.
         distance, ends: Which pairs of frames get a flow, see ``vsr.data.files.flow.flow_pairs``.
         workers: Number of processes for DIS; 0: use only this one.
@@ -125,6 +126,7 @@ def generate_flow(
         if dry_run:
             return plan
         _require_room(plan, windows)
+        announce_need(target, plan.bytes, f"all its {plan.flows:,} flows")
         for parent in {output.parent for window in windows for _, output in window.neighbours}:
             parent.mkdir(parents=True, exist_ok=True)
         if method == "dis":
@@ -156,12 +158,12 @@ def _check_arguments(method: str, preset: str, iterations: int) -> None:
 def _network(weights: str | Path | None) -> nn.Module:
     if weights is None:
         raise ValueError(
-            "weights: expected the path of raft-small.pth for method raft, got none. It comes with RAFT's code. "
-            "Method dis needs no weights."
+            "weights: expected the path of raft-sintel.pth or raft-small.pth for method raft, got none. They come with "
+            "RAFT's code. Method dis needs no weights."
         )
     device = choose_device()
-    network = load_raft_small(weights, device)
-    log.info("RAFT-small of %s, on %s", weights, device)
+    network = load_raft(weights, device)
+    log.info("RAFT of %s, on %s", weights, device)
     return network
 
 

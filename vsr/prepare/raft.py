@@ -1,8 +1,8 @@
-"""Optical flow by RAFT-small (Teed and Deng, ECCV 2020, arXiv:2003.12039), with torchvision's network.
+"""Optical flow by RAFT (Teed and Deng, ECCV 2020, arXiv:2003.12039), with torchvision's networks.
 
-The weights are the official ``raft-small.pth`` (or torchvision's own). vsr does not implement the network itself,
-because it is only needed for data preparation, and DIS (files/flow.py) needs no weights. torchvision is only imported
-if RAFT is selected.
+The weights are official ones, such as ``raft-sintel.pth`` and ``raft-small.pth``, or torchvision's own. vsr does not
+implement the networks itself, because they are only needed for data preparation, and DIS (files/flow.py) needs no
+weights. torchvision is only imported if RAFT is selected.
 """
 
 import re
@@ -40,14 +40,20 @@ _NAMES = tuple(
         (r"^update_block\.encoder\.convf(\d)\.", r"update_block.motion_encoder.convflow\1.0."),
         (r"^update_block\.encoder\.conv\.", "update_block.motion_encoder.conv.0."),
         (r"^update_block\.gru\.conv([zrq])\.", r"update_block.recurrent_block.convgru1.conv\1."),
+        # Only in the large network:
+        (r"^(\w+_encoder)\.norm1\.", r"\1.convnormrelu.1."),
+        (r"^(\w+_encoder\.layer\d\.\d)\.norm([12])\.", r"\1.convnormrelu\2.1."),
+        (r"^(\w+_encoder\.layer\d\.\d)\.norm3\.", r"\1.downsample.1."),  # one layer, which is stored under both names
+        (r"^update_block\.gru\.conv([zrq])([12])\.", r"update_block.recurrent_block.convgru\2.conv\1."),
+        (r"^update_block\.mask\.0\.", "mask_predictor.convrelu.0."),
+        (r"^update_block\.mask\.2\.", "mask_predictor.conv."),
     )
 )
-# Parameters that only the large network has, in the official code and in torchvision.
-_LARGE = ("update_block.gru.convz1.", "update_block.mask.", "update_block.recurrent_block.convgru2.", "mask_predictor.")
+_LARGE = ("update_block.recurrent_block.convgru2.", "mask_predictor.")  # parameters that only the large network has
 
 
 def torchvision_name(name: str) -> str:
-    """Return torchvision's name of the parameter of raft_small that the official code calls ``name``.
+    """Return torchvision's name of the parameter that the official code calls ``name``.
 
     torchvision's own names are returned unchanged.
     """
@@ -56,30 +62,26 @@ def torchvision_name(name: str) -> str:
     return name
 
 
-def load_raft_small(path: str | Path, device: str | torch.device = "cpu") -> nn.Module:
-    """Build torchvision's RAFT-small from the official raft-small.pth or torchvision's raft_small_*.pth."""
+def load_raft(path: str | Path, device: str | torch.device = "cpu") -> nn.Module:
+    """Build torchvision's small or large RAFT, as the weights show, from an official file or one of torchvision."""
     weights = {torchvision_name(name): value for name, value in read_weights(path).items()}
-    if any(name.startswith(_LARGE) for name in weights):
-        raise ValueError(
-            f"{path}: expected weights of RAFT's small network, got those of the large one, which is not supported. "
-            "Use raft-small.pth, or --method dis, which needs no weights."
-        )
-    network = _raft_small()
+    size = "large" if any(name.startswith(_LARGE) for name in weights) else "small"
+    network = _raft(size)
     own = network.state_dict()
     unlike = [name for name in own if name not in weights or weights[name].shape != own[name].shape]
     unlike += [name for name in weights if name not in own]
     if unlike:
         raise ValueError(
-            f"{path}: expected weights of RAFT's small network ({len(own)} tensors), got {len(weights)} tensors of "
-            f"another; {len(unlike)} differ, such as {', '.join(unlike[:3])}. Use raft-small.pth."
+            f"{path}: expected weights of RAFT's {size} network ({len(own)} tensors), got {len(weights)} tensors of "
+            f"another; {len(unlike)} differ, such as {', '.join(unlike[:3])}. Use raft-sintel.pth or raft-small.pth."
         )
     network.load_state_dict(weights, strict=True)
     return network.to(device).eval()
 
 
-def _raft_small() -> nn.Module:
+def _raft(size: str) -> nn.Module:
     try:
-        from torchvision.models.optical_flow import raft_small
+        from torchvision.models.optical_flow import raft_large, raft_small
     except ModuleNotFoundError as error:
         if error.name != "torchvision":
             raise
@@ -90,7 +92,8 @@ def _raft_small() -> nn.Module:
             f"RAFT: torchvision is installed, but cannot be imported with torch {torch.__version__} ({reason}): "
             f"the versions do not match. {_advice()}"
         ) from error
-    network: nn.Module = raft_small(weights=None, progress=False)
+    build = raft_large if size == "large" else raft_small
+    network: nn.Module = build(weights=None, progress=False)
     return network
 
 

@@ -1,15 +1,16 @@
 """Compute the optical flow for training FMA-Net: from each inner frame of a clip to its neighbours.
 
     vsr data flow datasets/REDS4/train_sharp_bicubic/X4 datasets/REDS4/val_sharp_bicubic/X4
-    vsr data flow clips.lmdb --output clips_flow --method raft --weights raft-small.pth
+    vsr data flow clips.lmdb --output clips_flow --method raft --weights raft-sintel.pth
 
 A ROOT is a folder of clips (image folders or videos, at any depth), or an LMDB of clips. The command writes each flow
 to OUTPUT/CLIP/{centre}_{neighbour}.npy. The file holds dx and dy in pixels as float32 (h, w, 2), so that neighbour(p +
 flow(p)) is centre(p). By default, OUTPUT is ROOT_flow. For REDS's train_sharp_bicubic/X4, the default is
 train_flow_bicubic/X4, where FMA-Net expects the flows. If the command is interrupted, run it again to continue.
 
-The default method, dis, needs neither weights nor a GPU. The method raft needs torchvision and the official
-raft-small.pth. raft is more robust to noise, to blur and to motion of more than ten pixels.
+The default method, dis, needs neither weights nor a GPU. The method raft needs torchvision and official
+weights: raft-sintel.pth, which FMA-Net's authors use, or raft-small.pth. raft is more robust to noise, to blur and to
+motion of more than ten pixels.
 """
 
 import argparse
@@ -32,7 +33,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--preset", choices=PRESETS,
         help="dis: the preset; the default is medium, and the other presets are much less accurate",
     )  # fmt: skip
-    parser.add_argument("--weights", metavar="FILE", help="raft: path of raft-small.pth")
+    parser.add_argument("--weights", metavar="FILE", help="raft: path of raft-sintel.pth or raft-small.pth")
     parser.add_argument("--iterations", type=int, help="raft: refinement iterations (12)")
     parser.add_argument(
         "--bgr", action="store_true", default=None, help="raft: swap red and blue, as FMA-Net's own script does"
