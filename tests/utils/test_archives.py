@@ -209,7 +209,7 @@ def test_a_disk_that_is_too_small_is_found_before_anything_is_written(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     archive = made(tmp_path / "a.zip", FILES)
-    monkeypatch.setattr(archives, "_free", lambda _: 1000)
+    monkeypatch.setattr(archives, "free_bytes", lambda _: 1000)
     with pytest.raises(OSError, match=r"no space left: unpacking a\.zip needs 0\.1 MB, 0\.0 MB are free"):
         safe_unpack(archive, tmp_path / "out")
     assert not (tmp_path / "out").exists()

@@ -6,19 +6,24 @@
 Charades: Sigurdsson et al., Hollywood in Homes, ECCV 2016. HumanEva: Sigal et al., IJCV 87, 2010.
 """
 
+import logging
+import tempfile
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import replace
 from pathlib import Path, PurePosixPath
 from typing import NamedTuple
 
 from vsr.data.files.folders import SYSTEM_FOLDERS, walk
 from vsr.data.files.roots import absolute, existing, stem
-from vsr.data.files.video_cache import LOST_FRAMES, decode_video, open_video
+from vsr.data.files.video_cache import LOST_FRAMES, open_video
 from vsr.data.sets.prediction_lists import (
+    PARTITIONS,
     Naming,
     Split,
     charades_name,
     humaneva_name,
+    is_background,
+    list_name,
     named_once,
     settle_lists,
     split_by_hash,
@@ -26,50 +31,41 @@ from vsr.data.sets.prediction_lists import (
 )
 from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES, natural_key
 from vsr.media.photo_files import check_quality
+from vsr.prepare.clip_frames import UNPACKED, ClipJob, mean_bytes
 from vsr.prepare.jobs import images_in, run_jobs, target_folder
+from vsr.processes import logs
 from vsr.utils.archives import safe_unpack
-from vsr.utils.files import link_or_copy, way_to
+from vsr.utils.disk_space import announce_need, spread
+from vsr.utils.files import read_text
 from vsr.utils.provenance import FOLDER_RECORD
+from vsr.utils.text import amount
 from vsr.utils.trash import remove_tree
 
-UNPACKED = ".unpacked"  # in the output folder: unpacked files that are not converted yet
+log = logging.getLogger(__name__)
+
 MAX_FILES = 20_000_000  # limit for an archive: Charades has 7 million frames
-
-
-@dataclass(frozen=True)
-class ClipJob:
-    """A clip to create."""
-
-    source: Path  # a video; or a folder of frames, which is moved if vsr has unpacked it, and otherwise linked
-    target: Path
-    digits: int  # number of digits in the names of a video's frames
-    quality: int
-
-    def run(self) -> None:
-        if not self.source.is_dir():
-            decode_video(self.source, self.target, digits=self.digits, suffix=".jpg", quality=self.quality, threads=1)
-        elif UNPACKED in self.source.parts:
-            self.source.rename(self.target)
-        else:
-            self.target.unlink(missing_ok=True)  # a broken link
-            link_or_copy(self.target, way_to(self.source, self.target.parent))
+SAMPLES = 12  # clips from which the size of all is estimated
+RECIPE_SIZE = 64  # the recipes for prediction reduce the frames to 64x64
 
 
 def prepare_humaneva(
-    root: str, *, quality: int = 95, shortest: int = 501, workers: int, dry_run: bool = False
+    root: str, *, quality: int = 95, size: int | None = None, shortest: int = 501, workers: int, dry_run: bool = False
 ) -> list[str]:
     """Create ROOT/image from the videos in ROOT/video, or anywhere in ROOT, and the lists if there are none.
 
-    Existing clips are kept, and so is all of ROOT/image if another tool has created it completely.
+    Existing clips are kept, and so is all of ROOT/image if another tool has created it completely. The videos of
+    the empty room, in Background, are skipped.
 
     Args:
         quality: JPEG quality, 1 to 100.
+        size: The shorter side to which larger frames are reduced; None: they keep their size.
         shortest: Minimum number of frames of a usable clip; shorter ones are counted.
 
     Returns:
         Lines that describe the result, or with dry_run the plan.
     """
     check_quality(quality)
+    _check_size(size)
     folder = existing(root, "root")
     if not folder.is_dir():
         raise ValueError(f"root: expected HumanEva's folder, got the file '{root}'.")
@@ -77,18 +73,27 @@ def prepare_humaneva(
     if not found:
         raise ValueError(f"root: expected videos ({' '.join(VIDEO_SUFFIXES)}) in '{root}/video', got none.")
     paths = named_once(map(str, found), lambda path: humaneva_name(stem(str(found[path]))), root=folder)
-    clips = {name: Path(path) for name, path in paths.items()}
+    clips = _without_background({name: Path(path) for name, path in paths.items()}, folder)
     lists = _Lists(folder, humaneva_name, split_by_scene)
     if _made_by_another(folder / "image", clips):
         return _finish(folder / "image", clips, lists, shortest, dry_run=dry_run)
-    recipe = {"made_by": "prepare_humaneva", "quality": quality}
+    recipe = {"made_by": "prepare_humaneva", "quality": quality} | _size_entry(size)
     with target_folder(folder / "image", recipe, sources=clips.values(), dry_run=dry_run) as target:
-        jobs = [ClipJob(path, target / name, 6, quality) for name, path in clips.items()]
+        jobs = [ClipJob(path, target / name, 6, quality, size) for name, path in clips.items()]
+        if missing := [job for job in jobs if not job.target.exists()]:
+            _announce(target, missing, len(missing) * mean_bytes(spread(missing, SAMPLES)))
         return _make(jobs, target, lists, shortest, workers=workers, dry_run=dry_run)
 
 
 def prepare_charades(
-    source: str, root: str, *, quality: int = 95, shortest: int = 501, workers: int, dry_run: bool = False
+    source: str,
+    root: str,
+    *,
+    quality: int = 95,
+    size: int | None = None,
+    shortest: int = 501,
+    workers: int,
+    dry_run: bool = False,
 ) -> list[str]:
     """Create ROOT/Charades_v1_480_img from an archive or folder of videos or frames, and the lists if there are none.
 
@@ -101,28 +106,65 @@ def prepare_charades(
     The other arguments are as in ``prepare_humaneva``.
     """
     check_quality(quality)
+    _check_size(size)
     path = existing(source, "source")
     folder = absolute(root)
     if path.suffix.lower() in (*VIDEO_SUFFIXES, *IMAGE_SUFFIXES):
         raise ValueError(f"source: expected a folder, or a zip or tar archive, got the file '{source}'.")
     packed = path.is_file()
-    names = safe_unpack(path, folder, max_members=MAX_FILES, dry_run=True) if packed else _files(path)
+    names = safe_unpack(path, folder, max_members=MAX_FILES, dry_run=True, announce=False) if packed else _files(path)
     found, kind = _clips_among(names, source)
-    recipe = {"made_by": "prepare_charades", "of": kind, "quality": quality if kind == "videos" else None}
+    encodes = kind == "videos" or size is not None
+    recipe = {"made_by": "prepare_charades", "of": kind, "quality": quality if encodes else None} | _size_entry(size)
     videos = [path / below for below in found.values()] if kind == "videos" and not packed else []
     with target_folder(folder / "Charades_v1_480_img", recipe, sources=videos, dry_run=dry_run) as target:
-        missing = {below for name, below in found.items() if not (target / name).exists()}
-        if packed:
-            if not dry_run and missing:
-
-                def wanted(name: str) -> bool:
-                    return (name if kind == "videos" else name.rpartition("/")[0]) in missing
-
-                safe_unpack(path, target / UNPACKED, wanted=wanted, max_members=MAX_FILES)
-            path = target / UNPACKED
-        jobs = [ClipJob(path / below, target / name, 7, quality) for name, below in found.items()]
+        top = target / UNPACKED if packed else path
+        jobs = {below: ClipJob(top / below, target / name, 7, quality, size) for name, below in found.items()}
+        missing = {below: job for below, job in jobs.items() if not job.target.exists()}
+        if missing and (encodes or packed):
+            unpacked = path.stat().st_size * len(missing) / len(jobs) if packed else 0
+            encoded = len(missing) * _mean_bytes(missing, path) if encodes else 0
+            _announce(target, list(missing.values()), unpacked + encoded)
+        if missing and packed and not dry_run:
+            _unpack_clips(path, missing, top)
         lists = _Lists(folder, charades_name, split_by_hash)
-        return _make(jobs, target, lists, shortest, workers=workers, dry_run=dry_run)
+        return _make(list(jobs.values()), target, lists, shortest, workers=workers, dry_run=dry_run)
+
+
+def _unpack_clips(archive: Path, clips: Collection[str], folder: Path) -> None:
+    """Unpack the videos, or the folders of frames, that have these paths in an archive."""
+
+    def wanted(name: str) -> bool:
+        return name in clips or name.rpartition("/")[0] in clips
+
+    safe_unpack(archive, folder, wanted=wanted, max_members=MAX_FILES, announce=False)
+
+
+# --- the size of the frames ----------------------------------------------------------------------
+
+
+def _check_size(size: int | None) -> None:
+    if size is not None and size < 1:
+        raise ValueError(f"size: expected 1 pixel or more, got {size}. The recipes need {RECIPE_SIZE}.")
+
+
+def _size_entry(size: int | None) -> dict[str, int]:
+    return {} if size is None else {"size": size}  # folders of earlier versions have no such entry
+
+
+def _mean_bytes(jobs: Mapping[str, ClipJob], source: Path) -> float:
+    """Estimate the space for one of these clips, which are named by their paths in a folder or an archive."""
+    sample = spread(list(jobs), SAMPLES)
+    if source.is_dir():
+        return mean_bytes([jobs[below] for below in sample])
+    with tempfile.TemporaryDirectory() as folder, logs.muted(logging.INFO):
+        _unpack_clips(source, sample, Path(folder))
+        return mean_bytes([replace(jobs[below], source=Path(folder, below)) for below in sample])
+
+
+def _announce(target: Path, missing: Sequence[ClipJob], needed: float) -> None:
+    smaller = f"--size {RECIPE_SIZE} writes frames that are just large enough for the recipes"
+    announce_need(target, needed, amount(len(missing), "clip"), smaller if missing[0].size is None else "")
 
 
 # --- finding clips -------------------------------------------------------------------------------
@@ -133,6 +175,24 @@ def _videos(root: Path) -> dict[str, str]:
     found = [folder / name for folder, _, videos in walk(root) for name in videos]
     found.sort(key=lambda path: natural_key(str(path)))
     return {str(path): path.relative_to(root).as_posix() for path in found}
+
+
+def _without_background(clips: Mapping[str, Path], root: Path) -> dict[str, Path]:
+    """Return HumanEva's clips without those of the empty room, unless the existing lists name these."""
+    with_people = {name: video for name, video in clips.items() if not is_background(name)}
+    if len(with_people) == len(clips):
+        return with_people
+    lists = [root / list_name(partition) for partition in PARTITIONS]
+    if naming := [file for file in lists if file.is_file() and "background" in read_text(file).lower()]:
+        log.warning(
+            "%s: names videos of the empty room (Background), in which a copy of the last frame is a perfect "
+            "prediction. Remove these lines", ", ".join(map(str, naming)),
+        )  # fmt: skip
+        return dict(clips)
+    if not with_people:
+        raise ValueError(f"root: expected videos of people in '{root}', got only the empty room. Add S1, S2 or S3.")
+    log.info("skipped %s of the empty room (Background)", amount(len(clips) - len(with_people), "video"))
+    return with_people
 
 
 def _files(root: Path) -> list[str]:

@@ -9,8 +9,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from vsr.utils.disk_space import announce_need
 from vsr.utils.download import InterruptedTransferError, download
 from vsr.utils.progress import SECONDS_BETWEEN_LINES, size_text
+from vsr.utils.text import amount
 
 log = logging.getLogger(__name__)
 
@@ -34,6 +36,7 @@ def fetch_archives(archives: Sequence[Archive], folder: Path, *, server: str, pa
     ``server`` is a key of their addresses. If some downloads fail, InterruptedTransferError lists them at the end, with
     ``page``, the official page.
     """
+    announce_downloads(archives, folder)
     files = []
     failures = []
     for archive in archives:
@@ -54,6 +57,13 @@ def fetch_archives(archives: Sequence[Archive], folder: Path, *, server: str, pa
             f"(see {page}) and copy them to {folder}"
         )
     return files
+
+
+def announce_downloads(archives: Sequence[Archive], folder: Path) -> None:
+    """Log the space for the missing archives whose size is known. Their images take as much again when unpacked."""
+    sizes = [archive.size for archive in archives if archive.size and not (folder / archive.file).is_file()]
+    if sizes:
+        announce_need(folder, 2 * sum(sizes), f"{amount(len(sizes), 'archive')} and their content")
 
 
 def refuse_file_as_root(root: Path) -> None:

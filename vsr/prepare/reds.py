@@ -19,7 +19,7 @@ from pathlib import Path
 
 from vsr.data.files.roots import absolute, existing
 from vsr.media.images import image_size
-from vsr.prepare.downloads import fetch_archives, refuse_file_as_root
+from vsr.prepare.downloads import announce_downloads, fetch_archives, refuse_file_as_root
 from vsr.prepare.jobs import images_in, run_jobs, target_folder
 from vsr.prepare.lmdb_writer import Recipe
 from vsr.prepare.outputs import lmdb_of, write_lines
@@ -41,6 +41,7 @@ from vsr.prepare.reds_files import (
     faults,
     unpack_missing,
 )
+from vsr.utils.disk_space import announce_need
 from vsr.utils.files import way_to, write_once
 from vsr.utils.text import and_more, require_known
 
@@ -107,6 +108,7 @@ def prepare_reds(options: RedsOptions, *, workers: int, dry_run: bool = False) -
     with target_folder(options.folder, recipe, dry_run=dry_run) as folder:
         for name, found in planned.items():
             log.info("%s: %d clips", folder / name, len(found))
+        _announce_copies(folder, planned, options)
         if dry_run:
             return Reds(folder, planned, {})
         sets = _sets(root, options, asked, dry_run=False)
@@ -132,6 +134,7 @@ def _download(root: Path, subsets: Sequence[str], server: str, *, dry_run: bool)
     missing = [archive for archive in archives if not (root / archive.file).is_file()]
     for archive in missing:
         log.info("%s: to be downloaded from %s", root / archive.file, archive.addresses[server])
+    announce_downloads(archives, root)
     return not missing
 
 
@@ -237,6 +240,19 @@ def _size(clip: Found) -> tuple[int, int]:
 
 
 # --- output --------------------------------------------------------------------------------------
+
+
+def _announce_copies(folder: Path, sets: Mapping[str, Mapping[str, Found]], options: RedsOptions) -> None:
+    """Log the space for copies of the frames, and for LMDBs of about their size. Links need none."""
+    asked = {"copies": options.regroup == "copy", "LMDBs": options.lmdb is not None}
+    kinds = [kind for kind, is_asked in asked.items() if is_asked]
+    clips = [clip for found in sets.values() for clip in found.values()]
+    if kinds and all(clip.folder.is_dir() for clip in clips):
+        size = sum(clip.frames * (clip.folder / images_in(clip.folder)[0]).stat().st_size for clip in clips)
+        announce_need(folder, len(kinds) * size, " and ".join(kinds))
+    else:
+        for kind in kinds:
+            log.info("%s: the %s need about as much space as the unpacked frames", folder, kind)
 
 
 def _place(target: Path, clips: Mapping[str, Found], *, copy: bool, workers: int) -> None:

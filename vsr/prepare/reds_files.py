@@ -170,8 +170,7 @@ def unpack_missing(
         if not wanted(subset) or sum(clip.complete for clip in have.values()) >= COUNTS[split]:
             continue
         for file in files:
-            names = safe_unpack(file, folder / file.stem, dry_run=dry_run)
-            log.info("%s: %d files %s %s", file, len(names), "would go into" if dry_run else "in", folder / file.stem)
+            names = safe_unpack(file, folder / file.stem, dry_run=dry_run, announce=dry_run)  # a dry pass comes first
             for name, unpacked in clips_in_archive(names, folder / file.stem).items():
                 both = {**unpacked, **{k: clip for k, clip in result.get(name, {}).items() if clip.complete}}
                 result[name] = dict(sorted(both.items()))

@@ -7,6 +7,7 @@ patches are used for training NAFSSR; for the layout see ``vsr.data.sets.paired_
 import functools
 import itertools
 import logging
+import math
 import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -19,6 +20,7 @@ from vsr.data.augment import Region
 from vsr.data.files.disparity import MULTIPLE, Disparity, read_disparity
 from vsr.data.files.roots import absolute
 from vsr.media.images import Frame, read_image
+from vsr.prepare.estimates import announce_images
 from vsr.prepare.jobs import run_jobs, target_folder
 from vsr.prepare.lmdb_sources import ImageToStore, Shared, Sources
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
@@ -130,6 +132,8 @@ def make_patches(
     target = Path(target)
     count = sum(len(patches.windows) for patches in plan)
     recipe = _recipe(sets, target) | {"scale": scale, "patches": count}
+    pixels = 2 * count * math.prod(PATCH) * (1 + scale**2)  # two views, in LQ and in GT
+    announce_images(target, _views(sets), images=4 * count, pixels=pixels, lmdb=lmdb)
     if lmdb is not None:
         images = tuple(functools.partial(_patch_images, patches) for patches in plan)
         sources = _MadeSources(sets[0].root, (), (), images)
@@ -209,6 +213,8 @@ def make_test_set(pairs: PairSet, target: str | Path, *, lmdb: str | None, worke
     known = [files for files in pairs.pairs if files.disparity]
     for files in known:  # before locking the folder, because corrected data may have other file names
         _disparity(files, multiple)
+    pixels = sum(2 * math.prod(files.size) // scale**2 for files in pairs.pairs for scale in _SUBSETS.values())
+    announce_images(target, _views([pairs]), images=2 * len(_SUBSETS) * len(pairs.pairs), pixels=pixels, lmdb=lmdb)
     with target_folder(
         target, recipe | {"lmdb": lmdb} | _maps(pairs), sources=_views([pairs]), dry_run=dry_run
     ) as folder:

@@ -23,6 +23,7 @@ from vsr.data.files.images import DiskStorage
 from vsr.data.files.names import check_template, first_duplicate
 from vsr.data.files.roots import existing, stem
 from vsr.media.images import image_size, read_image
+from vsr.prepare.estimates import announce_images
 from vsr.prepare.jobs import run_jobs, target_folder
 from vsr.prepare.lmdb_sources import CutSources
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
@@ -317,6 +318,10 @@ def write_cuts(
         OSError: The disk is full.
     """
     settings = {**(asdict(grid) if grid else {"whole": True}), **(made_with or {})}
+    for output in outputs:
+        parts = [region for cut in output.cuts for region in cut.parts.values()]
+        pixels = sum(region.height * region.width for region in parts)
+        announce_images(output.target, [cut.path for cut in output.cuts], images=len(parts), pixels=pixels, lmdb=lmdb)
     if lmdb is not None:
         for output in outputs:
             _write_lmdb(output, settings, lmdb, workers=workers, dry_run=dry_run)

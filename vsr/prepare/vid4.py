@@ -8,6 +8,7 @@ Source: Liu and Sun, On Bayesian Adaptive Video Super Resolution (TPAMI 2014).
 """
 
 import logging
+import math
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
@@ -18,6 +19,7 @@ from vsr.data.sets.vimeo90k_lr import reduced
 from vsr.media.images import image_size, read_image
 from vsr.prepare import vid4_copy
 from vsr.prepare.downloads import refuse_file_as_root
+from vsr.prepare.estimates import announce_images
 from vsr.prepare.gopro_sidd import opened
 from vsr.prepare.jobs import run_jobs, target_folder
 from vsr.prepare.outputs import write_image_once
@@ -160,6 +162,10 @@ def _provide(folder: Path, frames: Frames, kind: str | None, *, workers: int, dr
         jobs += [FrameJob(file, target, kind) for file, target in zip(files, targets[name], strict=True)]
     recipe = {"data": "Vid4", "kind": kind}
     with target_folder(folder, recipe, sources=[job.source for job in jobs], dry_run=dry_run):
+        sources = [job.source for job in jobs]
+        if kind is None:  # the reduced frames add little
+            pixels = sum(len(files) * math.prod(image_size(files[0])) for files in frames.values())
+            announce_images(folder, sources, images=len(jobs), pixels=pixels)
         if not dry_run:
             run_jobs(_write, jobs, workers=workers, what=str(folder), unit="frames")
     return targets

@@ -20,7 +20,8 @@ from vsr.data.files.roots import absolute, existing
 from vsr.data.sets.vimeo90k import FRAMES
 from vsr.data.sets.vimeo90k_lr import LR, check_kind, lmdb_of_lr, reduced
 from vsr.media.images import image_size, read_image
-from vsr.prepare.downloads import Archive, fetch_archives, refuse_file_as_root
+from vsr.prepare.downloads import Archive, announce_downloads, fetch_archives, refuse_file_as_root
+from vsr.prepare.estimates import announce_images
 from vsr.prepare.jobs import run_jobs, target_folder
 from vsr.prepare.lmdb_writer import Recipe
 from vsr.prepare.outputs import lmdb_of, quoted, write_image_once, write_lines
@@ -113,11 +114,12 @@ def prepare_vimeo90k(options: VimeoOptions, *, workers: int, dry_run: bool = Fal
     with target_folder(options.folder, recipe, dry_run=True) as folder:
         if options.download and dry_run and not (root / ARCHIVE.file).is_file():
             log.info("%s: to be downloaded from %s", root / ARCHIVE.file, ARCHIVE.addresses["csail"])
+            announce_downloads([ARCHIVE], root)
             return Vimeo(folder, folder / "unpacked", {}, options.scale)
         if options.download:
             fetch_archives([ARCHIVE], root, server="csail", page=PAGE)
         existing(str(root), "root")
-        _sequences(root, folder, dry_run=True)  # the data must exist before anything is written
+        _sequences(root, folder, dry_run=True, announce=True)  # the data must exist before anything is written
     with target_folder(options.folder, recipe, dry_run=dry_run) as folder:
         sequences = _sequences(root, folder, dry_run=dry_run)
         if sequences is None:  # in a dry run, before the archive is unpacked
@@ -133,6 +135,9 @@ def prepare_vimeo90k(options: VimeoOptions, *, workers: int, dry_run: bool = Fal
         }
         for kind, target in lr.items():
             check_kind(sequences, target, lmdb_of_lr(folder, kind, options.scale), kind, options.scale, sizes)
+            pixels = FRAMES * sum(height * width for height, width in sizes.values()) // options.scale**2
+            firsts = [sequences / name / "im1.png" for name in sizes]
+            announce_images(target, firsts, images=FRAMES * len(sizes), pixels=pixels)
         if dry_run:
             return Vimeo(folder, sequences, lists, options.scale, lr)
         for name, septuplets in lists.items():
@@ -148,15 +153,14 @@ def prepare_vimeo90k(options: VimeoOptions, *, workers: int, dry_run: bool = Fal
 # --- sources -------------------------------------------------------------------------------------
 
 
-def _sequences(root: Path, folder: Path, *, dry_run: bool) -> Path | None:
+def _sequences(root: Path, folder: Path, *, dry_run: bool, announce: bool = False) -> Path | None:
     """Return the folder sequences, unpacking the archive if necessary; None if a dry run would have to unpack it."""
     found = _find(root)
     if found is not None:
         return found
     archive = root / ARCHIVE.file
     if archive.is_file():
-        names = safe_unpack(archive, folder / "unpacked", dry_run=dry_run)
-        log.info("%s: %d files %s %s", archive, len(names), "would go into" if dry_run else "in", folder / "unpacked")
+        safe_unpack(archive, folder / "unpacked", dry_run=dry_run, announce=announce)
         if dry_run:
             return None
     found = _find(folder / "unpacked")

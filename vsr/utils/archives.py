@@ -6,7 +6,6 @@ import json
 import logging
 import os
 import re
-import shutil
 import stat
 import tarfile
 import zipfile
@@ -16,6 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 from typing import IO, Any
 
+from vsr.utils.disk_space import announce_need, free_bytes
 from vsr.utils.files import DISK_FULL, atomic_write, read_json, replacing, sync_disks
 from vsr.utils.progress import Progress, size_text
 
@@ -49,6 +49,7 @@ def safe_unpack(
     max_bytes: int = MAX_BYTES,
     max_members: int = MAX_MEMBERS,
     dry_run: bool = False,
+    announce: bool = True,
 ) -> list[str]:
     """Unpack a zip or tar archive (plain, gz, bz2 or xz) into a folder and return the paths of its files.
 
@@ -60,6 +61,7 @@ def safe_unpack(
         wanted: Returns whether to unpack a path; None: unpack all.
         max_bytes: Limit for all files together.
         dry_run: Check everything, write nothing.
+        announce: Log the space that the missing files need.
 
     Raises:
         FileNotFoundError: The archive does not exist.
@@ -79,10 +81,12 @@ def safe_unpack(
             chosen = [member for member in chosen if wanted(member.name)]
         names = [member.name for member in chosen]
         missing = [member for member in chosen if _size(folder / member.name) != member.size]
+        needed = sum(member.size for member in missing)
+        if announce and missing:
+            announce_need(folder, needed, f"{len(missing):,} files of {archive.name}")
         if dry_run or (identity in done and not missing):
             return names
-        needed = sum(member.size for member in missing)
-        if needed > _free(folder):
+        if needed > free_bytes(folder):
             raise _no_room(archive, folder, needed)
         progress = Progress(archive.name, len(chosen), unit="files")
         try:
@@ -202,15 +206,9 @@ def _checked(archive: Path, members: Iterator[_Member], max_bytes: int, max_memb
 def _no_room(archive: Path, folder: Path, needed: int) -> OSError:
     return OSError(
         errno.ENOSPC,
-        f"{folder}: no space left: unpacking {archive.name} needs {size_text(needed)}, {size_text(_free(folder))} are "
-        "free. Free some space and start the same command again",
+        f"{folder}: no space left: unpacking {archive.name} needs {size_text(needed)}, "
+        f"{size_text(free_bytes(folder))} are free. Free some space and start the same command again",
     )
-
-
-def _free(folder: Path) -> int:
-    while not folder.is_dir() and folder != folder.parent:
-        folder = folder.parent
-    return shutil.disk_usage(folder).free
 
 
 # --- writing -------------------------------------------------------------------------------------

@@ -357,6 +357,7 @@ def decode_video(
     compress: bool = True,
     deinterlace: str | None = None,
     only: Collection[int] | None = None,
+    change: Callable[[Frame], Frame] | None = None,
 ) -> int:
     """Write frames of a video into a folder, which appears when it is complete; return their number.
 
@@ -374,6 +375,7 @@ def decode_video(
         deep: Write 16 bits per channel if the video has more than 8; only for .png.
         compress: False: PNG files of twice the size, which are much faster to write and read.
         deinterlace, only: See ``frames_of_video``.
+        change: A function that each frame passes before it is written.
 
     Raises:
         ValueError: The file cannot be decoded completely.
@@ -391,7 +393,7 @@ def decode_video(
             for count, frame in enumerate(video_pictures(path, first, last, deep, deinterlace), start=1):
                 file = partial / f"{first + count - 1:0{digits}d}{suffix}"
                 if only is None or first + count - 1 in only:
-                    writing.append(pool.submit(_write, file, frame, parameters))
+                    writing.append(pool.submit(_write, file, change(frame) if change else frame, parameters))
                 if len(writing) > FRAMES_IN_FLIGHT:
                     writing.popleft().result()
                 if time.monotonic() - logged > SECONDS_BETWEEN_LINES:

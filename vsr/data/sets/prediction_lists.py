@@ -45,6 +45,11 @@ def humaneva_name(name: str) -> str:
     return "_".join(part for part in charades_name(name).split("/") if part.lower() != "image_data")
 
 
+def is_background(name: str) -> bool:
+    """Return whether a clip of HumanEva, named by ``humaneva_name``, shows only the empty room."""
+    return "background" in name.lower().split("_")
+
+
 # --- splits --------------------------------------------------------------------------------------
 
 
@@ -66,6 +71,7 @@ def split_by_hash(names: Sequence[str]) -> dict[str, list[str]]:
 
 def split_by_scene(names: Sequence[str]) -> dict[str, list[str]]:
     """Split HumanEva, keeping the cameras of a scene together; with three or more scenes no partition is empty."""
+    names = [name for name in names if not is_background(name)]
     scenes: dict[str, list[str]] = {}
     for name in names:
         scenes.setdefault(_CAMERA.sub("", name), []).append(name)

@@ -1,6 +1,6 @@
 """Extract the frames of Charades, and write lists of training, validation and test clips.
 
-    vsr data prepare charades ~/Downloads/Charades_v1_480.zip --root datasets/Charades
+    vsr data prepare charades ~/Downloads/Charades_v1_480.zip --root datasets/Charades --size 64
     vsr data prepare charades ~/Downloads/Charades_v1_rgb.tar --root datasets/Charades
 
 SOURCE is the zip of the videos, the tar of the frames, or a folder with the content of either. The output is
@@ -9,6 +9,8 @@ During the work, ROOT also holds files of the archive that are not converted yet
 val_list.csv and test_list.csv are checked; missing ones are written with 80, 10 and 10 % of the clips, by a hash of
 the name. The same command continues an interrupted run. --input_size and --frame_interval only determine which clips
 count as too short in the final summary.
+
+At their own size, the frames of all videos take some hundred GB. The command logs its estimate before it writes.
 """
 
 import argparse
@@ -22,6 +24,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("source", metavar="SOURCE", help="zip, tar or folder")
     parser.add_argument("--root", default="datasets/Charades", help="output folder (%(default)s)")
     parser.add_argument("--quality", type=int, default=95, help="JPEG quality, 1 to 100 (%(default)s)")
+    parser.add_argument(
+        "--size", type=int, metavar="PIXELS",
+        help="reduce the frames to this shorter side; the recipes need 64 (default: keep their size)",
+    )  # fmt: skip
     parser.add_argument("--input_size", type=int, default=10, help="input frames per sample (%(default)s)")
     parser.add_argument("--frame_interval", type=int, default=50, help="distance between input frames (%(default)s)")
     add_work(parser)
@@ -35,6 +41,7 @@ def run(given: argparse.Namespace) -> list[str]:
         given.source,
         given.root,
         quality=given.quality,
+        size=given.size,
         shortest=given.input_size * given.frame_interval + 1,
         workers=given.workers,
         dry_run=given.dry_run,

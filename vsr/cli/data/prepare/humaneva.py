@@ -6,7 +6,8 @@ ROOT/video/S1/Box_1_(C1).avi becomes ROOT/image/S1_Box_1_(C1)/000000.jpg ...; wi
 below ROOT are used, including S1/Image_Data/Box_1_(C1).avi of the official archives. Existing ROOT/train_list.csv,
 val_list.csv and test_list.csv are checked; missing ones are written with 80, 10 and 10 % of the scenes, keeping the
 cameras of a scene together. Existing clips are kept, and the same command continues an interrupted run. --input_size
-and --frame_interval only determine which clips count as too short in the final summary.
+and --frame_interval only determine which clips count as too short in the final summary. The videos of the empty room,
+in Background, are skipped.
 """
 
 import argparse
@@ -19,6 +20,10 @@ STOPPED = CONTINUES
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--root", default="datasets/HumanEva", help="folder of HumanEva (%(default)s)")
     parser.add_argument("--quality", type=int, default=95, help="JPEG quality, 1 to 100 (%(default)s)")
+    parser.add_argument(
+        "--size", type=int, metavar="PIXELS",
+        help="reduce the frames to this shorter side; the recipes need 64 (default: keep their size)",
+    )  # fmt: skip
     parser.add_argument("--input_size", type=int, default=10, help="input frames per sample (%(default)s)")
     parser.add_argument("--frame_interval", type=int, default=50, help="distance between input frames (%(default)s)")
     add_work(parser)
@@ -31,6 +36,7 @@ def run(given: argparse.Namespace) -> list[str]:
     return prepare_humaneva(
         given.root,
         quality=given.quality,
+        size=given.size,
         shortest=given.input_size * given.frame_interval + 1,
         workers=given.workers,
         dry_run=given.dry_run,

@@ -53,7 +53,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--flow", choices=FLOW_METHODS, help="also compute the optical flow of the sharp LQ frames; see `vsr data flow`"
     )
-    parser.add_argument("--flow_weights", metavar="FILE", help="raft: path of raft-small.pth")
+    parser.add_argument("--flow_weights", metavar="FILE", help="raft: path of raft-sintel.pth or raft-small.pth")
     parser.add_argument("--allow_incomplete", action="store_true", help="if clips are missing, use the complete ones")
     add_work(parser)
 

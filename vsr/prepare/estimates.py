@@ -1,0 +1,40 @@
+"""Estimate the space that prepared images will take, from a few of their sources."""
+
+import contextlib
+import statistics
+from collections.abc import Sequence
+from pathlib import Path
+
+import cv2
+
+from vsr.media.images import read_image
+from vsr.utils.disk_space import BLOCK, announce_need, spread
+
+SAMPLES = 6
+SIDE = 512  # pixels: the middle of an image stands for all of it
+RAW_BYTES = 3  # of a pixel
+
+
+def announce_images(
+    target: Path, sources: Sequence[Path], *, images: int, pixels: int, lmdb: str | None = None
+) -> None:
+    """Log the space for PNG files that are cut or reduced from ``sources``, or for their LMDB in the encoding ``lmdb``.
+
+    Args:
+        images: The number of all new images.
+        pixels: Their pixels, in total.
+    """
+    per_pixel = RAW_BYTES if lmdb == "raw" else _png_bytes_per_pixel(sources)
+    unused_ends = images * BLOCK / 2
+    announce_need(target, pixels * per_pixel + unused_ends, f"all its {images:,} images")
+
+
+def _png_bytes_per_pixel(sources: Sequence[Path]) -> float:
+    ratios = []
+    for source in spread(sources, SAMPLES):
+        with contextlib.suppress(ValueError, OSError):  # the job reports a damaged image, after it has done the others
+            image = read_image(source, most_bits=16)
+            top, left = (max(0, side - SIDE) // 2 for side in image.shape[:2])
+            middle = image[top : top + SIDE, left : left + SIDE]
+            ratios.append(len(cv2.imencode(".png", middle)[1]) / (middle.shape[0] * middle.shape[1]))
+    return statistics.fmean(ratios or [RAW_BYTES])
