@@ -127,8 +127,9 @@ def test_recipes_on_flickr1024_read_the_patches_that_their_command_prepares() ->
         scale = recipes.load(path).scale
         assert given.scale == [scale], path
         assert roots(path, "train") == {Path(given.output) / f"patches_x{scale}"}
-        test = Path(given.output) / "test" / "Flickr1024"
-        assert roots(path, "val") == {test / "hr", test / f"lr_x{scale}"}
+        for part in ("val", "test"):
+            folder = Path(given.output) / part / "Flickr1024"
+            assert roots(path, part) == {folder / "hr", folder / f"lr_x{scale}"}
 
 
 @pytest.mark.parametrize("path", TEST, ids=name)

@@ -4,6 +4,7 @@ Nothing here looks at vsr's networks: the formulas are what these are compared w
 """
 
 import itertools
+import math
 from collections.abc import Callable, Mapping
 from typing import Any
 
@@ -160,7 +161,17 @@ def u_net(a: Arguments, block: Callable[[int], int]) -> int:
 
 
 def nafnet(a: Arguments) -> int:
-    return u_net(a, naf_block)
+    def block(c: int) -> int:
+        total = naf_block(c)
+        if a.get("attention") == "eca":  # one kernel along the channels, of an odd length, in place of the 1x1 layer
+            total += (int((math.log2(c) + 1) / 2) | 1) - conv(c, c, 1)
+        if a.get("depthwise") == "doconv":  # a 9x9 matrix for each channel
+            total += 2 * c * 81
+        return total
+
+    widths = [a["width"] * 2**level for level in range(len(a["enc_blk_nums"]))]
+    on_skips = sum(2 * conv(2 * c, 2 * c, 1) for c in widths) if a.get("skip") == "fft" else 0
+    return u_net(a, block) + on_skips
 
 
 def baseline(a: Arguments) -> int:

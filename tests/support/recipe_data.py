@@ -14,6 +14,7 @@ from vsr.media.images import read_image, write_image
 from vsr.utils.resize import imresize
 
 SIDE = 48  # of most GT images; a multiple of all scales
+TEST_SETS = ("KITTI2012", "KITTI2015", "Middlebury", "Flickr1024")  # of stereo pairs
 COUNTS = {  # images that each set of this tree is measured on, by the names that the option files give the sets
     "REDS4": 4 * 5,
     "REDS4-inner": 4 * 3,
@@ -45,6 +46,7 @@ COUNTS = {  # images that each set of this tree is measured on, by the names tha
     "Middlebury_aside": 1,
     "Flickr1024": 2,
     "Flickr1024-test": 2,
+    "Flickr1024-val": 2,
     "BunnyVal": 22,
     "BunnyVal-inner": 20,
     "BunnyBegins": 18,
@@ -183,13 +185,13 @@ def _stereo(root: Path) -> None:
             for side, view in enumerate(views):
                 _write(root / f"patches_x{scale}" / f"{number:06d}" / f"hr{side}.png", view)
                 _write(root / f"patches_x{scale}" / f"{number:06d}" / f"lr{side}.png", imresize(view, 1 / scale))
-        for seed, name in enumerate(("KITTI2012", "KITTI2015", "Middlebury", "Flickr1024")):
+        for seed, name in enumerate([*(f"test/{name}" for name in TEST_SETS), "val/Flickr1024"]):
             views = made_pair((SIDE, 2 * SIDE), disparity=4, seed=10 * number + seed)
             for side, view in enumerate(views):
-                _write(root / "test" / name / "hr" / f"{number:04d}" / f"hr{side}.png", view)
+                _write(root / name / "hr" / f"{number:04d}" / f"hr{side}.png", view)
                 for scale in (2, 4):
                     low = imresize(view, 1 / scale)
-                    _write(root / "test" / name / f"lr_x{scale}" / f"{number:04d}" / f"lr{side}.png", low)
+                    _write(root / name / f"lr_x{scale}" / f"{number:04d}" / f"lr{side}.png", low)
 
 
 def _motorcycle(root: Path) -> None:

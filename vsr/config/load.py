@@ -15,6 +15,7 @@ from vsr.config.dialects.edvr_2019 import gpus_of_2019
 from vsr.config.dialects.fmanet_cfg import CFG_ADVICE, is_cfg
 from vsr.config.dump import to_data
 from vsr.config.from_python import Overrides, override_texts, read_dict
+from vsr.config.missing_sets import requiring_named_roots, without_missing_sets
 from vsr.config.named_files import Kind, find_stage
 from vsr.config.own_folder import in_own_folder
 from vsr.config.packaged import find_demo_data, option_file
@@ -38,16 +39,19 @@ def load_options(path: Source, overrides: Overrides = (), *, kind: Kind | None =
             file, or options that are loaded already.
         overrides: 'key.path=value' (or 'key:path=value') each, applied in this order, with values in YAML; null removes
             a loss, a metric or a data set. Or a dict: {'train.total_iter': 100}.
-        kind: 'train' or 'test': the recipes among which a ``base`` is searched that does not lie beside its file.
-            None: all recipes.
+        kind: What the options are for, 'train' or 'test'. A ``base`` that does not lie beside its file is searched
+            among the recipes of this kind, and sets with ``skip_if_missing`` are dropped if they are missing. None:
+            all recipes are searched, and all sets stay.
 
     Raises:
         FileNotFoundError: there is no such file.
         OptionError: the file has errors; lists all of them, one per line.
     """
     if isinstance(path, Options):
-        return load_options(to_data(path), overrides) if overrides else path
-    return read_options(path, overrides, kind)[0]
+        options = load_options(to_data(path), overrides) if overrides else path
+    else:
+        options = read_options(path, overrides, kind)[0]
+    return options if kind is None else without_missing_sets(options)
 
 
 def read_options(
@@ -57,7 +61,8 @@ def read_options(
     problems: list[str] = []
     checker = Checker()
     source = read_dict(path) if isinstance(path, Mapping) else option_file(path)
-    root = _merged(source, override_texts(overrides), kind, problems, checker)
+    texts = override_texts(overrides)
+    root = _merged(source, texts, kind, problems, checker)
     _expand_home(root.get("path"))
     find_stage(root)
     refuse_absent(root)
@@ -69,7 +74,8 @@ def read_options(
         problems[-1] += CFG_ADVICE
     if problems:
         raise OptionError(problems) from checker.cause
-    return in_own_folder(find_demo_data(options), root), root
+    options = requiring_named_roots(find_demo_data(options), texts)
+    return in_own_folder(options, root), root
 
 
 def _merged(

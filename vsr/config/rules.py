@@ -76,9 +76,10 @@ def _sets(facts: Facts, checker: Checker) -> None:
     if facts.get("train") and facts.get("datasets") is not None and "train" not in sets and not misnamed:
         text = "expected a data set 'train' for the section train, got none. Add datasets.train."
         checker.add(facts.where("datasets"), text)
-    if facts.get("datasets", "train", "test_only"):
-        text = "expected this key in a validation or test set, got it in the training set. Remove it."
-        checker.add(facts.where("datasets", "train", "test_only"), text)
+    for key in ("test_only", "skip_if_missing"):
+        if facts.get("datasets", "train", key):
+            text = "expected this key in a validation or test set, got it in the training set. Remove it."
+            checker.add(facts.where("datasets", "train", key), text)
     seen = {TOTALS.removesuffix(".csv"): TOTALS}  # the file with the totals of all sets
     for key in [key for key in sets if key != "train"]:
         name = facts.get("datasets", key, "name") or key

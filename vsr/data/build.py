@@ -11,6 +11,7 @@ from vsr.data.files.reading import reading_as
 from vsr.data.fingerprint import compared
 from vsr.data.grey import GreyDataset, with_grey_noise
 from vsr.data.known_files import known_files, parts_of
+from vsr.data.known_sets import with_advice
 from vsr.data.loading.bad_samples import ReplacingDataset
 from vsr.data.plain import completed
 from vsr.interfaces import DataSet, with_defaults
@@ -46,9 +47,12 @@ def build_dataset(
     Raises:
         ValueError, FileNotFoundError: As raised by the data set's constructor, with the section's name.
     """
-    try:
-        if isinstance(options, Mapping):
+    if isinstance(options, Mapping):
+        try:
             options = _section_of(options)
+        except ValueError as error:
+            raise ValueError(f"datasets.{key}: {error}") from error
+    try:
         stages = [stage.as_option() for stage in options.degradations]
         if stages and "degradations" not in parameters_of(DATASETS.get(options.dataset.type)):
             advice = "Remove them."
@@ -70,9 +74,9 @@ def build_dataset(
         if key == "train":
             _check_one_size(dataset, options.batch_size_per_gpu)
     except FileNotFoundError as error:
-        raise FileNotFoundError(f"datasets.{key}: {error}") from error
+        raise FileNotFoundError(f"datasets.{key}: {with_advice(error, options.dataset)}") from error
     except ValueError as error:
-        raise ValueError(f"datasets.{key}: {error}") from error
+        raise ValueError(f"datasets.{key}: {with_advice(error, options.dataset)}") from error
     for_training = key == "train"
     if with_defaults(dataset, DataSet, is_train=for_training).is_train != for_training:
         kinds = ("a training set (random samples)", "a test set (whole frames, in order)")

@@ -12,6 +12,7 @@ import torch
 
 from vsr import __version__
 from vsr.config import Options
+from vsr.config.missing_sets import without_missing_sets
 from vsr.config.published_match import match_recipe
 from vsr.config.schema import ValOptions
 from vsr.data.pairing.report import warn_of_faulty_pairs
@@ -98,6 +99,7 @@ def test(options: Options, *, named: bool | None = None) -> dict[str, list[Recor
 
 def run_test(options: Options, *, named: bool | None = None) -> Tested:
     """Do what ``test`` describes, and return all results."""
+    options = without_missing_sets(options)
     keys = _test_keys(options)
     device = dist.init(options.dist.timeout)
     try:

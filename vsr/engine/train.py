@@ -7,6 +7,7 @@ from contextlib import closing
 
 from vsr.config import Options
 from vsr.config.dialects.forks import warn_of_left_out
+from vsr.config.missing_sets import without_missing_sets
 from vsr.data.loading.bad_samples import BadSamples
 from vsr.engine import checkpoint
 from vsr.engine.guards.diverged import FaultWatch
@@ -57,6 +58,7 @@ def train(
     """
     if not isinstance(options, Options):
         raise TypeError(f"options: expected the result of vsr.load_options, got {options!r}. Call vsr.train instead.")
+    options = without_missing_sets(options)
     is_deterministic = options.training.deterministic  # options without that section fail before a folder is made
     began = began or time.monotonic()
     launch = Launch(device=dist.init(options.dist.timeout), force=force, began=began, earlier_stage=earlier_stage)

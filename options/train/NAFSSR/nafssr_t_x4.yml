@@ -24,9 +24,16 @@ datasets:
     flip_RGB: true
     batch_size_per_gpu: 4
     num_worker_per_gpu: 4
-  val:
+  val: # selects the best weights
+    name: Flickr1024-val
+    type: PairedStereoImageDataset
+    dataroot_gt: datasets/StereoSR/val/Flickr1024/hr
+    dataroot_lq: datasets/StereoSR/val/Flickr1024/lr_x4
+    skip_if_missing: true
+  test:
     name: Flickr1024-test
     type: PairedStereoImageDataset
+    test_only: true
     dataroot_gt: datasets/StereoSR/test/Flickr1024/hr
     dataroot_lq: datasets/StereoSR/test/Flickr1024/lr_x4
 

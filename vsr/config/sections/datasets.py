@@ -51,6 +51,8 @@ class DatasetOptions:
     name: str = option("", "measurement")
     # Use this set only in `vsr test`. Training does not validate on it, and does not select the best weights by it.
     test_only: bool = option(False, "measurement")
+    # Train or test without this validation or test set, with a warning, if its dataroot does not exist.
+    skip_if_missing: bool = option(False, "place")
     # Expected fingerprint of the images, as `vsr data check` prints it. vsr warns if the images have another
     # fingerprint. null: no check.
     fingerprint: str | None = option(None, "logs")

@@ -10,6 +10,7 @@
 # Only the memory is trained. To train all parameters: --set train.freeze=null
 # From the original experiment: data, crops, batch, augmentation, learning rate. The number of steps is vsr's choice. It
 # validated on a list ..._test10_GT.txt, of which only the name is known; this file uses all frames of REDS4.
+# To start from the authors' EDVR-M instead of training it: --set path.pretrain_network_g=edvr_m_reds_official
 name: EDVR_PixWise_x4_REDS
 model_type: VideoModel
 scale: 4

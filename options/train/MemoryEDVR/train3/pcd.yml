@@ -12,6 +12,7 @@
 # To train only the memory: --set 'train.freeze={except: [memory], pretrained: true}'
 # From the original experiment: data, crops, batch, augmentation, learning rate. The number of steps is vsr's choice. It
 # validated on a list ..._test10_GT.txt, of which only the name is known; this file uses all frames of REDS4.
+# To start from the authors' EDVR-L instead of training it: --set path.pretrain_network_g=edvr_l_reds_official
 name: EDVR_Crop5_x4_REDS
 model_type: VideoModel
 scale: 4
