@@ -5,7 +5,7 @@ from typing import Any
 
 import vsr
 from vsr.config.signatures import comments
-from vsr.registry import LOSSES, NETWORKS
+from vsr.registry import DATASETS, LOSSES, MODELS, NETWORKS, OPTIMIZERS, SCHEDULERS
 
 project = "vsr"
 release = vsr.__version__
@@ -24,6 +24,9 @@ autodoc_typehints = "description"
 napoleon_use_ivar = True
 vsr.archs.__all__ = sorted(NETWORKS.table)  # they are imported at first use
 vsr.losses.__all__ = ["build", *sorted(LOSSES.table)]
+vsr.data.__all__ += sorted(DATASETS.table)
+vsr.models.__all__ = ["build_model", "RestorationModel", *sorted(MODELS.table)]
+vsr.optim.__all__ += [*sorted(OPTIMIZERS.table), *sorted(SCHEDULERS.table)]
 
 
 def add_contents(app: Any, page: str, source: list[str]) -> None:

@@ -1,6 +1,7 @@
 """The commands of README.md, in order and as they stand, on small data and with short trainings.
 
-The first two blocks, an installation with a demo and the tests, are run by CI itself.
+The first two blocks, an installation with a demo and the tests, are run by CI itself. test_readme_systems.py runs the
+third.
 """
 
 import os
@@ -48,8 +49,8 @@ def blocks(language: str) -> list[str]:
 
 
 def commands() -> list[str]:
-    """Return the commands after the first two and those of the idea."""
-    return [line for block in blocks("sh")[3:] for line in block.splitlines()]
+    """Return the commands after the first two, those of the published systems and those of the idea."""
+    return [line for block in blocks("sh")[4:] for line in block.splitlines()]
 
 
 def save(network: dict, *paths) -> None:
@@ -84,12 +85,7 @@ def test_every_command_of_the_readme_runs(tmp_path):
     for line in commands():
         words = shlex.split(line, comments=True)
         short = ["--set", *SHORT] if "mine.yml" in words and {"train", "test", "check"} & set(words) else []
-        if words[0] == "torchrun":
-            command = [sys.executable, "-m", "torch.distributed.run", *words[1:], *short, "dist.timeout=60"]
-            status = subprocess.run(command, check=False, timeout=300).returncode
-        else:
-            status = main([*words[1:], *short])
-        assert status == 0, line
+        assert main([*words[1:], *short]) == 0, line
     for name in ("out.mp4", "restored/a.png", "sharp_compared.html", "results/edvr_bunny_x4/report.html"):
         assert (tmp_path / name).is_file()
 
@@ -99,7 +95,7 @@ def test_the_idea_of_the_readme_gives_a_table_in_an_empty_folder(tmp_path):
     (tmp_path / "idea.py").write_text(idea, encoding="utf-8")
     (tmp_path / "sweep.yml").write_text(sweep.replace("[0, 1, 2]", "[0]"), encoding="utf-8")
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join((".", str(ROOT)))}
-    for line in blocks("sh")[2].splitlines():
+    for line in blocks("sh")[3].splitlines():
         variable, *words = shlex.split(line, comments=True)
         assert variable == "PYTHONPATH=."
         short = ["--set", *SHORT] if "sweep" in words else []
