@@ -17,8 +17,11 @@ from vsr.config.published_match import match_recipe
 from vsr.config.schema import ValOptions
 from vsr.data.pairing.report import warn_of_faulty_pairs
 from vsr.engine.identities import identity_of_test
+from vsr.engine.machines.checks import check_data, check_model, check_restored, check_start
+from vsr.engine.machines.folders import check_results_folder, collect_pictures, pictures_folder
+from vsr.engine.machines.run_files import for_test
 from vsr.engine.run_folder import ResultsFolder
-from vsr.engine.stages import for_test, run_options
+from vsr.engine.stages import run_options
 from vsr.engine.validating.checks import check_val_options
 from vsr.engine.validating.evaluate import EvaluationSet, evaluate
 from vsr.engine.validating.frame_pictures import frame_writer
@@ -102,6 +105,7 @@ def run_test(options: Options, *, named: bool | None = None) -> Tested:
     options = without_missing_sets(options)
     keys = _test_keys(options)
     device = dist.init(options.dist.timeout)
+    check_start(options, "test")
     try:
         options = for_test(options, named=named)
         weights = find_checkpoint(str(options.path.pretrain_network_g))
@@ -143,6 +147,8 @@ def measure_restored(options: Options, restored: Path) -> dict[str, list[Record]
         )
     keys = _test_keys(options)
     device = dist.init(options.dist.timeout)
+    check_start(options, "test --restored")
+    check_restored(restored)
     # The stored options must not name weights or methods that had no part in these frames.
     val = replace(options.val, self_ensemble=False, flip_seq=False, tile=ValOptions().tile, save_img=True)
     options = replace(options, val=val, path=replace(options.path, pretrain_network_g=None))
@@ -202,8 +208,12 @@ def _test(
     for test_set in test_sets:
         check_val_options(test_set, model)
         test_set.check_memory(model)
+    check_data({part.key: part.dataset for part in test_sets})
+    if subject.weights:
+        check_model(model)
     folder.start(options)  # the test can run now; until here the previous results stay in place
     logs.to_file(root / TEST_LOG)
+    check_results_folder(root)
     if dist.is_main():
         write_identity(root, identity_of_test(model, subject.weights))
     warn_of_faulty_pairs({part.key: part.dataset for part in test_sets})
@@ -227,7 +237,8 @@ def _test(
             subject = replace(subject, restored_by=f"{subject.restored_by} (shifted in time: {shift})")
         if not subject.frames:
             published.append(_compare_with_published(model, part, results))
-            part.save_outputs(model, lambda name: frame_writer(root / PICTURES / name, options.val.suffix))
+            part.save_outputs(model, lambda name: frame_writer(pictures_folder(root) / name, options.val.suffix))
+        collect_pictures(root)
         model.compare(results.name, results.totals, results.baselines)
         if dist.is_main():
             fingerprints[results.name] = part.fingerprint
@@ -326,7 +337,7 @@ def saves(options: Options) -> bool:
 
 def pictures_of(part: EvaluationSet, root: Path) -> Path:
     """Return the folder of a set's restored frames."""
-    return root / PICTURES / part.name
+    return pictures_folder(root) / part.name
 
 
 def examples_of(part: EvaluationSet, model: RestorationModel, results: Results, pictures: Path) -> list[Example]:

@@ -15,6 +15,9 @@ from vsr.engine.guards.hangs import HangWatch
 from vsr.engine.guards.memory import memory_advice
 from vsr.engine.guards.stopping import StopRequest
 from vsr.engine.guards.unreached import warn_of_early_stop
+from vsr.engine.machines.checks import check_start
+from vsr.engine.machines.folders import check_run_folder
+from vsr.engine.machines.restarts import starts_over
 from vsr.engine.outcome import Ending, Outcome
 from vsr.engine.planning.early_finish import FinishRequest, drop_open_request
 from vsr.engine.planning.plan import Launch
@@ -55,6 +58,7 @@ def train(
 
     Raises:
         KeyboardInterrupt: After Ctrl-C, when the state is saved.
+        MachineLeftError: After a signal to the torchrun of another machine, when the state is saved.
     """
     if not isinstance(options, Options):
         raise TypeError(f"options: expected the result of vsr.load_options, got {options!r}. Call vsr.train instead.")
@@ -62,9 +66,12 @@ def train(
     is_deterministic = options.training.deterministic  # options without that section fail before a folder is made
     began = began or time.monotonic()
     launch = Launch(device=dist.init(options.dist.timeout), force=force, began=began, earlier_stage=earlier_stage)
+    check_start(options, "train")
+    fresh = starts_over(options.name, fresh=fresh)
     with closing(RunFolder(options, fresh=fresh)) as folder, deterministic(is_deterministic):
         logs.to_file(folder.root / TRAIN_LOG)
         log.info("run folder: %s", folder.root)
+        check_run_folder(folder, fresh=fresh)
         warn_of_left_out(options)
         while True:
             outcome = _train(start_run(options, folder, launch), folder)

@@ -11,6 +11,7 @@ from torch import Tensor, nn
 
 from vsr.data.inventory import compare_inventories
 from vsr.engine import checkpoint
+from vsr.engine.machines.run_files import weights_of_rank_0
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.states import abandoned
 from vsr.engine.validating.definitions import higher_is_better
@@ -170,7 +171,7 @@ class BestWeights:
         """Measure the file of the best weights, and store its value; without a finite value, drop the file."""
         set_name = self.selection.set
         metric = str(self.selection.metric)
-        entries = checkpoint_entries(self.file)
+        entries = checkpoint_entries(weights_of_rank_0(self.file))
         weights = entries.get("params", {})
         if self.model.inference_network is self.model.network_ema:
             weights = entries.get("params_ema") or weights

@@ -13,6 +13,7 @@ from vsr.config import Options
 from vsr.config.sections.datasets import validation_keys
 from vsr.engine.guards.below_input import warn_if_below_input
 from vsr.engine.guards.stopping import StopRequest
+from vsr.engine.machines.folders import collect_pictures
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.validating import verdict
 from vsr.engine.validating.best_weights import BestWeights, Remeasured, note_infinite_values
@@ -85,6 +86,7 @@ class Validation:
             log.info("step %d\n%s", step, results.table())
             self._show_first_frame(part, step)
             part.save_outputs(self.model, functools.partial(self._writer, step=step), stop=self.stop)
+            collect_pictures(self.folder.root, required=False)
             dist.wait_for_all()  # rank 0 needs minutes for the fingerprint of large sets
         if self.model.inference_network is self.model.network_ema:
             warn_of_lagging_average(self._train.ema_decay, step, "validation has measured")

@@ -10,6 +10,7 @@ from torch import Tensor
 
 from vsr.config.dump import to_data
 from vsr.config.sections.datasets import validation_keys
+from vsr.engine.machines.run_files import weights_of_rank_0
 from vsr.engine.validating.best_weights import BestWeights
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist
@@ -66,8 +67,9 @@ def measure_start(best: BestWeights, state: ValidationState) -> bool:
 
 def _starting_weights(model: RestorationModel, root: Path) -> dict[str, Tensor]:
     """Return the run's copy; for a run that an earlier version began, the checkpoint if it has all tensors; or {}."""
-    if (root / STARTING_WEIGHTS).exists():
-        return checkpoint_entries(root / STARTING_WEIGHTS).get("params", {})
+    kept = weights_of_rank_0(root / STARTING_WEIGHTS)
+    if kept.exists():
+        return checkpoint_entries(kept).get("params", {})
     path = model.options.path
     if not isinstance(path.pretrain_network_g, str):
         return {}

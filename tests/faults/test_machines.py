@@ -1,0 +1,322 @@
+"""Several machines, each with its own torchrun and folder: they compute one run, or report why they cannot."""
+
+import json
+import re
+import shutil
+import time
+from pathlib import Path
+
+import cv2
+import numpy as np
+import pytest
+import torch
+from kit import assert_same_run
+from two_machines import TEST, TRAIN, edit, free_port, run, started, succeed, torchrun, two_copies, wait_for
+
+from vsr.cli.main import main
+
+pytestmark = [pytest.mark.fault, pytest.mark.slow]
+RUN = Path("experiments/run")
+
+
+@pytest.fixture(scope="module")
+def undisturbed(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Return the run folder of two equal machines with a shared folder."""
+    machines = two_copies(tmp_path_factory.mktemp("undisturbed"))
+    output = succeed(machines, *TRAIN)
+    assert "not shared" not in output
+    return machines[0] / RUN
+
+
+def refusal(machines: tuple[Path, Path], *arguments: str, **named: object) -> str:
+    """Return the error of a start that both machines must refuse, and only rank 0 must report."""
+    first, second = run(machines, *arguments, **named)
+    assert 0 not in (first.status, second.status), first.output
+    logged = r"(?m)^\d\d:\d\d:\d\d (?:\[rank 1\] )?error: "  # torchrun repeats it at its end
+    assert [len(re.findall(logged, each.output)) for each in (first, second)] == [1, 0], first.output + second.output
+    assert "step 1/" not in first.output
+    return re.split(logged, first.output)[1]
+
+
+# ---- the check at the start ---------------------------------------------------------------------
+
+
+def test_other_options_and_code_are_named_together(tmp_path: Path) -> None:
+    machines = _, second = two_copies(tmp_path)
+    edit(second / "x.yml", "L1Loss", "MSELoss")
+    edit(second / "x.yml", "print_freq: 1", "print_freq: 2")
+    edit(second / "lab.py", "nn.ReLU()", "nn.Tanh()")
+    error = refusal(machines, *TRAIN, "--fresh")
+    assert "(rank 1):" in error
+    assert "train.losses.pixel.type is MSELoss, but L1Loss on rank 0" in error
+    assert "logger.print_freq is 2, but 1 on rank 0" in error
+    assert re.search(r"lab\.py has `.*nn\.Tanh\(\).*`, but `.*nn\.ReLU\(\).*` on rank 0", error)
+    assert not (second / RUN).exists()
+
+
+def test_missing_pictures_and_other_bytes_of_the_same_size_are_named(tmp_path: Path) -> None:
+    machines = _, second = two_copies(tmp_path)
+    (second / "train/0003.png").unlink()
+    for number, folder in enumerate(machines):
+        cv2.imwrite(str(folder / "val/extra.bmp"), np.full((32, 32, 3), 100 + number, np.uint8))
+    error = refusal(machines, *TRAIN, by_srun=True)
+    assert "datasets.train has 3 samples, but 4 on rank 0; lacks 1 file (gt/0003)" in error
+    assert "datasets.val has 1 file with other content than on rank 0 (gt/extra)" in error
+
+
+OWN_SET = """
+import numpy
+from vsr.registry import DATASETS
+
+@DATASETS.register
+class Own:
+    def __init__(self, *, file: str):
+        self.pictures = numpy.load(file)
+    def __len__(self):
+        return len(self.pictures)
+    def __getitem__(self, index):
+        return {"gt": self.pictures[index], "lq": self.pictures[index][:, ::2, ::2].copy()}
+"""
+
+
+def test_a_set_that_lists_no_files_is_compared_by_its_samples(tmp_path: Path) -> None:
+    machines = two_copies(tmp_path)
+    pictures = np.random.default_rng(0).random((3, 3, 16, 16), np.float32)
+    for folder in machines:
+        (folder / "own.py").write_text(OWN_SET)
+        np.save(folder / "all.npy", pictures)
+        pictures[2] = pictures[2, ::-1].copy()  # BGR has the same sum and norm
+    changes = ["imports=[lab, own]", "datasets.train={type: Own, file: all.npy, num_worker_per_gpu: 0}"]
+    error = refusal(machines, *TRAIN, "--set", *changes, by_srun=True)
+    assert "datasets.train returns other samples than on rank 0, at index 2" in error
+
+
+@pytest.mark.parametrize("command", [TRAIN, TEST], ids=["train", "test"])
+def test_other_weights_of_the_same_name_are_named(tmp_path: Path, undisturbed: Path, command: tuple[str, ...]) -> None:
+    machines = two_copies(tmp_path)
+    weights = torch.load(undisturbed / "models/net_g_8.pth", weights_only=True)["params"]
+    for folder in machines:
+        torch.save({"params": weights}, folder / "start.pth")
+        weights["body.2.bias"] += 0.01
+    error = refusal(machines, *command, "--set", "path.pretrain_network_g=start.pth", by_srun=True)
+    assert "network_g has loaded other weights than on rank 0: 1 tensor (body.2.bias)" in error
+
+
+def test_another_version_is_named(tmp_path: Path) -> None:
+    machines = _, second = two_copies(tmp_path)
+    with (second / "lab.py").open("a") as file:
+        file.write("from vsr.engine.machines import checks\nchecks.__version__ = '0.1.0'\n")
+    assert "the version of vsr is 0.1.0, but " in refusal(machines, *TRAIN, by_srun=True)
+
+
+def test_what_does_not_change_the_result_may_differ(tmp_path: Path, undisturbed: Path) -> None:
+    machines = first, second = two_copies(tmp_path)
+    for folder in machines:
+        edit(folder / "lab.py", "def reach(", f"HOME = {str(folder)!r}\n\ndef reach(")
+    edit(second / "lab.py", "    has_trained = False", '    """Mine."""\n    has_trained   = False  # yet')
+    assert main(["data", "lmdb", str(second / "train")]) == 0
+    shutil.rmtree(second / "train")
+    for path in (second / "val").iterdir():
+        cv2.imwrite(str(path), cv2.imread(str(path)), [cv2.IMWRITE_PNG_COMPRESSION, 0])
+    changes = ["datasets.train.dataroot_gt=train.lmdb", "datasets.val.timeout=99", "logger.keep_last=3"]
+    succeed(machines, *TRAIN, second=["--set", *changes])
+    assert_same_run(first / RUN, undisturbed, 8)
+
+
+def test_initial_weights_that_no_seed_fixes_are_those_of_rank_0(tmp_path: Path) -> None:
+    machines = two_copies(tmp_path)
+    for folder in machines:
+        edit(
+            folder / "lab.py",
+            "\n    def forward",
+            "        self.body[2].bias.data += os.urandom(4)[0] / 1e4 + time.time() % 1 / 1e2\n\n    def forward",
+        )
+    succeed(machines, *TRAIN, by_srun=True)
+
+
+# ---- without a shared folder --------------------------------------------------------------------
+
+
+def test_a_run_without_a_shared_folder_resumes_and_is_tested_with_all_pictures(
+    tmp_path: Path, undisturbed: Path
+) -> None:
+    machines = first, second = two_copies(tmp_path, shared=False)
+    for folder in machines:
+        (folder / "in_step_4").write_text("stop")
+    output = succeed(machines, *TRAIN)
+    assert re.search(r"the run folder \S+ is not shared with \S+ \(rank 1\)", output.partition("step 1/")[0])
+
+    assert "expected the newest state of the run on rank 0" in refusal((second, first), *TRAIN, by_srun=True)
+    assert "continuing after step 4" in succeed(machines, *TRAIN, "--set", "val.save_img=true", by_srun=True)
+    assert_same_run(first / RUN, undisturbed, 8)
+    assert len(list((first / RUN / "visualization").rglob("*.png"))) == 4
+
+    succeed(machines, *TEST, by_srun=True)
+    assert len(list((first / "results/run/visualization").rglob("*.png"))) == 4
+    assert not [path for name in ("results", "experiments") for path in (second / name).rglob("*.png")]
+    tested = (first / "results/run/V.csv").read_text().splitlines()
+    validated = (first / RUN / "validation/V.csv").read_text().splitlines()
+    assert [line.rpartition(",")[0] for line in tested] == validated  # without the column of the fingerprint
+
+
+def test_a_machine_that_has_only_helped_does_not_begin_the_run_again(tmp_path: Path) -> None:
+    first, second = two_copies(tmp_path, shared=False)
+    third, _ = two_copies(tmp_path / "new", shared=False)
+    succeed((first, second), *TRAIN, by_srun=True)
+    ended, _ = run((second, third), *TRAIN, by_srun=True)
+    assert ended.status == 1
+    assert re.search(rf"but they are in \S+:{re.escape(str(first / RUN))}, which is not shared", ended.output)
+    succeed((second, first), *TRAIN, "--fresh", "--set", "train.total_iter=2", by_srun=True)
+    assert "continuing after step 2" in succeed((second, first), *TRAIN, by_srun=True)
+
+
+def test_all_stages_train_alike_with_and_without_a_shared_folder(tmp_path: Path) -> None:
+    roots = []
+    for shared in (True, False):
+        machines = two_copies(tmp_path / str(shared), shared=shared)
+        for folder in machines:
+            (folder / "y.yml").write_text("base: x.yml\nname: second\npath: {pretrain_network_g: {stage: x.yml}}\n")
+        output = succeed(machines, "train", "-opt", "y.yml", "--all-stages", by_srun=True)
+        assert "verdict: psnr" in output
+        roots.append(machines[0] / "experiments/second")
+    assert_same_run(*roots, 8)
+    starts = [json.loads((root / "validation.json").read_text())["start"] for root in roots]
+    assert starts[0] == starts[1]
+
+
+def test_a_folder_that_shows_new_files_late_counts_as_shared(tmp_path: Path) -> None:
+    machines = first, second = two_copies(tmp_path, shared=False)
+    with started(machines, *TRAIN, by_srun=True, LATENESS="60") as (one, other):
+        wait_for(lambda: any((first / RUN).glob(".*.tmp")), one)
+        (second / "experiments").symlink_to(first / "experiments", target_is_directory=True)
+        assert (one.end().status, other.end().status) == (0, 0)
+        assert "not shared" not in one.output
+
+
+# ---- a machine is lost --------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("lost", "place"),
+    [
+        (1, "validation"),
+        pytest.param(0, "step_4", marks=pytest.mark.long),
+        pytest.param(0, "save", marks=pytest.mark.long),
+        pytest.param(0, "validation", marks=pytest.mark.long),
+        pytest.param(1, "step_4", marks=pytest.mark.long),
+    ],
+)
+def test_a_lost_machine_ends_the_other(tmp_path: Path, undisturbed: Path, lost: int, place: str) -> None:
+    machines = two_copies(tmp_path)
+    (machines[lost] / f"in_{place}").write_text("lost")
+    timeout = 4
+    with started(machines, *TRAIN, "--set", f"dist.timeout={timeout}") as both:
+        other = both[1 - lost]
+        wait_for(lambda: not (machines[lost] / f"in_{place}").exists(), other)
+        began = time.monotonic()
+        wait_for(lambda: "another process of the run has ended, or does not answer" in other.output, other)
+        assert time.monotonic() - began < 3 * timeout
+        assert other.end().status == 1
+    output = succeed(machines, *TRAIN, by_srun=True)
+    assert lost == 0 or f"continuing after step {3 if place == 'step_4' else 8}" in output
+    assert_same_run(machines[0] / RUN, undisturbed, 8)
+
+
+def test_a_validation_that_is_slower_than_the_timeout_continues(tmp_path: Path) -> None:
+    machines = _, second = two_copies(tmp_path)
+    (second / "in_validation").write_text("5")
+    succeed(machines, *TRAIN, "--set", "dist.timeout=4")
+
+
+@pytest.mark.long
+def test_a_process_that_is_blocked_by_the_folder_of_a_lost_machine_ends(tmp_path: Path) -> None:
+    machines = first, _ = two_copies(tmp_path)
+    (first / "in_save").write_text("1000")
+    with started(machines, *TRAIN, "--set", "dist.timeout=4", by_srun=True) as (one, other):
+        wait_for(lambda: not (first / "in_save").exists(), one)
+        other.kill()
+        ended = one.end()
+    assert ended.status == 1
+    assert "this one is still blocked" in ended.output
+
+
+# ---- a machine is taken back --------------------------------------------------------------------
+
+
+def test_only_the_machine_that_stays_changes_its_status(tmp_path: Path) -> None:
+    machines = first, second = two_copies(tmp_path)
+    (second / "in_step_4").write_text("taken back")
+    staying, leaving = run(machines, *TRAIN)
+    assert staying.status == 1
+    assert re.search(r"exitcode\s*: 75", staying.output)
+    assert "(rank 1) got a signal, and the run has stopped after step 4" in staying.output
+    assert "got a signal, and" not in leaving.output
+    assert json.loads((first / RUN / "PREEMPTED").read_text())["step"] == 4
+
+
+def test_a_signal_to_one_task_of_srun_keeps_status_0(tmp_path: Path) -> None:
+    machines = first, second = two_copies(tmp_path)
+    (second / "in_step_4").write_text("stop")
+    succeed(machines, *TRAIN, by_srun=True)
+    assert (first / RUN / "PREEMPTED").exists()
+
+
+@pytest.mark.long
+def test_a_machine_comes_back_with_the_command_of_the_manual(tmp_path: Path, undisturbed: Path) -> None:
+    first, second = two_copies(tmp_path)
+    (second / "in_step_4").write_text("taken back")
+    options = ["--nnodes=2", "--max-restarts=100", "--rdzv-backend=c10d", f"--rdzv-endpoint=127.0.0.1:{free_port()}"]
+    machines = []
+
+    def start(folder: Path, *, is_host: bool) -> None:
+        own = [*options, f"--rdzv-conf=is_host={int(is_host)}"]
+        machines.append(torchrun(folder, own, [*TRAIN, "--fresh"], TORCH_DISABLE_SHARE_RDZV_TCP_STORE="1"))
+
+    try:
+        start(first, is_host=True)
+        start(second, is_host=False)
+        assert machines[1].end().status == 1
+        start(second, is_host=False)
+        assert (machines[0].end().status, machines[2].end().status) == (0, 0)
+    finally:
+        for machine in machines:
+            machine.kill()
+    assert "continuing after step 4" in (first / RUN / "train.log").read_text()
+    assert [path.name for path in (first / "experiments").iterdir()] == ["run"]  # --fresh has applied only once
+    assert_same_run(first / RUN, undisturbed, 8)
+
+
+# ---- the first cause ----------------------------------------------------------------------------
+
+
+def test_a_mistake_of_one_machine_is_reported_on_both_at_once(tmp_path: Path) -> None:
+    machines = _, second = two_copies(tmp_path)
+    (second / "lab.py").unlink()
+    ended = run(machines, *TRAIN, "--set", "dist.timeout=600")
+    assert [each.status for each in ended] == [1, 1]
+    assert re.search(r"\(rank 1\) could not start: .*No module named 'lab'", ended[0].output, re.DOTALL)
+    assert re.search(r"\[rank 1\] error: .*No module named 'lab'", ended[1].output, re.DOTALL)
+
+
+def test_a_mistake_of_all_machines_is_reported_once(tmp_path: Path) -> None:
+    first, second = run(two_copies(tmp_path), *TRAIN, "--set", "train.total_itre=3", by_srun=True)
+    assert (first.status, second.status) == (1, 1)
+    assert "total_itre" in first.output
+    assert second.output == ""
+
+
+NCCL_FAILS = """
+def failing(*_, **__):
+    raise torch.distributed.DistBackendError("NCCL error: unhandled cuda error. Last error: invalid device ordinal")
+torch.distributed.all_gather = failing
+"""
+
+
+def test_a_fault_of_nccl_in_all_ranks_is_the_root_cause(tmp_path: Path) -> None:
+    machines = two_copies(tmp_path)
+    for folder in machines:
+        with (folder / "lab.py").open("a") as file:
+            file.write(NCCL_FAILS)
+    for ended in run(machines, *TRAIN):
+        assert "invalid device ordinal" in ended.output.partition("Root Cause")[2]
+        assert "another process" not in ended.output
