@@ -88,7 +88,7 @@ def __getattr__(name: str) -> Any:
         return getattr(importlib.import_module(_LAZY[name]), name)
     if name in _SUBPACKAGES:
         return importlib.import_module(f"vsr.{name}")
-    raise AttributeError(f"module 'vsr' has no attribute '{name}'")
+    raise AttributeError(f"module 'vsr' has no attribute '{name}'. Its functions and classes: {', '.join(_LAZY)}")
 
 
 def __dir__() -> list[str]:
