@@ -2,6 +2,7 @@
 
 import contextlib
 from collections.abc import Iterator
+from typing import Any
 
 import torch
 from torch import Tensor, nn
@@ -17,7 +18,22 @@ TOLERANCE = 1e-5  # of a tensor's norm: GPUs of different kinds may round an upd
 def parallel(network: nn.Module, device: torch.device, *, find_unused: bool = False) -> DistributedDataParallel:
     """Wrap a network on ``device`` so that each backward pass averages its gradients over all processes."""
     devices = [device.index] if device.type == "cuda" else None
-    return DistributedDataParallel(network, device_ids=devices, find_unused_parameters=find_unused)
+    wrapper = DistributedDataParallel(network, device_ids=devices, find_unused_parameters=find_unused)
+    if device.type == "cpu" and dist.world_size() > 2:
+        wrapper.register_comm_hook(None, _average_in_float64)
+    return wrapper
+
+
+def _average_in_float64(_: None, bucket: torch_dist.GradBucket) -> torch.futures.Future[Tensor]:
+    """Average gradients so that the order of the sum does not show in float32.
+
+    That order depends on a gradient's place in its bucket, and DDP arranges the buckets anew after its first step. So
+    the first step of a resumed run would round differently. The sum of two processes has only one order.
+    """
+    gradients = bucket.buffer()
+    count = dist.world_size()
+    work: Any = torch_dist.all_reduce(gradients.double(), async_op=True)
+    return work.get_future().then(lambda total: gradients.copy_(total.value()[0] / count))
 
 
 def averaging(network: nn.Module, *, now: bool) -> contextlib.AbstractContextManager[None]:
