@@ -105,7 +105,7 @@ def read(words: list[str]) -> argparse.Namespace | None:
             raise ValueError(f"{name}: expected one of its commands, got {rest[0]}")
         return None if is_group else make_parser(name).parse_args(rest)
     if program == "sbatch":
-        return make_parser("train").parse_args(rest[1:])
+        return make_parser("train").parse_args(rest[rest.index("scripts/slurm_train.sh") + 1 :])
     if program.startswith("scripts/"):
         source = (ROOT / program).read_text(encoding="utf-8")
         assert all(f'"{word}"' in source for word in rest if word.startswith("-")), f"flags of {program}"

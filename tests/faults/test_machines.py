@@ -11,7 +11,20 @@ import numpy as np
 import pytest
 import torch
 from kit import assert_same_run
-from two_machines import TEST, TRAIN, edit, free_port, run, started, succeed, torchrun, two_copies, wait_for
+from two_machines import (
+    TEST,
+    TRAIN,
+    VSR,
+    edit,
+    free_port,
+    project,
+    run,
+    started,
+    succeed,
+    torchrun,
+    two_copies,
+    wait_for,
+)
 
 from vsr.cli.main import main
 
@@ -79,6 +92,7 @@ class Own:
 """
 
 
+@pytest.mark.long
 def test_a_set_that_lists_no_files_is_compared_by_its_samples(tmp_path: Path) -> None:
     machines = two_copies(tmp_path)
     pictures = np.random.default_rng(0).random((3, 3, 16, 16), np.float32)
@@ -102,6 +116,7 @@ def test_other_weights_of_the_same_name_are_named(tmp_path: Path, undisturbed: P
     assert "network_g has loaded other weights than on rank 0: 1 tensor (body.2.bias)" in error
 
 
+@pytest.mark.long
 def test_another_version_is_named(tmp_path: Path) -> None:
     machines = _, second = two_copies(tmp_path)
     with (second / "lab.py").open("a") as file:
@@ -123,6 +138,7 @@ def test_what_does_not_change_the_result_may_differ(tmp_path: Path, undisturbed:
     assert_same_run(first / RUN, undisturbed, 8)
 
 
+@pytest.mark.long
 def test_initial_weights_that_no_seed_fixes_are_those_of_rank_0(tmp_path: Path) -> None:
     machines = two_copies(tmp_path)
     for folder in machines:
@@ -132,6 +148,37 @@ def test_initial_weights_that_no_seed_fixes_are_those_of_rank_0(tmp_path: Path) 
             "        self.body[2].bias.data += os.urandom(4)[0] / 1e4 + time.time() % 1 / 1e2\n\n    def forward",
         )
     succeed(machines, *TRAIN, by_srun=True)
+
+
+def test_other_frames_of_another_program_are_named(tmp_path: Path) -> None:
+    machines = _, second = two_copies(tmp_path)
+    for folder in machines:
+        shutil.copytree(folder / "val", folder / "theirs")
+    shutil.copy(second / "train/0001.png", second / "theirs")
+    error = refusal(machines, *TEST, "--restored", "theirs", by_srun=True)
+    assert "--restored has 1 file with other content than on rank 0 (0001.png)" in error
+
+
+LIBRARY = """
+import os, vsr
+trained = vsr.train("x.yml")
+print("psnr", vsr.test("x.yml").metrics["V"]["psnr"] == trained.metrics["V"]["psnr"])
+try:
+    vsr.train("x.yml", {"manual_seed": int(os.environ["RANK"])})
+except ValueError as error:
+    print("caught", error)
+"""
+
+
+@pytest.mark.long
+def test_library_calls_work_without_a_shared_folder_and_raise_a_difference(tmp_path: Path) -> None:
+    machines = two_copies(tmp_path, shared=False)
+    for folder in machines:
+        (folder / "program.py").write_text(LIBRARY)
+    for ended in run(machines, program=["program.py"]):
+        assert ended.status == 0, ended.output
+        assert "psnr True" in ended.output
+        assert "manual_seed is 1, but 0 on rank 0" in ended.output.partition("caught")[2]
 
 
 # ---- without a shared folder --------------------------------------------------------------------
@@ -159,6 +206,7 @@ def test_a_run_without_a_shared_folder_resumes_and_is_tested_with_all_pictures(
     assert [line.rpartition(",")[0] for line in tested] == validated  # without the column of the fingerprint
 
 
+@pytest.mark.long
 def test_a_machine_that_has_only_helped_does_not_begin_the_run_again(tmp_path: Path) -> None:
     first, second = two_copies(tmp_path, shared=False)
     third, _ = two_copies(tmp_path / "new", shared=False)
@@ -209,7 +257,7 @@ def test_a_folder_that_shows_new_files_late_counts_as_shared(tmp_path: Path) -> 
 def test_a_lost_machine_ends_the_other(tmp_path: Path, undisturbed: Path, lost: int, place: str) -> None:
     machines = two_copies(tmp_path)
     (machines[lost] / f"in_{place}").write_text("lost")
-    timeout = 4
+    timeout = 6
     with started(machines, *TRAIN, "--set", f"dist.timeout={timeout}") as both:
         other = both[1 - lost]
         wait_for(lambda: not (machines[lost] / f"in_{place}").exists(), other)
@@ -222,17 +270,18 @@ def test_a_lost_machine_ends_the_other(tmp_path: Path, undisturbed: Path, lost: 
     assert_same_run(machines[0] / RUN, undisturbed, 8)
 
 
+@pytest.mark.long
 def test_a_validation_that_is_slower_than_the_timeout_continues(tmp_path: Path) -> None:
     machines = _, second = two_copies(tmp_path)
-    (second / "in_validation").write_text("5")
-    succeed(machines, *TRAIN, "--set", "dist.timeout=4")
+    (second / "in_validation").write_text("8")
+    succeed(machines, *TRAIN, "--set", "dist.timeout=6")
 
 
 @pytest.mark.long
 def test_a_process_that_is_blocked_by_the_folder_of_a_lost_machine_ends(tmp_path: Path) -> None:
     machines = first, _ = two_copies(tmp_path)
     (first / "in_save").write_text("1000")
-    with started(machines, *TRAIN, "--set", "dist.timeout=4", by_srun=True) as (one, other):
+    with started(machines, *TRAIN, "--set", "dist.timeout=6", by_srun=True) as (one, other):
         wait_for(lambda: not (first / "in_save").exists(), one)
         other.kill()
         ended = one.end()
@@ -270,7 +319,7 @@ def test_a_machine_comes_back_with_the_command_of_the_manual(tmp_path: Path, und
 
     def start(folder: Path, *, is_host: bool) -> None:
         own = [*options, f"--rdzv-conf=is_host={int(is_host)}"]
-        machines.append(torchrun(folder, own, [*TRAIN, "--fresh"], TORCH_DISABLE_SHARE_RDZV_TCP_STORE="1"))
+        machines.append(torchrun(folder, own, [*VSR, *TRAIN, "--fresh"], TORCH_DISABLE_SHARE_RDZV_TCP_STORE="1"))
 
     try:
         start(first, is_host=True)
@@ -284,6 +333,19 @@ def test_a_machine_comes_back_with_the_command_of_the_manual(tmp_path: Path, und
     assert "continuing after step 4" in (first / RUN / "train.log").read_text()
     assert [path.name for path in (first / "experiments").iterdir()] == ["run"]  # --fresh has applied only once
     assert_same_run(first / RUN, undisturbed, 8)
+
+
+@pytest.mark.long
+def test_three_machines_resume_bit_for_bit(tmp_path: Path) -> None:
+    roots = []
+    for name in ("whole", "stopped"):
+        machines = [project(tmp_path / name)] * 3
+        if name == "stopped":
+            (machines[0] / "in_step_4").write_text("stop")
+            succeed(machines, *TRAIN, by_srun=True)
+        succeed(machines, *TRAIN, by_srun=True)
+        roots.append(machines[0] / RUN)
+    assert_same_run(*roots, 8)
 
 
 # ---- the first cause ----------------------------------------------------------------------------

@@ -25,6 +25,7 @@ from torch import nn
 from vsr.engine import checkpoint
 from vsr.engine.machines import folders
 from vsr.models.restoration import RestorationModel
+from vsr.processes import dist
 from vsr.registry import NETWORKS
 
 folders.LATENESS = float(os.environ.get("LATENESS", 0.2))
@@ -48,7 +49,6 @@ def reach(place):
             time.sleep(float(action))
 
 
-from vsr.processes import dist
 train_step, save = RestorationModel.train_step, checkpoint.save
 RestorationModel.train_step = lambda self, batches, step: reach(f"step_{step}") or train_step(self, batches, step)
 checkpoint.save = lambda *arguments, **named: reach("save") or save(*arguments, **named)
@@ -83,6 +83,7 @@ val: {metrics: {psnr: {type: calculate_psnr, crop_border: 0}}}
 logger: {use_tb_logger: false, print_freq: 1}
 dist: {timeout: 60}
 """
+VSR = ("-m", "vsr")
 TRAIN = ("train", "-opt", "x.yml")
 TEST = ("test", "-opt", "x.yml")
 
@@ -153,26 +154,32 @@ class Machine:
 
 
 def torchrun(folder: Path, options: Sequence[str], arguments: Sequence[str], **environment: str) -> Machine:
-    words = ["-m", "torch.distributed.run", "--nproc_per_node=1", "--local-addr=127.0.0.1", *options, "-m", "vsr"]
+    words = ["-m", "torch.distributed.run", "--nproc_per_node=1", "--local-addr=127.0.0.1", *options]
     return Machine(folder, [*words, *arguments], **environment)
 
 
 @contextlib.contextmanager
 def started(
-    folders: Sequence[Path], *arguments: str, second: Sequence[str] = (), by_srun: bool = False, **environment: str
+    folders: Sequence[Path],
+    *arguments: str,
+    second: Sequence[str] = (),
+    by_srun: bool = False,
+    program: Sequence[str] = VSR,
+    **environment: str,
 ) -> Iterator[list[Machine]]:
     """Start vsr in each folder, with ranks in this order; ``second``: more arguments for the second machine."""
     port, machines = free_port(), []
     try:
         for rank, folder in enumerate(folders):
-            own = [*arguments, *(second if rank == 1 else ())]
+            own = [*program, *arguments, *(second if rank == 1 else ())]
             if by_srun:
                 task = {
-                    "SLURM_JOB_ID": "1", "SLURM_STEP_ID": "0", "SLURM_NTASKS": "2", "SLURM_TASKS_PER_NODE": "1(x2)",
+                    "SLURM_JOB_ID": "1", "SLURM_STEP_ID": "0", "SLURM_NTASKS": str(len(folders)),
+                    "SLURM_TASKS_PER_NODE": f"1(x{len(folders)})",
                     "SLURM_PROCID": str(rank), "SLURM_NODEID": str(rank), "SLURM_LOCALID": "0",
                     "MASTER_ADDR": "127.0.0.1", "MASTER_PORT": str(port),
                 }  # fmt: skip
-                machines.append(Machine(folder, ["-m", "vsr", *own], **task, **environment))
+                machines.append(Machine(folder, own, **task, **environment))
             else:
                 options = ["--nnodes=2", f"--node-rank={rank}", "--master-addr=127.0.0.1", f"--master-port={port}"]
                 machines.append(torchrun(folder, options, own, **environment))
@@ -188,9 +195,9 @@ def run(folders: Sequence[Path], *arguments: str, **named: object) -> list[Ended
 
 
 def succeed(folders: Sequence[Path], *arguments: str, **named: object) -> str:
-    """Run vsr to status 0 on both machines; return the output of the first."""
+    """Run vsr to status 0 on all machines; return the output of the first."""
     ended = run(folders, *arguments, **named)
-    assert [each.status for each in ended] == [0, 0], "".join(each.output for each in ended)
+    assert not any(each.status for each in ended), "".join(each.output for each in ended)
     return ended[0].output
 
 

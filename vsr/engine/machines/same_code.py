@@ -4,6 +4,7 @@ import ast
 import contextlib
 import difflib
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 
 from vsr.config import Options
@@ -11,6 +12,8 @@ from vsr.engine.machines.same_options import SHOWN, place_mark
 from vsr.processes import dist
 from vsr.runs.origin import digest_of
 from vsr.utils.text import some
+
+Line = tuple[str, str]  # as it is written, and with a ``place_mark`` for each path that exists on its machine
 
 _NOT_THE_USERS = frozenset({"torch", "sitecustomize", "usercustomize", *sys.stdlib_module_names})
 
@@ -30,9 +33,9 @@ def code_differences(options: Options) -> list[str]:
 
     code = {name: _code_lines(text) for name, text in sources.items() if name in asked}
     first_code = dist.broadcast_json(code)
-    edited = [name for name in unequal if code[name] != first_code[name]]
-    of_vsr = [name for name in edited if name.startswith("vsr/")]
-    found = [f"{name} {_first_change(first_code[name], code[name])}" for name in edited if name not in of_vsr]
+    changes = {name: change for name in unequal if (change := _first_change(first_code[name], code[name]))}
+    of_vsr = [name for name in changes if name.startswith("vsr/")]
+    found = [f"{name} {change}" for name, change in changes.items() if name not in of_vsr]
     if of_vsr:
         found.insert(0, f"vsr itself is of another commit, or was edited: {some(of_vsr)}")
     return found
@@ -58,22 +61,31 @@ def _file_name(module: str, file: Path) -> str:
     return "/".join(file.parts[-depth:])
 
 
-def _code_lines(text: str) -> list[str]:
-    """Return the lines of a file in one layout, without what has no effect or belongs to this machine."""
+def _code_lines(text: str) -> list[Line]:
+    """Return the lines of a file in one layout, without comments and docstrings."""
     try:
         tree = ast.parse(text)
     except (SyntaxError, ValueError):  # it was edited after the import
-        return text.splitlines()
+        return [(line, line) for line in text.splitlines()]
     for node in ast.walk(tree):
         if isinstance(node, ast.Module | ast.ClassDef | ast.FunctionDef) and ast.get_docstring(node) is not None:
             del node.body[0]
-        elif isinstance(node, ast.Constant) and isinstance(node.value, str) and (mark := place_mark(node.value)):
+    as_written = ast.unparse(tree)
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Constant) and isinstance(node.value, str) and (mark := place_mark(node.value)):
             node.value = f"<{mark}>"
-    return [line for line in ast.unparse(tree).splitlines() if line.strip()]
+    lines = zip(as_written.splitlines(), ast.unparse(tree).splitlines(), strict=False)
+    return [(line, marked) for line, marked in lines if line.strip()]
 
 
-def _first_change(first: list[str], own: list[str]) -> str:
-    """Describe the first line that differs."""
+def _first_change(first_lines: Sequence[Line], own_lines: Sequence[Line]) -> str:
+    """Describe the first line that differs in more than its paths; '' if there is none."""
+    first = [line for line, _ in first_lines]
+    written = set(first)
+    by_marks = {marked: line for line, marked in first_lines}
+    own = [line if line in written else by_marks.get(marked, line) for line, marked in own_lines]
+    if own == first:
+        return ""
     changes = difflib.SequenceMatcher(None, first, own).get_opcodes()
     kind, first_index, _, own_index, _ = next(change for change in changes if change[0] != "equal")
     if kind == "delete":
