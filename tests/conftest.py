@@ -92,6 +92,15 @@ def _log_files_are_closed() -> Iterator[None]:
     logs.close_files_in(Path("/"))
 
 
+@pytest.fixture(autouse=True)
+def _without_probes(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Skip the probe that ends a run: it adds a quarter to a tiny training, and tests that count calls would see it."""
+    with pytest.MonkeyPatch.context() as patch:
+        if not request.node.get_closest_marker("probes"):
+            patch.setattr("vsr.engine.probing.recording.RunRecorder.end", lambda *_, **__: None)
+        yield
+
+
 @pytest.fixture
 def clips(tmp_path: Path) -> Path:
     """A root with the training clips train/a, train/b and the clips val/c, val/d, of 32x48 frames."""

@@ -46,6 +46,7 @@ LAYERS = {
     "optim": 4,
     "inference": 4,
     "runs": 4,  # low enough for vsr.weights, which finds checkpoints in run folders
+    "_legacy.code_digests": 4.5,  # judges the runs that have no probe
     "weights": 5,
     "models": 6,
     "reports": 7,

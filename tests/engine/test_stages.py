@@ -5,13 +5,14 @@ from pathlib import Path
 
 import pytest
 import torch
+from edits import edit_window_net
 
 from vsr.config import load_options
 from vsr.engine.stages import for_test, starting_weights, trained_weights
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.runs.budget import Budget, write_budget
-from vsr.runs.identity import read_identity, write_identity
+from vsr.runs.identity import read_identity
 from vsr.weights.load import read_weights
 
 STILL = ["train.optim_g.lr=0.0", "train.scheduler=null", "train.total_iter=1"]
@@ -86,7 +87,8 @@ def test_mistakes_in_the_stage_are_reported_like_others(tiny: Path) -> None:
         load_options(tiny, ["path.pretrain_network_g=3"])
 
 
-def test_a_stage_that_was_not_trained_as_its_file_says_is_reported(tiny, tmp_path, caplog):
+@pytest.mark.probes
+def test_a_stage_that_was_not_trained_as_its_file_says_is_reported(tiny, tmp_path, caplog, monkeypatch):
     tiny.write_text(tiny.read_text().replace("total_iter: 8", "total_iter: 1"))
     train(load_options(tiny))
     options = load_options(tiny, second(tiny))
@@ -94,8 +96,7 @@ def test_a_stage_that_was_not_trained_as_its_file_says_is_reported(tiny, tmp_pat
     assert "were not trained as" not in caplog.text
 
     root = tmp_path / "experiments/tiny"
-    identity = read_identity(root)
-    write_identity(root, replace(identity, code=dict.fromkeys(identity.code, "edited")))
+    edit_window_net(monkeypatch, read_identity(root).code)
     tiny.write_text(tiny.read_text().replace("manual_seed: 3", "manual_seed: 4"))
     starting_weights(options)
     assert "manual_seed was 3 and is 4 now; the code of network_g" in caplog.text

@@ -85,7 +85,7 @@ PAIRS = {
     "a first stage of its width": (STAGED, {"options": WIDE, "start": stage("b", WIDE)}, None),
     "fine-tuned or not": ({}, STAGED, None),
     "an earlier version": ({}, {"samples": None, "data": {}, "code": {}, "start": None, "edits": None}, None),
-    "edited code": ({}, {"code": {"lab.Net": "2"}}, "the code of network_g (lab.Net)"),
+    "edited code": ({}, {"code": {"lab.Net": "2"}}, "the code of lab.Net"),
     "a shorter recipe": (
         {},
         {"options": {"train.total_iter": 20}, "budget": Budget(recipe_steps=20, steps=20)},
@@ -143,7 +143,7 @@ def sweep_rows(folder, capsys, changes, **membership):
 def test_seeds_of_two_networks_get_no_mean(tmp_path, capsys):
     rows, text = sweep_rows(tmp_path, capsys, {"idea1": {"code": {"lab.Net": "2"}}})
     assert (rows["plain"]["Set psnr"], rows["idea"]["Set psnr"], rows["idea"]["Set psnr verdict"]) == ("30.0", "", "")
-    assert "idea: no mean, as its seeds are not comparable: they differ in the code of network_g" in text
+    assert "idea: no mean, as its seeds are not comparable: they differ in the code of lab.Net" in text
 
 
 @pytest.mark.parametrize(

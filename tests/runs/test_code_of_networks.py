@@ -1,13 +1,14 @@
-"""The identity of a network's code notices real edits, and no others."""
+"""A run finds the user's files, notices their edits, and shows them."""
 
 import importlib
 import sys
 
 import pytest
-import torch
 
-from vsr.runs.code import code_of, edited_definitions, keep_sources
-from vsr.weights.load import build_network
+from vsr._legacy.code_digests import code_of, edited_since
+from vsr.config import load_options
+from vsr.runs import code
+from vsr.runs.code import changed_lines, edited_definitions, present_code, read_sources, user_sources, write_sources
 
 FILES = {
     "lab_net": '''
@@ -66,7 +67,9 @@ class Block(nn.Conv2d):
     def __init__(self, width):
         super().__init__(3, width, 3, padding=1)
 """,
-    "lab_tools": "def describe(network):\n    return 'a network'\n",
+    "lab_tools": "def describe(network):\n    return 'a network'\n\ndef late():\n    import lab_late\n",
+    "lab_late": "VALUE = 1\n",
+    "lab_other": "SECRET = 'of another project'\n",
 }
 
 
@@ -92,29 +95,41 @@ def load(tmp_path, monkeypatch):
     forget()
 
 
+@pytest.fixture
+def options(tiny, load):
+    load()
+    return load_options(tiny, ["imports=[tiny_networks, lab_net]"])
+
+
+def test_the_files_are_those_that_the_options_lead_to_also_by_a_late_import(options):
+    importlib.import_module("lab_other")
+    assert list(user_sources(options)) == [
+        "lab_blocks.py", "lab_late.py", "lab_net.py", "lab_tools.py", "tiny_networks.py",
+    ]  # fmt: skip
+    assert "lab_late" not in sys.modules
+
+
 @pytest.mark.parametrize(
     ("old", "new", "edited"),
     [
         ("(x))) * GAIN", "(x))) / GAIN", ["lab_net.Net"]),
-        ("padding=1", "padding=1, padding_mode='reflect'", ["lab_blocks.Block"]),
-        ("scale = 4", "scale = 2", ["lab_blocks.Base"]),
         ("x + 0.5", "x + 0.25", ["lab_blocks.shifted"]),
         ("GAIN = 2", "GAIN = 3", ["lab_blocks.GAIN"]),
-        ('["large"] = 8', '["small"] = 8', ["lab_net.SIZES"]),
-        ("relu as act", "gelu as act", ["lab_net.Net"]),
+        ('["large"] = 8', '["small"] = 8', ["lab_net.other statements"]),
+        ("relu as act", "gelu as act", ["lab_net.act"]),
+        ("'a network'", "'the network'", ["lab_tools.describe"]),
+        ("VALUE = 1", "VALUE = 2", ["lab_late.VALUE"]),
         ("# the only layer", "# the first layer\n", []),
         ('"""A network."""', "", []),
-        ("def forward(self, x):", 'def forward(\n  self, x: torch.Tensor,\n):\n        """Restore."""', []),
-        ("factor = 5", "factor = 6", []),
-        ("torch.zeros(1)", "torch.ones(1)", []),
+        ("def forward(self, x):", 'def forward(\n  self, x,\n):\n        """Restore."""', []),
+        ("class Unused(", "def more():\n    pass\n\nclass Unused(", []),
         ('{"small": 1}', '{"small": 2}', []),
-        ("'a network'", "'the network'", []),
-        ("lab_tools", "lab_helpers", []),
     ],
 )
-def test_only_real_edits_of_classes_bases_and_layers_count(load, old, new, edited):
-    before = code_of(load()())
-    assert edited_definitions(before, code_of(load(old, new)()), same_options=True) == edited
+def test_edits_are_found_in_every_file_but_comments_and_additions_are_none(options, load, old, new, edited):
+    before = present_code(options)
+    load(old, new)
+    assert edited_definitions(before, present_code(options), same_options=True) == edited
 
 
 def test_other_layers_are_an_edit_only_if_the_options_have_not_selected_them():
@@ -125,23 +140,30 @@ def test_other_layers_are_an_edit_only_if_the_options_have_not_selected_them():
     assert edited_definitions({}, before, same_options=True) == []
 
 
-def test_the_digests_are_those_of_other_versions_of_python(load):
-    # From Python 3.11 and 3.14. Runs have stored such digests: they must not change.
-    assert code_of(load()())["lab_net.Net"] == "a4553d588302901a"
+def test_the_digests_of_earlier_runs_are_understood_without_those_of_vsr(load):
+    stored = code_of(load()())
+    assert stored["lab_net.Net"] == "a4553d588302901a"  # as runs have stored it, with Python 3.11 and 3.14
+    assert edited_since({**stored, "interfaces.Network": "of an earlier vsr"}, load()()) == []
+    assert edited_since(stored, load("x + 0.5", "x + 0.25")()) == ["lab_blocks.shifted"]
 
 
-def test_an_edit_after_the_start_does_not_count_for_the_loaded_code(load, tmp_path):
-    before = code_of(load()())
-    network = load()
-    keep_sources()
+def test_an_edit_after_the_start_does_not_count_for_the_loaded_code(options, tmp_path):
+    before = present_code(options)
     (tmp_path / "lab_blocks.py").write_text(FILES["lab_blocks"].replace("0.5", "0.7"), encoding="utf-8")
-    assert code_of(network()) == before
+    assert present_code(options) == before
 
 
-@pytest.mark.slow
-def test_a_network_on_the_meta_device_has_the_code_of_a_real_one():
-    option = {"type": "EDVR", "num_feat": 8, "num_extract_block": 1, "num_reconstruct_block": 1, "deformable_groups": 1}
-    with torch.device("meta"):
-        planned = code_of(build_network(option))
-    assert "edvr.EDVR" in planned
-    assert planned == code_of(build_network(option))
+def test_a_file_above_the_limit_is_not_copied(tmp_path, monkeypatch, caplog):
+    monkeypatch.setattr(code, "LARGEST_FILE", 10)
+    write_sources(tmp_path / "source", {"lab/a.py": "x = 'ä'\n", "table.py": "x = [1, 2, 3, 4, 5]\n"})
+    assert read_sources(tmp_path / "source") == {"lab/a.py": "x = 'ä'\n"}
+    assert "table.py: is too large" in caplog.text
+
+
+def test_messages_show_the_changed_lines_also_of_a_renamed_file_and_stay_short():
+    text = FILES["lab_blocks"]
+    now = {"blocks.py": text.replace("0.5", "0.7").replace("GAIN = 2", "# doubles\nGAIN = 2")}
+    assert changed_lines({"lab_blocks.py": text}, now).splitlines()[1:] == [
+        "  blocks.py, line 9:", "  -     return x + 0.5", "  +     return x + 0.7",
+    ]  # fmt: skip
+    assert changed_lines({"a.py": "x = 1\n" * 99}, {"a.py": "x = 2\n" * 99}).endswith("the edited files are a.py")

@@ -5,6 +5,7 @@ import shutil
 from dataclasses import replace
 
 import pytest
+from edits import edit_window_net
 
 from vsr.config import load_options
 from vsr.engine.stages import is_finished
@@ -15,9 +16,10 @@ from vsr.inference.runner import Runner
 from vsr.reports.checks import sources
 from vsr.reports.runs import read_run, read_runs
 from vsr.reports.tables.variants import variants_of
+from vsr.runs.data_record import DataRecord
 from vsr.runs.differences import differences
 from vsr.runs.folder import run_root
-from vsr.runs.identity import DataRecord, Edit, Identity, Start, identity_of_state, read_identity
+from vsr.runs.identity import Edit, Identity, Start, identity_of_state, read_identity
 
 SHORT = ["train.total_iter=1", "val.metrics.ssim=null", "val.compare_bicubic=false"]
 WEIGHTY = ("rates", "result", "length", "measurement")
@@ -78,25 +80,25 @@ def test_seeds_that_differ_in_their_workers_form_one_variant_and_so_do_their_tes
 
 
 @pytest.mark.slow
+@pytest.mark.probes
 def test_an_edit_counts_from_the_first_step_that_is_trained_with_it(tiny, monkeypatch, caplog):
     root = trained(tiny)
     first = read_identity(root)
     assert (first.steps, first.samples, first.edits, first.data["train"].samples) == (1, 2, (), 11)
-    edited = {**first.code, "tiny_networks.WindowNet": "edited"}
-    monkeypatch.setattr("vsr.engine.identities.code_of", lambda _: edited)
+    edited = edit_window_net(monkeypatch, first.code)
 
     trained(tiny, "train.ema_decay=0.5", "val.metrics.psnr.crop_border=1")  # it is finished, and only validates
-    assert "the code of network_g (tiny_networks.WindowNet) was edited" in caplog.text
+    assert "was trained with other code" in caplog.text
     assert set(found(first, read_identity(root)).values()) == {"measurement"}
     shown = read_run(root)  # by tables and pages
     assert (shown.option("train.ema_decay"), shown.option("val.metrics.psnr.crop_border")) == ("0.9", "1")
+    assert shown.is_of_edited_network
 
     trained(tiny, "train.total_iter=2")
     now = read_identity(root)
     assert now.code == edited
-    assert [(edit.step, edit.text.partition(" was ")[0]) for edit in now.edits] == [
-        (1, "the code of network_g (tiny_networks.WindowNet)")
-    ]
+    assert [(edit.step, edit.text) for edit in now.edits] == [(1, "the code of network_g computes something else now")]
+    assert not read_run(root).is_of_edited_network
     fresh = read_identity(trained(tiny, "name=fresh", "train.total_iter=2"))
     assert found(fresh, now) == {"what was changed during the run": "result"}
 

@@ -21,6 +21,7 @@ examples:
   vsr sweep rates.yml
   vsr sweep rates.yml --all-stages --fraction 0.05 --fit-batch --test
   vsr sweep rates.yml --list
+  vsr sweep rates.yml --keep          count the finished runs in spite of an edit that you know to be harmless
   vsr table rates.yml                 means, differences to the baseline, and whether they are noise
   vsr sweep rates.yml --slurm="--gres=gpu:1 --time=24:00:00"
 """
@@ -30,6 +31,7 @@ import logging
 import shlex
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -49,6 +51,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--fresh", action="store_true",
         help="if an existing run was trained differently from what the sweep now asks for, archive it and train it "
         "again",
+    )  # fmt: skip
+    parser.add_argument(
+        "--keep", nargs="*", metavar="VARIANT",
+        help="count the existing runs of these variants (default: all) although they differ, or cannot be checked",
+    )  # fmt: skip
+    parser.add_argument(
+        "--retrain", nargs="+", default=[], metavar="VARIANT",
+        help="archive the runs of these variants and train them again, although vsr finds no difference",
     )  # fmt: skip
     parser.add_argument(
         "--set", nargs="+", action="extend", default=[], metavar="KEY=VALUE", dest="overrides",
@@ -76,8 +86,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(given: argparse.Namespace) -> int:
     from vsr.cli.train import overrides_of_flags
+    from vsr.engine.sweeps.checking import check_names, check_runs
     from vsr.engine.sweeps.flags import Flags, store_flags, stored_flags
-    from vsr.engine.sweeps.sweep import check_runs, read_sweep, submit, train_all
+    from vsr.engine.sweeps.sweep import read_sweep, submit, train_all
     from vsr.engine.sweeps.sweep_run import numbered
     from vsr.processes import logs
     from vsr.reports.pages.figure_files import figure_files
@@ -89,7 +100,10 @@ def run(given: argparse.Namespace) -> int:
     flags = Flags(overrides=(*given.overrides, *overrides_of_flags(given)), all_stages=given.all_stages)
     if (before := stored_flags(file).arguments()) and before != flags.arguments():
         log.warning("%s: was last started with other flags: %s", file, shlex.join(before))
-    runs = read_sweep(file, flags)
+    runs = read_sweep(file, flags, probes=not given.list)
+    check_names(runs, "--keep", given.keep)
+    check_names(runs, "--retrain", given.retrain)
+    check = partial(check_runs, fresh=given.fresh, keep=given.keep, retrain=given.retrain)
     if given.test:
         runs = [replace(each, tests=True) for each in runs]
     every = numbered(runs)
@@ -100,14 +114,14 @@ def run(given: argparse.Namespace) -> int:
         if not 1 <= given.only <= len(every):
             raise argparse.ArgumentError(None, f"--only: expected 1 to {len(every)}, got {given.only}.")
         chosen = every[given.only - 1]
-        check_runs([chosen], fresh=given.fresh)
+        check([chosen], others=runs)
         store_flags(file, flags)
         return _train_here(chosen)
 
     earlier_page(page)  # refuse another file now, not after the training
     if given.curves:
         figure_files(given.curves)
-    check_runs(runs, fresh=given.fresh)
+    check(runs)
     store_flags(file, flags)
     if any(each.membership and each.membership.equal_time for each in runs):
         log.info("the variants get the same time, not the same steps; all seeds of a variant get the same steps")

@@ -82,12 +82,12 @@ def _read(names: Sequence[str]) -> "tuple[list[Run], list[str]]":
         if not path.is_file():
             folders.append(path)
             continue
-        from vsr.engine.sweeps.sweep import counted_runs
+        from vsr.engine.sweeps.sweep import counted_runs, how_to_finish
 
         counted, others = counted_runs(path)
         if not counted:
             lines = "".join(f"\n  {line}" for line in others)
-            raise ValueError(f"{path}: expected its finished runs, found none:{lines}\nRun `vsr sweep` first.")
+            raise ValueError(f"{path}: expected its finished runs, found none:{lines}\n{how_to_finish(path)}")
         folders += [run.root for run in counted]
         memberships |= {run.root: run.membership for run in counted}
         left_out += others

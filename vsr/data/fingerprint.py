@@ -109,6 +109,15 @@ def fingerprint(dataset: Any) -> str | None:
     return f"{VERSION}-{len(images)}-{gt}-{lq}-{digest.hexdigest()[:16]}"
 
 
+def decoded_files(dataset: Any) -> list[str]:
+    """Return the files whose pixels are in the fingerprint of a data set."""
+    try:
+        images = sorted(images_of(dataset), key=lambda image: natural_key(image.key))
+    except TypeError:
+        return []
+    return [path for image in spread(images, SAMPLED) for path in image.pair[:2] if path is not None]
+
+
 def _add_pixels(digest: Any, storage: Storage, path: str) -> str:
     """Add an image to a hash, and return its size as text. An array is read in strips, as it may be large."""
     height, width = storage.size(path)

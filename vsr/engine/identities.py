@@ -1,7 +1,7 @@
 """Find out the identity of a run or a test that is about to start; ``vsr.runs.identity`` stores it."""
 
 import logging
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -13,15 +13,18 @@ from vsr.engine.planning.reference_batch import samples_a_step
 from vsr.models.restoration import RestorationModel
 from vsr.optim.schedules import WarmupStableDecayLR
 from vsr.processes import logs
-from vsr.runs.code import code_of
+from vsr.runs.code import present_code
+from vsr.runs.data_record import DataRecord
 from vsr.runs.differences import Difference, differences
-from vsr.runs.identity import DataRecord, Edit, Identity, Start, start_of
+from vsr.runs.identity import Edit, Identity, Start, start_of
 from vsr.runs.origin import digest_of
 from vsr.weights.load import fits_as_stage, read_weights
 
 
 def training_identity(model: RestorationModel, options: Options, data: Mapping[str, Inventory]) -> Identity:
-    """Return the identity of the steps that this process trains, without their start and their past.
+    """Return the identity of the steps that this process trains, without their start, their past and their code.
+
+    ``RunRecorder`` adds the code.
 
     Args:
         model: Its options have the numbers of steps of the run.
@@ -33,7 +36,6 @@ def training_identity(model: RestorationModel, options: Options, data: Mapping[s
         steps=model.options.training.total_iter,
         samples=samples_a_step(model.options),
         data={key: data_record(inventory) for key, inventory in data.items()},
-        code=code_of(model.network_g),
         teacher=teacher_digest(model),
     )
 
@@ -56,17 +58,18 @@ def identity_of_test(model: RestorationModel, weights: Path | None) -> Identity:
     options = to_data(model.options)
     if weights is None:
         return Identity(options=options)
-    return Identity(options=options, code=code_of(model.network_g), start=start_of(weights))
+    return Identity(options=options, code=present_code(model.options), start=start_of(weights))
 
 
-def continued(before: Identity, now: Identity, step: int) -> Identity:
-    """Return the identity of a run that had ``before`` up to ``step``, and trains on with ``now``."""
+def continued(before: Identity, now: Identity, step: int, of_code: Sequence[Difference] = ()) -> Identity:
+    """Return the identity of a run that had ``before`` up to ``step``, and trains on with ``now`` and these edits."""
     now = replace(now, start=before.start)
     if step == 0:  # nothing was trained in the earlier way
         return replace(now, edits=before.edits)
     # A change of the length alone is no edit: the run equals one that had this length from the start. That does not
     # hold after the rate has decayed towards the earlier end.
-    changes = differences(before, now, ("rates", "result", "seed"))
+    changes = [change for change in differences(before, now, ("rates", "result", "seed")) if change.part != "code"]
+    changes = [*(change for change in changes if change.part != "edits"), *of_code]
     scheduler = (before.options.get("train") or {}).get("scheduler") or {}
     if step == before.steps and scheduler.get("type") == WarmupStableDecayLR.__name__:
         changes += [change for change in differences(before, now, ["length"]) if change.part == "steps"]

@@ -6,7 +6,7 @@ import os
 import re
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -17,7 +17,6 @@ from vsr.processes import dist, logs
 from vsr.reports.file_names import archived_name
 from vsr.runs import names
 from vsr.runs.budget import Budget
-from vsr.runs.code import keep_sources
 from vsr.runs.folder import run_root
 from vsr.runs.identity import Identity, write_identity
 from vsr.utils.files import atomic_write
@@ -54,9 +53,9 @@ class RunFolder:
         self.fitted: dict[str, Any] | None = None  # the choice of train.fit_batch; stored in the states
         self.identity: Identity | None = None  # of the steps that this process trains; stored in the states
         self.resumed: tuple[int, Identity] | None = None  # the step that it continues from, and the identity up to it
+        self.after_new_steps: Callable[[], None] | None = None  # called once, when a later step than that is saved
         self._options = options
         self._lock: contextlib.ExitStack | None = None
-        keep_sources()
         if dist.is_main():
             if fresh:
                 _check_outside(self.root, options, "--fresh")
@@ -102,6 +101,9 @@ class RunFolder:
             options["name"] = self._options.name
             options["path"] = {**(options.get("path") or {}), "experiments_root": self._options.path.experiments_root}
         write_identity(self.root, replace(identity, options=options))
+        if self.after_new_steps and identity is self.identity:
+            self.after_new_steps()
+            self.after_new_steps = None
 
     def _take_lock(self) -> None:
         self._lock = lock_folder(self.root, "training", "run")

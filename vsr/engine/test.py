@@ -20,6 +20,7 @@ from vsr.engine.identities import identity_of_test
 from vsr.engine.machines.checks import check_data, check_model, check_restored, check_start
 from vsr.engine.machines.folders import check_results_folder, collect_pictures, pictures_folder
 from vsr.engine.machines.run_files import for_test
+from vsr.engine.probing.recording import is_edited_network, record_test
 from vsr.engine.run_folder import ResultsFolder
 from vsr.engine.stages import run_options
 from vsr.engine.validating.checks import check_val_options
@@ -42,7 +43,7 @@ from vsr.reports.saved_frames import read_saved, saved_file
 from vsr.reports.summary import Example, Results
 from vsr.reports.trainings import budget_note
 from vsr.runs.checkpoints import step_of
-from vsr.runs.folder import root_of
+from vsr.runs.folder import is_of_run, root_of
 from vsr.runs.identity import write_identity
 from vsr.runs.names import BEST_WEIGHTS, PICTURES, REPORT, TEST_LOG, TOTALS, values_name
 from vsr.runs.origin import weights_digest
@@ -64,6 +65,7 @@ class Subject:
         budget: How their training was shortened or stretched.
         frames: The other program's, by the key of each set.
         restored_by: Where they are, and whether they are shifted in time; for captions.
+        edited_network: The weights are a run's, and the network no longer computes what it did in that run.
     """
 
     digest: str
@@ -73,6 +75,7 @@ class Subject:
     budget: str = ""
     frames: Mapping[str, RestoredFrames] = field(default_factory=dict)
     restored_by: str = ""
+    edited_network: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -117,10 +120,12 @@ def run_test(options: Options, *, named: bool | None = None) -> Tested:
         model = build_model(options, device, train=False)
         model.load_pretrained(str(weights))
         warn_of_other_pooling(options.network_g.type, Path(weights))
+        is_edited = dist.is_main() and is_edited_network(Path(weights), options)
+        dist.wait_for_all()
         test_sets = [EvaluationSet(key, options) for key in keys]
         for test_set in test_sets:
             model.check_sample(test_set.first_sample(model), f"datasets.{test_set.key}", train=False)
-        subject = _of_weights(model, Path(weights))
+        subject = replace(_of_weights(model, Path(weights)), edited_network=is_edited)
         measured = _test(model, test_sets, subject, folder)
         _warn_of_lag(options, Path(weights), subject.step)
         return Tested(folder=folder.root, weights=weights, sets=measured)
@@ -216,6 +221,9 @@ def _test(
     check_results_folder(root)
     if dist.is_main():
         write_identity(root, identity_of_test(model, subject.weights))
+        if subject.weights and is_of_run(subject.weights):  # before any result, which it may have to disown
+            record_test(root, options, [part.key for part in test_sets], edited_network=subject.edited_network)
+    dist.wait_for_all()
     warn_of_faulty_pairs({part.key: part.dataset for part in test_sets})
     if subject.budget:
         log.info("the training of these weights was %s", subject.budget)
@@ -392,6 +400,7 @@ def _facts(
             "Parameters": f"{subject.cost.parameters:,}",
             "Checkpoint": f"{subject.weights}{chosen}",
             "Training": subject.budget,
+            "Code": "edited since the training: these are not the run's results" if subject.edited_network else "",
             "Digest of the weights": subject.digest,
             "Inference": sets[0].origin.inference if sets[0].origin else "",
             "Alone": "; ".join(_alone_fact(results) for results in sets if results.alone is not None),

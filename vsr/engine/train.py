@@ -21,9 +21,11 @@ from vsr.engine.machines.restarts import starts_over
 from vsr.engine.outcome import Ending, Outcome
 from vsr.engine.planning.early_finish import FinishRequest, drop_open_request
 from vsr.engine.planning.plan import Launch
+from vsr.engine.probing.recording import RunRecorder
 from vsr.engine.rescue import EmergencyCheckpoint
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.starting import StartedRun, start_run
+from vsr.engine.validating.from_weights import validate_from_weights
 from vsr.engine.validating.validation import Validation
 from vsr.models.algorithms import deterministic
 from vsr.processes import dist, logs
@@ -73,18 +75,25 @@ def train(
         log.info("run folder: %s", folder.root)
         check_run_folder(folder, fresh=fresh)
         warn_of_left_out(options)
+        if validate_from_weights(options, folder, launch.device):
+            return Outcome.FINISHED
         while True:
-            outcome = _train(start_run(options, folder, launch), folder)
+            recorder = RunRecorder(options, folder)
+            outcome, step = _train(start_run(options, folder, launch), folder, recorder)
+            if outcome is Outcome.FINISHED:
+                recorder.end(step, is_finished=True)  # only now: the run's model and data have freed their memory
+                dist.wait_for_all()
             if outcome is not Outcome.RESTART:
                 return outcome
             gc.collect()  # free the model before the next one is built
 
 
-def _train(run: StartedRun, folder: RunFolder) -> Outcome:
-    """Take steps until something ends the loop: train, log, check, save, validate."""
+def _train(run: StartedRun, folder: RunFolder, recorder: RunRecorder) -> tuple[Outcome, int]:
+    """Take steps until something ends the loop: train, log, check, save, validate. Return how, and after which step."""
     plan, model, data = run.plan, run.model, run.data
     options = plan.options
     step = plan.start
+    recorder.begin(has_steps=step < plan.last_step)
     with (
         closing(StopRequest()) as stop,
         closing(HangWatch(options.dist.timeout)) as hangs,
@@ -124,12 +133,15 @@ def _train(run: StartedRun, folder: RunFolder) -> Outcome:
 
         steps.close()  # the workers free their memory
         if outcome is Outcome.STOPPED:
-            stop.leave(folder.root, step)
+            try:
+                stop.leave(folder.root, step)
+            finally:  # last, as a scheduler may not wait for it
+                recorder.end(step, is_finished=False)
         if outcome is Outcome.FINISHED:
             validation.conclude(data.dataset)
     if outcome is Outcome.FINISHED:  # after the log has closed its progress bar
         _finish(run, folder, step)
-    return outcome
+    return outcome, step
 
 
 def _finish(run: StartedRun, folder: RunFolder, step: int) -> None:

@@ -9,8 +9,10 @@ from vsr.reports.comparable import all_pairs, of_measurement, of_training
 from vsr.reports.measured import Measured
 from vsr.reports.runs import Run, bests_of, read_run, test_folder
 from vsr.runs.checkpoints import checkpoint_digests
+from vsr.runs.code import read_sources
 from vsr.runs.folder import best_weights, newest_weights
-from vsr.runs.names import BEST_WEIGHTS, MODELS
+from vsr.runs.names import ACCEPTED_SOURCE, BEST_WEIGHTS, MODELS, SOURCE
+from vsr.utils.text import and_more
 from vsr.weights.of_run import trades_metric_for_texture
 
 log = logging.getLogger(__name__)
@@ -55,7 +57,43 @@ def caveats(runs: Sequence[Run], metrics: Iterable[tuple[str, str]], *, compare:
     stops = [f"{run.name} at step {run.trained.stopped_at:,}" for run in runs if run.trained.stopped_at]
     if stops:
         lines.append(f"val.early_stop has ended {', '.join(stops)}")
-    return list(dict.fromkeys([*lines, *_budgets(runs)]))
+    return list(dict.fromkeys([*lines, *_budgets(runs), *_of_code(runs)]))
+
+
+def _of_code(runs: Sequence[Run]) -> list[str]:
+    """Return a line for each edit since the training, and for each decision of the user's about one."""
+    names: dict[str, list[str]] = {}
+    for run in runs:
+        trained = run.trained
+        checks = trained.checks
+        remarks = []
+        if run.is_of_edited_network:
+            remarks.append("not the results of the run, as the code of network_g was edited after its training")
+        if checks.overruled:
+            remarks.append(f"counted by --keep, although {and_more(checks.overruled, 3)}")
+        elif trained.root and checks.accepted and checks.accepted[0].code != trained.identity.code:
+            remarks += _harmless_edits(trained.root, is_probed=trained.identity.code is not None)
+        if checks.retrained:
+            remarks.append("trained again by --retrain, in place of an earlier run")
+        for remark in remarks:
+            names.setdefault(remark, []).append(run.name)
+    lines = [f"{and_more(each, 3)}: {remark}" for remark, each in names.items()]
+
+    versions = [{each.probe.basis.vsr for each in run.trained.versions if each.probe} for run in runs]
+    if any(versions) and not set.intersection(*filter(None, versions)):
+        lines.append("the code of vsr or PyTorch has changed between these runs; a sweep of them checks the effect")
+    return lines
+
+
+def _harmless_edits(root: Path, *, is_probed: bool) -> list[str]:
+    """Name the files whose edits a sweep has accepted: a probe sees a few samples, and can miss a rare branch."""
+    accepted = read_sources(root / ACCEPTED_SOURCE)
+    if not is_probed:
+        has_own_code = any(not name.startswith("vsr/") for name in accepted)
+        return ["of an earlier version, so edits of the losses and the training set are unchecked"] * has_own_code
+    trained = read_sources(root / SOURCE)
+    files = [name for name, text in accepted.items() if trained.get(name) != text and not name.startswith("vsr/")]
+    return [f"{and_more(files, 4)} changed after the training, without an effect on the probe"] if files else []
 
 
 def _budgets(runs: Sequence[Run]) -> list[str]:
@@ -91,7 +129,7 @@ def own_test(run: Run) -> Run | None:
     if folder is None:
         return None
     test = read_run(folder, run.name)
-    if not test.measured:
+    if not test.measured or _is_of_edited_network(test):
         return None
     models = run.root / MODELS
     best = None if trades_metric_for_texture(run.options, None) else best_weights(models)
@@ -113,13 +151,19 @@ def results_of(run: Run, weights: Path, digest: str, step: int | None) -> Run:
         step: Of the checkpoint in this run; None: it is from elsewhere.
     """
     folder = test_folder(run)
-    if folder and (test := read_run(folder, run.name)).measured:
+    if folder and (test := read_run(folder, run.name)).measured and not _is_of_edited_network(test):
         if _tests(test, run, {digest}, [] if step is None else [weights.name]):
             return test
         log.warning("%s: ignored, as it measured other weights than %s", folder, weights)
     found = [*run.validations, *run.measured.items()]  # the newest validation has the values of the baseline, too
     own = {name: part for name, part in found if step is not None and _is_of_weights(part, digest, step)}
     return replace(run, measured=own, validation={}, course={})
+
+
+def _is_of_edited_network(test: Run) -> bool:
+    if test.is_of_edited_network:
+        log.warning("%s: ignored, as the code of network_g was edited between the training and this test", test.root)
+    return test.is_of_edited_network
 
 
 def _is_of_weights(part: Measured, digest: str, step: int) -> bool:

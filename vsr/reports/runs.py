@@ -124,6 +124,11 @@ class Run:
         return is_test(self.root)
 
     @property
+    def is_of_edited_network(self) -> bool:
+        """Whether its newest results are those of a network that computes something else than in the training."""
+        return self.identity.measuring is not None and self.identity.measuring.edited_network
+
+    @property
     def weights(self) -> Path | None:
         """The checkpoint that a test measured, or that a run started from."""
         return _weights(self.options)
@@ -358,6 +363,8 @@ def different_options(runs: Sequence[Run]) -> list[tuple[str, list[str]]]:
     identities = [Identity(options=run.options) for run in runs if run.options]
     found = [difference for other in identities[1:] for difference in differences(identities[0], other)]
     changed = {difference.key for difference in found if difference.affects != "place"}
+    if all(run.name.endswith(f"seed={run.seed}") for run in runs):
+        changed.discard("manual_seed")
     flat = [dict(flatten(run.options)) for run in runs]
     keys = dict.fromkeys(key for options in flat for key in options)
     rows = [(key, [options.get(key, "") for options in flat]) for key in keys if overlaps(key, changed)]

@@ -10,7 +10,8 @@ from vsr.reports.measured import Measured
 from vsr.reports.runs import Run
 from vsr.reports.same_training import Obstacle
 from vsr.runs.names import BEST_WEIGHTS
-from vsr.runs.origin import Origin, digest_of, listed
+from vsr.runs.origin import Origin, listed
+from vsr.runs.probe import changed_topics
 
 SOURCE = "the measured weights"
 # Beginnings of the arguments of a set that say where its files are.
@@ -29,7 +30,21 @@ def task_obstacles(one: Run, other: Run, set_name: str, metric: str) -> list[Obs
     are_exact = bool(one.definition(set_name, metric) and other.definition(set_name, metric))
     ours = _task(one, first, set_name, metric, exact=are_exact)
     theirs = _task(other, second, set_name, metric, exact=are_exact)
-    return [*_unlike(ours, theirs), *_of_set(one, other, set_name)]
+    return [*_unlike(ours, theirs), *_of_set(one, other, set_name)] or _of_code(one, other, set_name, metric)
+
+
+def _of_code(one: Run, other: Run, set_name: str, metric: str) -> list[Obstacle]:
+    """Return the metric or the set if an edit between the two measurements has changed what its code computes."""
+    ours = one.identity.measuring
+    theirs = other.identity.measuring
+    if ours is None or theirs is None or (ours.basis.code, ours.basis.vsr) == (theirs.basis.code, theirs.basis.vsr):
+        return []
+    key, section = _section(one, set_name)
+    topics = [f"val.metrics.{metric}"]
+    if section == _section(other, set_name)[1]:
+        topics.append(f"datasets.{key}")
+    changed = [topic for topic in changed_topics(ours.readings, theirs.readings) if topic in topics]
+    return [Obstacle(f"the code of {topic}", "one version", "another") for topic in changed]
 
 
 def method_obstacles(one: Run, other: Run, set_name: str, metric: str) -> list[Obstacle]:
@@ -100,10 +115,10 @@ def _of_set(one: Run, other: Run, set_name: str) -> Iterator[Obstacle]:
     if not ours or not theirs:
         return
     if ours == theirs:
-        files = [one.identity.data.get(key), other.identity.data.get(other_key)]
-        if files[0] and files[1] and files[0].sized == files[1].sized and files[0] != files[1]:
-            digests = (digest_of([each.names, each.sizes]) for each in files if each)
-            yield Obstacle(f"the content of datasets.{key}", *digests)
+        first = one.identity.data.get(key)
+        second = other.identity.data.get(other_key)
+        if first and second and not first.has_same_content(second):
+            yield Obstacle(f"the content of datasets.{key}", str(first), str(second))
         return
 
     same_type = ours.get("type") == theirs.get("type")

@@ -1,6 +1,7 @@
 """Find in what the training of two runs differs, besides their seed and what the user has varied."""
 
 import functools
+import itertools
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, fields, replace
 from pathlib import PureWindowsPath
@@ -9,9 +10,10 @@ from typing import Any, NamedTuple
 from vsr.config import DatasetOptions
 from vsr.reports.runs import Run, overlaps
 from vsr.reports.trainings import Training
+from vsr.runs.code import edits_between, read_sources
 from vsr.runs.differences import STARTING_WEIGHTS, Difference, differences
 from vsr.runs.identity import NO_WEIGHTS, TRAINING, Identity, Start
-from vsr.runs.names import BEST_WEIGHTS
+from vsr.runs.names import BEST_WEIGHTS, SOURCE
 from vsr.runs.origin import listed
 
 STEPS = "the steps of training"
@@ -69,15 +71,22 @@ def training_obstacles(one: Run, other: Run, *, same_row: bool) -> list[Obstacle
     found = list(_of_trainings(one.trained, other.trained, same_row))
     if one.restored_by or other.restored_by:
         return found
-    if one.is_test or other.is_test:  # a test runs the code of its own day
+    edited = [run.is_of_edited_network for run in (one, other)]
+    if any(edited):
+        words = ["edited since the training" if is_edited else "as in the training" for is_edited in edited]
+        found.append(Obstacle("the code of network_g", *words))
+    if (one.is_test or other.is_test) and not (one.identity.measuring and other.identity.measuring):
+        # A test runs the code of its own day, and has not compared it with that of a training.
         found += [_obstacle(each) for each in differences(_code_of(one), _code_of(other)) if each.part == "code"]
-    if not any(each.key.startswith("the code of") for each in found):
+    is_kept = one.trained.checks.overruled or other.trained.checks.overruled
+    if not is_kept and not any(each.key.startswith("the code of") for each in found):
         found += _of_parameters(one, other)
     return found
 
 
 def _code_of(run: Run) -> Identity:
-    return Identity(options={key: run.options.get(key) for key in NETWORK}, code=run.identity.code)
+    options = {key: run.options.get(key) for key in NETWORK}
+    return Identity(options=options, code=run.identity.code, old_code=run.identity.old_code)
 
 
 def _of_parameters(one: Run, other: Run) -> Iterator[Obstacle]:
@@ -92,7 +101,28 @@ def _of_parameters(one: Run, other: Run) -> Iterator[Obstacle]:
 @functools.lru_cache(maxsize=2**14)  # each column of a table asks again
 def _of_trainings(one: Training, other: Training, same_row: bool) -> Sequence[Obstacle]:
     intent = _intent(one, other, same_row=same_row)
-    return [*_of_progress(one, other), *_of_stage(one.identity, other.identity, intent)]
+    # Runs that were trained with other code compare if a sweep has accepted both for the same code.
+    found: list[Obstacle] | None = None
+    for ours, theirs in itertools.product(one.versions, other.versions):
+        of_pair = list(_of_stage(ours, theirs, intent))
+        if found is None or len(of_pair) < len(found):
+            found = of_pair
+        if not found:
+            break
+    return [*_of_progress(one, other), *(_with_lines(each, one, other) for each in found or ())]
+
+
+def _with_lines(obstacle: Obstacle, one: Training, other: Training) -> Obstacle:
+    """Give an obstacle in the code the first line in which the stored sources differ as its values."""
+    if not obstacle.key.startswith("the code of") or one.root is None or other.root is None:
+        return obstacle
+    edits = list(edits_between(read_sources(one.root / SOURCE), read_sources(other.root / SOURCE)))
+    if not edits:
+        return obstacle
+    place, *lines = next((edit for edit in edits if edit[1] and edit[2]), edits[0])
+    file = place.rpartition(",")[0]
+    ours, theirs = (f"`{each[0].strip()[:80]}` in {file}" if each else f"no such line in {file}" for each in lines)
+    return obstacle._replace(one=ours, other=theirs)
 
 
 def _intent(one: Training, other: Training, *, same_row: bool) -> _Intent:
@@ -147,7 +177,7 @@ def _follows_from(difference: Difference, chosen: Collection[str]) -> bool:
         return any(overlaps(key, ["datasets.train"]) and not overlaps(key, SAMPLING) for key in chosen)
     if difference.part == "teacher":
         return overlaps("train.teacher", chosen)
-    return False  # of networks with other options, only the code that both have was compared
+    return False  # of runs with other options, only the code that both have was compared
 
 
 def _of_length(one: Identity, other: Identity, found: Sequence[Difference], intent: _Intent) -> Iterator[Obstacle]:

@@ -1,16 +1,19 @@
 """``Training``: how the weights that a run or a test has measured were trained, and how far."""
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from vsr.config.effects import chosen_values
 from vsr.runs.budget import read_budget
+from vsr.runs.checks import Checks, read_checks
 from vsr.runs.folder import is_of_run, root_of
-from vsr.runs.identity import Identity, read_identity
+from vsr.runs.identity import TRAINING, Identity, read_identity
 from vsr.runs.membership import Membership
 from vsr.runs.status import Status, status_of
 
 BY_FINISH = "ended by --finish"
 UNFINISHED = "unfinished"
+DIVERGED = "diverged"
 EARLIER_WEIGHTS = "weights from before the end"
 
 
@@ -23,6 +26,8 @@ class Training:
         step: To which it has come; None: unknown.
         cut_by: Why that is not the planned end; '': it is, or val.early_stop has chosen it.
         stopped_at: The step at which val.early_stop has ended it.
+        root: The run folder, if it is at hand, and still holds this training.
+        checks: What sweeps have recorded there.
     """
 
     identity: Identity
@@ -30,6 +35,13 @@ class Training:
     step: int | None = None
     cut_by: str = ""
     stopped_at: int | None = None
+    root: Path | None = None
+    checks: Checks = field(default_factory=Checks)
+
+    @property
+    def versions(self) -> list[Identity]:
+        """The identity, and the later ones for which the run counts, too."""
+        return [replace(version, steps=self.identity.steps) for version in self.checks.versions(self.identity)]
 
     @property
     def progress(self) -> str:
@@ -42,11 +54,19 @@ def training_of_run(root: Path, identity: Identity, status: Status, membership: 
     budget = read_budget(root)
     cut_by = ""
     if not status.finished:
-        cut_by = UNFINISHED
+        cut_by = DIVERGED if status.diverged else UNFINISHED
     elif budget and budget.ended_at and budget.ended_at == status.step:
         cut_by = BY_FINISH
     stopped_at = status.step if status.stopped_early else None
-    return Training(identity=identity, membership=membership, step=status.step, cut_by=cut_by, stopped_at=stopped_at)
+    return Training(
+        identity=identity,
+        membership=membership,
+        step=status.step,
+        cut_by=cut_by,
+        stopped_at=stopped_at,
+        root=root,
+        checks=read_checks(root),
+    )
 
 
 def training_of_test(identity: Identity, weights: Path | None, membership: Membership | None) -> Training:
@@ -66,7 +86,13 @@ def unchanged_run(test: Identity, weights: Path | None) -> Path | None:
     if weights is None or test.start is None or test.start.run is None or not is_of_run(weights):
         return None
     root = root_of(weights)
-    return root if replace(read_identity(root), measured={}) == test.start.run else None
+    return root if _of_training(read_identity(root)) == _of_training(test.start.run) else None
+
+
+def _of_training(identity: Identity) -> tuple[object, ...]:
+    """Return what stays the same when a run is only measured again."""
+    options = chosen_values(identity.options, TRAINING) if identity.options else {}
+    return options, identity.data.get("train"), replace(identity, options={}, data={}, measured={})
 
 
 def budget_note(root: Path) -> str:

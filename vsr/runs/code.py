@@ -1,85 +1,121 @@
-"""Digests of the source code of a network, which are equal on every version of Python.
+"""The user's source files: find those that a run imports, keep a copy, and show what was edited since.
 
-What counts: the classes of the network and of its layers, their bases, and the functions, classes and constants that
-these name, as far as they stand in a file that one of the classes comes from. Comments, docstrings, annotations, layout
-and everything else in those files do not count. Neither do PyTorch, and vsr's kernels and fast paths.
-
-``vsr.inference.identity`` hashes bytecode instead: a restore job also has to notice hooks and changed attributes, and
-it does not outlive its environment.
+The text only says when to look again, and explains. ``vsr.runs.probe`` judges whether an edit matters.
 """
 
 import ast
 import contextlib
+import difflib
+import functools
+import hashlib
+import importlib.machinery
 import importlib.util
 import inspect
+import logging
+import shutil
 import sys
 import textwrap
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
-from types import FunctionType, ModuleType
+from pathlib import Path
+from types import FunctionType
 from typing import Any
 
-from torch import nn
+import torch
+from torch.utils._pytree import tree_leaves
 
-from vsr.runs.origin import digest_of
+from vsr import registry
+from vsr.config import Options
+from vsr.config.dump import to_data
+from vsr.runs.origin import DIGITS, digest_of
 
-Code = Mapping[str, str]  # the digest of each definition, by 'FILE.NAME' such as 'edvr.PCDAlignment'
+log = logging.getLogger(__name__)
 
-_LIBRARIES = frozenset({"torch", "torchvision", *sys.stdlib_module_names}) - {"__main__"}
-_FAST_PATHS = ("vsr.ops.", "vsr.archs.fast.")  # which of these a network has depends on the device
-_WITHOUT_EFFECT = frozenset({"ctx", "kind", "annotation", "returns", "type_comment", "type_params"})  # fields of nodes
-_FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.Lambda)
+Sources = Mapping[str, str]  # the text of each file, by its path from where it is imported: 'my_lab/nets.py'
+Code = Mapping[str, str]  # the digest of each top-level definition, by 'MODULE.NAME': 'my_lab.nets.Gate'
 
-# By the name of a module: its __spec__, which a reload replaces, and its text.
-_sources: dict[str, tuple[object, str]] = {}
+LARGEST_FILE = 2**20  # characters; larger files are compared, but not copied
+LARGEST_COPY = 10 * 2**20  # of all files of a run
+SHOWN_LINES = 24  # of the edits in one message
+NO_FILE = "# vsr found no file for this module. These are the methods of its classes.\n"
 
+_PACKAGE = Path(__file__).parents[1]
+_NOT_THE_USERS = frozenset({"vsr", "torch", *sys.stdlib_module_names}) - {"__main__"}
+_DEFINITIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
 
-def keep_sources() -> None:
-    """Read the loaded source files now: the user may edit them for the next run while this one still lists its data."""
-    for name, module in list(sys.modules.items()):
-        if _counts(name) and isinstance(module, ModuleType):
-            is_installed = "-packages" in str(vars(module).get("__file__"))
-            if not is_installed:
-                _source_of(name)
+# By the name of a loaded module: its __spec__, which a reload replaces, and its text.
+_texts: dict[str, tuple[object, str]] = {}
 
 
-def code_of(network: nn.Module) -> dict[str, str]:
-    """Return the digests of a network's definitions; it may be on the meta device. Those without source are missing."""
-    classes = {base for layer in network.modules() for base in type(layer).__mro__ if _counts(base.__module__)}
-    parsed = {module: _parse(module) for module in {kind.__module__ for kind in classes}}
-    files = {module: file for module, file in parsed.items() if file is not None}
+def user_sources(options: Options) -> dict[str, str]:
+    """Return the user's files that the options lead to: ``imports``, those of the named classes, and their imports.
 
-    forms: dict[str, list[str]] = defaultdict(list)  # a list, as two packages may have a file of one name
-    waiting = []
-    for kind in classes:
-        outermost = kind.__qualname__.partition(".")[0]  # a class may be defined inside a function
-        if kind.__module__ in files:
-            waiting.append((kind.__module__, outermost))
-        elif methods := _methods_of(kind):
-            forms[_label(kind.__module__, outermost)].append(digest_of(methods))
-
+    The text of a loaded module is that of the first call: the user may edit it for the next run while this one trains.
+    """
+    entries = _named_entries(options)
+    waiting = [*options.imports, *(kind.__module__ for kind in entries), *_modules_of_fork(options.basicsr)]
+    packages = {name.partition(".")[0] for name in waiting}  # these count even if they are installed
+    sources = {}
     seen = set()
     while waiting:
-        module, name = waiting.pop()
-        statements = files[module].definitions.get(name) if module in files else None
-        if not statements or (module, name) in seen:
+        name = waiting.pop()
+        package = name.partition(".")[0]
+        if not name or name in seen or package in _NOT_THE_USERS:
             continue
-        seen.add((module, name))
-        used = {dotted for statement in statements for dotted in _global_names(statement)}
-        # 'import relu as act' may become 'import gelu as act'. Where a name comes from may change without effect.
-        imported = {files[module].imports.get(dotted[0], ("", ""))[1] for dotted in used} - {""}
-        forms[_label(module, name)].append(digest_of([_form(statements), sorted(imported)]))
-        waiting += [_home(files[module], dotted) for dotted in used]
-    return {label: digest_of(sorted(forms[label])) for label in sorted(forms)}
+        seen.add(name)
+        path = _file_of(name)
+        if path is None:
+            if own := [kind for kind in entries if kind.__module__ == name]:
+                sources[f"{name}.py"] = NO_FILE + "".join(map(_methods_of, own))
+        elif package in packages or not any(part.endswith("-packages") for part in path.parts):
+            module = f"{name}.__init__" if path.name == "__init__.py" else name
+            text = sources[f"{module.replace('.', '/')}.py"] = _text_of(name, path)
+            waiting += [name.rpartition(".")[0], *_imports_in(text, module.rpartition(".")[0])]
+    return dict(sorted(sources.items()))
+
+
+def network_sources(options: Options) -> dict[str, str]:
+    """Return vsr's own files that define the network, if it is built on them. Users edit those, too."""
+    modules = {kind.__module__ for kind in _named_entries(options) if kind.__module__.startswith("vsr.archs.")}
+    files = {name: _file_of(name) for name in sorted(modules)}
+    return {f"{name.replace('.', '/')}.py": _text_of(name, path) for name, path in files.items() if path}
+
+
+def all_sources(options: Options) -> dict[str, str]:
+    """Return the files of which a run keeps a copy."""
+    return {**user_sources(options), **network_sources(options)}
+
+
+def present_code(options: Options) -> dict[str, str]:
+    """Return the digests of the user's definitions. Comments, docstrings and layout do not count."""
+    code: dict[str, str] = {}
+    for file, text in user_sources(options).items():
+        module = file.removesuffix(".py").replace("/", ".")
+        code |= {f"{module}.{name}": digest for name, digest in _definitions(text, module == "__main__").items()}
+    return code
+
+
+def has_all_files(options: Options) -> bool:
+    """Return whether the text shows every edit; that of a notebook does not."""
+    return not any(text.startswith(NO_FILE) for text in user_sources(options).values())
+
+
+@functools.cache
+def vsr_digest() -> str:
+    """Return a digest of vsr's own code and of the version of PyTorch."""
+    digest = hashlib.sha256(torch.__version__.encode())
+    for path in sorted(_PACKAGE.rglob("*.py")):
+        with contextlib.suppress(OSError):
+            digest.update(path.read_bytes())
+    return digest.hexdigest()[:DIGITS]
 
 
 def edited_definitions(before: Code, now: Code, *, same_options: bool) -> list[str]:
-    """Return the labels of the definitions that differ.
+    """Return the labels of the definitions that differ. One that is only added is no edit.
 
     Args:
-        same_options: Both networks were built with the same options. Other options may select other layers, so then
-            only the definitions that both have can be compared.
+        same_options: Both runs have the same options. Other options may select other files, so then only the
+            definitions that both have can be compared.
     """
     edited = [label for label in now if label in before and before[label] != now[label]]
     if same_options:  # by their digests, so that a file may be renamed
@@ -90,149 +126,192 @@ def edited_definitions(before: Code, now: Code, *, same_options: bool) -> list[s
     return edited
 
 
-@dataclass
-class _File:
-    """The top level of a source file.
+# ---------------------------------------------------------------- copies
 
-    Args:
-        definitions: By name, the statements that define or change it.
-        imports: By name, the module and the name there, for each ``from ... import``.
+
+def write_sources(folder: Path, sources: Sources) -> None:
+    """Replace the copy in a folder; warn of files that are too large for it.
+
+    Raises:
+        OSError: The folder cannot be written.
     """
-
-    module: ModuleType
-    definitions: dict[str, list[ast.stmt]] = field(default_factory=dict)
-    imports: dict[str, tuple[str, str]] = field(default_factory=dict)
-
-
-def _counts(module: str) -> bool:
-    return module.partition(".")[0] not in _LIBRARIES and not module.startswith(_FAST_PATHS)
-
-
-def _label(module: str, name: str) -> str:
-    return f"{module.rpartition('.')[2]}.{name}"
-
-
-def _source_of(name: str) -> str:
-    """Return the text of a loaded module as it was when it was first asked for; '' if it has no source file."""
-    attributes = getattr(sys.modules.get(name), "__dict__", {})
-    spec = attributes.get("__spec__")
-    if name not in _sources or _sources[name][0] is not spec:
-        text = ""
-        path = str(attributes.get("__file__"))
-        if path.endswith(".py"):
-            with contextlib.suppress(OSError, SyntaxError, ValueError), open(path, "rb") as file:
-                text = importlib.util.decode_source(file.read())
-        _sources[name] = (spec, text)
-    return _sources[name][1]
-
-
-def _parse(name: str) -> _File | None:
-    """Return the top level of a loaded module; None if its source is missing, or in the middle of an edit."""
-    try:
-        statements = ast.parse(_source_of(name)).body
-    except SyntaxError:
-        return None
-    if not statements:
-        return None
-    file = _File(sys.modules[name])
-    for statement in statements:
-        if isinstance(statement, ast.If) and "__main__" in ast.unparse(statement.test):
+    shutil.rmtree(folder, ignore_errors=True)
+    room = LARGEST_COPY
+    for name, text in sorted(sources.items(), key=lambda file: len(file[1])):
+        if len(text) > min(room, LARGEST_FILE):
+            log.warning("%s: is too large for the run's copy of its source; edits are noticed, but not shown", name)
             continue
-        for defined in set(_defined_by(statement)):
-            file.definitions.setdefault(defined, []).append(statement)
-        for node in ast.walk(statement):
-            if isinstance(node, ast.ImportFrom):
-                relative = "." * node.level + (node.module or "")
-                with contextlib.suppress(ImportError):
-                    source = importlib.util.resolve_name(relative, file.module.__package__)
-                    file.imports |= {alias.asname or alias.name: (source, alias.name) for alias in node.names}
-    return file
+        room -= len(text)
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text(text, encoding="utf-8")
 
 
-def _defined_by(node: ast.AST) -> Iterator[str]:
-    """Yield the global names that a statement defines or changes: 'SIZES' for ``SIZES["small"] = 8``."""
-    if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
-        yield node.name
-    elif isinstance(node, ast.Name | ast.Attribute | ast.Subscript) and isinstance(node.ctx, ast.Store):
-        target: ast.expr = node
-        while isinstance(target, ast.Attribute | ast.Subscript):
-            target = target.value
-        if isinstance(target, ast.Name):
-            yield target.id
-    elif not isinstance(node, ast.expr) or isinstance(node, ast.Tuple | ast.List | ast.Starred):
-        for child in ast.iter_child_nodes(node):
-            yield from _defined_by(child)
+def read_sources(folder: Path) -> dict[str, str]:
+    """Return what ``write_sources`` has written; empty if the folder is missing."""
+    sources = {}
+    for path in sorted(folder.rglob("*.py")):
+        with contextlib.suppress(OSError):
+            sources[path.relative_to(folder).as_posix()] = path.read_text(encoding="utf-8", errors="replace")
+    return sources
 
 
-def _global_names(node: ast.AST, local: frozenset[str] = frozenset()) -> Iterator[tuple[str, ...]]:
-    """Yield the global names that code reads, also with their first attribute: ('blocks',), ('blocks', 'conv')."""
-    if isinstance(node, _FUNCTIONS):
-        # Defaults are read outside the function: def __init__(self, act=act).
-        for default in filter(None, (*node.args.defaults, *node.args.kw_defaults)):
-            yield from _global_names(default, local)
-        local |= _local_names(node)
-    if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Load) and node.id not in local:
-        yield (node.id,)
-    if isinstance(node, ast.Attribute) and isinstance(node.value, ast.Name) and node.value.id not in local:
-        yield node.value.id, node.attr
-    for name, value in ast.iter_fields(node):
-        for child in value if isinstance(value, list) else [value]:
-            if isinstance(child, ast.AST) and name not in _WITHOUT_EFFECT:
-                yield from _global_names(child, local)
+def edits_between(before: Sources, now: Sources) -> Iterator[tuple[str, list[str], list[str]]]:
+    """Yield each edit: its place ('lab.py, line 12'), and the lines before and now."""
+    gone = [name for name in before if name not in now]
+    for name, text in now.items():
+        renamed = (before[other] for other in gone if _is_similar(before[other], text))
+        old = before[name] if name in before else next(renamed, None)
+        if old is None or old == text:
+            continue
+        old_lines = old.splitlines()
+        new_lines = text.splitlines()
+        for kind, start, end, first, last in difflib.SequenceMatcher(a=old_lines, b=new_lines).get_opcodes():
+            removed = [line for line in old_lines[start:end] if _is_code(line)]
+            added = [line for line in new_lines[first:last] if _is_code(line)]
+            if kind != "equal" and (removed or added):
+                yield f"{name}, line {first + 1}", removed, added
 
 
-def _local_names(function: ast.AST) -> set[str]:
-    nodes = list(ast.walk(function))
-    arguments = {node.arg for node in nodes if isinstance(node, ast.arg)}
-    assigned = {node.id for node in nodes if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store)}
-    declared_global = {name for node in nodes if isinstance(node, ast.Global) for name in node.names}
-    return (arguments | assigned) - declared_global
+def changed_lines(before: Sources, now: Sources, indent: str = "  ") -> str:
+    """Return the edits for a message, each line after a line break; '' if there are none."""
+    lines = []
+    edits = sorted(edits_between(before, now), key=lambda edit: not edit[1])  # mere additions are rarely the cause
+    for place, removed, added in edits:
+        marked = [*(f"- {line}" for line in removed), *(f"+ {line}" for line in added)]
+        lines += [f"{place}:", *(line[:160] for line in marked)]
+    if len(lines) > SHOWN_LINES:
+        files = ", ".join(dict.fromkeys(place.rpartition(",")[0] for place, _, _ in edits))
+        lines[SHOWN_LINES:] = [f"and {len(lines) - SHOWN_LINES} more lines; the edited files are {files}"]
+    return "".join(f"\n{indent}{line}" for line in lines)
 
 
-def _home(file: _File, dotted: tuple[str, ...]) -> tuple[str, str]:
-    """Return the module that defines a global name of a file, and the name there."""
-    module = file.module
-    name = dotted[0]
-    if name in file.definitions:
-        return module.__name__, name
-    value = vars(module).get(name)
-    if isinstance(value, ModuleType) and len(dotted) > 1:
-        module = value
-        name = dotted[1]
-        value = vars(module).get(name)
-    elif name in file.imports and not isinstance(value, type | FunctionType):  # a constant does not know its module
-        return file.imports[name]
-    if isinstance(value, type | FunctionType):
-        return value.__module__, value.__qualname__.partition(".")[0]
-    return module.__name__, name
+def _is_similar(one: str, other: str) -> bool:
+    return difflib.SequenceMatcher(a=one.splitlines(), b=other.splitlines()).ratio() > 0.6
 
 
-def _methods_of(kind: type) -> list[Any]:
-    """Return the forms of the methods of a class without a file: a notebook keeps the source of functions alone."""
-    forms = []
-    for member in vars(kind).values():
+def _is_code(line: str) -> bool:
+    return line.strip()[:1] not in ("", "#")
+
+
+# ---------------------------------------------------------------- finding files
+
+
+def _named_entries(options: Options) -> list[Any]:
+    """Return the registered classes and functions whose names stand in the options, and their bases."""
+    words = {value for value in tree_leaves(to_data(options)) if isinstance(value, str)}
+    entries: list[Any] = []
+    for table in vars(registry).values():
+        if isinstance(table, registry.Registry):
+            for name in sorted(words.intersection(table.names())):
+                with contextlib.suppress(ImportError):  # a word may name a class by chance
+                    entry = table.get(name)
+                    entries += inspect.getmro(entry) if inspect.isclass(entry) else [entry]
+    return entries
+
+
+def _modules_of_fork(folder: str | None) -> list[str]:
+    if folder is None:
+        return []
+    root = Path(folder).expanduser().resolve()
+    files = {name: getattr(module, "__dict__", {}).get("__file__") for name, module in list(sys.modules.items())}
+    own = {name: file for name, file in files.items() if isinstance(file, str) and "-packages" not in file}
+    return [name for name, file in own.items() if name != "__main__" and Path(file).is_relative_to(root)]
+
+
+def _file_of(name: str) -> Path | None:
+    """Return the source file of a module without importing it: a function may import it when it is called."""
+    file = getattr(sys.modules.get(name), "__dict__", {}).get("__file__")
+    if name not in sys.modules:
+        places = None
+        for part in name.split("."):
+            spec = importlib.machinery.PathFinder.find_spec(part, places)
+            if spec is None:
+                return None
+            file = spec.origin
+            places = list(spec.submodule_search_locations or ())
+    return Path(file) if isinstance(file, str) and file.endswith(".py") and Path(file).is_file() else None
+
+
+def _text_of(name: str, path: Path) -> str:
+    spec = getattr(sys.modules.get(name), "__dict__", {}).get("__spec__")
+    if name in sys.modules and name in _texts and _texts[name][0] is spec:
+        return _texts[name][1]
+    text = ""
+    with contextlib.suppress(OSError, SyntaxError, ValueError):
+        text = importlib.util.decode_source(path.read_bytes())
+    if name in sys.modules:
+        _texts[name] = (spec, text)
+    return text
+
+
+def _methods_of(entry: Any) -> str:
+    """Return the text of a class or function without a file: a notebook keeps the source of functions alone."""
+    texts = []
+    for member in vars(entry).values() if inspect.isclass(entry) else [entry]:
         if isinstance(member, FunctionType):
             with contextlib.suppress(OSError, SyntaxError):
-                forms.append(_form(ast.parse(textwrap.dedent(inspect.getsource(member))).body))
-    return forms
+                texts.append(textwrap.indent(textwrap.dedent(inspect.getsource(member)), "    "))
+    return f"class {entry.__name__}:\n{''.join(texts)}    pass\n"
 
 
-def _form(node: Any) -> Any:
-    """Return a syntax tree as plain data. Empty fields are dropped: each version of Python adds some."""
-    if isinstance(node, list):
-        return [_form(entry) for entry in node if not _is_idle(entry)]
-    if isinstance(node, ast.Constant):
-        return ascii(node.value)  # repr would depend on the version of Unicode
-    if isinstance(node, ast.JoinedStr):  # some versions of Python 3.12 add empty pieces to an f-string
-        return ["JoinedStr", [_form(piece) for piece in node.values if getattr(piece, "value", None) != ""]]
-    if isinstance(node, ast.AnnAssign) and node.value is not None:
-        return _form(ast.Assign(targets=[node.target], value=node.value))
-    if not isinstance(node, ast.AST):
-        return node
-    fields = {name: _form(value) for name, value in ast.iter_fields(node) if name not in _WITHOUT_EFFECT}
-    return [type(node).__name__, {name: value for name, value in fields.items() if value not in (None, [])}]
+@functools.lru_cache(maxsize=1024)
+def _imports_in(text: str, package: str) -> tuple[str, ...]:
+    """Return the names that may be modules which a file imports, inside functions too."""
+    names: list[str] = []
+    with contextlib.suppress(SyntaxError, ValueError, ImportError):
+        for node in ast.walk(ast.parse(text)):
+            if isinstance(node, ast.Import):
+                names += [alias.name for alias in node.names]
+            elif isinstance(node, ast.ImportFrom) and (package or not node.level):
+                base = importlib.util.resolve_name("." * node.level + (node.module or ""), package)
+                names += [base, *(f"{base}.{alias.name}" for alias in node.names)]
+            elif isinstance(node, ast.Call) and getattr(node.func, "attr", "") == "import_module":
+                names += [str(each.value) for each in node.args[:1] if isinstance(each, ast.Constant)]
+    return tuple(names)
 
 
-def _is_idle(node: Any) -> bool:
-    """Return whether a statement does nothing, as a docstring."""
-    return isinstance(node, ast.Pass) or (isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant))
+# ---------------------------------------------------------------- digests
+
+
+@functools.lru_cache(maxsize=1024)
+def _definitions(text: str, is_script: bool) -> Code:
+    """Return a digest for each name that a file defines; 'other statements' are those that define none."""
+    try:
+        tree = ast.parse(text)
+    except (SyntaxError, ValueError):  # in the middle of an edit
+        return {"other statements": digest_of(text)}
+    for node in ast.walk(tree):
+        if isinstance(node, (ast.Module, *_DEFINITIONS)) and ast.get_docstring(node) is not None:
+            del node.body[0]
+
+    statements: dict[str, list[str]] = defaultdict(list, {"other statements": []})
+    for statement in tree.body:
+        if isinstance(statement, ast.Import | ast.ImportFrom):
+            for alias in statement.names:
+                statements[alias.asname or alias.name].append(f"{getattr(statement, 'module', '')} {alias.name}")
+        elif not (isinstance(statement, ast.If) and "__main__" in ast.unparse(statement.test)):
+            statements[_defined_by(statement)].append(ast.unparse(statement))
+    if is_script:  # its other lines start trainings, and differ from run to run
+        statements = {name: statements[name] for name in _read_by_classes(tree) if name in statements}
+    return {name: digest_of(texts) for name, texts in statements.items()}
+
+
+def _defined_by(statement: ast.stmt) -> str:
+    if isinstance(statement, _DEFINITIONS):
+        return statement.name
+    target = statement.targets[0] if isinstance(statement, ast.Assign) else getattr(statement, "target", None)
+    return target.id if isinstance(target, ast.Name) else "other statements"
+
+
+def _read_by_classes(tree: ast.Module) -> list[str]:
+    """Return the classes and decorated functions of a file, and the names that they read, also through others."""
+    names = [_defined_by(each) for each in tree.body if isinstance(each, ast.ClassDef) or _is_decorated(each)]
+    for name in names:  # which grow
+        nodes = (node for each in tree.body if _defined_by(each) == name for node in ast.walk(each))
+        read = {node.id for node in nodes if isinstance(node, ast.Name)}
+        names += sorted(read.difference(names))
+    return names
+
+
+def _is_decorated(statement: ast.stmt) -> bool:
+    return bool(getattr(statement, "decorator_list", None))

@@ -1,20 +1,34 @@
 """``differences``: how two runs differ, in the words of the options, and what each difference affects."""
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from pathlib import PureWindowsPath
+from pathlib import Path, PureWindowsPath
 from typing import Any, Literal
 
 from vsr.config import effects as of_options
 from vsr.config.fields import EFFECTS, Effect
+from vsr.runs import probe
 from vsr.runs.code import edited_definitions
-from vsr.runs.identity import TRAINING, DataRecord, Identity
-from vsr.runs.origin import Origin, digest_of, listed
+from vsr.runs.identity import TRAINING, Identity
+from vsr.runs.origin import Origin, listed
 from vsr.utils.text import and_more
 
 Part = Literal["options", "steps", "samples", "data", "code", "start", "teacher", "edits", "measured"]  # of an Identity
 
 STARTING_WEIGHTS = "path.pretrain_network_g"
+PLACES = ("dataroot", "meta_info")  # how the arguments of vsr's data sets begin that say where the files are
+
+# The options on which the readings of a topic depend. Those of other topics depend on all.
+_DEPENDS_ON = {
+    probe.NETWORK: (
+        "network_g",
+        "datasets.train",
+        "scale",
+        "color",
+        "model_type",
+    ),  # the samples give the input's shape
+    probe.SAMPLES: ("datasets.train", "scale", "color", "arrays"),
+}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -25,6 +39,9 @@ class Difference:
         part: The field of ``Identity``.
         key: The key path of an option, or words around one: 'the data of datasets.train'.
         before, now: The values of the first and of the second run, as plain data; None: not set.
+        words: What follows the key in a message, if the values would say nothing.
+        of_code: It lies in the code, of this run or of an earlier stage.
+        is_unchecked: That code was edited, and nothing shows whether it matters.
     """
 
     part: Part
@@ -32,20 +49,27 @@ class Difference:
     before: Any
     now: Any
     affects: Effect
+    words: str = ""
+    of_code: bool = False
+    is_unchecked: bool = False
 
     def __str__(self) -> str:
+        if self.words:
+            return f"{self.key} {self.words}"
         return f"{self.key} was {listed(self.before) or 'null'} and is {listed(self.now) or 'null'} now"
 
 
 def differences(before: Identity, now: Identity, effects: Collection[Effect] = EFFECTS) -> list[Difference]:
     """Return the differences that have one of these effects. What either run has not recorded is no difference."""
-    options = _of_options(before, now)
     of_start = list(_of_start(before, now))
+    of_data = list(_of_data(before, now))
+    options = [_by_content(difference, before, now, of_start) for difference in _of_options(before, now)]
+    options = [replace(each, affects="place") if _is_spelling(each, before, now) else each for each in options]
     found = [
-        *(_by_content(difference, before, now, of_start) for difference in options),
+        *options,
         *_of_numbers(before, now),
-        *_of_data(before, now),
-        *_of_code(before, now, options),
+        *of_data,
+        *_of_code(before, now, [*options, *of_data]),
         *of_start,
         *_of_edits(before, now),
         *_of_measurement(before, now),
@@ -54,11 +78,12 @@ def differences(before: Identity, now: Identity, effects: Collection[Effect] = E
 
 
 def _of_options(before: Identity, now: Identity) -> list[Difference]:
-    found = of_options.differences(before.options, now.options)
-    return [
-        Difference(part="options", key=each.key, before=each.before, now=each.now, affects=each.affects)
-        for each in found
-    ]
+    found = []
+    for each in of_options.differences(before.options, now.options):
+        is_whole_set = each.key.startswith("datasets.") and each.key.count(".") == 1
+        words = ("was removed" if each.now is None else "was added") if is_whole_set else ""
+        found.append(Difference(part="options", words=words, **vars(each)))
+    return found
 
 
 def _by_content(option: Difference, before: Identity, now: Identity, of_start: list[Difference]) -> Difference:
@@ -72,6 +97,65 @@ def _by_content(option: Difference, before: Identity, now: Identity, of_start: l
     if is_same_file and all(difference.affects == "seed" for difference in of_start):
         return replace(option, affects="seed")
     return option
+
+
+def _is_spelling(option: Difference, before: Identity, now: Identity) -> bool:
+    """Return whether an option only says where the same data or the same code are, or what they are called."""
+    section, *path = option.key.split(".")
+    if section == "imports":  # what the modules do is judged as code
+        return True
+    if section == "datasets" and len(path) > 1 and _is_moved(option, path[0], before, now):
+        return True
+    is_class = option.key in ("model_type", "basicsr") or option.key.endswith(".type")
+    if not (is_class or _is_renamed_argument(option, before, now)) or before.code == now.code:
+        return False
+    if option.affects == "measurement":
+        return False  # measuring again costs little
+    topic = next((each for each in _DEPENDS_ON if option.key.startswith(f"{each}.")), probe.STEP)
+    return _agree(before.probe, now.probe, topic)
+
+
+def _is_moved(option: Difference, key: str, before: Identity, now: Identity) -> bool:
+    old = before.data.get(key)
+    new = now.data.get(key)
+    if not (old and new and old.has_same_content(new)) or None in (option.before, option.now):
+        return False
+    if old.sized and any(name.startswith(PLACES) for name in option.key.split(".")):
+        return True
+    # The user's own set may list no files, and its path may have any name: then its samples decide.
+    is_path = isinstance(option.now, str) and ("/" in f"{option.before}{option.now}" or Path(option.now).exists())
+    return is_path and key == "train" and _agree(before.probe, now.probe, probe.SAMPLES)
+
+
+def _is_renamed_argument(option: Difference, before: Identity, now: Identity) -> bool:
+    """Return whether an argument of a class is gone; or is new, with its default or the value of one that is gone."""
+    *path, name = option.key.split(".")
+    old = _section(before.options, path)
+    new = _section(now.options, path)
+    if "type" not in old or "type" not in new:
+        return False
+    if name in old:
+        return name not in new
+    gone = [value for key, value in old.items() if key not in new]
+    chosen = of_options.chosen_values(now.options)
+    return option.now in gone or not any(f"{key}.".startswith(f"{option.key}.") for key in chosen)
+
+
+def _section(options: Any, path: Sequence[str]) -> Mapping[str, Any]:
+    for name in path:
+        if isinstance(options, list) and name.isdecimal() and int(name) < len(options):
+            options = options[int(name)]
+        else:
+            options = options.get(name) if isinstance(options, Mapping) else None
+    return options if isinstance(options, Mapping) else {}
+
+
+def _agree(before: probe.Probe | None, now: probe.Probe | None, topic: str) -> bool:
+    """Return whether both probes have readings of a topic, and these are equal. The step stands for all topics."""
+    if before is None or now is None or topic not in before.readings or topic not in now.readings:
+        return False
+    changed = probe.changed_topics(before.readings, now.readings)
+    return not changed if topic == probe.STEP else topic not in changed
 
 
 def _of_numbers(before: Identity, now: Identity) -> Iterator[Difference]:
@@ -90,23 +174,55 @@ def _of_numbers(before: Identity, now: Identity) -> Iterator[Difference]:
 def _of_data(before: Identity, now: Identity) -> Iterator[Difference]:
     for key, new in now.data.items():
         old = before.data.get(key, new)
-        if old.sized != new.sized:  # their sizes cannot be compared
-            old = replace(old, sized=new.sized, sizes=new.sizes)
-        if old != new:
+        if not old.has_same_content(new):
             effect: Effect = "result" if key == "train" else "measurement"
-            words = f"the content of datasets.{key}"
-            yield Difference(part="data", key=words, before=_data_text(old), now=_data_text(new), affects=effect)
+            found = Difference(
+                part="data", key=f"the content of datasets.{key}", before=str(old), now=str(new), affects=effect
+            )
+            is_remade = (old.samples, old.names) == (new.samples, new.names)
+            yield replace(found, words="has changed under the same file names") if is_remade else found
 
 
-def _data_text(record: DataRecord) -> str:
-    return f"{record.samples:,} samples (files {digest_of([record.names, record.sizes])})"
+def _of_code(before: Identity, now: Identity, others: Sequence[Difference]) -> Iterator[Difference]:
+    """Yield what the code computes in another way; or else its edits, unless the probes show them to be harmless."""
+    keys = [each.key.removeprefix("the content of ") for each in others if each.affects in ("rates", "result")]
+    keys = [key for key in keys if not key.startswith("path.")]  # a probe loads no starting weights
+    unchecked = "these runs cannot show whether that matters"
+    if before.probe and now.probe:
+        is_same_length = before.probe.basis.steps == now.probe.basis.steps
+        changed = [
+            topic
+            for topic in probe.changed_topics(before.probe.readings, now.probe.readings)
+            if not any(key.startswith(_DEPENDS_ON.get(topic, "")) for key in keys)
+            and (is_same_length or topic == probe.NETWORK)
+        ]
+        for topic in probe.causes(changed):
+            yield code_difference(f"the code of {topic}", "computes something else now")
+        lacking = {**before.probe.unchecked, **now.probe.unchecked}
+        if changed or (is_same_length and not keys and not lacking):
+            return
+        if lacking:
+            unchecked = "{} cannot be checked ({})".format(*next(iter(lacking.items())))
+    elif now.probe:
+        unchecked = "cannot be checked, as the run has ended without a probe"
+
+    edited = edited_definitions(before.code or {}, now.code or {}, same_options=not keys)
+    edited += edited_definitions(before.old_code, now.old_code, same_options=not keys)
+    if edited:
+        yield unchecked_edit(edited, unchecked)
 
 
-def _of_code(before: Identity, now: Identity, options: list[Difference]) -> Iterator[Difference]:
-    same_options = not any(option.key.startswith(("network_g", "model_type")) for option in options)
-    if edited := edited_definitions(before.code, now.code, same_options=same_options):
-        key = f"the code of network_g ({and_more(edited, 4)})"
-        yield Difference(part="code", key=key, before=digest_of(before.code), now=digest_of(now.code), affects="result")
+def code_difference(key: str, words: str) -> Difference:
+    """Return a difference in the code of training. Its values are the changed lines, which a message adds."""
+    return Difference(
+        part="code", key=key, before="one version", now="another", affects="result", words=words, of_code=True
+    )
+
+
+def unchecked_edit(definitions: Sequence[str], why: str) -> Difference:
+    """Return the difference of edited definitions whose effect is unknown."""
+    found = code_difference(f"the code of {and_more(definitions, 4)}", f"was edited, and {why}")
+    return replace(found, is_unchecked=True)
 
 
 def _of_start(before: Identity, now: Identity) -> Iterator[Difference]:

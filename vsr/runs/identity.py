@@ -14,8 +14,10 @@ from vsr.config.effects import effect_of
 from vsr.config.fields import Effect
 from vsr.runs import names
 from vsr.runs.checkpoints import checkpoint_digests
+from vsr.runs.data_record import DataRecord
 from vsr.runs.folder import is_of_run, is_test, numbered_weights, read_options, root_of
 from vsr.runs.origin import DIGITS, Origin, digest_of, read_origin
+from vsr.runs.probe import Probe
 from vsr.runs.status import status_of
 from vsr.utils.files import atomic_write, read_json, sha256
 
@@ -23,22 +25,6 @@ log = logging.getLogger(__name__)
 
 TRAINING: tuple[Effect, ...] = ("rates", "result", "length", "seed")  # the effects that change the weights
 NO_WEIGHTS = "none"  # in place of a digest
-
-
-@dataclass(frozen=True, kw_only=True)
-class DataRecord:
-    """The files of a data set, wherever they lie.
-
-    Args:
-        names: Digest of their names.
-        sized: How many of them have a known size. On a slow drive the time may not suffice for all.
-        sizes: Digest of these sizes.
-    """
-
-    samples: int
-    names: str
-    sized: int
-    sizes: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -75,25 +61,31 @@ class Identity:
         steps: Its last step, after every scaling.
         samples: Per step, over all processes.
         data: By the key of each set.
-        code: Of network_g, see ``code_of``.
+        code: The user's definitions, see ``present_code``; None: an earlier version has trained it.
+        old_code: What such a version has recorded instead, see ``vsr._legacy.code_digests``.
+        probe: What the code has computed. A run has it once it has finished, or was stopped.
         start: The weights in path.pretrain_network_g.
         teacher: The digest of the weights of train.teacher.
         edits: The changes of its training since its first step; (): there were none.
         measured: How its newest results were measured, by the name of each set.
+        measuring: What the code of those sets and of the metrics has computed.
     """
 
     options: Mapping[str, Any]
     steps: int | None = None
     samples: int | None = None
     data: Mapping[str, DataRecord] = field(default_factory=dict)
-    code: Mapping[str, str] = field(default_factory=dict)
+    code: Mapping[str, str] | None = None
+    old_code: Mapping[str, str] = field(default_factory=dict)
+    probe: Probe | None = field(default=None, compare=False)
     start: Start | None = None
     teacher: str | None = None
     edits: Sequence[Edit] | None = None
     measured: Mapping[str, Origin] = field(default_factory=dict)
+    measuring: Probe | None = field(default=None, compare=False)
 
     def to_json(self) -> dict[str, Any]:
-        """Return the content of identity.json. ``measured`` has a file of its own."""
+        """Return the content of identity.json. ``measured`` and ``measuring`` have files of their own."""
         start = None
         if self.start is not None:
             run = self.start.run.to_json() if self.start.run else None
@@ -102,7 +94,9 @@ class Identity:
             "steps": self.steps,
             "samples": self.samples,
             "data": {key: asdict(record) for key, record in self.data.items()},
-            "code": dict(self.code),
+            "definitions": None if self.code is None else dict(self.code),
+            "code": dict(self.old_code),
+            "probe": self.probe.to_json() if self.probe else None,
             "start": start,
             "teacher": self.teacher,
             "edits": None if self.edits is None else [asdict(edit) for edit in self.edits],
@@ -118,12 +112,15 @@ class Identity:
         try:
             start = content["start"]
             edits = content["edits"]
+            code = content.get("definitions")
             return cls(
                 options=stored_options(content),
                 steps=content["steps"],
                 samples=content["samples"],
                 data={key: DataRecord(**record) for key, record in content["data"].items()},
-                code=dict(content["code"]),
+                code=None if code is None else dict(code),
+                old_code=dict(content["code"]),
+                probe=Probe.from_json(content.get("probe")),
                 start=_read_start(start) if start else None,
                 teacher=content["teacher"],
                 edits=None if edits is None else tuple(Edit(**edit) for edit in edits),
@@ -155,10 +152,28 @@ def read_identity(root: Path, *, level: int = logging.DEBUG) -> Identity:
     if stored.options and latest:  # BasicSR's states hold none
         options = _as_trained(stored.options, latest, "", latest)
     if is_test(root):
-        return replace(stored, options=options, measured=_origins(root))
+        return _with_measurement(replace(stored, options=options), root)
     status = status_of(root)
     steps = status.last_step and max(status.last_step, status.step or 0)  # a smaller budget takes back no step
-    return replace(stored, options=options, steps=steps, measured=_origins(root / names.VALIDATION))
+    return _with_measurement(replace(stored, options=options, steps=steps), root / names.VALIDATION)
+
+
+def _with_measurement(identity: Identity, folder: Path) -> Identity:
+    """Add how the newest results were measured. That may have been long after the training, and on other files."""
+    measuring = read_measuring(folder)
+    data = {**identity.data, **measuring.data} if measuring else identity.data
+    return replace(identity, data=data, measured=_origins(folder), measuring=measuring)
+
+
+def read_measuring(folder: Path) -> Probe | None:
+    """Return the probe of a test, or that of the validations in this folder of a run."""
+    return Probe.from_json(read_json(folder / names.PROBE, dict))
+
+
+def write_measuring(folder: Path, probe: Probe) -> None:
+    """Write what ``read_measuring`` returns."""
+    with atomic_write(folder / names.PROBE, "w") as file:
+        json.dump(probe.to_json(), file)
 
 
 def _as_trained(

@@ -9,6 +9,10 @@ LOCK = ".lock"
 
 # In a run folder.
 IDENTITY = "identity.json"
+CHECKS = "checks.json"  # what sweeps have found since the training, and what the user has decided
+SOURCE = "source_code"  # a copy of the user's Python files, as the newest steps were trained with them
+EARLIER_SOURCE = "source_code_until_"  # with a step: the copy from before an edit with which the run was resumed
+ACCEPTED_SOURCE = "source_code_accepted"  # the newest later files for which the run counts, too
 BUDGET = "budget.json"
 MEMBERSHIP = "variant.json"
 VALIDATION_STATE = "validation.json"
@@ -24,6 +28,7 @@ BAD_SAMPLES = "bad_samples.txt"  # one error per line, from all processes
 BAD_STEPS = "bad_steps"
 FINISH_REQUEST = "FINISH"
 PREEMPTED = "PREEMPTED"  # there from a scheduler's signal until the run continues
+DIVERGED = "DIVERGED"  # there from the end by values that are not finite until the run continues
 RESUMED_FROM = "resumed_from.txt"  # only earlier versions wrote it
 
 # In MODELS.
@@ -37,6 +42,7 @@ ABANDONED = "abandoned_"  # with a time: a folder of states that the run has gon
 
 # In a test folder, and in VALIDATION.
 MEASURED = "measured.json"
+PROBE = "probe.json"  # what the code of the sets and the metrics has computed
 
 # In a test folder.
 TEST_LOG = "test.log"

@@ -23,12 +23,14 @@ class Status:
         last_step: With which it finishes, unless val.early_stop ends it; None: unknown.
         awaits_validation: The run has a validation set, and has not validated ``step``.
         stopped_early: val.early_stop has ended it at ``step``.
+        diverged: It has ended as its values were no longer finite.
     """
 
     step: int | None
     last_step: int | None
     awaits_validation: bool
     stopped_early: bool
+    diverged: bool = False
 
     @property
     def finished(self) -> bool:
@@ -37,7 +39,15 @@ class Status:
             return False
         if self.stopped_early:
             return True
-        return self.step >= (self.last_step or 0) and not self.awaits_validation
+        return self.step >= (self.last_step or 0) and not self.awaits_validation and not self.diverged
+
+    @property
+    def why_unfinished(self) -> str:
+        """Return 'it is unfinished (20 of 30 steps)'. That a run has diverged is a result, and is said so."""
+        if self.diverged:
+            return "it has diverged"
+        of_total = f" of {self.last_step:,}" if self.last_step else ""
+        return f"it is unfinished ({self.step or 0:,}{of_total} steps)"
 
 
 def status_of(root: Path, options: Options | None = None, *, last_step: int | None = None) -> Status:
@@ -68,6 +78,7 @@ def status_of(root: Path, options: Options | None = None, *, last_step: int | No
         last_step=last_step or _last_step(root, started or asked, step),
         awaits_validation=has_sets and not is_validated,
         stopped_early=step is not None and validation.stopped_at == step,
+        diverged=(root / names.DIVERGED).exists(),
     )
 
 

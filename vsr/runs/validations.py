@@ -9,6 +9,7 @@ from types import NoneType
 from typing import Any
 
 from vsr.runs import names
+from vsr.utils.files import atomic_write
 
 
 @dataclass(frozen=True)
@@ -132,6 +133,12 @@ def read_state(root: Path) -> ValidationState:
     if not (root / names.VALIDATION_STATE).is_file():
         return ValidationState()
     return ValidationState.from_json(json.loads((root / names.VALIDATION_STATE).read_text(encoding="utf-8")))
+
+
+def write_state(root: Path, state: ValidationState) -> None:
+    """Write what ``read_state`` returns."""
+    with atomic_write(root / names.VALIDATION_STATE, "w") as file:
+        json.dump(state.to_json(), file)
 
 
 def beats(value: float, best: BestValue | BestCheckpoint | Mapping[str, Any] | None, *, higher: bool) -> bool:

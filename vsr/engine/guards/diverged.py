@@ -1,5 +1,6 @@
 """Find the cause of NaN and infinite values in training steps, report it, and stop the run or roll it back."""
 
+import contextlib
 import json
 import logging
 import math
@@ -17,7 +18,7 @@ from vsr.models.examine import describe, examine
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.optim import check_parts
 from vsr.processes import dist
-from vsr.runs.names import BAD_STEPS, bad_step_name, description_of, state_name
+from vsr.runs.names import BAD_STEPS, DIVERGED, bad_step_name, description_of, state_name
 from vsr.utils.files import atomic_write
 
 log = logging.getLogger(__name__)
@@ -141,10 +142,17 @@ class FaultWatch:
     def _end(self, step: int, first: int, fault: str) -> bool:
         if self.options.on_divergence.action == "roll_back":
             return self._roll_back(step, first, fault)
-        raise RuntimeError(
+        raise self._diverged(
             f"step {step}: {fault}. Continue from an earlier state (path.resume_state) with a lower "
             "train.optim_g.lr (--force), or set train.on_divergence: {action: roll_back} to do so automatically."
         )
+
+    def _diverged(self, text: str) -> RuntimeError:
+        """Return the error that ends the run, and mark its folder: tables tell this end from an interruption."""
+        if dist.is_main():
+            with contextlib.suppress(OSError), atomic_write(self.folder.root / DIVERGED, "w") as file:
+                file.write(f"{text}\n")
+        return RuntimeError(text)
 
     def _fault(self) -> str:
         if self._drops:
@@ -208,11 +216,11 @@ class FaultWatch:
         if len(before) >= options.max_roll_backs:
             times = f"{len(before)} times before (train.on_divergence.max_roll_backs: {options.max_roll_backs})"
             advice = "Lower train.optim_g.lr, and continue with --force."
-            raise RuntimeError(f"step {step}: {fault}; the run was rolled back {times}. {advice}")
+            raise self._diverged(f"step {step}: {fault}; the run was rolled back {times}. {advice}")
         target = dist.broadcast_json(self._target(first) if dist.is_main() else None)
         if target is None:
             advice = "Lower train.optim_g.lr, and start again with --fresh."
-            raise RuntimeError(f"step {step}: {fault}; no state from before step {first} to roll back to. {advice}")
+            raise self._diverged(f"step {step}: {fault}; no state from before step {first} to roll back to. {advice}")
         to = int(Path(target).stem)
         if dist.is_main():
             entry = {"at": step, "to": to, "lr_mul": options.lr_mul, "parts": self._parts}

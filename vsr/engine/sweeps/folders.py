@@ -12,6 +12,7 @@ from vsr.config import StageOptions
 from vsr.engine.planning.reference_batch import samples_a_step
 from vsr.engine.sweeps.sweep_file import is_within, override
 from vsr.engine.sweeps.sweep_run import STAGE_FILE, SweepRun, trained_identity
+from vsr.runs.checks import read_checks
 from vsr.runs.differences import STARTING_WEIGHTS, differences
 from vsr.runs.folder import has_started, is_test
 from vsr.runs.identity import Identity
@@ -81,7 +82,7 @@ def _may_take(run: SweepRun, stored: _Stored, stated_names: Collection[str]) -> 
     owners = [name for name in stated_names if re.fullmatch(rf"{re.escape(name)}(_[^=]+=.*)?", stored.variant)]
     if owners and not _is_stage_folder(stored):  # named variants keep their own runs
         return max(owners, key=len) == run.stated_name
-    if stored.identity.code or _is_same_variant(run, stored):
+    if stored.identity.code is not None or stored.identity.old_code or _is_same_variant(run, stored):
         return True
     # Earlier versions recorded no code. There only a name shows an edit, unless the name followed from the overrides.
     return run.stated_name is None and "=" in stored.variant
@@ -106,12 +107,13 @@ def _holds(stored: _Stored, run: SweepRun) -> bool:
     """
     varied = (run.membership.varied if run.membership else None) or ()
     is_own = _is_same_variant(run, stored)
-    for change in differences(stored.identity, run.stated):  # first what needs no network and no data
+    newest = read_checks(stored.root).versions(stored.identity)[0]
+    for change in differences(newest, run.stated):  # first what needs no network and no data
         if change.affects == "place" or change.key.startswith(STARTING_WEIGHTS):
             continue
         is_harmless = change.affects in ("speed", "logs")
         is_harmless |= change.affects == "measurement" and (stored.is_of_sweep or _is_stage_folder(stored))
-        is_harmless |= change.affects == "length" and is_own
+        is_harmless |= change.affects in ("length", "result") and is_own  # ``conflicts`` judges the latter
         if not is_harmless or (is_within(change.key, varied) and not is_own):
             return False
     if not is_own and stored.identity.samples not in (None, samples_a_step(run.options)):

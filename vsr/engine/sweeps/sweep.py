@@ -1,6 +1,7 @@
 """Sweeps: read the runs that a file asks for, check the folders that hold them, and train the rest."""
 
 import logging
+import re
 import shlex
 import sys
 from collections.abc import Iterator, Mapping, Sequence
@@ -8,10 +9,9 @@ from contextlib import closing
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from vsr.config import OptionError, Options, StageOptions, load_options
+from vsr.config import OptionError, Options, load_options
 from vsr.config.effects import differences
-from vsr.engine.run_folder import RunFolder
-from vsr.engine.stages import starting_weights
+from vsr.engine.sweeps.checking import WAYS_OUT, check_runs, record, unchecked_files
 from vsr.engine.sweeps.earlier_stages import with_earlier_stages
 from vsr.engine.sweeps.equal_time import share_steps, with_seeds
 from vsr.engine.sweeps.flags import NO_FLAGS, Flags, stored_flags
@@ -32,14 +32,18 @@ log = logging.getLogger(__name__)
 
 TRAIN = (sys.executable, "-m", "vsr", "train")
 TEST = (sys.executable, "-m", "vsr", "test")
+_NAMES_WEIGHTS = re.compile(r"^[^=]*(pretrain_(network|model)_g|param_key_g|strict_load_g)", re.IGNORECASE)
 
 
-def read_sweep(path: Path, flags: Flags = NO_FLAGS) -> list[SweepRun]:
+def read_sweep(path: Path, flags: Flags = NO_FLAGS, *, probes: bool = True) -> list[SweepRun]:
     """Read a sweep file, check the options of each run, and find the folder that holds it. Nothing is written.
 
     ``opt`` names the option file or recipe; ``grid`` has lists of values by key path, and every combination is
     trained; ``runs`` is a list of overrides by key path, instead of the grid or for each of its combinations.
     Each of these variants is trained with each of ``seeds``; ``baseline`` is the name or the overrides of one.
+
+    Args:
+        probes: Run the code of stored runs if it has changed; otherwise go by what sweeps have recorded.
 
     Raises:
         OptionError: The file or an option of a run is invalid.
@@ -49,7 +53,7 @@ def read_sweep(path: Path, flags: Flags = NO_FLAGS) -> list[SweepRun]:
     all_stages = file.all_stages or flags.all_stages
     if file.last_stage_only and not all_stages:
         raise OptionError([f"{path}: expected all_stages: true for last_stage_only, got none. Add it."])
-    present = Present()
+    present = Present(probes=probes)
     runs: list[SweepRun] = []
     stages: list[SweepRun] = []
     stated: list[Options] = []  # with the hours of all stages
@@ -70,6 +74,7 @@ def read_sweep(path: Path, flags: Flags = NO_FLAGS) -> list[SweepRun]:
     roots = [run.root for run in (*runs, *stages)]
     if twice := [root.name for root in roots if roots.count(root) > 1]:
         raise OptionError([f"{path}: expected distinct names of runs, got {twice[0]} twice. Rename or remove one."])
+    present.roots = roots
     return with_seeds(in_their_folders(_with_comparison(runs, stated)))
 
 
@@ -91,11 +96,35 @@ def _with_comparison(runs: Sequence[SweepRun], stated: Sequence[Options]) -> lis
 
 
 def counted_runs(path: Path) -> tuple[list[SweepRun], list[str]]:
-    """Return the runs that count for a sweep file with the flags of its last start, and a line on each other one."""
+    """Return the runs that count for a sweep file with the flags of its last start, and remarks on its runs.
+
+    No code is run: this serves tables.
+    """
     flags = stored_flags(path)
     if flags.arguments():
         log.info("%s: as it was last started, with %s", path, shlex.join(flags.arguments()))
-    return split_counted(read_sweep(path, flags))
+    counted, lines = split_counted(read_sweep(path, flags, probes=False))
+    by_remark: dict[str, list[str]] = {}
+    for run in counted:
+        remarks = []
+        if files := unchecked_files(run):
+            remarks.append(f"unchecked since the edit of {and_more(files, 4)}; `vsr sweep` checks whether it matters")
+        if (run.results / names.REPORT).is_file() and (changes := run.outdated_test()):
+            remarks.append(f"the test is outdated, as {and_more(changes, 3)}; `vsr sweep --test` repeats it")
+        for remark in remarks:
+            by_remark.setdefault(remark, []).append(run.options.name)
+    return counted, [*lines, *(f"{and_more(runs, 3)}: {remark}" for remark, runs in by_remark.items())]
+
+
+def how_to_finish(path: Path) -> str:
+    """Return the advice for a sweep file of which no run counts."""
+    with logs.muted(logging.WARNING):
+        runs = read_sweep(path, stored_flags(path), probes=False)
+    if any(run.conflicts() for run in runs):
+        return f"`vsr sweep` checks whether the runs still count. If they do not: {WAYS_OUT}"
+    if all(run.status().diverged for run in runs):
+        return f"The {names.TRAIN_LOG} of each run says where it has diverged."
+    return "Run `vsr sweep` first."
 
 
 def split_counted(runs: Sequence[SweepRun]) -> tuple[list[SweepRun], list[str]]:
@@ -113,50 +142,12 @@ def split_counted(runs: Sequence[SweepRun]) -> tuple[list[SweepRun], list[str]]:
 def _why_not_counted(run: SweepRun) -> str:
     if not has_started(run.root):
         return "it has not started"
+    status = run.status()
     if conflicts := run.conflicts():
         return and_more(conflicts, 3)
-    status = run.status()
     if not status.finished:
-        return f"it is unfinished ({status.step or 0} of {status.last_step} steps)"
+        return status.why_unfinished
     return and_more(run.outdated_measurement(), 3)
-
-
-def check_runs(runs: Sequence[SweepRun], *, fresh: bool) -> None:
-    """Check that the existing folders of runs and their stages hold what the sweep asks for.
-
-    With ``fresh`` the others are archived.
-
-    Raises:
-        ValueError: Some hold other runs, and ``fresh`` is not set; or a run needs a stage that nothing trains.
-    """
-    found = [(run, conflicts) for run in numbered(runs) if (conflicts := run.conflicts())]
-    if found and not fresh:
-        by_cause: dict[str, list[str]] = {}
-        for run, conflicts in found:
-            by_cause.setdefault(and_more(conflicts, 3), []).append(str(run.root))
-        lines = "".join(f"\n  {and_more(roots, 3)}:\n    {cause}" for cause, roots in by_cause.items())
-        raise ValueError(
-            f"expected the runs that this sweep asks for, got {len(found)} that were trained in another way:{lines}\n"
-            "Undo the change, or run the sweep with --fresh, which archives these runs and trains them again. "
-            "--set name=NAME keeps them, and trains into other folders."
-        )
-    stale = [run.root for run, _ in found]
-    for run in runs:
-        if run.earlier is None and (run.root in stale or not trained_identity(run.root)):
-            _check_named_stage(run)
-    for run, _ in found:
-        RunFolder(run.options, fresh=True).close()
-
-
-def _check_named_stage(run: SweepRun) -> None:
-    """Raise ValueError now, and not in each run, if the stage that the option file names cannot be taken."""
-    if not isinstance(run.options.path.pretrain_network_g, StageOptions):
-        return
-    try:
-        with logs.muted(logging.WARNING):  # the run logs this again
-            starting_weights(run.options)
-    except (FileNotFoundError, ValueError) as error:
-        raise ValueError(f"{error}\nOr let the sweep train the stages of each run: vsr sweep --all-stages") from error
 
 
 @dataclass(frozen=True)
@@ -171,8 +162,10 @@ class Job:
         """For ``vsr train`` or ``vsr test``."""
         if not self.is_test:
             return self.run.arguments
-        # Not the overrides: vsr test would take starting weights among them for those to test.
-        return ["-opt", str(self.run.root / names.OPTIONS), "--set", override("name", self.run.options.name)]
+        # vsr test would take starting weights among the overrides for those to test.
+        file, overrides = self.run.arguments[:2], self.run.arguments[3:]
+        overrides = [text for text in overrides if not _NAMES_WEIGHTS.search(text)]
+        return [*file, "--set", *overrides, override("name", self.run.options.name)]
 
     @property
     def command(self) -> list[str]:
@@ -227,10 +220,12 @@ class _Schedule:
         """Record the exit status of a job; warn unless it has done its work."""
         job = self.jobs[label]
         self._ended.add(label)
-        if status == 0 and (job.run.is_tested() if job.is_test else job.run.finished()):
+        if status == 0 and (job.run.has_test() if job.is_test else job.run.finished()):
             self._succeeded.add(label)
             return
         what = "failed" if status else "stopped before its end"
+        if not job.is_test and job.run.status().diverged:
+            what = "has diverged"
         if job.is_test:
             log.warning("the test of %s %s; the sweep continues", job.run.root, what)
             return
@@ -263,6 +258,9 @@ def train_all(runs: Sequence[SweepRun]) -> list[SweepRun]:
             job = waiting.pop(label)
             log.info("%s", label)
             schedule.end(label, _execute(job) if job.is_test else _train(job.run))
+    for run in runs:  # the user may have edited the code while the sweep trained
+        if any(job.run is run for job in schedule.jobs.values()) and (comparison := run.compare()):
+            record(run, comparison)
     unfinished = set(schedule.unfinished_roots())
     return [run for run in runs if run.root in unfinished]
 

@@ -9,22 +9,81 @@ from pathlib import Path
 from vsr.config import Options
 from vsr.config.dump import to_data
 from vsr.config.fields import Effect
+from vsr.config.sections.datasets import validation_keys
 from vsr.data.inventory import compare_inventories
 from vsr.engine import states
-from vsr.engine.identities import data_record
 from vsr.engine.planning.plan import as_planned
+from vsr.engine.probing.earlier_runs import FrameCheck, check_frame
+from vsr.engine.probing.measuring import for_measuring
+from vsr.engine.probing.prober import measuring_changes
 from vsr.engine.sweeps.present import Present
 from vsr.processes import logs
 from vsr.runs import names
-from vsr.runs.differences import STARTING_WEIGHTS, Difference, differences
-from vsr.runs.folder import newest_weights, run_root
+from vsr.runs.checks import read_checks
+from vsr.runs.differences import STARTING_WEIGHTS, Difference, code_difference, differences, unchecked_edit
+from vsr.runs.folder import by_step, newest_weights, run_root
 from vsr.runs.identity import TRAINING, Identity, identity_of_state, read_identity, start_of
 from vsr.runs.membership import Membership, write_membership
+from vsr.runs.origin import digest_of
 from vsr.runs.status import Status, status_of
 from vsr.runs.validations import read_state
+from vsr.utils.text import and_more
+from vsr.weights.load import build_network
+from vsr.weights.network_probe import old_edits
 from vsr.weights.of_run import run_weights
 
 STAGE_FILE = f"{STARTING_WEIGHTS}.stage"
+
+
+@dataclass(frozen=True, kw_only=True)
+class Comparison:
+    """A stored run beside the one that a sweep asks for.
+
+    Args:
+        version: Of the stored run, the one that comes closest.
+        asked: With its earlier stages.
+        conflicts: Why the stored run cannot become that one; empty if it can.
+        changed_metrics: Those that give a run without a probe other values now.
+    """
+
+    version: Identity
+    asked: Identity
+    conflicts: Sequence[Difference]
+    changed_metrics: Sequence[str] = ()
+
+    @property
+    def is_new(self) -> bool:
+        """Whether the probe has read code or data that the stored run knows nothing of."""
+        return bool(self.asked.probe and self.asked.probe.readings) and _bases(self.asked) != _bases(self.version)
+
+    def restated(self) -> Identity:
+        """Return the stored run as if it had been trained in the way that is asked for."""
+        return _restated(self.version, self.asked, is_kept=bool(self.conflicts))
+
+
+def _bases(identity: Identity | None) -> list[object]:
+    """Return what the probes of a run and of its earlier stages depend on."""
+    if identity is None:
+        return []
+    return [identity.probe and identity.probe.basis, *_bases(identity.start.run if identity.start else None)]
+
+
+def _restated(version: Identity, asked: Identity, *, is_kept: bool) -> Identity:
+    start = version.start
+    if start and start.run and asked.start and asked.start.run and asked.start.digest == start.digest:
+        start = replace(start, run=_restated(start.run, asked.start.run, is_kept=is_kept))
+    elif is_kept and asked.start:
+        start = asked.start
+    return replace(
+        version,
+        options=asked.options,
+        data={**version.data, **asked.data},
+        code=asked.code,
+        old_code={},
+        probe=asked.probe,
+        start=start,
+        edits=() if is_kept else version.edits,
+    )
 
 
 @dataclass(frozen=True)
@@ -55,6 +114,11 @@ class SweepRun:
         return run_root(self.options)
 
     @property
+    def results(self) -> Path:
+        """The folder of its test."""
+        return Path(self.options.path.results_root) / self.options.name
+
+    @property
     def stages(self) -> list["SweepRun"]:
         """Its earlier stages and itself, in the order of their training."""
         return [*self.earlier.stages, self] if self.earlier else [self]
@@ -63,6 +127,10 @@ class SweepRun:
     def stated(self) -> Identity:
         """Its identity as far as the options state it."""
         return Identity(options=to_data(self.options), edits=())
+
+    def is_named(self, named: Collection[str]) -> bool:
+        """Return whether one of these names is that of the run or of its variant."""
+        return self.root.name in named or bool(self.membership and self.membership.variant in named)
 
     def store_membership(self) -> None:
         """Write the variant into the run folder, where tables and pages find it."""
@@ -84,75 +152,159 @@ class SweepRun:
         status = self.status()
         if not status.finished or self.outdated_measurement():
             return True
+        latest = self.root / names.MODELS / names.weights_name(names.LATEST)
+        if by_step(self.root / names.STATES) and _has_weights(self.root) and not latest.exists():
+            return True  # it was stopped just after its last validation
         return status.stopped_early and bool(self.changes(["length"]))  # another val.early_stop may let it continue
+
+    # ---------------------------------------------------------------- training
 
     def conflicts(self) -> list[str]:
         """Describe why the run in the folder cannot become the one that is asked for; empty if it can."""
-        trained = trained_identity(self.root)
-        if trained is None:
+        comparison = self.compare()
+        if comparison is None:
             return []
-        status = self.status()
-        found = [
-            str(change)
-            for change in self.differences_from(trained)
-            if change.affects != "length" or _would_stop_earlier(change, status)
-        ]
-        if status.step and status.last_step and status.step > status.last_step and _has_weights(self.root):
-            found.insert(0, f"train.total_iter is {status.last_step}, below its {status.step} steps")
+        found = list(map(str, comparison.conflicts))
+        if not self.present.probes:
+            checks = read_checks(self.root)
+            found += checks.refused if checks.refused_code == digest_of(self.present.code(self.options)) else ()
         return found
 
     def changes(self, effects: Collection[Effect]) -> list[Difference]:
-        """Return how the run that is asked for differs from the one in the folder."""
+        """Return how the options that are asked for differ from those of the run in the folder."""
         trained = trained_identity(self.root)
-        return self.differences_from(trained, effects) if trained else []
+        return differences(trained, self.stated, effects) if trained else []
 
-    def differences_from(self, trained: Identity, effects: Collection[Effect] = TRAINING) -> list[Difference]:
-        """Return how it differs from a trained run: in options, code, training data and starting weights."""
-        files = self.present.files(self.options, "train") if trained.data else None
-        asked = replace(
-            self.stated,
-            code=self.present.code(self.options) if trained.code else {},
-            data={"train": data_record(files)} if files else {},
-            start=None if self.earlier else self.present.start(self.options),
-        )
-        found = differences(trained, asked, effects)
-        before = trained.start.run if trained.start else None
-        if self.earlier is None or before is None:
-            return found
+    def compare(self) -> Comparison | None:
+        """Compare the run in the folder in options, code, training data and starting weights; None: there is none."""
+        trained = trained_identity(self.root)
+        if trained is None:
+            return None
+        checks = read_checks(self.root)
+        versions = checks.versions(trained if checks.accepted else self.present.with_probe(trained))
+        asked = self._asked(versions, self.root)
+        status = self.status()
+        found = [(version, self._conflicts(version, asked, status)) for version in versions]
+        version, conflicts = min(found, key=lambda pair: (len(pair[1]), _bases(pair[0]) != _bases(asked)))
+        if status.step and status.last_step and status.step > status.last_step and _has_weights(self.root):
+            words = f"is {status.last_step}, below its {status.step} steps"
+            shorter = Difference(part="steps", key="train.total_iter", before=None, now=None, affects="length")
+            if f"{shorter.key} {words}" not in checks.overruled:
+                conflicts.insert(0, replace(shorter, words=words))
 
+        comparison = Comparison(version=version, asked=asked, conflicts=conflicts)
+        if version.old_code and self.present.probes and not conflicts:
+            return self._by_first_frame(comparison)
+        return comparison
+
+    def _asked(self, versions: Sequence[Identity], root: Path | None) -> Identity:
+        asked = self.present.asked(self.options, versions, root)
+        if self.earlier is None:
+            return replace(asked, start=self.present.start(self.options))
         # The record of the stage decides, not its folder: that may be renamed, or deleted to save space.
+        starts = [version.start for version in versions if version.start and version.start.run]
+        if not starts:
+            return asked
+        stage = self.earlier._asked([start.run for start in starts if start.run], None)
+        return replace(asked, start=replace(starts[0], run=stage))
+
+    def _conflicts(self, version: Identity, asked: Identity, status: Status) -> list[Difference]:
+        found = self._differences(version, asked)
+        return [each for each in found if each.affects != "length" or _would_stop_earlier(each, status)]
+
+    def _differences(self, version: Identity, asked: Identity) -> list[Difference]:
+        if self.earlier is None:
+            return differences(version, asked, TRAINING)
+        found = differences(version, replace(asked, start=None), TRAINING)
+        if not (version.start and version.start.run and asked.start and asked.start.run):
+            return found
         found = [change for change in found if change.key != STAGE_FILE]
-        if "result" in effects:
-            for change in self.earlier.differences_from(before):
-                found.append(replace(change, part="start", key=f"in its earlier stage, {change.key}", affects="result"))
+        for change in self.earlier._differences(version.start.run, asked.start.run):
+            found.append(replace(change, part="start", key=f"in its earlier stage, {change.key}", affects="result"))
         return found
+
+    def _by_first_frame(self, comparison: Comparison) -> Comparison:
+        """Judge the code of a run that an earlier version has trained, without a probe."""
+        version = comparison.version
+        frame = self.present.once(f"a frame of {self.root}", lambda: check_frame(self.options, version, self.root))
+        frame = frame or FrameCheck()
+        edited = old_edits(version, self.options, build_network)
+        if frame.different and not frame.only_metrics:
+            words = f"computes something else now: the first validation frame gets another {frame.different[0]}"
+            key = f"the code of {and_more(edited, 4) or 'network_g or of the metrics'}"
+            return replace(comparison, conflicts=[code_difference(key, words)])
+        if edited and not frame.equal:
+            why = "an earlier version has trained the run, without a probe"
+            return replace(comparison, conflicts=[unchecked_edit(edited, why)])
+        return replace(comparison, changed_metrics=frame.different)
+
+    # ---------------------------------------------------------------- measuring
+
+    def measured_keys(self, *, of_test: bool) -> list[str]:
+        """Return the keys of the sets that its test, or each of its validations, measures."""
+        return (
+            [key for key in self.options.datasets if key != "train"]
+            if of_test
+            else validation_keys(self.options.datasets)
+        )
 
     def outdated_measurement(self) -> list[str]:
         """Describe how the sweep would validate the run differently than it was; ``vsr train`` mends that."""
-        found = [str(change) for change in differences(read_identity(self.root), self.stated, ["measurement"])]
+        stored = read_identity(self.root)
+        keys = self.measured_keys(of_test=False)
+        sections = (stored.options.get("datasets") or {}).items()
+        were_validated = [key for key, section in sections if not (section or {}).get("test_only")]
+        only_tested = {*self.options.datasets, *dict(sections)}.difference(keys, were_validated)
+        found = self._outdated(stored, keys, ignored=only_tested)
+        if found or stored.measuring:
+            return found
         try:
-            validated = read_state(self.root).files
+            validated = read_state(self.root).files  # all that an earlier version has recorded
         except (ValueError, OSError):  # then the run awaits its validation anyway
             return found
-        for key, section in self.options.datasets.items():
-            before = validated.get(section.name or key) if key != "train" else None
-            now = self.present.files(self.options, key) if before else None
+        for key in keys:
+            before = validated.get(self.options.datasets[key].name or key)
+            now = self.present.files(for_measuring(self.options), key) if before else None
             if before and now and (change := compare_inventories(before, now)):
                 found.append(f"the content of datasets.{key} has changed ({change.text})")
         return found
 
-    def is_tested(self) -> bool:
-        """Return whether a complete test has measured the run's weights in the way that is asked for."""
-        results = Path(self.options.path.results_root) / self.options.name
+    def outdated_test(self) -> list[str]:
+        """Describe how the sweep would test the run differently than it was."""
+        return self._outdated(read_identity(self.results), self.measured_keys(of_test=True))
+
+    def _outdated(self, stored: Identity, keys: Sequence[str], ignored: Collection[str] = ()) -> list[str]:
+        """Compare the options, the files and the code of stored results, but not the sets that are ``ignored``."""
+        known = [stored.measuring] if stored.measuring else []
+        records = {key: self.present.data(for_measuring(self.options), key, known)[0] for key in keys}
+        data = {key: record for key, record in records.items() if record}
+        changes = differences(stored, replace(self.stated, data=data), ["measurement"])
+        skipped = tuple(f"datasets.{key}." for key in ignored)
+        found = [str(each) for each in changes if each.part == "options" and not f"{each.key}.".startswith(skipped)]
+        if found:
+            return found
+        if stored.measuring is None:
+            origins = {key: stored.measured.get(self.options.datasets[key].name or key) for key in data}
+            remade = [key for key, was in origins.items() if was and was.data and was.data != data[key].pixels]
+            return [f"the content of datasets.{key} has changed" for key in remade]
+        now = replace(stored.measuring, data=data)
+        if self.present.probes:
+            now = self.present.measuring(self.options, keys, stored.measuring)
+        return measuring_changes(stored.measuring, now, is_kept=bool(read_checks(self.root).overruled))
+
+    def has_test(self) -> bool:
+        """Return whether a complete test has measured the weights that the run hands out."""
         with logs.muted(logging.WARNING):
             weights = run_weights(self.root / names.MODELS)
-        if weights is None or not (results / names.REPORT).is_file():
+        if weights is None or not (self.results / names.REPORT).is_file():
             return False
-        tested = read_identity(results)
+        tested = read_identity(self.results)
         trained = start_of(weights)
-        if tested.start is None or trained is None or tested.start.digest != trained.digest:
-            return False
-        return not differences(tested, self.stated, ["measurement"])
+        return tested.start is not None and trained is not None and tested.start.digest == trained.digest
+
+    def is_tested(self) -> bool:
+        """Return whether that test has measured them in the way that is asked for."""
+        return self.has_test() and not self.outdated_test()
 
 
 def trained_identity(root: Path) -> Identity | None:

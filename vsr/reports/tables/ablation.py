@@ -11,6 +11,7 @@ from vsr.reports.comparable import all_pairs, of_measurement, of_training
 from vsr.reports.runs import Run, higher_is_better, metrics_of
 from vsr.reports.tables.intervals import CONFIDENCE, Difference, Estimate, Verdict, estimate, paired_difference
 from vsr.reports.tables.variants import Variant
+from vsr.utils.text import and_more
 
 Column = tuple[str, str]  # the names of a set and of a metric
 INTERVAL = f"{CONFIDENCE * 100:.0f} % interval"
@@ -81,7 +82,10 @@ def compare_variants(variants: Sequence[Variant]) -> Ablation:
     """Return each variant's mean over its seeds, and its paired difference to the first variant."""
     doubts = [_unfinished(run) for variant in variants for run in variant.runs if not run.finished]
     finished = [replace(variant, runs=[run for run in variant.runs if run.finished]) for variant in variants]
-    measured = [replace(variant, hours=_mean_hours(variant.runs)) for variant in _tests_if_all_have_one(finished)]
+    tested, untested = _tests_if_all_have_one(finished)
+    if untested:
+        doubts.append(f"no values of tests, as {and_more(untested, 3)} had none; `vsr sweep --test` adds them")
+    measured = [replace(variant, hours=_mean_hours(variant.runs)) for variant in tested]
     runs = [run for variant in measured for run in variant.runs]
     columns = metrics_of(runs)
     higher = {column: higher_is_better(runs, column[1]) for column in columns}
@@ -108,8 +112,7 @@ def compare_variants(variants: Sequence[Variant]) -> Ablation:
 
 
 def _unfinished(run: Run) -> str:
-    of_total = f" of {run.total:,}" if run.total else ""
-    return f"{run.name}: not counted, as it is unfinished ({run.status.step or 0:,}{of_total} steps)"
+    return f"{run.name}: not counted, as {run.status.why_unfinished}"
 
 
 def _mean_hours(runs: Sequence[Run]) -> float | None:
@@ -160,15 +163,15 @@ def _by_reason(found: Mapping[Column, Sequence[str]]) -> list[tuple[str, str]]:
     return [(", ".join(each), text) for text, each in columns.items()]
 
 
-def _tests_if_all_have_one(variants: Sequence[Variant]) -> list[Variant]:
-    """Replace training runs by their tests, all or none: a test has the best weights, a validation the last ones."""
-    tested = []
-    for variant in variants:
-        tests = [run if run.is_test else own_test(run) for run in variant.runs]
-        if None in tests:
-            return list(variants)
-        tested.append(replace(variant, runs=[test for test in tests if test is not None]))
-    return tested
+def _tests_if_all_have_one(variants: Sequence[Variant]) -> tuple[list[Variant], list[str]]:
+    """Replace training runs by their tests, all or none: a test has the best weights, a validation the last ones.
+
+    Also return the names of the runs without a test, if others have one.
+    """
+    tests = {run.name: run if run.is_test else own_test(run) for variant in variants for run in variant.runs}
+    if untested := [name for name, test in tests.items() if test is None]:
+        return list(variants), untested if len(untested) < len(tests) else []
+    return [replace(each, runs=[tests[run.name] or run for run in each.runs]) for each in variants], []
 
 
 def _values(variant: Variant, column: Column) -> dict[int, float]:

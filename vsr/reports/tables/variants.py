@@ -88,6 +88,8 @@ class _Candidate:
         if self.run.cost and other.run.cost and self.run.cost != other.run.cost:
             return False
         found = differences(self.identity, other.identity, OF_A_VARIANT)
+        if self.identity.measuring and other.identity.measuring and self.run.is_test:
+            found = [each for each in found if each.part != "code"]  # the tests have compared it with their runs'
         return not any(difference.part in CHOSEN for difference in found)
 
 

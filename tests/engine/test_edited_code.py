@@ -1,0 +1,374 @@
+"""A finished run counts as long as the code computes the same."""
+
+import csv
+import json
+import random
+import shutil
+import sys
+from pathlib import Path
+
+import cv2
+import numpy as np
+import pytest
+import researcher
+import torch
+from researcher import HARMFUL, HARMLESS, MEASURED, add_variant, edit
+
+import vsr
+from vsr._legacy.code_digests import code_of
+from vsr.cli.main import main, run_command
+from vsr.config import load_options
+from vsr.engine.probing import prober, recording, training
+from vsr.engine.sweeps import sweep
+from vsr.engine.train import train
+from vsr.runs.identity import read_identity
+
+pytestmark = [pytest.mark.slow, pytest.mark.probes]
+
+ROOT = Path("experiments/plain_seed=0")
+TEST_SET = "  test: {name: T, type: OwnArrays, folder: test, test_only: true, num_worker_per_gpu: 0}\nnetwork_g:"
+
+
+class Lab:
+    """Runs commands in the researcher's project. ``jobs`` are those of the last one, and ``text`` is its output."""
+
+    def __init__(self, capsys):
+        self.capsys = capsys
+        self.jobs = []
+        self.text = ""
+
+    def execute(self, job):
+        self.jobs.append(f"test {job.run.root.name}" if job.is_test else job.run.root.name)
+        return run_command("test" if job.is_test else "train", job.arguments)
+
+    def run(self, *arguments):
+        self.jobs = []
+        self.capsys.readouterr()
+        status = main(list(arguments))
+        self.out, err = self.capsys.readouterr()
+        self.text = self.out + err
+        return status
+
+    def sweep(self, *flags):
+        assert self.run("sweep", "s.yml", *flags) == 0, self.text
+        return self.jobs
+
+    def refusal(self):
+        assert self.run("sweep", "s.yml") == 1
+        assert self.jobs == []
+        return self.text
+
+    def table(self, *runs):
+        """Return the measured values by variant; empty if there is no table."""
+        self.run("table", *(runs or ["s.yml"]), "--format", "csv")
+        rows = csv.DictReader(self.out.splitlines())
+        return {row["method"]: {key: row[key] for key in row if key[:2] in ("V ", "T ")} for row in rows}
+
+
+@pytest.fixture
+def lab(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.syspath_prepend(tmp_path)
+    monkeypatch.setattr(sys, "dont_write_bytecode", True)  # Python takes an edit within a second for none
+    researcher.create()
+    lab = Lab(capsys)
+    monkeypatch.setattr(sweep, "_execute", lab.execute)
+    monkeypatch.setattr(sweep, "gpu_names", list)
+    monkeypatch.setattr("vsr.cli.compare.show", lambda *_, **__: None)  # the page takes longer than these runs
+    yield lab
+    researcher.forget()
+
+
+@pytest.fixture
+def one_run(lab):
+    edit("s.yml", "[0, 1]", "[0]")
+    return lab
+
+
+def times_of_weights():
+    return {path: path.stat().st_mtime_ns for path in Path("experiments").glob("plain_seed=?/models/net_g_2.pth")}
+
+
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(1, 27))])
+def test_after_random_edits_no_harmless_one_trains_again_and_no_other_gives_a_silent_verdict(lab, seed):
+    chance = random.Random(seed)
+    lab.sweep()
+    trained = times_of_weights()
+    harmless = chance.sample(list(HARMLESS), 3)
+    for name in harmless:
+        HARMLESS[name]()
+    add_variant("{name: wide, network_g.width: 6}")
+    assert lab.sweep() == ["wide_seed=0", "wide_seed=1"], harmless
+    assert lab.table()["wide"]["V psnr verdict"], (harmless, lab.text)
+
+    others = [*HARMFUL, *MEASURED]
+    name = others[seed * 7 % len(others)]
+    if name in MEASURED:
+        MEASURED[name]()
+        lab.sweep()
+        assert times_of_weights() == trained
+    else:
+        change, words = HARMFUL[name]
+        change()
+        assert words in lab.refusal(), (harmless, name)
+        assert lab.table() == {}
+        lab.sweep("--fresh")
+    continued = lab.table()
+    Path("experiments").rename("before")
+    lab.sweep()
+    assert continued == lab.table(), (harmless, name)
+
+
+def test_each_edit_that_matters_is_named_and_costs_nothing_once_it_is_undone(one_run):
+    one_run.sweep()
+    for change, words in HARMFUL.values():
+        change()
+        assert words in one_run.refusal()
+        researcher.create()
+        edit("s.yml", "[0, 1]", "[0]")
+    assert one_run.sweep() == []
+    assert "plain_seed=0" in one_run.table()
+
+
+def test_all_harmless_edits_cost_nothing_and_a_message_shows_only_the_edit_after_them(one_run):
+    one_run.sweep()
+    for change in HARMLESS.values():
+        change()
+    edit("own_net.py", "self.first", "self.head")
+    assert one_run.sweep() == []
+    one_run.table()
+    assert "own_helpers.py and 2 more changed after the training, without an effect" in one_run.text
+    edit("own_criteria.py", "restored - target", "restored + target")
+    one_run.table()
+    assert "unchecked since the edit of own_criteria.py" in one_run.text
+    lines = [line.strip() for line in one_run.refusal().splitlines() if line.startswith("      ")]
+    assert lines == [
+        "own_criteria.py, line 8:",
+        "-         error = restored - target",
+        "+         error = restored + target",
+    ]
+    assert (ROOT / "source_code/own_loss.py").read_text() == researcher.FILES["own_loss.py"]
+
+
+def test_the_probe_is_repeated_only_after_a_change_and_once_for_all_seeds(lab, monkeypatch):
+    lab.sweep()
+    calls = []
+    monkeypatch.setattr(prober, "probe_training", lambda *given: calls.append(1) or training.probe_training(*given))
+    lab.sweep()
+    assert not calls
+    monkeypatch.setattr(prober, "vsr_digest", lambda: "an update")
+    assert [lab.sweep(), lab.sweep(), len(calls)] == [[], [], 1]
+
+
+def test_the_user_has_the_last_word_and_the_caption_says_so(lab):
+    lab.sweep()
+    HARMFUL["helper"][0]()
+    add_variant("{name: wide, network_g.width: 6}")
+    assert lab.run("sweep", "s.yml", "--keep", "plane") == 1
+    assert "--keep: expected one of the variants plain, wide" in lab.text
+    assert lab.sweep("--keep") == ["wide_seed=0", "wide_seed=1"]
+    assert lab.sweep() == []
+    assert lab.table()["wide"]["V psnr verdict"]
+    assert lab.sweep("--retrain", "wide") == ["wide_seed=0", "wide_seed=1"]
+    lab.run("table", "s.yml", "--format", "latex")
+    assert "although the code of network" in lab.out
+    assert "trained again by" in lab.out
+    HARMFUL["loss"][0]()  # what was kept does not cover it
+    assert "got 4 that were trained in another way" in lab.refusal()
+
+
+def test_metrics_and_test_sets_are_measured_again_from_the_weights_alone(one_run):
+    one_run.sweep()
+    before = one_run.table()["plain_seed=0"]
+    shutil.rmtree(ROOT / "training_states")
+    MEASURED["metric"]()
+    assert [one_run.sweep(), one_run.sweep()] == [["plain_seed=0"], []]
+    now = one_run.table()["plain_seed=0"]
+    assert now["V psnr"] == before["V psnr"]
+    assert float(now["V error"]) > 2 * float(before["V error"])
+
+    researcher.arrays("test", 2)
+    edit("x.yml", "network_g:", TEST_SET)
+    assert [one_run.sweep("--test"), one_run.sweep("--test")] == [["test plain_seed=0"], []]
+    researcher.arrays("test", 3)
+    assert one_run.sweep("--test") == ["test plain_seed=0"]
+
+
+def test_old_weights_in_an_edited_network_get_a_warning_and_no_place_in_a_table(one_run):
+    one_run.sweep()
+    true = one_run.table()
+    HARMLESS["new switch"]()
+    edit("own_net.py", "nn.init.zeros_", "nn.init.normal_")  # which the weights replace
+    assert one_run.run("test", "-opt", f"{ROOT}/options.yml") == 0
+    assert "other code" not in one_run.text
+
+    edit("own_net.py", "x + self.last", "x - self.last")
+    assert one_run.run("test", "-opt", f"{ROOT}/options.yml") == 0
+    assert "was trained with other code" in one_run.text
+    assert "+         return x - self.last(features)" in one_run.text
+    assert one_run.table(str(ROOT)) == true
+    assert one_run.table("results/plain_seed=0") != true
+    assert "not the results of the run" in one_run.text
+
+
+def test_published_weights_come_without_the_source(one_run):
+    one_run.sweep()
+    assert one_run.run("publish", str(ROOT), "shared", "--license", "mit") == 0, one_run.text
+    assert not [path for path in Path("shared").rglob("*") if b"activate" in path.read_bytes()]
+
+
+def test_plain_folders_compare_by_their_probes_or_else_by_their_source(lab):
+    def trained(name, *overrides):
+        assert lab.run("train", "-opt", "x.yml", "--set", f"name={name}", *overrides) == 0
+        return f"experiments/{name}"
+
+    first = trained("a")
+    HARMLESS["renamed variable"]()
+    lab.table(first, trained("b", "manual_seed=1"))
+    assert "not comparable" not in lab.text
+    HARMFUL["helper"][0]()
+    lab.table("experiments/b", trained("c", "network_g.width=6"))
+    assert "own_helpers.activate (b: `return F.relu(x)` in own_helpers.py; c: `return F.gelu(x)`" in lab.text
+
+
+def test_a_run_continues_after_an_edit_and_records_only_one_that_matters(lab):
+    def train_until(step):
+        assert lab.run("train", "-opt", "x.yml", "--set", f"train.total_iter={step}") == 0
+        return [edit.step for edit in read_identity(Path("experiments/run")).edits]
+
+    train_until(1)
+    HARMLESS["renamed class"]()
+    assert train_until(2) == []
+    HARMFUL["loss"][0]()
+    assert train_until(3) == [2]
+    assert "+         return (error.square() + 1e-4)" in lab.text
+    assert "1e-6" in Path("experiments/run/source_code_until_2/own_loss.py").read_text()
+    assert "1e-4" in Path("experiments/run/source_code/own_loss.py").read_text()
+
+
+def forget_probe(root):
+    identity = json.loads((root / "identity.json").read_text())
+    (root / "identity.json").write_text(json.dumps({**identity, "probe": None}))
+
+
+def test_a_run_without_a_probe_takes_that_of_another_seed_or_needs_the_flag(lab):
+    lab.sweep()
+    forget_probe(ROOT)
+    HARMLESS["new switch"]()
+    assert lab.sweep() == []
+    for root in Path("experiments").iterdir():
+        forget_probe(root)
+        (root / "checks.json").unlink()
+    assert "own_net.OwnNet was edited, and cannot be checked" in lab.refusal()
+    assert lab.sweep("--keep") == []
+
+
+def test_a_data_set_with_random_numbers_of_its_own_is_called_unchecked(one_run):
+    edit("own_data.py", "manual_seed(index)", "manual_seed(int(np.random.default_rng().integers(2**30)))")
+    edit("x.yml", "  val: {name: V, type: OwnArrays, folder: val, num_worker_per_gpu: 0}\n", "")
+    one_run.sweep()
+    assert one_run.sweep() == []
+    HARMLESS["new switch"]()
+    assert "draws random numbers that no seed fixes" in one_run.refusal()
+
+
+def test_a_run_of_an_earlier_version_is_checked_by_one_frame(one_run):
+    def as_earlier_version():
+        network = vsr.build_network(load_options("x.yml").network_g)
+        identity = json.loads((ROOT / "identity.json").read_text())
+        identity = {key: value for key, value in identity.items() if key not in ("definitions", "probe")}
+        (ROOT / "identity.json").write_text(json.dumps({**identity, "code": code_of(network)}))
+        for name in ("checks.json", "validation/probe.json"):
+            (ROOT / name).unlink(missing_ok=True)
+        shutil.rmtree(ROOT / "source_code", ignore_errors=True)
+
+    one_run.sweep()
+    as_earlier_version()
+    HARMLESS["new switch"]()
+    assert one_run.sweep() == []
+    HARMFUL["loss"][0]()  # the sweep has given it a probe
+    assert "code of train.losses.pixel" in one_run.refusal()
+    as_earlier_version()
+    MEASURED["metric"]()
+    assert [one_run.sweep(), one_run.sweep()] == [["plain_seed=0"], []]
+    as_earlier_version()
+    HARMFUL["helper"][0]()
+    assert "the first validation frame gets another" in one_run.refusal()
+
+
+def test_an_edit_of_a_first_stage_is_named_after_its_folder_is_gone(one_run):
+    stage = "{pretrain_network_g: {stage: x.yml}}"
+    Path("two.yml").write_text(f"base: x.yml\nname: two\npath: {stage}\ntrain: {{losses: {{pixel: {{type: L1Loss}}}}}}")
+    edit("s.yml", "opt: x.yml", "opt: two.yml\nall_stages: true")
+    one_run.sweep()
+    shutil.rmtree("experiments/plain_seed=0_stage1")
+    HARMLESS["new switch"]()
+    assert one_run.sweep() == []
+    HARMFUL["loss"][0]()
+    assert "in its earlier stage, the code of train.losses.pixel" in one_run.refusal()
+    assert [one_run.sweep("--keep"), one_run.sweep()] == [[], []]
+
+
+def test_recompressed_pictures_are_the_same_data_but_one_other_picture_among_many_is_not(one_run):
+    def write(number, seed, level):
+        picture = np.random.default_rng(seed).integers(64, size=(12, 12, 3), dtype=np.uint8)
+        cv2.imwrite(f"photos/{number:02}.png", picture, [cv2.IMWRITE_PNG_COMPRESSION, level])
+
+    Path("photos").mkdir()
+    for number in range(70):
+        write(number, number, 0)
+    edit(
+        "x.yml", "OwnArrays, folder: train", "PairedImageDataset, dataroot_gt: photos, dataroot_lq: photos, gt_size: 8"
+    )
+    one_run.sweep()
+    write(1, 99, 0)  # of the same size, and not among the decoded ones
+    assert "datasets.train has changed under the same file names" in one_run.refusal()
+    for number in range(70):
+        write(number, number, 9)
+    assert one_run.sweep() == []
+
+
+def test_the_probe_changes_no_bit_of_a_training_and_its_failure_costs_none(lab, monkeypatch):
+    edit("own_net.py", "self.last(features)", "self.last(nn.functional.dropout(features, 0.5, self.training))")
+
+    def weights_after(name, *lengths):
+        for steps in lengths:
+            train(load_options("x.yml", [f"name={name}", f"train.total_iter={steps}"]))
+            edit("own_config.py", "NOISE =", f"{name}_{steps} = NOISE =")  # so that the next start probes first
+        return torch.load(f"experiments/{name}/models/net_g_3.pth", weights_only=True)["params"]
+
+    probed = weights_after("probed", 2, 3)
+    monkeypatch.setattr(recording.Prober, "training", lambda *_: 1 / 0)
+    torch.testing.assert_close(weights_after("failed", 3), probed, rtol=0, atol=0)
+
+
+def test_a_class_of_a_notebook_is_probed_at_each_start(lab):
+    def cell(text):  # as a notebook runs it: in a module without a file
+        namespace = vars(sys.modules.setdefault("own_cell", type(sys)("own_cell")))
+        exec(compile(text, "<cell>", "exec"), namespace)
+
+    def train_until(step):
+        train(load_options("x.yml", [f"train.total_iter={step}"]))
+        return len(read_identity(Path("experiments/run")).edits)
+
+    edit("x.yml", "own_net, ", "")
+    text = researcher.FILES["own_net.py"]
+    cell(text)
+    train_until(1)
+    cell(text.replace("features", "hidden"))
+    assert train_until(2) == 0
+    cell(text.replace("x + self", "x - self"))
+    assert train_until(3) == 1
+
+
+def test_tables_name_a_seed_that_diverged_and_the_tests_that_a_new_seed_lacks(lab):
+    lab.sweep("--test")
+    edit("s.yml", "[0, 1]", "[0, 1, 2]")
+    (ROOT / "models/net_g_latest.pth").unlink()  # as after a stop just behind the last validation
+    assert lab.sweep() == ["plain_seed=0", "plain_seed=2"]
+    assert (ROOT / "models/net_g_latest.pth").exists()
+    add_variant("{name: wild, train.optim_g.lr: 1e38, train.max_bad_steps: 1}")
+    assert lab.run("sweep", "s.yml") == 1
+    lab.table()
+    assert "wild_seed=0: not counted, as it has diverged" in lab.text
+    assert "no values of tests, as plain_seed=2 had none" in lab.text

@@ -1,0 +1,80 @@
+"""Probe the code of a measurement: the first sample of each set, and each metric on a crop of it."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+import torch
+from torch import Tensor
+
+from vsr.config import Options
+from vsr.data.sample import collated
+from vsr.engine.probing.samples import evaluation_samples, sample_readings, small
+from vsr.engine.probing.training import SIDE, Findings, build_model
+from vsr.engine.validating.definitions import restores_itself
+from vsr.engine.validating.loaded_set import LoadedSet
+from vsr.interfaces import spec_of
+from vsr.models.own_code import replaces
+from vsr.models.restoration import Batch, RestorationModel
+from vsr.models.restorer import Restorer
+from vsr.registry import METRICS
+from vsr.runs.probe import FORWARD, RESTORING, noise, number, sketch
+
+MEASURED_SIDE = 256  # of GT; NIQE and MS-SSIM need about 200
+ERROR = 0.1  # of the frames that the metrics get
+
+
+def for_measuring(options: Options) -> Options:
+    """Return the options without all that differs between seeds and machines."""
+    return replace(options, manual_seed=0, val=replace(options.val, precision="float32"))
+
+
+def probe_measuring(options: Options, sets: Sequence[LoadedSet]) -> Findings:
+    """Return what the code computes for these sets of options from ``for_measuring``; call it in ``unnoticed``."""
+    found = Findings()
+    with found.trying("val.metrics"):
+        model = build_model(options, "cpu", train=False)
+        if model.validates_itself:
+            raise NotImplementedError(f"{options.model_type} runs its own validation")
+        for part in sets:
+            with found.trying(f"datasets.{part.key}"):
+                _probe_set(model, part, found)
+    return found
+
+
+def _probe_set(model: RestorationModel, part: LoadedSet, found: Findings) -> None:
+    torch.manual_seed(0)
+    model.set_key = part.key
+    sample = part.first_sample(model)
+    model.check_sample(sample, f"datasets.{part.key}", train=False)
+    is_clip = "frames" in sample
+    measured = small(sample, MEASURED_SIDE // part.scale, part.scale, is_clip=is_clip)
+    lists_files = part.source(sample["key"]) is not None  # then their record covers the other samples
+    others = () if lists_files else evaluation_samples(part.dataset)
+    crops = [measured, *(small(each, SIDE, part.scale, is_clip=is_clip) for each in others)]
+    found.readings[f"datasets.{part.key}"] = sample_readings(crops)
+
+    validate = type(model).validate if replaces(model, "validate") else Restorer.validate
+    records = validate(model, [collated([measured])], restore=lambda batch: _with_error(batch, part.scale))
+    for record in records:
+        for name, value in record.metrics.items():
+            if torch.tensor(value).isfinite():
+                of_metric = found.readings.setdefault(f"val.metrics.{name}", {})
+                of_metric[f"{part.key}: {record.key}"] = number(value, FORWARD)
+    own = [name for name, option in model.options.val.metrics.items() if option.metric.type not in METRICS.table]
+    for name in own:
+        if f"val.metrics.{name}" not in found.readings:  # such as one that compares a frame with the one before
+            found.unchecked[f"val.metrics.{name}"] = "it has no value for a single sample"
+
+    if restores_itself(model):
+        crop = small(sample, spec_of(model.network_g).valid_side(SIDE), part.scale, is_clip=is_clip)
+        with torch.inference_mode():
+            restored = [frames for _, frames in model.restored([collated([crop])])]
+        found.readings.setdefault(RESTORING, {})[part.key] = sketch(restored, FORWARD)
+
+
+def _with_error(batch: Batch, scale: int) -> Tensor:
+    """Return frames that stand for the network's, so that the readings of the metrics do not depend on it."""
+    frames: Tensor | None = batch.get("gt")
+    if frames is None:
+        frames = batch["lq"].repeat_interleave(scale, -1).repeat_interleave(scale, -2)
+    return frames + ERROR * torch.from_numpy(noise(frames.shape))
