@@ -142,7 +142,8 @@ def test_the_reason_for_slow_code_is_reported_and_is_an_error_only_with_vsr_ops_
     ("failed", "ops", "status"), [("kernel", "auto", 0), ("kernel", "require", 1), ("definition", "auto", 1)]
 )
 def test_a_gpu_kernel_with_a_fallback_is_only_a_warning(monkeypatch, capsys, failed, ops, status):
-    verdict = {"definition": {"float32": 2.0}, "kernel": {"float32": 1.0}, failed: {"float32": "illegal instruction"}}
+    right = {"float32": {"forward": 1.0, "backward": 2.0}}
+    verdict = {"definition": right, "kernel": right, failed: {"float32": "illegal instruction"}}
     monkeypatch.setenv("VSR_OPS", ops)
     monkeypatch.setattr(doctor, "devices", lambda: [torch.device("cpu"), torch.device("cuda")])
     monkeypatch.setattr(doctor, "cases", lambda device: [])

@@ -26,7 +26,7 @@ import vsr
 from vsr.cli.main import run_command
 from vsr.ops import build, deform_choice, deform_conv, gate, library, naf_block, window_attention, winograd
 from vsr.ops.build import BuildError
-from vsr.ops.deform_trial import PRECISIONS
+from vsr.ops.deform_trial import PRECISIONS, Result
 from vsr.processes import network_interface as interfaces
 from vsr.utils.files import cache_root
 from vsr.utils.nvidia import driver_version, unused_gpu
@@ -367,12 +367,17 @@ def gpu_problem(device: torch.device) -> str:
 
 def trial_table(device: str, verdict: deform_choice.Verdict) -> list[str]:
     """Return the lines that show the times of the deformable convolutions on a GPU, and which of them runs."""
-    table = [("ms", *PRECISIONS)]
+    table = [("ms forward + backward", *PRECISIONS)]
     for name, results in verdict.items():
-        times = (results.get(precision, "-") for precision in PRECISIONS)
-        table.append((name, *(f"{ms:.2f}" if isinstance(ms, float) else ms if ms == "-" else "fails" for ms in times)))
-    chosen = deform_choice.describe({precision: deform_choice.ranking(verdict, precision) for precision in PRECISIONS})
+        table.append((name, *(_trial_cell(results.get(precision)) for precision in PRECISIONS)))
+    chosen = deform_choice.describe(deform_choice.rankings_of(verdict))
     return ["", f"deformable convolution on {device}: {chosen}", *aligned(table)]
+
+
+def _trial_cell(result: Result | None) -> str:
+    if isinstance(result, dict):
+        return f"{result['forward']:.2f} + {result['backward']:.2f}"
+    return "-" if result is None else "fails"
 
 
 def measure_gpu() -> int:

@@ -28,10 +28,16 @@ trial.IMPLEMENTATIONS["kernel"] = trial.Implementation(forward, trial.definition
 trial.IMPLEMENTATIONS["compact kernel"] = trial.IMPLEMENTATIONS["definition"]
 trial.main(*sys.argv[1:])
 """
+
+
+def ms(forward, backward=None):
+    return {"forward": forward, "backward": backward or forward}
+
+
 TIMES = {
-    "definition": dict.fromkeys(deform_trial.PRECISIONS, 9.0),
-    "kernel": {"float32": 3.0, "tf32": 1.0, "float16": "its results are wrong", "bfloat16": 12.0},
-    "compact kernel": {"float32": 2.0, "tf32": 1.5},
+    "definition": dict.fromkeys(deform_trial.PRECISIONS, ms(9.0)),
+    "kernel": {"float32": ms(3.0), "tf32": ms(1.0), "float16": "its results are wrong", "bfloat16": ms(12.0)},
+    "compact kernel": {"float32": ms(2.0), "tf32": ms(1.5)},
 }
 
 
@@ -62,7 +68,7 @@ def test_a_faulty_kernel_costs_a_warning_and_not_the_other_implementations(fault
     if "wait" in fault:
         monkeypatch.setattr(deform_choice, "SECONDS", 30)
     ranked = deform_choice.rankings(CPU)
-    assert set(ranked["float32"]) == {"definition", "compact kernel"}
+    assert set(ranked["forward", "float32"]) == {"definition", "compact kernel"}
     (warning,) = [record.getMessage() for record in caplog.records if record.levelno == logging.WARNING]
     assert "the trial of 'kernel' failed" in warning
     assert reason in warning
@@ -72,12 +78,38 @@ def test_the_fastest_right_one_is_chosen_for_each_precision_once(monkeypatch, ca
     trials = []
     monkeypatch.setattr(deform_choice, "_trial", lambda *_: trials.append(1) or TIMES)
     with caplog.at_level(logging.INFO):
-        assert deform_choice.rankings(CPU)["float32"] == ["compact kernel", "kernel", "definition"]
+        assert deform_choice.rankings(CPU)["backward", "float32"] == ["compact kernel", "kernel", "definition"]
     assert "on cpu: compact kernel in float32; kernel in tf32; definition in float16, bfloat16" in caplog.text
     assert deform_choice.verdict(CPU) == TIMES
     assert len(trials) == 1
     deform_choice.verdict(CPU, again=True)
     assert len(trials) == 2
+
+
+def test_each_pass_takes_the_implementation_that_is_fastest_in_it(monkeypatch, caplog):
+    times = {"definition": {"float32": ms(2.0, 1.0)}, "kernel": {"float32": ms(1.0, 50.0)}}
+    monkeypatch.setattr(deform_choice, "_trial", lambda *_: times)
+    for name in times:
+        tells_its_name = deform_trial.Implementation(*[lambda *_, name=name: name] * 2)
+        monkeypatch.setitem(deform_trial.IMPLEMENTATIONS, name, tells_its_name)
+    with tf32(False), caplog.at_level(logging.INFO):
+        assert (deform_choice.forward(torch.ones(1)), deform_choice.backward(torch.ones(1))) == ("kernel", "definition")
+    assert "kernel forward and definition backward in float32" in caplog.text
+
+
+def test_results_are_checked_with_rough_offsets_and_timed_with_smooth_ones(monkeypatch):
+    steps = []
+
+    def forward(x, offset, *rest):
+        steps.append(float(offset.diff(dim=3).abs().mean()))
+        return deform_trial.definition(x, offset, *rest)
+
+    spy = deform_trial.Implementation(forward, deform_trial.definition_backward)
+    monkeypatch.setitem(deform_trial.IMPLEMENTATIONS, "kernel", spy)
+    with tf32(False):  # the trial changes the setting
+        assert deform_trial.examine("kernel", "float32", deform_trial.samples(CPU)[-1:]).keys() == ms(1).keys()
+    checked, timed = steps
+    assert timed < 0.3 < 2 < checked  # pixels from one position to the next
 
 
 def test_a_gpu_that_refuses_the_child_leaves_no_verdict(tmp_path, monkeypatch):
@@ -88,12 +120,12 @@ def test_a_gpu_that_refuses_the_child_leaves_no_verdict(tmp_path, monkeypatch):
 
 
 def test_ranks_follow_the_first_one_but_not_to_what_is_wrong_on_their_gpu(monkeypatch):
-    first = TIMES | {"kernel": dict.fromkeys(deform_trial.PRECISIONS, 0.5)}
+    first = TIMES | {"kernel": dict.fromkeys(deform_trial.PRECISIONS, ms(0.5))}
     monkeypatch.setattr(dist, "_store", HashStore())
     dist.agree(f"deform/cpu/{list(TIMES)}", json.dumps(first))
     monkeypatch.setattr(deform_choice, "_trial", lambda *_: TIMES)
     best = [names[0] for names in deform_choice.rankings(CPU).values()]
-    assert best == ["kernel", "kernel", "definition", "kernel"]
+    assert best == ["kernel", "kernel", "definition", "kernel"] * 2
 
 
 def test_a_layer_that_the_kernel_has_no_room_for_takes_the_next_implementation(monkeypatch):
@@ -110,14 +142,14 @@ def test_a_layer_that_the_kernel_has_no_room_for_takes_the_next_implementation(m
 def test_the_doctor_shows_times_and_choice():
     lines = doctor.trial_table("cuda", TIMES)
     assert lines[1].startswith("deformable convolution on cuda: compact kernel in float32; kernel in tf32")
-    assert lines[4].split() == ["kernel", "3.00", "1.00", "fails", "12.00"]
+    assert " ".join(lines[4].split()) == "kernel 3.00 + 3.00 1.00 + 1.00 fails 12.00 + 12.00"
 
 
 @pytest.mark.parametrize("precision", deform_trial.PRECISIONS)
 def test_torchvision_gives_the_results_of_the_definition(precision):
     pytest.importorskip("torchvision", exc_type=ImportError)
     with tf32(False):  # the trial changes the setting
-        assert isinstance(deform_trial.examine("torchvision", precision, deform_trial.samples(CPU)), float)
+        assert isinstance(deform_trial.examine("torchvision", precision, deform_trial.samples(CPU)), dict)
 
 
 @pytest.mark.parametrize(

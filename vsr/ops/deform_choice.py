@@ -1,11 +1,13 @@
 """Choose the deformable convolution for a GPU: the fastest implementation that gives right results on it.
 
+Each pass has its own choice, so that inference depends on the speed of the forward pass alone.
 At the first use on a kind of GPU a child process runs ``deform_trial``. Its verdict is cached in ``$VSR_CACHE/ops``.
 """
 
 import contextlib
 import functools
 import hashlib
+import itertools
 import json
 import logging
 import os
@@ -20,7 +22,7 @@ import torch
 from torch import Tensor
 
 from vsr.ops import library
-from vsr.ops.deform_trial import IMPLEMENTATIONS, PRECISIONS, Gradients
+from vsr.ops.deform_trial import IMPLEMENTATIONS, PASSES, PRECISIONS, Gradients, Result
 from vsr.processes import dist
 from vsr.utils.files import atomic_write, cache_root, sha256
 from vsr.utils.locks import lock_file
@@ -29,7 +31,9 @@ from vsr.utils.precision import KERNELS
 
 log = logging.getLogger(__name__)
 
-Verdict = dict[str, dict[str, float | str]]  # {implementation: {precision: milliseconds, or what is wrong}}
+Verdict = dict[str, dict[str, Result]]  # by implementation and precision
+Work = tuple[str, str]  # a pass and a precision
+Rankings = dict[Work, list[str]]  # the right implementations, the fastest first
 
 TRIAL = (sys.executable, "-c", "import sys; from vsr.ops.deform_trial import main; main(*sys.argv[1:])")
 SECONDS = 150.0  # after which a trial counts as hung; a driver may need a minute to translate the kernels
@@ -55,7 +59,8 @@ def _run(direction: str, x: Tensor, *arguments: Any) -> Any:
     precision = str(x.dtype).removeprefix("torch.")
     if precision == "float32" and os.environ.get(KERNELS) in ("1", "on"):
         precision = "tf32"
-    names = rankings(x.device)[precision] if precision in PRECISIONS and library.mode() != "off" else ["definition"]
+    has_choice = precision in PRECISIONS and library.mode() != "off"
+    names = rankings(x.device)[direction, precision] if has_choice else ["definition"]
     for name in names:
         try:
             return IMPLEMENTATIONS[name]._asdict()[direction](x, *arguments)
@@ -66,8 +71,8 @@ def _run(direction: str, x: Tensor, *arguments: Any) -> Any:
 
 
 @functools.cache
-def rankings(device: torch.device) -> dict[str, list[str]]:
-    """Return for each precision the right implementations on a device, the fastest first, and log the choice.
+def rankings(device: torch.device) -> Rankings:
+    """Return for each pass and precision the right implementations on a device, the fastest first, and log the choice.
 
     Raises:
         LibraryError: VSR_OPS=require, and the compiled kernel is missing or wrong on an NVIDIA GPU.
@@ -75,10 +80,11 @@ def rankings(device: torch.device) -> dict[str, list[str]]:
     found, required = verdict(device), library.mode() == "require" and device.type == "cuda"
     # Machines with their own caches may time differently: all follow the first process, but only to what is right here.
     first = json.loads(dist.agree(f"deform/{_name(device)}/{list(found)}", json.dumps(found)))
-    ranked = {p: [name for name in ranking(first, p) if name in ranking(found, p)] for p in PRECISIONS}
+    here = rankings_of(found)
+    ranked = {work: [name for name in names if name in here[work]] for work, names in rankings_of(first).items()}
     if required:
         library.load("cuda", "modulated_deform_conv2d")
-        ranked = {p: sorted(names, key=lambda name: "kernel" not in name) for p, names in ranked.items()}
+        ranked = {work: sorted(names, key=lambda name: "kernel" not in name) for work, names in ranked.items()}
         if any("kernel" not in names[0] for names in ranked.values()):
             raise library.LibraryError(f"VSR_OPS=require: {'; '.join(faults(found))}.")
     if dist.is_main():
@@ -88,18 +94,24 @@ def rankings(device: torch.device) -> dict[str, list[str]]:
     return ranked
 
 
-def ranking(found: Verdict, precision: str) -> list[str]:
-    """Return the implementations that are right in a precision, the fastest first; the definition always is."""
-    times = {name: took for name, results in found.items() if isinstance(took := results.get(precision), float)}
-    return list(dict.fromkeys([*sorted(times, key=times.__getitem__), "definition"]))
+def rankings_of(found: Verdict) -> Rankings:
+    """Return the implementations that are right for each work, the fastest first; the definition always is."""
+    ranked = {}
+    for direction, precision in itertools.product(PASSES, PRECISIONS):
+        results = {name: of_name.get(precision) for name, of_name in found.items()}
+        times = {name: result[direction] for name, result in results.items() if isinstance(result, dict)}
+        ranked[direction, precision] = list(dict.fromkeys([*sorted(times, key=times.__getitem__), "definition"]))
+    return ranked
 
 
-def describe(ranked: dict[str, list[str]]) -> str:
-    """Return 'compact kernel in float32, tf32; kernel in float16, bfloat16'."""
-    best = {precision: names[0] for precision, names in ranked.items()}
-    return "; ".join(
-        f"{name} in {', '.join(p for p in best if best[p] == name)}" for name in dict.fromkeys(best.values())
-    )
+def describe(ranked: Rankings) -> str:
+    """Return 'compact kernel in float32, tf32; kernel forward and torchvision backward in float16, bfloat16'."""
+    precisions: dict[str, list[str]] = {}
+    for precision in PRECISIONS:
+        first, second = (ranked[direction, precision][0] for direction in PASSES)
+        choice = first if first == second else f"{first} forward and {second} backward"
+        precisions.setdefault(choice, []).append(precision)
+    return "; ".join(f"{choice} in {', '.join(names)}" for choice, names in precisions.items())
 
 
 def faults(found: Verdict) -> list[str]:
@@ -192,7 +204,7 @@ def _name(device: torch.device) -> str:
 
 
 def _key(device: torch.device, names: list[str]) -> str:
-    """Return a hash of all that a verdict depends on."""
+    """Return a hash of all that a verdict depends on. With the trial's code in it, no older cache is used."""
     path = library.find(device.type).library if "kernel" in names else None
     code = [sha256(Path(file)) for file in (path, Path(__file__).with_name("deform_trial.py")) if file]
     parts = [_name(device), torch.__version__, installed_version("torchvision"), names, code]

@@ -12,6 +12,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
 import torch
+import torch.nn.functional as F
 from torch import Tensor
 
 from vsr.ops.deform_definition import BACKWARD, FORWARD, Settings, definition, definition_backward, format_of
@@ -26,7 +27,11 @@ PRECISIONS = {
     "float16": (torch.float16, 5e-3),
     "bfloat16": (torch.bfloat16, 3e-2),
 }
+PASSES = ("forward", "backward")
 ROUNDS = 10
+SMOOTHNESS = 16  # pixels over which the offsets of the timed samples change, as those of moving objects do
+
+Result = dict[str, float] | str  # the milliseconds of each pass, or what is wrong
 
 # csrc/deform_conv_cuda.cu implements these.
 torch.library.define("vsr::modulated_deform_conv2d_cuda", f"({FORWARD}, bool compact) -> Tensor")
@@ -100,10 +105,24 @@ class Sample(NamedTuple):
     grad: Tensor
     settings: Settings
 
+    def forward(self, implementation: Implementation) -> list[Tensor]:
+        """Return the output, alone in a list."""
+        return [implementation.forward(*self.tensors, self.bias, *self.settings)]
+
+    def backward(self, implementation: Implementation) -> list[Tensor]:
+        """Return the gradients."""
+        return list(implementation.backward(self.grad, *self.tensors, *self.settings))
+
     def through(self, implementation: Implementation) -> list[Tensor]:
         """Return the output and the gradients."""
-        out = implementation.forward(*self.tensors, self.bias, *self.settings)
-        return [out, *implementation.backward(self.grad, *self.tensors, *self.settings)]
+        return [*self.forward(implementation), *self.backward(implementation)]
+
+    def smooth(self) -> "Sample":
+        """Return it with offsets like real ones. Random offsets find more faults, but scatter the reads from memory."""
+        x, offset, mask, weight = self.tensors
+        coarse = offset[..., ::SMOOTHNESS, ::SMOOTHNESS]
+        smooth = F.interpolate(coarse, offset.shape[2:], mode="bilinear").contiguous()
+        return self._replace(tensors=(x, smooth, mask, weight))
 
     def cast(self, dtype: torch.dtype) -> "Sample":
         """Return it as under autocast, where offsets and mask stay float32."""
@@ -137,8 +156,8 @@ def samples(device: torch.device) -> list[Sample]:
     ]
 
 
-def examine(name: str, precision: str, given: list[Sample]) -> float | str:
-    """Return the milliseconds that an implementation takes for the samples, forward and backward, or what is wrong."""
+def examine(name: str, precision: str, given: list[Sample]) -> Result:
+    """Return the milliseconds that each pass of an implementation takes for the samples, or what is wrong."""
     (dtype, tolerance), implementation = PRECISIONS[precision], IMPLEMENTATIONS[name]
     given = [sample.cast(dtype) for sample in given]
     for sample in given if name != "definition" else ():
@@ -150,10 +169,20 @@ def examine(name: str, precision: str, given: list[Sample]) -> float | str:
             if not error <= tolerance:  # also NaN
                 return f"its results in {precision} are wrong by {error:.2g} of the largest value"
     set_tf32(precision == "tf32")
+    smooth = [sample.smooth() for sample in given]
+    return {
+        "forward": _milliseconds(Sample.forward, implementation, smooth),
+        "backward": _milliseconds(Sample.backward, implementation, smooth),
+    }
+
+
+def _milliseconds(
+    run: Callable[[Sample, Implementation], list[Tensor]], implementation: Implementation, given: list[Sample]
+) -> float:
     times = []
     for _ in range(1 if given[0].bias.is_cpu else ROUNDS):
         start = time.perf_counter()
-        results = [sample.through(implementation) for sample in given]
+        results = [run(sample, implementation) for sample in given]
         results[-1][-1].sum().item()  # waits for the device
         times.append(time.perf_counter() - start)
     return round(min(times) * 1e3, 3)
