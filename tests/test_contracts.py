@@ -8,7 +8,7 @@ import torch
 from torch import Tensor, nn
 
 from vsr.inference import frames_first
-from vsr.ops import accelerate
+from vsr.ops import accelerate, pooling
 from vsr.ops.recompute import checkpoint_activations
 from vsr.registry import LOSSES, NETWORKS
 
@@ -224,6 +224,18 @@ def test_every_parameter_gets_a_gradient(name: str) -> None:
     learning = [(n, p.grad) for n, p in network.named_parameters() if p.requires_grad]  # some have frozen parts
     without = [n for n, grad in learning if grad is None or not grad.isfinite().all()]
     assert [n for n in without if not any(part in n for part in OF_OTHER_OUTPUTS.get(name, ()))] == []
+
+
+@pytest.mark.parametrize("name", NAMES)
+def test_no_network_meets_the_fault_of_padded_pooling_on_cuda(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(pooling, "is_affected", lambda device: True)
+    network = build(name).train()
+    for parameter in network.parameters():
+        if parameter.dim() == 4:
+            parameter.data = parameter.data.to(memory_format=torch.channels_last)  # as ``network.to`` does
+    loss = network(*inputs(network)).square().sum()
+    pooling.on_wrong_gradient(loss, lambda: pytest.fail("call vsr.ops.pooling.padded_avg_pool"))
+    loss.backward()
 
 
 @pytest.mark.parametrize("name", NAMES)

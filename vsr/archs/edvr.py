@@ -23,6 +23,7 @@ from vsr.archs.head import OutputLayers
 from vsr.archs.matching_flow import matching_flow
 from vsr.interfaces import WindowNetwork, frames_if_guided
 from vsr.ops.deform_conv import ModulatedDeformConv2dPack
+from vsr.ops.pooling import padded_avg_pool
 from vsr.ops.warp import flow_warp
 from vsr.registry import NETWORKS
 
@@ -201,7 +202,7 @@ class TSAFusion(nn.Module):
     @staticmethod
     def _pool(x: Tensor) -> Tensor:
         """Halve the size, keeping both the greatest and the mean value: (b, c, h, w) -> (b, 2c, h/2, w/2)."""
-        return torch.cat((F.max_pool2d(x, 3, 2, 1), F.avg_pool2d(x, 3, 2, 1)), 1)
+        return torch.cat((F.max_pool2d(x, 3, 2, 1), padded_avg_pool(x, 3, 2, 1)), 1)
 
 
 class PredeblurModule(nn.Module):

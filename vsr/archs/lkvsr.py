@@ -13,6 +13,7 @@ from torch import Tensor, nn
 
 from vsr.archs.blocks import ResidualBlockNoBN, check_counts, check_positive
 from vsr.interfaces import WindowNetwork
+from vsr.ops.pooling import padded_avg_pool
 from vsr.ops.warp import flow_warp
 from vsr.registry import NETWORKS
 
@@ -38,7 +39,7 @@ def flow_step(center: Tensor, other: Tensor) -> Tensor:
     dx = (mean[..., 1:-1, 2:] - mean[..., 1:-1, :-2]) * 127.5
     dy = (mean[..., 2:, 1:-1] - mean[..., :-2, 1:-1]) * 127.5
     dt = (center - other) * 255
-    sums = F.avg_pool2d(halved(torch.cat((dx * dx, dy * dy, dx * dy, dx * dt, dy * dt), 1)), 5, 1, 2)
+    sums = padded_avg_pool(halved(torch.cat((dx * dx, dy * dy, dx * dy, dx * dt, dy * dt), 1)), 5, 1, 2)
     trace = sums[:, :1] + sums[:, 1:2] + 2 * NOISE
     xx, yy, xy, xt, yt = (sums / trace).split(1, 1)  # near 1, as half precision needs it
     xx, yy = (each + NOISE / trace + 0.01 for each in (xx, yy))  # along an edge the flow is unknown
@@ -53,7 +54,7 @@ def contrast(frames: Tensor) -> Tensor:
     total = steps.sum(1, keepdim=True)
     if frames.shape[1] == 1:  # as much as in RGB with equal channels
         total = 3 * total
-    return F.avg_pool2d(total, 7, 1, 3)
+    return padded_avg_pool(total, 7, 1, 3)
 
 
 @NETWORKS.register

@@ -10,7 +10,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor
 
-from vsr.archs.matching_flow import box_mean
+from vsr.archs.matching_flow import box_mean, shifted_copies
 from vsr.ops.warp import flow_warp
 
 WINDOWS = (3, 9, 15)  # sides of the means that the search takes one after another; it adds up all their results
@@ -64,7 +64,7 @@ def _search(detail: Tensor, reach: int) -> Tensor:
     """Return the disparity within about a pixel."""
     padded = F.pad(detail, (1, 1, 0, 0), mode="replicate")
     smooth = (padded[..., 2:] + 2 * detail + padded[..., :-2]) / 4  # so that shifts between two pixels match too
-    shifted = F.unfold(other_views(smooth), (1, 2 * reach + 1), padding=(0, reach)).unflatten(2, detail.shape[2:])
+    shifted = shifted_copies(other_views(smooth), 0, reach)
     difference = (shifted - smooth).abs().contiguous(memory_format=torch.channels_last)  # (2 * b, s, h, w)
 
     # The small window follows objects, and the large ones decide where it is ambiguous.
@@ -102,7 +102,7 @@ def _other_at(detail: Tensor, disparity: Tensor) -> Tensor:
 
 def _around(x: Tensor) -> Tensor:
     """Map (n, 1, h, w) to the window of each pixel, (n, NEIGHBOURS^2, h, w), with zeros around the image."""
-    return F.unfold(x, NEIGHBOURS, padding=NEIGHBOURS // 2).unflatten(2, x.shape[2:])
+    return shifted_copies(x, NEIGHBOURS // 2, NEIGHBOURS // 2)
 
 
 def _mean(x: Tensor, side: int) -> Tensor:

@@ -35,8 +35,9 @@ def matching_flow(reference: Tensor, other: Tensor) -> Tensor:
 def _search(reference: Tensor, other: Tensor) -> Tensor:
     """Return the flow (b, 2, h, w) within about a pixel, for grey frames at half the size."""
     radius = REACH // 2
-    inside = _shifted(torch.ones_like(other[:1]), radius)
-    difference = F.avg_pool2d((_shifted(other, radius) - reference).abs() * inside, 2)  # (b, s, h/4, w/4)
+    inside = shifted_copies(torch.ones_like(other[:1]), radius, radius)
+    shifted = shifted_copies(other, radius, radius)
+    difference = F.avg_pool2d((shifted - reference).abs() * inside, 2)  # (b, s, h/4, w/4)
     inside = F.avg_pool2d(inside, 2)
 
     # The window of 36 pixels overcomes the noise; that of 12 follows objects.
@@ -77,10 +78,14 @@ def _refined(flow: Tensor, reference: Tensor, other: Tensor) -> Tensor:
     return F.interpolate(solved, scale_factor=2, mode="bilinear")
 
 
-def _shifted(image: Tensor, radius: int) -> Tensor:
-    """Map (b, 1, h, w) to its copies (b, s, h, w) for all shifts up to ``radius``, row by row; zeros enter."""
-    copies = F.unfold(image, 2 * radius + 1, padding=radius)
-    return copies.unflatten(2, image.shape[2:])
+def shifted_copies(image: Tensor, rows: int, columns: int) -> Tensor:
+    """Map (b, 1, h, w) to its copies (b, s, h, w) for all shifts up to these numbers, row by row; zeros enter.
+
+    ``F.unfold`` gives the same, but on a GPU it launches a kernel for each sample.
+    """
+    h, w = image.shape[2:]
+    padded = F.pad(image, (columns, columns, rows, rows))
+    return padded.unfold(2, h, 1).unfold(3, w, 1).flatten(1, 3).contiguous()
 
 
 def _halved(image: Tensor) -> Tensor:

@@ -11,6 +11,7 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from vsr.archs.blocks import check_positive
+from vsr.ops.pooling import padded_avg_pool
 from vsr.registry import MEMORIES
 
 EQUAL = 1e-12  # added to squared distances: equal patches have no logarithm
@@ -91,7 +92,7 @@ class pixpatch(nn.Module):  # noqa: N801
         precise = torch.promote_types(query.dtype, torch.float32)  # in float16 the squares of small features vanish
         query = query.to(precise).unsqueeze(1)
         distances = torch.stack([(query - moved).square().mean(2) for moved in self._moved(keys.to(precise))], 2)
-        of_patches = F.avg_pool2d(distances.flatten(1, 2), self.patch, 1, self.patch // 2, count_include_pad=False)
+        of_patches = padded_avg_pool(distances.flatten(1, 2), self.patch, 1, self.patch // 2, count_include_pad=False)
         logits = -self.log_sharpness.exp() * (of_patches.view_as(distances) + EQUAL).log()
         return logits.softmax(2)
 

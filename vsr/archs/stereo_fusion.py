@@ -8,11 +8,11 @@ and ``imports: [my_lab.fusion]`` in the option file.
 from collections.abc import Callable
 
 import torch
-import torch.nn.functional as F
 from torch import Tensor, nn
 
 from vsr.archs.blocks import check_counts
 from vsr.archs.nafnet import LayerNorm2d
+from vsr.ops.pooling import padded_avg_pool
 from vsr.registry import FUSIONS
 
 Views = tuple[Tensor, Tensor]
@@ -59,7 +59,7 @@ class BiPAM(nn.Module):
         to_left, to_right = scores.softmax(3), scores.mT.softmax(3)  # (b, h, w, w): rows of weights that sum to 1
         found = []
         for view, other, there, back in ((left, right, to_left, to_right), (right, left, to_right, to_left)):
-            near = F.avg_pool2d(there, (2 * self.relax + 1, 1), stride=1, padding=(self.relax, 0)) * (
+            near = padded_avg_pool(there, (2 * self.relax + 1, 1), stride=1, padding=(self.relax, 0)) * (
                 2 * self.relax + 1
             )
             seen = torch.tanh(5 * (near * back.mT).sum(3)).unsqueeze(1)  # (b, 1, h, w), 5 as published

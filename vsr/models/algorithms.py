@@ -1,6 +1,7 @@
 """How a training step runs on a GPU: cuDNN's benchmark, deterministic algorithms, and torch.compile."""
 
 import contextlib
+import functools
 import logging
 import os
 from collections.abc import Callable, Iterator, Mapping
@@ -8,10 +9,12 @@ from typing import Any, ParamSpec, TypeVar
 
 import torch
 from torch import Tensor, nn
+from torch.nn.attention import SDPBackend, sdpa_kernel
 
 from vsr.config import TrainOptions
 from vsr.ops.build import BuildError, find_compiler
 from vsr.ops.deform_conv import ModulatedDeformConv2d
+from vsr.ops.pooling import on_wrong_gradient
 
 log = logging.getLogger(__name__)
 
@@ -66,6 +69,30 @@ def deterministic(on: bool) -> Iterator[None]:
     finally:
         torch.set_deterministic_debug_mode(before[0])
         cudnn.deterministic, cudnn.benchmark = before[1:]
+
+
+def attention_kernels(options: TrainOptions, device: torch.device) -> contextlib.AbstractContextManager[Any]:
+    """Compute attention by plain products in this block, if train.deterministic asks for that on a GPU.
+
+    The backward passes of the fused kernels are deterministic only in PyTorch's strict mode, which would stop every
+    network that warps.
+    """
+    is_needed = options.deterministic and device.type == "cuda"
+    return sdpa_kernel(SDPBackend.MATH) if is_needed else contextlib.nullcontext()
+
+
+def warn_of_wrong_pooling(loss: Tensor) -> None:
+    """Warn in the backward pass of ``loss`` if it meets PyTorch's fault in a padded average pooling."""
+
+    @functools.cache  # one warning for all layers
+    def warn() -> None:
+        log.warning(
+            "network_g or a loss has an avg_pool2d with padding on a tensor in channels-last format, whose gradient "
+            "torch %s computes wrongly on CUDA. Call vsr.ops.pooling.padded_avg_pool instead, or set "
+            "train.channels_last: false, or install torch 2.14", torch.__version__,
+        )  # fmt: skip
+
+    on_wrong_gradient(loss, warn)
 
 
 def warn_of_atomics(network: nn.Module, device: torch.device) -> None:

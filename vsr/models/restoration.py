@@ -13,7 +13,14 @@ from vsr.data.batch_augment import augment_batch, warn_of_unknown_augments
 from vsr.interfaces import outputs_of
 from vsr.losses.routes import Route
 from vsr.models import criteria
-from vsr.models.algorithms import Benchmark, compiled, own_gradients, warn_of_atomics
+from vsr.models.algorithms import (
+    Benchmark,
+    attention_kernels,
+    compiled,
+    own_gradients,
+    warn_of_atomics,
+    warn_of_wrong_pooling,
+)
 from vsr.models.average import take_average, update_ema
 from vsr.models.gradients import check_gradients, check_learns
 from vsr.models.own_code import replaces, warn_of_own_step
@@ -224,7 +231,7 @@ class RestorationModel(TrainingParts):
         for index, batch in enumerate(batches):
             is_last = index == len(batches) - 1
             prepared = self._augmented_batch(batch, step, index)
-            with self.benchmark.of(prepared):
+            with self.benchmark.of(prepared), attention_kernels(self._train_options, self.device):
                 terms = self._backward(prepared, step, count, is_last=is_last)
             if self._replays and index == 0 and not is_last:
                 own_gradients(self.network_g.parameters())
@@ -281,6 +288,8 @@ class RestorationModel(TrainingParts):
     def _check_pass(self, result: Pass, step: int) -> None:
         """Report losses that cannot train the network, and outputs that no loss reads."""
         is_first_pass = not self._term_gradients.checked
+        if is_first_pass:
+            warn_of_wrong_pooling(result.terms["total"])
         if is_first_pass and replaces(self, "losses"):
             criteria.warn_of_unused_losses(self.criteria, result.terms, type(self).__name__)
         elif is_first_pass and type(self).losses is RestorationModel.losses:  # others read outputs without routes

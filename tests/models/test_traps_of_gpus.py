@@ -1,0 +1,76 @@
+"""Faults and costs of PyTorch on CUDA that vsr avoids or reports. The CPU stands in for the GPU."""
+
+import logging
+
+import pytest
+import torch
+import torch.nn.functional as F
+from torch.utils._python_dispatch import TorchDispatchMode
+
+import vsr
+from vsr.archs.matching_flow import shifted_copies
+from vsr.models.algorithms import attention_kernels
+from vsr.ops import pooling
+
+
+@pytest.mark.parametrize(
+    ("pool", "channels_last", "warnings"),
+    [(F.avg_pool2d, True, 1), (F.avg_pool2d, False, 0), (pooling.padded_avg_pool, True, 0)],
+)
+def test_a_padded_pooling_in_channels_last_format_gets_one_warning(
+    tiny, monkeypatch, caplog, pool, channels_last, warnings
+):
+    monkeypatch.setattr(logging.getLogger("vsr"), "propagate", True)
+    monkeypatch.setattr(pooling, "is_affected", lambda device: True)
+    layout = torch.channels_last if channels_last else torch.contiguous_format
+    model = vsr.build_model(tiny, "cpu")
+    for layer in (model.network_g.first, model.network_g.last):
+        layer.register_forward_hook(lambda _, __, out: pool(out.contiguous(memory_format=layout), 3, 1, 1))
+    batch = {"lq": torch.rand(2, 3, 3, 8, 8), "gt": torch.rand(2, 3, 16, 16)}
+    for step in (1, 2):
+        model.train_step([batch], step)
+    assert caplog.text.count("avg_pool2d with padding") == warnings
+
+
+@pytest.mark.parametrize("channels", [1, 4])
+def test_the_safe_pooling_gives_the_values_and_gradients_of_the_plain_one(monkeypatch, channels):
+    monkeypatch.setattr(pooling, "is_affected", lambda device: True)
+    x = torch.rand(2, 5, 6, channels).permute(0, 3, 1, 2).requires_grad_()
+    plain, safe = F.avg_pool2d(x, 3, 2, 1), pooling.padded_avg_pool(x, 3, 2, 1)
+    pooling.on_wrong_gradient(safe, lambda: pytest.fail("the pooling still has channels-last format"))
+    torch.testing.assert_close(safe, plain)
+    torch.testing.assert_close(*(torch.autograd.grad(out.square().sum(), x) for out in (safe, plain)))
+
+
+@pytest.mark.parametrize(
+    ("deterministic", "device", "fused"), [(True, "cuda", False), (False, "cuda", True), (True, "cpu", True)]
+)
+def test_deterministic_training_on_a_gpu_has_no_fused_attention(tiny, deterministic, device, fused):
+    options = vsr.load_options(tiny, {"train.deterministic": deterministic}).train
+    cuda = torch.backends.cuda
+    kernels = (cuda.flash_sdp_enabled, cuda.mem_efficient_sdp_enabled, cuda.cudnn_sdp_enabled)
+    with attention_kernels(options, torch.device(device)):
+        assert [enabled() for enabled in kernels] == [fused] * 3
+    assert all(enabled() for enabled in kernels)
+
+
+@pytest.mark.parametrize(("rows", "columns"), [(2, 2), (0, 7), (0, 0)])
+def test_shifted_copies_are_those_of_unfold(rows, columns):
+    image = torch.rand(3, 1, 4, 6)
+    expected = F.unfold(image, (2 * rows + 1, 2 * columns + 1), padding=(rows, columns)).unflatten(2, (4, 6))
+    assert torch.equal(shifted_copies(image, rows, columns), expected)
+
+
+def test_guided_nafssr_has_no_operator_that_cuda_launches_for_each_sample():
+    called = []
+
+    class Recording(TorchDispatchMode):
+        def __torch_dispatch__(self, function, types, args=(), kwargs=None):
+            called.append(function.__name__)
+            return function(*args, **(kwargs or {}))
+
+    network = vsr.build_network({"type": "GuidedNAFSSR", "width": 8, "num_blks": 1, "fusion_after": [0]})
+    with Recording():
+        network(torch.rand(2, 6, 8, 24)).sum().backward()
+    assert any(name.startswith("unfold") for name in called)
+    assert not [name for name in called if name.startswith(("im2col", "col2im"))]
