@@ -80,7 +80,7 @@ def test_the_table_holds_means_baseline_gain_and_definitions(tmp_path: Path) -> 
     """By hand: psnr 30 to 34 has the mean 32, 4 above 28; lpips 0.3 to 0.26 has 0.28, 0.12 below 0.4."""
     page = report(tmp_path)
     lines = page.text.split()
-    for word in ("EDVR", "32.000", "28.000", "+4.000", "0.2800", "0.4000", "\N{MINUS SIGN}0.1200"):
+    for word in ("EDVR", "32.000", "28.000", "+4.000", "0.2800", "0.4000", "+0.1200"):
         assert word in lines, word
     assert "PSNR, RGB, crop 4" in page.text
     assert "lpips: lower is better" in page.text

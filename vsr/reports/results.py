@@ -2,7 +2,7 @@
 
 import csv
 import math
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -31,6 +31,7 @@ class Row:
 
     For a whole set ``reference`` is the reference of disparity metrics, a key of REFERENCES; None without such metrics.
     For the metrics in ``unlike`` the two means cover different frames, because only one has a finite value in some.
+    For those in ``lower`` a lower value is better.
     """
 
     label: str
@@ -38,12 +39,14 @@ class Row:
     baseline: Mapping[str, float]
     reference: str | None = None
     unlike: frozenset[str] = frozenset()
+    lower: Collection[str] = ()
 
     def gain(self, name: str) -> float | None:
-        """Return the restored mean minus the baseline's; None if one is missing, unlike, or both are infinite."""
+        """Return by how much the restored mean is better; None if a mean is missing, unlike, or both are infinite."""
         if name not in self.restored or name not in self.baseline or name in self.unlike:
             return None
-        gain = self.restored[name] - self.baseline[name]
+        restored, baseline = self.restored[name], self.baseline[name]
+        gain = baseline - restored if name in self.lower else restored - baseline
         return None if math.isnan(gain) else gain
 
 
@@ -127,25 +130,38 @@ def _lacking(records: Sequence[Record], name: str) -> list[str]:
     return [record.key for record in records if record.image and record.metrics and name not in record.metrics]
 
 
-def rows(records: Sequence[Record], names: Sequence[str], baseline: Sequence[Record] | None = None) -> list[Row]:
+def rows(
+    records: Sequence[Record],
+    names: Sequence[str],
+    baseline: Sequence[Record] | None = None,
+    lower: Collection[str] = (),
+) -> list[Row]:
     """Return the means of each clip, or the values of each image, followed by the total."""
     groups = by_clip(records) if is_video(records) else {record.key: [record] for record in records}
     labelled = [(label or "(no clip)", part) for label, part in groups.items()]
-    return _rows([*labelled, ("total", records)], names, baseline)
+    return _rows([*labelled, ("total", records)], names, baseline, lower)
 
 
-def rows_ahead(records: Sequence[Record], names: Sequence[str], baseline: Sequence[Record] | None = None) -> list[Row]:
+def rows_ahead(
+    records: Sequence[Record],
+    names: Sequence[str],
+    baseline: Sequence[Record] | None = None,
+    lower: Collection[str] = (),
+) -> list[Row]:
     """Return the means of each step ahead, if several frames were predicted; else nothing."""
     steps: dict[int, list[Record]] = {}
     for record in records:
         if record.ahead is None:
             return []
         steps.setdefault(record.ahead, []).append(record)
-    return _rows([(f"{step} ahead", part) for step, part in steps.items()], names, baseline)
+    return _rows([(f"{step} ahead", part) for step, part in steps.items()], names, baseline, lower)
 
 
 def _rows(
-    groups: Iterable[tuple[str, Sequence[Record]]], names: Sequence[str], baseline: Sequence[Record] | None
+    groups: Iterable[tuple[str, Sequence[Record]]],
+    names: Sequence[str],
+    baseline: Sequence[Record] | None,
+    lower: Collection[str],
 ) -> list[Row]:
     """Return the means of each group of records, given with its label."""
     beside = {record.key: record for record in baseline or ()}
@@ -157,7 +173,7 @@ def _rows(
         pairs = [(record, beside[record.key]) for record in part if record.key in beside]
         unlike = {name for name in names for one, other in pairs if counts(one, name) != counts(other, name)}
         others = [other for _, other in pairs]
-        return Row(label, totals(part, names), totals(others, names), unlike=frozenset(unlike))
+        return Row(label, totals(part, names), totals(others, names), unlike=frozenset(unlike), lower=lower)
 
     return [row(label, part) for label, part in groups]
 
@@ -173,6 +189,7 @@ def format_table(
     definitions: Mapping[str, str],
     baseline: Sequence[Record] | None = None,
     beside: str = "bicubic",
+    lower: Collection[str] = (),
 ) -> str:
     """Return a table of the means of each clip or step ahead, and the total, with each metric's definition.
 
@@ -180,14 +197,15 @@ def format_table(
         definitions: Each metric's exact definition, by its name, in the order of the columns.
         baseline: The same frames without the network; adds their means, and the gain over them.
         beside: Kind of the baseline, a key of BESIDE.
+        lower: The metrics whose gain is a lower value.
 
     Returns:
         Lines of at most 100 columns, except for the heading and the definitions. Metrics that do not fit
         are placed in further blocks below.
     """
     names = metric_names(records, definitions)
-    shown = _on_screen(rows(records, names, baseline))
-    if steps := rows_ahead(records, names, baseline):  # instead of the sequences
+    shown = _on_screen(rows(records, names, baseline, lower))
+    if steps := rows_ahead(records, names, baseline, lower):  # instead of the sequences
         shown = [*steps, shown[-1]]
     columns = dict.fromkeys([*names, *definitions])
     heading = f"{name}: {how(records, columns)}{how_beside(baseline, columns, beside)}"
@@ -195,12 +213,30 @@ def format_table(
 
 
 def format_alone(
-    name: str, records: Sequence[Record], first: Iterable[str], alone: Sequence[Record], means: str
+    name: str,
+    records: Sequence[Record],
+    first: Iterable[str],
+    alone: Sequence[Record],
+    means: str,
+    lower: Collection[str] = (),
 ) -> str:
     """Return a table of the network beside the same network without neighbours; ``means`` says what that got."""
     names = metric_names(records, first)
-    table = _blocks(_on_screen(rows(records, names, alone)), names, "alone")
-    return "\n".join([f"{name}, beside the network alone", *table, f"alone: {means}; gain: restored minus alone"])
+    table = _blocks(_on_screen(rows(records, names, alone, lower)), names, "alone")
+    legend = f"alone: {means}; {gain_text('alone', names, lower)}"
+    return "\n".join([f"{name}, beside the network alone", *table, legend])
+
+
+def format_others(means: Mapping[str, Mapping[str, float]], first: Iterable[str]) -> str:
+    """Return a table of the totals of further baselines, given by their names."""
+    shown = [Row(label, values, {}) for label, values in means.items()]
+    return "\n".join(["totals of other baselines", *_blocks(shown, measured_in(shown, first), None)])
+
+
+def gain_text(beside: str, names: Iterable[str], lower: Collection[str]) -> str:
+    """Explain the column 'gain', in which a positive value is always better."""
+    turned = ", ".join(name for name in names if name in lower)
+    return f"gain: restored minus {beside}" + f"; for {turned}: {beside} minus restored" * bool(turned)
 
 
 def _on_screen(every_row: list[Row]) -> list[Row]:
@@ -208,10 +244,14 @@ def _on_screen(every_row: list[Row]) -> list[Row]:
 
 
 def set_row(
-    name: str, records: Sequence[Record], baseline: Sequence[Record] | None = None, reference: str | None = None
+    name: str,
+    records: Sequence[Record],
+    baseline: Sequence[Record] | None = None,
+    reference: str | None = None,
+    lower: Collection[str] = (),
 ) -> Row:
     """Return the totals of a set as a row of a table of several sets; for ``reference`` see Row."""
-    return replace(rows(records, metric_names(records), baseline)[-1], label=name, reference=reference)
+    return replace(rows(records, metric_names(records), baseline, lower)[-1], label=name, reference=reference)
 
 
 def format_sets(sets: Sequence[Row], definitions: Mapping[str, str], beside: str | None = None) -> str:
@@ -322,7 +362,7 @@ def _explained(
     lines = _blocks(shown, names, beside)
     lines += [f"{metric}: {definitions[metric]}" for metric in names if metric in definitions]
     if names and beside is not None:
-        lines.append(f"{beside}: {BESIDE[beside]}; gain: restored minus {beside}")
+        lines.append(f"{beside}: {BESIDE[beside]}; {gain_text(beside, names, shown[0].lower)}")
     return lines
 
 

@@ -6,7 +6,7 @@ from functools import cached_property
 
 import numpy as np
 
-from vsr.reports.results import Row, format_alone, format_table, set_row, totals
+from vsr.reports.results import Row, format_alone, format_others, format_table, set_row, totals
 from vsr.runs.origin import Origin
 from vsr.utils.records import Record
 
@@ -81,14 +81,23 @@ class Results:
         measured = {**({} if self.baseline is None else {"input": self.baseline}), **self.others}
         return {name: totals(records, self.definitions) for name, records in measured.items()}
 
+    @property
+    def lower(self) -> list[str]:
+        """The metrics of which a lower value is better."""
+        return [name for name, is_higher in self.higher_is_better.items() if not is_higher]
+
     @cached_property
     def row(self) -> Row:
         """The totals as a row of a table of several sets."""
-        return set_row(self.name, self.records, self.baseline, self.reference)
+        return set_row(self.name, self.records, self.baseline, self.reference, self.lower)
 
     def table(self) -> str:
-        """Return the table for the screen, and below it the comparison with ``alone``."""
-        table = format_table(self.name, self.records, self.definitions, self.baseline, self.beside)
-        if self.alone is None:
-            return table
-        return f"{table}\n\n{format_alone(self.name, self.records, self.definitions, self.alone, self.alone_means)}"
+        """Return the table for the screen, and below it the other baselines and the comparison with ``alone``."""
+        tables = [format_table(self.name, self.records, self.definitions, self.baseline, self.beside, self.lower)]
+        if others := {name: self.baselines[name] for name in self.others if self.baselines[name]}:
+            tables.append(format_others(others, self.definitions))
+        if self.alone is not None:
+            tables.append(
+                format_alone(self.name, self.records, self.definitions, self.alone, self.alone_means, self.lower)
+            )
+        return "\n\n".join(tables)

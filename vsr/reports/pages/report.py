@@ -12,6 +12,7 @@ from vsr.reports.results import (
     BESIDE,
     Row,
     decimals_of,
+    gain_text,
     how,
     how_beside,
     is_video,
@@ -77,7 +78,7 @@ def _all_sets(sets: Sequence[Results]) -> str:
     names = measured_in(lines, sets[0].definitions)
     if not names:
         return ""
-    head, body = _lines("set", lines, names, common_baseline(sets), sets[0].higher_is_better)
+    head, body = _lines("set", lines, names, common_baseline(sets))
     return f"<h2>All sets</h2>\n{wide_table(head, ''.join(body))}{_definitions(sets[0], names)}"
 
 
@@ -100,12 +101,12 @@ def _set(part: Results) -> list[str]:
 
 
 def _tables(part: Results, names: Sequence[str]) -> str:
-    shown = rows(part.records, names, part.baseline)
+    shown = rows(part.records, names, part.baseline, part.lower)
     kind = "clip" if is_video(part.records) else "image"
-    if steps := rows_ahead(part.records, names, part.baseline):  # instead of the sequences
+    if steps := rows_ahead(part.records, names, part.baseline, part.lower):  # instead of the sequences
         shown, kind = [*steps, shown[-1]], "step"
     compared = part.beside if part.baseline is not None else None
-    head, body = _lines(kind, shown, names, compared, part.higher_is_better)
+    head, body = _lines(kind, shown, names, compared)
     total = body.pop().replace("<tr>", '<tr class="total">', 1)
     each = "".join(body)
     if len(body) <= MOST_OPEN_ROWS:
@@ -116,9 +117,7 @@ def _tables(part: Results, names: Sequence[str]) -> str:
     )
 
 
-def _lines(
-    kind: str, shown: Sequence[Row], names: Sequence[str], beside: str | None, higher_is_better: Mapping[str, bool]
-) -> tuple[str, list[str]]:
+def _lines(kind: str, shown: Sequence[Row], names: Sequence[str], beside: str | None) -> tuple[str, list[str]]:
     """Return the head and the rows of a table: per metric the value and, if compared, the baseline's and the gain."""
     places = {name: _decimals(shown, name) for name in names}
     span = ' colspan="3" class="group"' if beside else ' class="first"'
@@ -134,7 +133,7 @@ def _lines(
             if beside:
                 cells.append(f"<td>{_number(row.baseline.get(name), places[name])}</td>")
                 gain = row.gain(name)
-                mark = _gain_class(gain, higher_is_better.get(name, True))
+                mark = _gain_class(gain)
                 cells.append(f"<td{mark}>{_number(gain, places[name], sign=True)}</td>")
         body.append(f"<tr>{''.join(cells)}</tr>\n")
     return head, body
@@ -145,18 +144,22 @@ def _decimals(shown: Sequence[Row], metric: str) -> int:
     return decimals_of(value for value in values if value is not None)
 
 
-def _gain_class(gain: float | None, higher_is_better: bool) -> str:
+def _gain_class(gain: float | None) -> str:
     """Return the attribute that colours a gain green or red."""
     if not gain:
         return ""
-    return ' class="good"' if (gain > 0) == higher_is_better else ' class="bad"'
+    return ' class="good"' if gain > 0 else ' class="bad"'
 
 
 def _definitions(part: Results, names: Sequence[str]) -> str:
     texts = [f"{name}: {part.definitions[name]}" for name in names if name in part.definitions]
     texts += [f"{name}: lower is better" for name in names if not part.higher_is_better.get(name, True)]
     if part.baseline is not None:
-        texts.append(f"{part.beside}: {BESIDE[part.beside]}; gain: restored minus {part.beside}")
+        texts.append(f"{part.beside}: {BESIDE[part.beside]}; {gain_text(part.beside, names, part.lower)}")
+    for baseline in part.others:
+        means = part.baselines[baseline]
+        if values := ", ".join(f"{name} {value:.{decimals_of([value])}f}" for name, value in means.items()):
+            texts.append(f"baseline {baseline}: {values}")
     return f'<p class="faint">{"<br>".join(escape(text) for text in texts)}</p>\n' if texts else ""
 
 
