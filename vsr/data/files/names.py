@@ -6,16 +6,21 @@ import re
 from collections.abc import Collection, Sequence
 
 import numpy as np
+import numpy.typing as npt
 
 from vsr.data.files.affixes import find_affixes
 from vsr.data.files.name_lists import match_names
 from vsr.data.files.roots import stem
+from vsr.data.files.time_stamps import times_of
 from vsr.utils.pasted import pasted_hint
 from vsr.utils.text import and_more, some
 
 log = logging.getLogger(__name__)
 
 _NUMBER = re.compile(r"(.*?)(\d+)(\D*)")  # the last number of a name, with or without leading zeros
+JITTER = 0.2  # share by which the time between two frames may differ from the usual one
+
+Lost = npt.NDArray[np.int64]
 
 
 def check_template(filename_tmpl: str) -> str:
@@ -82,17 +87,43 @@ def gaps(files: Sequence[str]) -> list[tuple[str, str, int]]:
     """Find missing frames in numbered names: the frame before, the frame after, and how many are missing.
 
     Names are only used if they differ in a single number, whose smallest step is that of more than half of the frames:
-    00, 02, 04 has no gap, and time stamps are ignored.
+    00, 02, 04 has no gap. Or they are dates and times, most of which follow each other after the same time.
     """
     digits = files[0].find(".") if files else 0
     numbers = [file[:digits] for file in files]
     if "".join(numbers).isdecimal() and int(numbers[-1]) - int(numbers[0]) == len(files) - 1:
         return []  # fast path for the common case
-    parts = [_NUMBER.fullmatch(stem(file)) for file in files]
-    if len(parts) < 3 or any(p is None or (p[1], p[3]) != (parts[0][1], parts[0][3]) for p in parts):  # type: ignore[index]
+    if len(files) < 3:
         return []
+    names = list(map(stem, files))
+    lost = _lost_numbers(names)
+    if lost is None or lost.any():
+        lost = _lost_in_time(names, lost)
+    return [] if lost is None else [(files[i], files[i + 1], int(lost[i])) for i in np.flatnonzero(lost).tolist()]
+
+
+def _lost_numbers(names: Sequence[str]) -> Lost | None:
+    """Return the missing frames after each name but the last; None if the names are no regular numbers."""
+    parts = [_NUMBER.fullmatch(name) for name in names]
+    if any(p is None or (p[1], p[3]) != (parts[0][1], parts[0][3]) for p in parts):  # type: ignore[index]
+        return None
     steps = np.diff([int(part[2]) for part in parts])  # type: ignore[index]
     step = int(steps.min())
     if step < 1 or 2 * np.count_nonzero(steps == step) <= len(steps):
-        return []
-    return [(files[i], files[i + 1], int(steps[i]) // step - 1) for i in np.flatnonzero(steps != step).tolist()]
+        return None
+    return np.where(steps == step, 0, np.maximum(steps // step - 1, 1))
+
+
+def _lost_in_time(names: Sequence[str], as_numbers: Lost | None) -> Lost | None:
+    """Like ``_lost_numbers`` for dates and times. A counter may look like a time, which then has to explain more."""
+    found = []
+    is_long = sum(map(str.isdecimal, names[0])) >= len("yymmddhhmm")
+    for times in times_of(names):
+        steps = np.diff(times.seconds)
+        ratios = steps / np.quantile(steps, 0.5, method="lower")
+        is_regular = 2 * np.count_nonzero(abs(ratios - 1) <= JITTER) > len(steps)
+        lost = np.maximum(np.rint(ratios).astype(int) - 1, 0) * is_regular
+        explains_more = as_numbers is not None and np.count_nonzero(lost) < np.count_nonzero(as_numbers)
+        if times.is_certain or (is_regular and (explains_more or is_long)):
+            found.append((not is_regular, np.count_nonzero(lost), int(lost.sum()), lost))
+    return min(found, key=lambda each: each[:3])[-1] if found else as_numbers
