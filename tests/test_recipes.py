@@ -168,6 +168,12 @@ def test_each_test_recipe_has_figures_or_a_reason_and_no_other_has() -> None:
 def assert_metrics_match(options: Options, text: str) -> None:
     """Check that the first metric has the definition in the text: '(RGB, border 4; ...)'."""
     found = re.search(r"\((RGB|Y|grey), (no border|border (\d+))", text)
+    if "(sums over a frame" in text:
+        assert [metric.metric.type for metric in options.val.metrics.values()][:2] == [
+            "calculate_frame_mse",
+            "calculate_frame_mae",
+        ]
+        return
     if found is None:
         assert re.match(r"no (published )?results|no PSNR", text)
         return

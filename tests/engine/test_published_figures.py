@@ -11,7 +11,9 @@ from vsr.config import dump_options, load_options
 from vsr.config.published import Figure, published
 from vsr.config.published_match import match_recipe
 from vsr.engine.test import test as run_test
-from vsr.reports.published import notes_on_bicubic
+from vsr.reports.published import format_published, notes_on_bicubic, with_data
+from vsr.reports.summary import Results
+from vsr.utils.records import Record
 from vsr.weights.load import build_network
 
 VID4 = "test/BasicVSR/basicvsr_vid4"
@@ -106,3 +108,30 @@ def test_a_test_prints_the_differences_and_that_other_data_have_another_bicubic_
     assert "23.78 as published: the data or the protocol differ" in printed
     assert "this test has other weights" in printed
     assert "27.24" in (tmp_path / "BasicVSR_x4_Vid4" / "report.html").read_text(encoding="utf-8")
+
+
+def measured(recipe, key, keys, definition="PSNR"):
+    match = match_recipe(recipes.load(recipes.RECIPES / f"{recipe}.yml"), key)
+    records = [Record(name, {"psnr": 30.0, "mse": 30.0}, image="/" not in name) for name in keys]
+    results = Results(name="set", records=records, definitions={"psnr": definition, "mse": definition})
+    return format_published("set", with_data(match, results), results.totals, [])
+
+
+def test_every_set_with_a_figure_states_its_size():
+    assert {figure.set for figures in published().figures.values() for figure in figures} == set(published().sets)
+
+
+def test_a_part_of_a_set_or_other_pictures_get_no_difference():
+    set5 = ["baby", "Bird_GT", "butterfly", "head", "woman"]
+    assert "33.04 -3.040" in " ".join(measured("test/HAT/hat_x4", "test_1", set5).split())
+    for keys, reason in ((set5[:3], "this one has 3"), (["cat", *set5[1:]], "this one lacks baby")):
+        printed = measured("test/HAT/hat_x4", "test_1", keys)
+        assert f"has 5 images (baby, bird, butterfly, head, woman), and {reason}" in printed
+        assert "33.04" not in printed
+
+
+def test_the_figures_of_moving_mnist_are_only_for_its_fixed_test_file():
+    keys = [f"{sequence}/ahead_{step:02d}" for sequence in range(10_000) for step in range(1, 11)]
+    recipe = "test/SimVP/simvp_moving_mnist"
+    assert "32.15" in measured(recipe, "test", keys, "MSE, on the fixed test file mnist_test_seq.npy")
+    assert "32.15" not in measured(recipe, "test", keys, "MSE, on 10000 sequences, not the fixed test file")

@@ -18,7 +18,7 @@ class Figure:
 
     Args:
         set: Its name in the recipe.
-        values: By the name of the metric in the recipe; the first is a PSNR.
+        values: By the name of the metric in the recipe.
         protocol: How they were measured, in words.
     """
 
@@ -29,16 +29,28 @@ class Figure:
 
 
 @dataclass(frozen=True, kw_only=True)
+class PublishedSet:
+    """The data that figures were measured on; the head of the file explains the fields."""
+
+    count: int
+    unit: str
+    names: Sequence[str] = ()
+    measured: str = ""
+
+
+@dataclass(frozen=True, kw_only=True)
 class Published:
     """The content of the file. Recipes are named as in ``vsr recipes list``.
 
     Args:
+        sets: By their names in the recipes.
         figures: Of the network of each recipe.
         bicubic: Of bicubic upsampling, for the recipes that have its sets and its protocol.
         missing: For each recipe without figures, the reason.
         degradations: How LQ was made, by the name of a folder that the recipes read it from.
     """
 
+    sets: Mapping[str, PublishedSet]
     figures: Mapping[str, Sequence[Figure]]
     bicubic: Mapping[str, Sequence[Figure]]
     missing: Mapping[str, str]
@@ -50,6 +62,7 @@ def published() -> Published:
     """Return the content of the file, which is read once."""
     data = tomllib.loads(FILE.read_text(encoding="utf-8"))
     return Published(
+        sets={name: PublishedSet(**entry) for name, entry in data["sets"].items()},
         figures={recipe: _figures(entries) for recipe, entries in data["figures"].items()},
         bicubic={recipe: _figures(entry["figures"]) for entry in data["bicubic"] for recipe in entry["recipes"]},
         missing=data["missing"],
@@ -66,7 +79,7 @@ def _figures(entries: Sequence[Mapping[str, Any]]) -> list[Figure]:
 
 
 def as_published(value: float) -> str:
-    """Return a PSNR or an SSIM with the decimals that papers give it."""
+    """Return a figure with the decimals that papers give it."""
     return f"{value:.2f}" if value > 1 else f"{value:.4f}"
 
 
@@ -84,5 +97,5 @@ def _with_set(figure: Figure) -> str:
     texts = []
     for metric, value in figure.values.items():
         number = as_published(value)
-        texts.append(f"{number} dB" if metric.startswith("psnr") else f"SSIM {number}")
+        texts.append(f"{number} dB" if metric.startswith("psnr") else f"{metric.partition('_')[0].upper()} {number}")
     return f"{figure.set} {', '.join(texts)}"

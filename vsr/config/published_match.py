@@ -31,6 +31,7 @@ class Match:
         changed: The options in which the test measures something else. If there are any, no figure applies.
         figures, bicubic: Those of the set, with the test's names of the metrics, and without metrics that it lacks.
         weights: The file name of the recipe's weights if the test has others; else ''.
+        other_data: How the measured data differ from the published set. Then no figure applies.
     """
 
     recipe: str
@@ -38,6 +39,7 @@ class Match:
     figures: Sequence[Figure] = ()
     bicubic: Sequence[Figure] = ()
     weights: str = ""
+    other_data: str = ""
 
 
 def match_recipe(options: Options, key: str) -> Match | None:
@@ -96,11 +98,12 @@ def _compared(options: Options, key: str, recipe: str, stated: Options) -> Match
     figures = _renamed(published().figures[recipe], section.name, names)
     if not figures:
         return Match(recipe=recipe, changed=["val.metrics"])
+    has_other_weights = stated.path.pretrain_network_g is not None and _weights(stated) != _weights(options)
     return Match(
         recipe=recipe,
         figures=figures,
         bicubic=_renamed(published().bicubic.get(recipe, ()), section.name, names),
-        weights="" if _weights(stated) == _weights(options) else _weights(stated),
+        weights=_weights(stated) if has_other_weights else "",
     )
 
 

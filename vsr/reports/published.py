@@ -1,15 +1,43 @@
 """Put the published figures of a recipe beside the results of a test."""
 
+import re
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
-from vsr.config.published import Figure, as_published
+from vsr.config.published import Figure, as_published, published
 from vsr.config.published_match import Match
 from vsr.config.schema import ValOptions
 from vsr.reports.results import decimals_of, lay_out
-from vsr.utils.text import and_more
+from vsr.reports.summary import Results
+from vsr.utils.text import amount, and_more
 
 # Programs agree on the PSNR of bicubic upsampling within this many dB, if the data and the protocol are the same.
 SAME_BICUBIC = 0.05
+
+
+def with_data(match: Match, results: Results) -> Match:
+    """Return the match without its figures if a test has measured other data than the published set."""
+    if not match.figures:
+        return match
+    stated = published().sets[match.figures[0].set]
+    found = [each.casefold() for each in dict.fromkeys(record.clip or record.key for record in results.records)]
+    missing = [name for name in stated.names if not any(re.search(name, each) for each in found)]
+    if len(results.records) != stated.count:
+        here = f"this one has {len(results.records)}"
+    elif missing:
+        here = f"this one lacks {_listed(missing)}. If your files are these, give them the names"
+    elif not any(stated.measured in definition for definition in results.definitions.values()):
+        here = "this one is another"
+    else:
+        return match
+    details = _listed(stated.names) or stated.measured
+    there = amount(stated.count, stated.unit) + f" ({details})" * bool(details)
+    text = f"these are not the published data. The published set has {there}, and {here}"
+    return replace(match, figures=(), bicubic=(), other_data=text)
+
+
+def _listed(names: Sequence[str]) -> str:
+    return ", ".join(name.partition("|")[0] for name in names)
 
 
 def format_published(name: str, match: Match, totals: Mapping[str, float], notes: Sequence[str]) -> str:
@@ -17,6 +45,8 @@ def format_published(name: str, match: Match, totals: Mapping[str, float], notes
     if match.changed:
         changed = and_more(match.changed, 3)
         return f"{name}: the figures of {match.recipe} do not apply, as this test differs from it in {changed}"
+    if match.other_data:
+        return f"{name}: the figures of {match.recipe} do not apply, as {match.other_data}"
     rows = [("", "here", "published", "difference")]
     origins = [""]
     for figure in match.figures:
@@ -29,7 +59,9 @@ def format_published(name: str, match: Match, totals: Mapping[str, float], notes
 
 
 def published_fact(name: str, match: Match, totals: Mapping[str, float], notes: Sequence[str]) -> str:
-    """Return the same as one line, for the report; '' if no figure applies."""
+    """Return the same as one line, for the report; '' if the options are not those of the recipe."""
+    if match.other_data:
+        return format_published(name, match, totals, notes)
     parts = []
     for figure in match.figures:
         for metric, value in figure.values.items():

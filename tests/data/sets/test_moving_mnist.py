@@ -59,10 +59,12 @@ def test_one_frame_ahead_has_no_axis_of_time(root):
     assert "frames" not in one
 
 
-def test_the_fixed_file_is_read_if_it_is_there_and_fits(root, caplog):
+def test_the_fixed_file_is_read_if_it_is_there_and_fits(root, caplog, monkeypatch):
     assert built(root, "test").protocol_note == "on 100 sequences made from the test digits, not the fixed test file"
     sequences = np.random.default_rng(0).integers(0, 256, (20, 3, 12, 16), np.uint8)
     np.save(root / "mnist_test_seq.npy", sequences)
+    assert built(root, "test").protocol_note.endswith("that is not the fixed test file")  # which has 10,000 sequences
+    monkeypatch.setattr("vsr.data.sets.moving_mnist.FILE_SEQUENCES", 3)
     fixed = built(root, "test")
     assert (len(fixed), fixed.protocol_note) == (3, "on the fixed test file mnist_test_seq.npy")
     assert np.array_equal(frames_of(fixed[2]), sequences[:, 2])

@@ -33,6 +33,8 @@ TEST_DIGITS = "t10k-images-idx3-ubyte"
 TEST_FILE = "mnist_test_seq.npy"
 IDX_HEADER = struct.Struct(">4I")  # magic number, count, height, width
 IDX_OF_IMAGES = 0x803  # the magic number for bytes with three axes
+FILE_FRAMES, FILE_SEQUENCES = 20, 10_000  # of the fixed test file
+MOST_FRAMES = 100  # a longer first axis of a test file, beside a shorter second one, counts sequences
 NUM_DIGIT = 2
 SPEED = 0.1  # the way of a digit in a frame, as a share of the free space
 VAL_SHARE = 12  # the last twelfth of the training digits, 5,000 in MNIST, is the partition val
@@ -96,6 +98,8 @@ class MovingMNISTDataset(Dataset[Sample]):
             self._file, self._count = root / TEST_FILE, min(num_sequence, in_file)
             part = f"the first {self._count} sequences of " if self._count < in_file else ""
             self.protocol_note = f"on {part}the fixed test file {TEST_FILE}"
+            if in_file != FILE_SEQUENCES:
+                self.protocol_note = f"on {self._count} sequences of a {TEST_FILE} that is not the fixed test file"
         else:
             self._file = _digits_file(root, TEST_DIGITS if partition == "test" else TRAIN_DIGITS)
             self._digits = self._of_partition(read_digits(self._file))
@@ -153,6 +157,11 @@ class MovingMNISTDataset(Dataset[Sample]):
         if sequences.ndim != 4 or sequences.dtype != np.uint8:
             raise ValueError(f"{expected}, got {sequences.dtype} {sequences.shape}. Download it again, or remove it.")
         length, count, *size = sequences.shape
+        if length > count and (count == FILE_FRAMES or length > MOST_FRAMES):
+            raise ValueError(
+                f"{expected}, got {sequences.shape}, which has its sequences on the first axis. Exchange the first two "
+                "axes with numpy.swapaxes, or download the file again."
+            )
         if length < self.shape[0] or tuple(size) != self.shape[1:]:
             text = "%s: not used, as it has %d frames of %dx%d, and the options need %d of %dx%d"
             log.warning(text, file, length, *size, *self.shape)
