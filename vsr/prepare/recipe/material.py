@@ -1,5 +1,6 @@
 """Find the clips or photos of a folder that a data set can use, and record why it cannot use the others."""
 
+import contextlib
 import os
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -17,6 +18,8 @@ from vsr.data.files.roots import Clip, existing, holds_lmdb, stem
 from vsr.data.files.shots import Shot, check_unchanged, read_shots
 from vsr.data.files.spelling import keyed_as, spelled_as
 from vsr.data.files.video_cache import BYTES_A_DEEP_PIXEL, BYTES_A_PIXEL, video_length, video_pictures
+from vsr.data.fingerprint import spread
+from vsr.data.pairing.noisy_truth import SAMPLED, reduced
 from vsr.media.images import Frame
 from vsr.media.reader import is_deep
 from vsr.prepare.recipe.kinds import Guess, guess_kind
@@ -29,6 +32,10 @@ TRAIN_WORDS = ("train", "training")  # names of folders, in any case
 VAL_WORDS = ("val", "valid", "validation")
 GT_WORDS = ("gt", "hr", "hq", "sharp", "clean", "target")
 LQ_WORDS = ("lq", "lr", "blur", "blurred", "noisy", "input")
+OF_ARRAYS = (
+    "Arrays, such as files with further bands, need no conversion: write an option file with color: bands or "
+    "arrays.range, as docs/bands.md shows."
+)
 Size = tuple[int, int]  # height, width
 
 
@@ -156,7 +163,9 @@ def _material(gt: str, lq: str | None, kind: str | None, left_out: LeftOut) -> M
     else:
         material = _clips(storage, gt, lq, guess, left_out)
     if not material.items:
-        raise ValueError(f"--data: expected usable {guess.kind} in {gt}, got none: {'; '.join(left_out.lines())}.")
+        reasons = "; ".join(left_out.lines())
+        advice = f" {OF_ARRAYS}" * any(word in reasons for word in (" bands", " values", " pages", " frames. "))
+        raise ValueError(f"--data: expected usable {guess.kind} in {gt}, got none: {reasons}.{advice}")
     return material
 
 
@@ -369,6 +378,19 @@ def picture_at(storage: Storage, clip: Clip, position: int, deinterlace: str | N
     for picture in video_pictures(clip.folder, position, position, False, deinterlace):
         return picture
     raise ValueError(f"{clip.folder}: expected a frame number {position}, got none. Copy the video again.")
+
+
+def sample_pictures(material: Material) -> Iterator[Frame]:
+    """Yield GT from all over the material, as the data set reduces it; damaged files are skipped."""
+    arguments = material.arguments
+    for item in spread(material.items, SAMPLED):
+        with contextlib.suppress(ValueError):
+            if item.clip is None or item.shot is None:
+                picture = material.storage.read(os.path.join(existing(arguments["dataroot_gt"], "--data"), item.name))
+            else:
+                middle = item.shot.frames[len(item.shot.frames) // 2]
+                picture = picture_at(material.storage, item.clip, middle, arguments.get("deinterlace"))
+            yield reduced(picture, arguments.get("gt_downscale", 1))
 
 
 def _items(name: str, versions: Sequence[_Version], scan: _Scan | None) -> list[Item]:

@@ -17,7 +17,8 @@ import yaml
 from vsr.config.dump import TextDumper
 from vsr.config.rules import plain_name
 from vsr.data.files.shots import scanned_line
-from vsr.prepare.recipe.material import Item, LeftOut, Material, find_material
+from vsr.data.pairing.noisy_truth import noise_warning
+from vsr.prepare.recipe.material import Item, LeftOut, Material, find_material, sample_pictures
 from vsr.prepare.recipe.network import (
     Chosen,
     Sizes,
@@ -131,6 +132,8 @@ def write_recipe(
     if whole.kind != "photos" and not found[0].has_shots:
         root = shlex.quote(whole.arguments["dataroot_gt"].removesuffix(".lmdb"))
         notes.append(f"if the clips have cuts or bars, run `vsr data scan {root}`, and this command again with --force")
+    if task == "denoise" and whole.scale is None and (text := noise_warning(sample_pictures(whole))):
+        notes.append(f"warning: {text}")
 
     if steps is None:
         steps = _usual_steps(device, fine_tuning=weights is not None)
