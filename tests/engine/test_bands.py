@@ -158,7 +158,7 @@ def test_grey_data_name_the_range_only_where_it_applies(name, words, caplog):
     options = load_options("run.yml")
     model = MODELS.build({"type": "ImageModel"}, options=options, device=torch.device("cpu"), train=False)
     assert definitions(model, [EvaluationSet("val", options)]) == {"psnr": f"PSNR, grey, crop 0{words}"}
-    assert ("arrays.range: not applied to datasets.val" in caplog.text) == (name == "a.png")
+    assert ("arrays.range: not applied to ordinary pictures" in caplog.text) == (name == "a.png")
 
 
 @pytest.mark.slow

@@ -10,6 +10,7 @@ examples:
   vsr restore photos/ restored/ --weights experiments/my_run --compare
   vsr restore in.mp4 frames/%06d.png
   vsr restore scene.npy restored.npy --weights experiments/five_bands
+  vsr restore today/ forecast/ --weights experiments/radar --frames-ahead 6
   vsr restore in.mp4 out.mp4 --weights experiments/masked --extra mask=masks/
   ffmpeg -i in.avi -f yuv4mpegpipe - | vsr restore - - | ffmpeg -i - out.mp4
   torchrun --nproc_per_node=4 -m vsr restore videos/ restored/
@@ -141,8 +142,17 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )  # fmt: skip
     photos.add_argument("--quality", type=int, default=95, metavar="Q", help="JPEG and WebP quality, 1 to 100 (95)")
 
+    prediction = parser.add_argument_group(
+        "prediction", "for weights that predict the frames after a clip; the defaults are those of the training"
+    )
+    prediction.add_argument("--frames-ahead", type=int, metavar="N", help="the number of frames to predict")
+    prediction.add_argument(
+        "--frame-interval", type=int, metavar="FRAMES",
+        help="the distance of the frames that the network reads, counted in frames of the clip",
+    )  # fmt: skip
+
     arrays = parser.add_argument_group(
-        "arrays", "for .npy and TIFF files with any number of bands; the defaults are the options of the run folder"
+        "arrays", "for .npy and TIFF files with any number of bands; the defaults are those of the training"
     )
     ends: dict[str, Any] = {"type": float, "nargs": 2, "metavar": ("LOW", "HIGH")}
     arrays.add_argument(
@@ -155,8 +165,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--lq-range", **ends, help="the range of the inputs, if it differs from the range of the results"
     )
     arrays.add_argument(
-        "--axes", choices=["hwc", "chw"],
-        help="whether the channels are the last axis or the first, like the option arrays.axes",
+        "--axes", choices=["hwc", "chw", "thw"],
+        help="whether the channels are the last axis or the first, or a stack is a clip of grey frames, like the "
+        "option arrays.axes",
+    )  # fmt: skip
+    arrays.add_argument(
+        "--clip", action="store_true",
+        help="clip values outside the range, such as hot pixels, and log their number, like the option arrays.clip",
     )  # fmt: skip
 
 

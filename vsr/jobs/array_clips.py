@@ -21,6 +21,7 @@ from vsr.jobs.work_folder import WorkFolder, folder_beside
 from vsr.media.array_writing import write_into, write_stored
 from vsr.media.arrays import ArrayHeader, ArrayRules, array_header, stored_frames, to_unit_range
 from vsr.media.source import VideoSource
+from vsr.media.tiff_marks import TiffMarks
 from vsr.processes.work_queue import claim_segments
 from vsr.utils.files import replacing
 from vsr.utils.trash import remove
@@ -44,6 +45,9 @@ class ArrayClip(FrameFolder):
         self.bits = 8 if self.array.dtype == np.uint8 else 16
         self.icc_profile = None
 
+    def marks(self, number: int) -> TiffMarks:
+        return self.array.marks
+
     def cut(self, first: int, stop: int) -> "ArrayClip":
         clip = copy.copy(self)
         clip.names = self.names[first:stop]
@@ -55,7 +59,7 @@ class ArrayClip(FrameFolder):
         """Yield the frames from number ``first`` up to ``stop``, (h, w, c) as from ``read_array``."""
         numbers = range(self._first, self._first + self.frames)[first:stop]
         for number, values in zip(numbers, stored_frames(self.path, self._rules, numbers), strict=True):
-            yield to_unit_range(values, f"{self.path}, frame {number}", self._rules)
+            yield to_unit_range(values, f"{self.path}, frame {number}", self._rules, no_data=self.array.marks.no_data)
 
 
 class ArraySegments:
@@ -80,6 +84,8 @@ class ArraySegments:
         self._files = files if like else PictureFiles()  # no range was applied to ordinary frames
         levels = np.dtype(np.uint16 if clip.bits > 8 else np.uint8)
         self._like = like or ArrayHeader(clip.height, clip.width, 3, clip.frames, levels, "thwc")
+        marks = clip.shared_marks() if isinstance(clip, FrameFolder) else None
+        self._like = dataclasses.replace(self._like, marks=marks or TiffMarks())
 
         results.create()
         self._origin = results.origin(clip.path)

@@ -10,28 +10,36 @@ from torch import Tensor
 from vsr.interfaces import Array
 from vsr.media.array_settings import ArraySettings
 from vsr.media.array_writing import from_unit_range, result_type
-from vsr.media.arrays import to_unit_range
+from vsr.media.arrays import MOST_COLOURS, to_unit_range
+from vsr.media.clipping import log_clipped
 from vsr.utils.levels import in_unit_range
 
-OF_ARRAYS = ("range", "lq_range", "axes")  # the keywords of ``vsr.restore``
+OF_ARRAYS = ("range", "lq_range", "axes", "clip")  # the keywords of ``vsr.restore``
 
 
-def with_file_values(restore: Callable[[Any], Any], frames: Any, settings: ArraySettings) -> Any:
-    """Call ``restore``, which takes values in [0, 1] with the channels last; tensors are passed as they are."""
-    has_effect = settings.input_rules.range is not None or settings.axes == "chw"
+def with_file_values(
+    restore: Callable[[Any], Any], frames: Any, settings: ArraySettings, count: int | None = None
+) -> Any:
+    """Call ``restore``, which takes values in [0, 1] with the channels last; tensors are passed as they are.
+
+    Args:
+        count: The frames that it returns; None: one for each frame.
+    """
+    has_effect = settings.input_rules.range is not None or settings.axes in ("chw", "thw") or settings.clip
     if isinstance(frames, Tensor) or not has_effect:
         return restore(frames)
     if not isinstance(frames, np.ndarray):
         return _each(restore, frames, settings)
     if frames.ndim not in (2, 3, 4) or not frames.size:
         return restore(frames)  # which explains the error
-    clip = frames if frames.ndim == 4 else frames[None]
+    is_clip = frames.ndim == 4 or (settings.axes == "thw" and frames.ndim == 3 and frames.shape[-1] > MOST_COLOURS)
+    clip = frames if is_clip else frames[None]
     restored = np.empty(0)
     for number, frame in enumerate(_each(restore, clip, settings)):  # only single frames are in memory as floats
         if number == 0:
-            restored = np.empty((len(clip), *frame.shape), frame.dtype)
+            restored = np.empty((count or len(clip), *frame.shape), frame.dtype)
         restored[number] = frame
-    return restored if frames.ndim == 4 else restored[0]
+    return restored if is_clip else restored[0]
 
 
 def _each(restore: Callable[[Any], Any], frames: Iterable[Any], settings: ArraySettings) -> Iterator[Any]:
@@ -44,14 +52,16 @@ def _each(restore: Callable[[Any], Any], frames: Iterable[Any], settings: ArrayS
     has_channels_first = settings.axes == "chw"
     dtype = result_type(first.dtype.newbyteorder("="), settings.input_rules, settings.result_rules)
 
-    def to_picture(values: Array) -> Array:
+    def to_picture(number: int, values: Array) -> Array:
         if has_channels_first and values.ndim == 3:
             values = values.transpose(1, 2, 0)
         native = values.astype(values.dtype.newbyteorder("="), copy=False)
-        return in_unit_range(to_unit_range(native, "frames", settings.input_rules)).astype(np.float32, copy=False)
+        mapped = to_unit_range(native, f"frames[{number}]", settings.input_rules)
+        return in_unit_range(mapped).astype(np.float32, copy=False)
 
-    for picture in restore(map(to_picture, all_frames)):
+    for picture in restore(itertools.starmap(to_picture, enumerate(all_frames))):
         if not np.isfinite(picture).all():
             raise ValueError("network: expected finite values, got NaN or infinite ones. Use precision float32.")
         values = from_unit_range(picture, dtype, settings.result_rules)
         yield values.transpose(2, 0, 1) if has_channels_first and values.ndim == 3 else values
+    log_clipped()

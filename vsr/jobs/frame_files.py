@@ -23,6 +23,7 @@ from vsr.jobs.work_folder import WorkFolder
 from vsr.media.arrays import ArrayHeader
 from vsr.media.photo_files import FORMATS, QUALITY, Photo, Pixels, check_quality, format_of
 from vsr.media.source import VideoSource
+from vsr.media.tiff_marks import TiffMarks
 from vsr.processes.work_queue import claim_segments
 from vsr.utils.files import temporary_beside
 from vsr.utils.parallel_map import map_ahead
@@ -82,7 +83,7 @@ class FrameFolder:
         transparent = sum(header.alpha for header in headers)
         first = self._files.read(paths[0], limit=limit)
         self.icc_profile = first.icc_profile
-        self.array = first.array and dataclasses.replace(first.array, geo_tags=())  # others may lie elsewhere
+        self.array = first.array
         if transparent and self.array is None:
             log.warning("%s: the alpha channel of %d frames is ignored", self.path, transparent)
 
@@ -93,6 +94,19 @@ class FrameFolder:
     def identity(self) -> str:
         """A hash that changes when the frames change."""
         return clip_identity(self.path)
+
+    def marks(self, number: int) -> TiffMarks | None:
+        """Return the place and the calibration of a frame; each may lie elsewhere."""
+        return self._files.marks(self.path / self.names[number])
+
+    def shared_marks(self) -> TiffMarks | None:
+        """Return the place and the calibration of the frames, if all have the same."""
+        first = self.marks(0)
+        if first is None or all(self.marks(number) == first for number in range(1, self.frames)):
+            return first
+        if first.geo:
+            log.warning("%s: the frames differ in their georeferencing, so one file of all of them has none", self.path)
+        return None
 
     def cut(self, first: int, stop: int) -> "FrameFolder":
         """Return the frames from number ``first`` up to ``stop`` as a clip."""
@@ -177,6 +191,7 @@ class FrameSequence:
         frames = source if isinstance(source, FrameFolder) else None
         self._profile = frames.icc_profile if frames else None
         self._array = frames.array if frames else None
+        self._frames = frames
 
         count = source if isinstance(source, int) else source.frames
         folder, self.names = sequence_names(self._target, frames.names if frames else None, count, suffix)
@@ -236,13 +251,12 @@ class FrameSequence:
 
     def space(self, sample: Sequence[Pixels], left: int) -> Space:
         """Return the disk space of all frames, by encoding one."""
-        _, data = self._encode((self.names[0], sample[-1]))
+        _, data = self._encode((0, sample[-1]))
         return Space(self._results.folder, len(data) * len(self.names), len(data) * left)
 
     def write(self, segment: range, frames: Iterable[Pixels]) -> None:
         """Write the frames of a segment, as ``Chain.pictures`` yields them for ``bits``."""
-        named = ((self.names[number], frame) for number, frame in zip(segment, frames, strict=True))
-        for name, data in map_ahead(self._encode, named, threads=THREADS):
+        for name, data in map_ahead(self._encode, zip(segment, frames, strict=True), threads=THREADS):
             self._results.write(name, data, self._sources)
 
     def finish(self, segments: Sequence[range]) -> bool:
@@ -258,9 +272,13 @@ class FrameSequence:
             log.warning("%s: also holds %s, which this job did not write", self._results.folder, listed(leftovers))
         return True
 
-    def _encode(self, named: tuple[str, Pixels]) -> tuple[str, bytes]:
-        name, frame = named
-        return name, self._files.encode(name, Photo(frame, self._profile, array=self._array), quality=self._quality)
+    def _encode(self, numbered: tuple[int, Pixels]) -> tuple[str, bytes]:
+        number, frame = numbered
+        name = self.names[number]
+        marks = self._frames.marks(number) if self._frames else None
+        array = self._array and dataclasses.replace(self._array, marks=marks or TiffMarks())
+        photo = Photo(frame, self._profile, array=array, marks=marks)
+        return name, self._files.encode(name, photo, quality=self._quality)
 
     def _remove_surplus(self, count: int) -> list[str]:
         """Remove the frames after the last one, if this job replaces their sequence; return the names of the rest."""

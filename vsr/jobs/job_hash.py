@@ -29,7 +29,8 @@ _SKIPPED_IF_UNSET: dict[str, object] = {
     "then": [],
     "deinterlace": "auto",
     "bands": False,
-    **dict.fromkeys(("range", "lq_range", "axes", "extra")),
+    "clip": False,
+    **dict.fromkeys(("range", "lq_range", "axes", "extra", "frames_ahead", "frame_interval")),
 }
 
 

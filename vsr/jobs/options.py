@@ -1,15 +1,19 @@
 """The options of a job that concern its files; ``vsr.inference.Settings`` has those for running the network."""
 
+import logging
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Literal
+from typing import Any
 
 from vsr.interfaces import spec_of
 from vsr.jobs.sizes import Size
-from vsr.media.array_settings import ArraySettings, array_settings_of
+from vsr.media.array_settings import ArraySettings, array_settings_of, range_text
+from vsr.media.arrays import Axes
 from vsr.media.photo_files import QUALITY
+
+log = logging.getLogger(__name__)
 
 ALPHA_MODES = ("network", "bicubic")
 RATE = 25.0  # frames a second of a video that is made of pictures
@@ -32,7 +36,8 @@ class FileOptions:
         overwrite: See ``ResultFolder``.
         compare: Write a page that compares the results with bicubic enlargement, and of a video a second video.
         weights: The name of the network's weights, for advice.
-        bands, range, lq_range, axes: Replace those of the network's ``ArraySettings``.
+        bands, range, lq_range, axes, clip: Replace those of the network's ``ArraySettings``.
+        frames_ahead, frame_interval: For a network that predicts frames: replace those of its training.
         extra: The extra inputs of the networks by name: each a folder, a video, a picture, an array or a number.
 
     Raises:
@@ -59,7 +64,10 @@ class FileOptions:
     bands: bool = False
     range: Sequence[float] | None = None
     lq_range: Sequence[float] | None = None
-    axes: Literal["hwc", "chw"] | None = None
+    axes: Axes | None = None
+    clip: bool = False
+    frames_ahead: int | None = None
+    frame_interval: int | None = None
     extra: Mapping[str, str | Path | float] | None = None
 
     def __post_init__(self) -> None:
@@ -98,8 +106,24 @@ class FileOptions:
             range=_floats(self.range) or _floats(last.range),
             lq_range=_floats(self.lq_range) or _floats(lq_range),
             axes=self.axes or first.axes,
+            clip=self.clip or first.clip,
             show_bands=last.show_bands,
         )
+
+    def warn_of_other_ranges(self, networks: Sequence[object]) -> None:
+        """Warn if the options replace a range that the networks were trained with."""
+        trained, used = FileOptions().array_settings(networks), self.array_settings(networks)
+        changes = {
+            "--range": (trained.range, used.range),
+            "--lq-range": (trained.input_rules.range, used.input_rules.range) if self.lq_range else (None, None),
+        }
+        for flag, (then, now) in changes.items():
+            if then is not None and then != now:
+                log.warning(
+                    "%s: %s is not the range of the training, %s. The results are worse, unless the files hold the "
+                    "same data in other units. For outliers keep the range, and use --clip",
+                    flag, range_text(now), range_text(then),
+                )  # fmt: skip
 
     def encoding(self, height: int, width: int) -> dict[str, Any]:
         """Return the arguments of ``plan_output`` for frames of this size."""

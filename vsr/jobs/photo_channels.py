@@ -164,7 +164,7 @@ class PhotoRestorer:
             else:
                 alpha = self._through_networks(opacity, feed)
             _round_into([result[..., -1:] for result in results], _within_neighbours(alpha, opacity))
-        return [Photo(new, old.icc_profile, old.exif, old.dpi) for new, old in zip(results, photos, strict=True)]
+        return [dataclasses.replace(old, pixels=new) for new, old in zip(results, photos, strict=True)]
 
     def _restore_arrays(self, photos: Sequence[Photo], views: Tensor, feed: Feed) -> list[Photo]:
         height, width = views.shape[-2:]

@@ -208,6 +208,9 @@ class _Steps:
         self._job.begin()
         self._forecast.expect(tasks)
         _report_losses(tasks)
+        self._job.files.warn_of_lost_place(
+            [source for task in tasks for source in task.sources], [name for task in tasks for name in task.names]
+        )
         has_room = IN_MEMORY * max(task.memory for task in tasks) < free_memory(torch.device("cpu"))
         each: Callable[..., Iterator[PhotoTask]] = map_ahead if has_room else map
         restored = map(_tried(self.restore), each(_tried(self.read), tasks))

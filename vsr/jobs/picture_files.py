@@ -3,6 +3,8 @@
 import contextlib
 import dataclasses
 import io
+import logging
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -10,15 +12,20 @@ import numpy as np
 
 from vsr.data.files.tiff_kinds import is_tiff_array
 from vsr.interfaces import Array
+from vsr.jobs.names import listed
 from vsr.media.array_files import ARRAY_SUFFIXES, unread_array_format
 from vsr.media.array_settings import ArraySettings
 from vsr.media.array_writing import from_unit_range, result_type, write_into
-from vsr.media.arrays import ArrayHeader, ArrayRules, array_header, read_array, to_unit_range
+from vsr.media.arrays import ArrayHeader, ArrayRules, Axes, array_header, read_array, to_unit_range
 from vsr.media.image_headers import Header
 from vsr.media.photo_files import QUALITY, Photo, encode_photo, format_of, photo_header, read_photo
+from vsr.media.tiff_marks import TIFF_SUFFIXES, TiffMarks, marks_of_picture
 from vsr.utils.levels import three_bands
 
+log = logging.getLogger(__name__)
+
 NPY = ".npy"
+LOST_PLACE = "%s: the result loses the georeferencing, which only a file that ends in .tif holds"
 
 
 @dataclass(frozen=True)
@@ -32,14 +39,15 @@ class PictureFiles:
         suffix = path.suffix.lower()
         if suffix == NPY or suffix not in ARRAY_SUFFIXES:
             return suffix == NPY
-        return is_tiff_array(str(path), as_stored=self.arrays.bands or self.arrays.input_rules.range is not None)
+        return is_tiff_array(str(path), as_stored=self.arrays.bands or self.arrays.input_rules.describes_pictures)
 
     def is_clip(self, path: Path) -> bool:
         """Return whether a file is an array of frames."""
         with contextlib.suppress(ValueError, OSError):  # reported when the file is read
             if self.is_array(path):
-                header = array_header(path, ArrayRules(axes="hwc"))  # any order shows whether there are frames
-                is_document = "I" in header.tiff_axes and not self.arrays.bands  # such as scanned pages
+                has_stacks = self.arrays.axes == "thw"
+                header = array_header(path, ArrayRules(axes="thw" if has_stacks else "hwc"))  # chw has the same frames
+                is_document = "I" in header.tiff_axes and not self.arrays.bands and not has_stacks  # scanned pages
                 return header.frames is not None and not is_document
         return False
 
@@ -56,6 +64,20 @@ class PictureFiles:
                 "name this file as the only input, with --bands, to restore it as a clip"
             )
         return header
+
+    def marks(self, path: Path) -> TiffMarks | None:
+        """Return the place and the calibration of a file, if it states them."""
+        if path.suffix.lower() not in TIFF_SUFFIXES:
+            return None
+        marks = array_header(path, self.arrays.input_rules).marks if self.is_array(path) else marks_of_picture(path)
+        return marks if marks and marks.is_stated else None
+
+    def warn_of_lost_place(self, sources: Iterable[Path], results: Iterable[str | Path]) -> None:
+        """Warn of the results that cannot keep the georeferencing of their sources."""
+        pairs = zip(sources, results, strict=True)
+        others = [source for source, result in pairs if Path(result).suffix.lower() not in TIFF_SUFFIXES]
+        if placed := [source for source in others if (marks := self.marks(source)) and marks.geo]:
+            log.warning(LOST_PLACE, listed(placed))
 
     def read(self, path: Path, *, limit: bool = True) -> Photo:
         """Read a photo; an array, and with ``bands`` any picture, has ``Photo.array``."""
@@ -109,7 +131,8 @@ class PictureFiles:
             return PictureFiles(ArraySettings(axes="hwc"))
         ends = self.arrays.range if self.keeps_values(name, like) else None
         settings = dataclasses.replace(self.arrays, bands=True, range=ends, lq_range=None)
-        return PictureFiles(dataclasses.replace(settings, axes="chw" if "chw" in like.layout else "hwc"))
+        axes: Axes = "chw" if "chw" in like.layout else "thw" if like.layout == "thw" else "hwc"
+        return PictureFiles(dataclasses.replace(settings, axes=axes))
 
     def shown(self, picture: Array) -> Array:
         """Return three bands of a picture, uint8 (h, w, 3)."""

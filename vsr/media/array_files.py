@@ -10,8 +10,8 @@ from typing import Any, Protocol
 import numpy as np
 
 from vsr.media.array_content import Array, Content
-from vsr.media.geo_tags import GeoTag
 from vsr.media.npy_header import read_npy_header
+from vsr.media.tiff_marks import TiffMarks
 
 ARRAY_SUFFIXES = (".npy", ".tif", ".tiff")
 _SLICES = "and save each slice with numpy.save"
@@ -39,7 +39,7 @@ class ArrayFile(Protocol):
     shape: tuple[int, ...]
     dtype: np.dtype[Any]
     axes: str  # what the file states, in tifffile's letters; Q: nothing
-    geo_tags: tuple[GeoTag, ...]
+    marks: TiffMarks
 
     def read(self, box: Sequence[slice]) -> Array:
         """Return a part, which may be a view of the file. ``box`` has a start and a stop for each axis."""
@@ -62,9 +62,9 @@ def open_array(path: str | Path, data: bytes | None = None) -> Iterator[ArrayFil
         if start.startswith(_NPY):
             yield NpyFile(Content(path, file))
         elif start.startswith(_TIFF):
-            from vsr.media.array_tiff import TiffArray  # tifffile takes 0.1 s to import
+            from vsr.media.tiff_picture import open_tiff_array  # tifffile takes 0.1 s to import
 
-            yield TiffArray(Content(path, file))
+            yield open_tiff_array(Content(path, file))
         else:
             raise ValueError(f"{path}: expected a .npy or TIFF file, got {_other_format(path, start)}")
 
@@ -109,7 +109,7 @@ class NpyFile:
                 "Save one array of integers or floats per file"
             )
         self.shape, self.dtype, self._in_fortran_order = header.shape, header.dtype, header.in_fortran_order
-        self.geo_tags: tuple[GeoTag, ...] = ()
+        self.marks = TiffMarks()
         self.axes = "Q" * len(self.shape)
         self._offset = content.file.tell()
         content.check_reaches(self._offset + math.prod(self.shape) * self.dtype.itemsize)

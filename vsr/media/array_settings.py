@@ -1,9 +1,9 @@
 """How the files of a trained network are read and written: the options of its run that its weights do not show."""
 
 from dataclasses import dataclass
-from typing import Literal
+from typing import get_args
 
-from vsr.media.arrays import ArrayRules
+from vsr.media.arrays import ArrayRules, Axes
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -19,12 +19,13 @@ class ArraySettings:
     bands: bool = False
     range: tuple[float, ...] | None = None
     lq_range: tuple[float, ...] | None = None
-    axes: Literal["hwc", "chw"] | None = None
+    axes: Axes | None = None
+    clip: bool = False
     show_bands: tuple[int, ...] = ()
 
     def __post_init__(self) -> None:
-        if self.axes not in (None, "hwc", "chw"):
-            raise ValueError(f"axes: expected hwc or chw, got {self.axes!r}.")
+        if self.axes not in (None, *get_args(Axes)):
+            raise ValueError(f"axes: expected hwc, chw or thw, got {self.axes!r}.")
         self._rules(self.range, "--range")  # checks them
         self._rules(self.lq_range, "--lq-range")
 
@@ -40,7 +41,12 @@ class ArraySettings:
         if ends is not None and len(ends) != 2:
             raise ValueError(f"{flag}: expected two numbers, low and high, got {ends}.")
         stated = None if ends is None else (ends[0], ends[1])
-        return ArrayRules(stated, self.axes, range_option=flag, axes_option="--axes")
+        return ArrayRules(stated, self.axes, self.clip, range_option=flag, axes_option="--axes", clip_option="--clip")
+
+
+def range_text(ends: tuple[float, ...] | None) -> str:
+    """Return a range as an option file states it."""
+    return "of the file's type" if ends is None else "[{:.9g}, {:.9g}]".format(*ends)
 
 
 def array_settings_of(network: object) -> ArraySettings:

@@ -1,5 +1,6 @@
 """Write results as .npy or TIFF, in the type, axes and range of an input."""
 
+import dataclasses
 import itertools
 from collections.abc import Iterable
 from pathlib import Path
@@ -10,7 +11,7 @@ import numpy as np
 from vsr.media.array_content import Array
 from vsr.media.array_files import ARRAY_SUFFIXES
 from vsr.media.arrays import ArrayHeader, ArrayRules
-from vsr.media.geo_tags import resized_geo_tags
+from vsr.media.tiff_marks import TiffMarks
 from vsr.utils.files import atomic_write
 
 _TIFF_LETTERS = {"t": "T", "h": "Y", "w": "X", "c": "S"}
@@ -46,12 +47,16 @@ def from_unit_range(picture: Array, dtype: np.dtype[Any], rules: ArrayRules) -> 
     return values.clip(low, high, out=values).astype(dtype)
 
 
-def write_array(path: str | Path, picture: Array, like: ArrayHeader, rules: ArrayRules) -> None:
+def write_array(
+    path: str | Path, picture: Array, like: ArrayHeader, rules: ArrayRules, *, same_area: bool = False
+) -> None:
     """Write floats (h, w, c) in [0, 1] atomically, with the type and axes of ``like`` and the range of ``rules``.
 
-    The suffix decides between .npy and TIFF. The size and the bands are those of ``picture``.
+    The suffix decides between .npy and TIFF. The size and the bands are those of ``picture``. For ``same_area`` see
+    ``write_into``.
     """
-    write_stored(path, [from_unit_range(picture, like.dtype, rules)], None, like)
+    with atomic_write(Path(path)) as file:
+        write_into(file, path, [from_unit_range(picture, like.dtype, rules)], None, like, same_area=same_area)
 
 
 def write_array_clip(
@@ -79,7 +84,7 @@ def write_into(
     """Like ``write_stored`` for an open, empty file. The suffix of ``name`` decides the format.
 
     Args:
-        same_area: The frames show exactly what ``like`` shows, so that a GeoTIFF keeps its place.
+        same_area: The frames show exactly what ``like`` shows, so that a TIFF keeps its ``TiffMarks``.
     """
     suffix = Path(name).suffix
     if suffix.lower() not in ARRAY_SUFFIXES:
@@ -95,10 +100,7 @@ def write_into(
         header = {"descr": np.lib.format.dtype_to_descr(first.dtype), "fortran_order": False, "shape": shape}
         np.lib.format.write_array_header_1_0(file, header)
     else:
-        tags = (
-            resized_geo_tags(like.geo_tags, lengths["w"] / like.width, lengths["h"] / like.height) if same_area else []
-        )
-        _start_tiff(file, shape, first.dtype, _tiff_axes(like, layout), tags)
+        _start_tiff(file, shape, first.dtype, _tiff_axes(like, layout), like.marks if same_area else TiffMarks())
     for _, frame in zip(range(lengths["t"]), itertools.chain([first], frames), strict=True):
         assert (frame.shape, frame.dtype) == (first.shape, first.dtype), "frames of a clip have one form"
         file.write(np.ascontiguousarray(frame.transpose(2, 0, 1) if "chw" in layout else frame).data)
@@ -106,7 +108,8 @@ def write_into(
 
 def _layout(like: ArrayHeader, bands: int, *, is_clip: bool, is_npy: bool) -> str:
     picture = like.layout.removeprefix("t")
-    if picture == "hw" and (bands > 1 or (is_clip and is_npy)):
+    is_npy_stack = like.layout == "thw" and not like.tiff_axes
+    if picture == "hw" and (bands > 1 or (is_clip and is_npy and not is_npy_stack)):
         picture = "hwc"
     if bands == 1 and not is_npy and "S" in _tiff_axes(like, picture):  # TIFF has no axis of one sample
         picture = "hw"
@@ -120,22 +123,24 @@ def _tiff_axes(like: ArrayHeader, layout: str) -> str:
     return letters.replace("S", "C") if had_pages else letters
 
 
-def _start_tiff(file: IO[bytes], shape: tuple[int, ...], dtype: np.dtype[Any], axes: str, tags: list[Any]) -> None:
+def _start_tiff(file: IO[bytes], shape: tuple[int, ...], dtype: np.dtype[Any], axes: str, marks: TiffMarks) -> None:
     """Write an uncompressed TIFF without its values, and move to where they belong."""
     import tifffile  # takes 0.1 s
 
     is_rgb = "S" in axes and shape[axes.index("S")] == 3 and dtype in (np.uint8, np.uint16)
     planes = None if "S" not in axes else "contig" if axes.endswith("S") else "separate"
+    is_large = bool(np.prod(shape) * dtype.itemsize > _MOST_TIFF_BYTES)
+    if is_large and marks.dialect == "imagej":  # which has no BigTIFF
+        marks = dataclasses.replace(marks, dialect="")
     place = tifffile.imwrite(
         tifffile.FileHandle(file, "wb", name="result.tif"),  # the file has no name of its own
         shape=shape,
         dtype=dtype,
         photometric="rgb" if is_rgb else "minisblack",
         planarconfig=planes,
-        metadata={"axes": axes},
-        bigtiff=bool(np.prod(shape) * dtype.itemsize > _MOST_TIFF_BYTES),
-        extratags=tags,
+        bigtiff=is_large,
         returnoffset=True,
+        **marks.arguments_for(shape, dtype, axes),
     )
     assert place is not None, "the values of an uncompressed file are contiguous"
     file.seek(place[0])

@@ -14,11 +14,16 @@ import numpy as np
 
 from vsr.media.array_content import Array
 from vsr.media.array_files import ArrayFile, NpyFile, open_array
-from vsr.media.geo_tags import GeoTag
+from vsr.media.clipping import note_clipped
+from vsr.media.tiff_marks import TiffMarks
+from vsr.utils.text import amount
 
 _TIFF_LETTERS = {"Y": "h", "X": "w", "S": "c", "C": "c", "E": "c", "T": "t"}  # E: wavelengths
 _LAYOUTS = ("hw", "hwc", "chw", "thw", "thwc", "tchw")
 _SLICES = "Save each slice in its own file, for example with numpy.save"
+MOST_COLOURS = 4  # RGB and alpha: a last axis of up to this length is never the width of a frame
+
+Axes = Literal["hwc", "chw", "thw"]
 
 
 @dataclass(frozen=True)
@@ -29,19 +34,28 @@ class ArrayRules:
         range: The file values that become 0 and 1. None: uint8 and uint16 span their type, and other values must lie
             in [0, 1].
         axes: The order of axes in files that do not state it. None: (h, w, c), unless the shape makes that doubtful.
-        range_option, axes_option: The option or flag that errors name.
+            'thw': a stack is a clip, also if a TIFF calls its pages slices or channels.
+        clip: Whether values outside the range become its ends; else they are an error.
+        range_option, axes_option, clip_option: The option or flag that errors name.
     """
 
     range: tuple[float, float] | None = None
-    axes: Literal["hwc", "chw"] | None = None
+    axes: Axes | None = None
+    clip: bool = False
     range_option: str = "arrays.range"
     axes_option: str = "arrays.axes"
+    clip_option: str = "arrays.clip: true"
 
     def __post_init__(self) -> None:
         if self.range is None:
             return
         if len(self.range) != 2 or not -math.inf < self.range[0] < self.range[1] < math.inf:
             raise ValueError(f"{self.range_option}: expected two finite numbers, low before high, got {self.range}")
+
+    @property
+    def describes_pictures(self) -> bool:
+        """Whether the rules change what a TIFF in grey or RGB means, which then has to be read as an array."""
+        return self.range is not None or self.axes == "thw"
 
     def range_of(self, dtype: np.dtype[Any]) -> tuple[float, float]:
         """Return the values that are 0 and 1 in a file of this type."""
@@ -59,7 +73,7 @@ class ArrayHeader:
         dtype: In native byte order.
         layout: The stored axes: hw, hwc, chw, thw, thwc or tchw.
         tiff_axes: tifffile's letters for them; '' for .npy.
-        geo_tags: The place of a GeoTIFF.
+        marks: The place of a GeoTIFF, and the size of the pixels.
     """
 
     height: int
@@ -69,11 +83,17 @@ class ArrayHeader:
     dtype: np.dtype[Any]
     layout: str
     tiff_axes: str = ""
-    geo_tags: tuple[GeoTag, ...] = field(default=(), compare=False)
+    marks: TiffMarks = field(default_factory=TiffMarks, compare=False)
 
     @property
     def size(self) -> tuple[int, int]:
         return self.height, self.width
+
+    @property
+    def shape(self) -> tuple[int, ...]:
+        """As it is stored."""
+        lengths = {"t": self.frames or 1, "h": self.height, "w": self.width, "c": self.bands}
+        return tuple(lengths[axis] for axis in self.layout)
 
     @property
     def bits(self) -> int:
@@ -87,6 +107,10 @@ class ArrayHeader:
     @property
     def suffix(self) -> str:
         return ".tif" if self.tiff_axes else ".npy"
+
+
+class ShapeError(ValueError):
+    """An array is readable, but the options do not make a picture or a clip of its shape."""
 
 
 class Crop(NamedTuple):
@@ -122,8 +146,10 @@ def read_array(
     Raises:
         FileNotFoundError, ValueError: As in ``array_header`` and ``to_unit_range``, or a clip lacks ``frame``.
     """
-    values = read_stored(path, rules, frame=frame, crop=crop, data=data)
-    return to_unit_range(values, path if frame is None else f"{path}, frame {frame}", rules)
+    with open_array(path, data) as file:
+        values = _read(path, file, _header(path, file, rules), frame, crop)
+    name = path if frame is None else f"{path}, frame {frame}"
+    return to_unit_range(values, name, rules, no_data=file.marks.no_data)
 
 
 def read_stored(
@@ -140,7 +166,7 @@ def read_stored(
 
 
 def stored_frames(path: str | Path, rules: ArrayRules, frames: Iterable[int]) -> Generator[Array]:
-    """Like ``read_stored`` for several frames. It opens the file once: that takes time for a TIFF of many pages."""
+    """Like ``read_stored`` for several frames. It opens the file once."""
     with open_array(path) as file:
         header = _header(path, file, rules)
         for frame in frames:
@@ -155,45 +181,91 @@ def _read(path: str | Path, file: ArrayFile, header: ArrayHeader, frame: int | N
     return values.reshape(parts["h"].stop - parts["h"].start, -1, header.bands)
 
 
-def to_unit_range(values: Array, name: str | Path, rules: ArrayRules) -> Array:
+def to_unit_range(values: Array, name: str | Path, rules: ArrayRules, *, no_data: float | None = None) -> Array:
     """Map file values to float32 in [0, 1]. uint8 and uint16 that span their type are returned as they are.
 
+    Args:
+        no_data: The file's mark for missing data, for the advice in an error.
+
     Raises:
-        ValueError: A value is NaN, infinite or outside the range.
+        ValueError: A value is NaN, infinite, or outside the range without ``rules.clip``.
     """
     low, high = rules.range_of(values.dtype)
-    if values.dtype in (np.uint8, np.uint16) and (low, high) == (0, np.iinfo(values.dtype).max):
+    if spans_type(values.dtype, rules):
         return values
-    _check_values(values, name, rules)
-    if (low, high) == (0, 1):
+    smallest, largest = values.min().item(), values.max().item()
+    if not math.isfinite(smallest) or not math.isfinite(largest):
+        raise ValueError(not_finite_text(name, values.size - int(np.count_nonzero(np.isfinite(values))), rules))
+    lowest, highest = _accepted(values.dtype, rules)
+    is_within = lowest <= smallest and largest <= highest
+    if not is_within:
+        count = count_outside(values, rules)
+        if not rules.clip:
+            raise ValueError(outside_text(name, values.dtype, (smallest, largest), count, rules, no_data))
+        note_clipped(name, count, values.size, f"[{low:.9g}, {high:.9g}]")
+    if (low, high) == (0, 1) and is_within:
         return values.astype(np.float32, copy=False)
     mapped = values.astype(np.float64)
     mapped -= low
     mapped /= high - low
-    return mapped.clip(0, 1, out=mapped).astype(np.float32)  # clips only the rounding that _check_values allows
+    return mapped.clip(0, 1, out=mapped).astype(np.float32)
 
 
-def _check_values(values: Array, name: str | Path, rules: ArrayRules) -> None:
-    smallest, largest = values.min().item(), values.max().item()
-    if not math.isfinite(smallest) or not math.isfinite(largest):
-        count = values.size - np.count_nonzero(np.isfinite(values))
-        raise ValueError(
-            f"{name}: expected finite values, got {count} that are NaN or infinite. "
-            f"Replace them by values within {rules.range_option}, for example with numpy.nan_to_num"
-        )
-    low, high = rules.range_of(values.dtype)
-    ends = [low, high]
-    if values.dtype.kind == "f":  # a file cannot hold an end such as 0.3 exactly
+def spans_type(dtype: np.dtype[Any], rules: ArrayRules) -> bool:
+    """Return whether the range is that of uint8 or uint16, so that no value needs to be checked or mapped."""
+    return dtype in (np.uint8, np.uint16) and rules.range_of(dtype) == (0, np.iinfo(dtype).max)
+
+
+def count_outside(values: Array, rules: ArrayRules) -> int:
+    """Return the number of values outside the range."""
+    lowest, highest = map(np.float64, _accepted(values.dtype, rules))
+    return int(np.count_nonzero(values < lowest) + np.count_nonzero(values > highest))
+
+
+def _accepted(dtype: np.dtype[Any], rules: ArrayRules) -> tuple[float, float]:
+    """Return the lowest and the highest value within the range: a file cannot hold an end such as 0.3 exactly."""
+    ends = list(rules.range_of(dtype))
+    if dtype.kind == "f":
         with np.errstate(over="ignore"):
-            ends += np.array(ends, values.dtype).tolist()
-    if min(ends) <= smallest and largest <= max(ends):
-        return
-    found = f"{values.dtype} from {smallest:.9g} to {largest:.9g}"
-    if rules.range is None:
+            ends += np.array(ends, dtype).tolist()
+    return min(ends), max(ends)
+
+
+def not_finite_text(name: str | Path, count: int, rules: ArrayRules) -> str:
+    """Return the error for a picture with so many values that are NaN or infinite."""
+    return (
+        f"{name}: expected finite values, got {count} that are NaN or infinite. "
+        f"Replace them by values within {rules.range_option}, for example with numpy.nan_to_num"
+    )
+
+
+def outside_text(
+    name: str | Path,
+    dtype: np.dtype[Any],
+    extremes: tuple[float, float],
+    count: int,
+    rules: ArrayRules,
+    no_data: float | None = None,
+) -> str:
+    """Return the error for a picture with ``count`` values outside the range."""
+    low, high = rules.range_of(dtype)
+    is_marked = no_data is not None and not low <= no_data <= high and np.isclose(extremes, no_data, 1e-6).any()
+    if is_marked:
+        advice = (
+            f"{no_data:.9g} is the file's mark for missing data: fill these pixels, or set {rules.clip_option}, which "
+            "gives them the nearest end of the range"
+        )
+    elif rules.range is None:
         advice = f"Set {rules.range_option} to the lowest and highest value of all your data"
     else:
-        advice = f"Widen {rules.range_option}, or clip the values in the file"
-    raise ValueError(f"{name}: expected values in [{low:.9g}, {high:.9g}], got {found}. {advice}")
+        advice = (
+            f"For outliers, such as hot pixels, set {rules.clip_option}. Another {rules.range_option} changes all "
+            "values that the network gets, so it needs weights that were trained with it"
+        )
+    return (
+        f"{name}: expected values in [{low:.9g}, {high:.9g}], got {dtype} from {extremes[0]:.9g} to {extremes[1]:.9g}, "
+        f"with {amount(count, 'value')} outside. {advice}"
+    )
 
 
 def _parts(path: str | Path, header: ArrayHeader, frame: int | None, crop: Crop) -> dict[str, slice]:
@@ -218,8 +290,8 @@ def _header(path: str | Path, file: ArrayFile, rules: ArrayRules) -> ArrayHeader
         advice = "Save the real and imaginary parts as two bands" if file.dtype.kind == "c" else "Convert it"
         raise ValueError(f"{path}: expected integers or floats, got {file.dtype}. {advice}")
     if len(file.shape) not in (2, 3, 4) or min(file.shape) < 1:
-        advice = f". vsr reads no volumes. {_SLICES}" if len(file.shape) > 4 else ""
-        raise ValueError(f"{path}: expected (h, w), (h, w, c) or a clip (t, h, w, c), got {file.shape}{advice}")
+        advice = ". Save each clip of a batch, or each slice of a volume, in its own file" * (len(file.shape) > 4)
+        raise ShapeError(f"{path}: expected (h, w), (h, w, c) or a clip (t, h, w, c), got {file.shape}{advice}")
     layout = _layout(path, file, rules)
     lengths = dict(zip(layout, file.shape, strict=True))
     return ArrayHeader(
@@ -230,36 +302,53 @@ def _header(path: str | Path, file: ArrayFile, rules: ArrayRules) -> ArrayHeader
         dtype=file.dtype.newbyteorder("="),
         layout=layout,
         tiff_axes="" if isinstance(file, NpyFile) else file.axes,
-        geo_tags=file.geo_tags,
+        marks=file.marks,
     )
 
 
 def _layout(path: str | Path, file: ArrayFile, rules: ArrayRules) -> str:
     """Name the axes of a file: as it states them, or else as the rules do."""
-    if "Z" in file.axes:
-        raise ValueError(f"{path}: expected a picture or a clip, got a volume {file.axes} {file.shape}. {_SLICES}")
-    if len(file.shape) == 2:
+    if len(file.shape) == 2 and "Z" not in file.axes:
         return "hw"
     stated = "".join(_TIFF_LETTERS.get(letter, "?") for letter in file.axes)
+    if rules.axes == "thw" and _is_stack(file):
+        stated = "thw" if len(stated) == 3 else "t" + stated[1:]
+    elif "Z" in file.axes:
+        raise ShapeError(
+            f"{path}: expected a picture or a clip, got a volume {file.axes} {file.shape}. If its slices are the "
+            f"frames of a clip, set {rules.axes_option} to thw. Or: {_SLICES}"
+        )
     if len(stated) == 4 and "c" in stated[1:] and stated[0] == "?":
         stated = "t" + stated[1:]
     if stated in _LAYOUTS:
         return stated
-    if "c" in stated or "t" in stated[1:]:
-        raise ValueError(
+    if "c" in stated or "t" in stated[1:] or "Z" in file.axes:
+        raise ShapeError(
             f"{path}: expected the axes of a picture or a clip, got {file.axes} {file.shape}. "
             "Save it as (h, w, c) or (t, h, w, c)"
         )
 
     time = "t" * (len(file.shape) - 3)
-    if rules.axes is not None:
+    if rules.axes in ("hwc", "chw"):
         return time + rules.axes
     first, second, last = file.shape[-3:]
     has_bands_last = last < min(first, second) or first == second != last
     if has_bands_last and "I" not in file.axes:  # I: plain pages, each of which is a picture
         return time + "hwc"
-    raise ValueError(
-        f"{path}: expected a clear axis of channels, got the shape {file.shape}. Set {rules.axes_option} to hwc "
-        "(channels last) or chw (channels first, or one per page). A grey clip needs the shape (t, h, w, 1); "
-        "save a volume as one file per slice"
+    if time:
+        advice = "hwc for frames (t, h, w, c), or to chw for frames (t, c, h, w)"
+    else:
+        advice = (
+            "thw if these are the grey frames of a clip. If it is one picture, set it to hwc (channels last) or chw "
+            "(channels first, or one per page)"
+        )
+    raise ShapeError(
+        f"{path}: expected a clear axis of channels, got the shape {file.shape}. Set {rules.axes_option} to {advice}"
     )
+
+
+def _is_stack(file: ArrayFile) -> bool:
+    """Return whether the first axis of a file can count frames."""
+    if len(file.shape) == 4:
+        return file.axes.startswith("Z")
+    return file.axes.endswith("YX") or (set(file.axes) == {"Q"} and file.shape[-1] > MOST_COLOURS)

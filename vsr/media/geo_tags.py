@@ -5,7 +5,9 @@ from typing import Any, NamedTuple
 import numpy as np
 
 PIXEL_SCALE, TIE_POINTS, TRANSFORMATION, KEYS = 33550, 33922, 34264, 34735
-_TYPES = {PIXEL_SCALE: "d", TIE_POINTS: "d", TRANSFORMATION: "d", KEYS: "H", 34736: "d", 34737: "s"}
+CAMERA_MODEL = 50844  # the rational polynomial coefficients (RPC) of a satellite's scene
+_TYPES = {PIXEL_SCALE: "d", TIE_POINTS: "d", TRANSFORMATION: "d", KEYS: "H", 34736: "d", 34737: "s", CAMERA_MODEL: "d"}
+_OFFSETS, _SCALES = [3, 2], [8, 7]  # the entries of the camera model for columns and rows
 _RASTER_TYPE, _PIXEL_IS_POINT = 1025, 2  # a key, and its value if coordinates name the centres of pixels
 
 
@@ -37,6 +39,11 @@ def resized_geo_tags(tags: tuple[GeoTag, ...], factor_x: float, factor_y: float)
         to_old = np.diag([*(1 / factors), 1, 1])
         to_old[:2, 3] = -shift / factors
         values[TRANSFORMATION] = np.reshape(values[TRANSFORMATION], (4, 4)) @ to_old
+    if CAMERA_MODEL in values:  # it always names the centres of pixels
+        model = np.array(values[CAMERA_MODEL], float)
+        model[_OFFSETS] = model[_OFFSETS] * factors + (factors - 1) / 2
+        model[_SCALES] *= factors
+        values[CAMERA_MODEL] = model
     return [_extra_tag(code, value) for code, value in values.items()]
 
 

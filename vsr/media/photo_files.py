@@ -13,11 +13,13 @@ import numpy as np
 import numpy.typing as npt
 from PIL import ExifTags, Image, PngImagePlugin, TiffImagePlugin
 
+from vsr.media.array_writing import write_into
 from vsr.media.arrays import ArrayHeader
 from vsr.media.image_decoding import decode_pixels
 from vsr.media.image_headers import PNG, Header, is_truncated, png_exif
 from vsr.media.images import RAW_SUFFIXES, check_header, checked_header, quick_header, read_bytes, to_8_bits
 from vsr.media.pillow_formats import more_header, opened
+from vsr.media.tiff_marks import TiffMarks, marks_of_picture
 from vsr.utils.files import atomic_write
 
 log = logging.getLogger(__name__)
@@ -29,6 +31,7 @@ _TEXT_TAGS = (  # kept from the first EXIF directory; its other tags describe ho
     "ImageDescription", "Make", "Model", "Software", "DateTime", "Artist", "HostComputer", "Copyright", "Rating",
     "XPTitle", "XPComment", "XPAuthor", "XPKeywords", "XPSubject",
 )  # fmt: skip
+_TAG_TYPES = {"s": 2, "H": 3, "d": 12}  # of TIFF, by tifffile's letters
 _DAMAGED = (OSError, SyntaxError, ValueError)  # raised for damaged files
 _UNREADABLE_EXIF = (ValueError, TypeError, KeyError, IndexError, SyntaxError, OSError, struct.error, OverflowError)
 
@@ -75,6 +78,7 @@ class Photo:
         exif: EXIF block without orientation and thumbnail; empty: none.
         dpi: Pixels per inch, horizontally and vertically; None: unknown.
         array: The form of its file if the channels are bands: then the pixels are as ``read_array`` returns them.
+        marks: The place on Earth or the calibration of an ordinary picture, which a TIFF keeps.
     """
 
     pixels: Pixels
@@ -82,6 +86,7 @@ class Photo:
     exif: bytes = b""
     dpi: tuple[float, float] | None = None
     array: ArrayHeader | None = None
+    marks: TiffMarks | None = None
 
     @property
     def bits(self) -> int:
@@ -106,14 +111,15 @@ def read_photo(path: str | Path, *, limit: bool = True) -> Photo:
     data = read_bytes(path, any_size=not limit)
     header = _header(data, path, limit)
     pixels = decode_pixels(data, path, header)
+    marks = marks_of_picture(path)
     try:
         profile, exif, dpi = _metadata(data, path)
     except _UNREADABLE_EXIF as error:
         log.warning("%s: its metadata cannot be read (%s); the result has no colour profile and no EXIF", path, error)
-        return Photo(pixels)
+        return Photo(pixels, marks=marks)
     if not min(dpi) > 1:
-        return Photo(pixels, profile, exif)
-    return Photo(pixels, profile, exif, dpi if header.orientation < 5 else (dpi[1], dpi[0]))
+        return Photo(pixels, profile, exif, marks=marks)
+    return Photo(pixels, profile, exif, dpi if header.orientation < 5 else (dpi[1], dpi[0]), marks=marks)
 
 
 def photo_header(path: str | Path, *, limit: bool = True) -> Header:
@@ -181,6 +187,8 @@ def encode_photo(path: str | Path, photo: Photo, *, quality: int = QUALITY) -> b
         file = io.BytesIO()
         np.save(file, np.ascontiguousarray(photo.pixels), allow_pickle=False)
         return file.getvalue()
+    if kind.name == "TIFF" and photo.marks and photo.marks.calibration and not photo.has_alpha:
+        return _encode_calibrated(path, photo.pixels, photo.marks)
     pixels = photo.pixels if kind.alpha or not photo.has_alpha else over_white(photo.pixels)
     pixels = to_8_bits(pixels) if photo.bits > kind.bits else pixels
     exif = _sized(photo.exif, width, height) if kind.metadata else Image.Exif()
@@ -300,6 +308,15 @@ def _encode(kind: Format, pixels: Pixels, photo: Photo, exif: Image.Exif, qualit
     return _with_tags(file.getvalue(), photo, exif) if kind.name == "TIFF" else file.getvalue()
 
 
+def _encode_calibrated(path: str | Path, pixels: Pixels, marks: TiffMarks) -> bytes:
+    """Encode a picture of ImageJ or OME, whose description states the size of its pixels."""
+    height, width, bands = pixels.shape
+    like = ArrayHeader(height, width, bands, None, pixels.dtype, "hwc", marks=marks)
+    file = io.BytesIO()
+    write_into(file, path, [pixels], None, like, same_area=True)
+    return file.getvalue()
+
+
 def _encode_deep(kind: Format, pixels: Pixels, photo: Photo, exif: Image.Exif) -> bytes:
     """Encode as PNG, TIFF or PPM with OpenCV, seven times faster than Pillow, which supports 16 bits only for grey.
 
@@ -335,7 +352,7 @@ def _with_chunks(png: memoryview, photo: Photo, exif: Image.Exif) -> bytes:
 
 
 def _with_tags(tiff: bytes, photo: Photo, exif: Image.Exif) -> bytes:
-    """Put a new directory before a TIFF, with all tags of the old one plus ICC profile, resolution and EXIF."""
+    """Put a new directory before a TIFF, with all tags of the old one plus profile, resolution, place and EXIF."""
     tags = cast(TiffImagePlugin.TiffImageFile, opened(tiff)).tag_v2
     dict(tags)  # Pillow only writes tags that have been read
     for tag, value in exif.items():
@@ -347,6 +364,9 @@ def _with_tags(tiff: bytes, photo: Photo, exif: Image.Exif) -> bytes:
         tags[tag] = dots
     if photo.dpi:
         tags[ExifTags.Base.ResolutionUnit] = 2  # inch
+    for code, letter, _, value, _ in photo.marks.geo_tags_for(*photo.pixels.shape[:2]) if photo.marks else ():
+        tags.tagtype[code] = _TAG_TYPES[letter]
+        tags[code] = value if isinstance(value, bytes) else tuple(value)
     if photo.has_alpha:
         tags[338] = 2  # ExtraSamples: alpha that is not premultiplied
     order = "<" if tiff.startswith(b"II") else ">"

@@ -24,6 +24,7 @@ class Tag(enum.IntEnum):
     BITS = 258
     COMPRESSION = 259
     PHOTOMETRIC = 262
+    FILL_ORDER = 266
     STRIP_OFFSETS = 273
     ORIENTATION = 274
     SAMPLES = 277
@@ -35,6 +36,8 @@ class Tag(enum.IntEnum):
     EXTRA_SAMPLES = 338
     SAMPLE_FORMAT = 339
     DEPTH = 32997
+    GEO_KEYS = 34735
+    OF_IMAGEJ = 50838
 
 
 # Values of Tag.PHOTOMETRIC
@@ -88,13 +91,16 @@ def tiff_decoder(page: Directory, form: TiffForm) -> str:
     """Choose the library that reads a form of TIFF correctly.
 
     OpenCV mixes up planes of 16 bits, flips tiles of 8 bits in place, multiplies colours of 8 bits by alpha, and drops
-    the alpha of grey. Pillow reduces 16 bits to 8, and drops bands. tifffile lacks LZW and JPEG.
+    the alpha of grey. Pillow reduces 16 bits to 8, and drops bands. tifffile lacks JPEG.
     """
     is_usual = page.number(Tag.COMPRESSION, 1) in (1, 5, 8, 32773, 32946)  # none, LZW, Deflate, PackBits
+    is_plain = form.bits in (8, 16) and form.kind in (GREY, RGB) and page.number(Tag.FILL_ORDER, 1) == 1
+    if is_plain and is_usual and not form.extra and (page.numbers(Tag.GEO_KEYS) or page.numbers(Tag.OF_IMAGEJ)):
+        return "tifffile"  # OpenCV prints a warning for each of their tags
     if form.bits > 8:
         return "opencv" if is_usual and not form.in_planes and form.samples != 2 else "tifffile"
-    is_plain = form.bits == 8 and form.kind in (GREY, RGB) and form.extra in ("", "band")
-    if is_plain and is_usual and not page.numbers(Tag.TILE_OFFSETS):
+    is_opaque = form.bits == 8 and form.kind in (GREY, RGB) and form.extra in ("", "band")
+    if is_opaque and is_usual and not page.numbers(Tag.TILE_OFFSETS):
         return "opencv"
     is_raw_ycbcr = form.kind == YCBCR and page.number(Tag.COMPRESSION, 1) == 1
     if is_raw_ycbcr and int(PIL.__version__.partition(".")[0]) < 13:  # which takes these files for truncated

@@ -19,17 +19,20 @@ from vsr.data.channels import in_groups
 from vsr.data.files.array_parts import glimpse
 from vsr.data.files.extras import Extra
 from vsr.data.files.folders import noted
+from vsr.data.files.picture_files import Source
 from vsr.data.files.reading import Reading, reading_as
 from vsr.data.files.roots import holds_lmdb
 from vsr.data.fingerprint import Image, differs, fingerprint, images_of, spread
 from vsr.data.known_files import known_files, parts_of
+from vsr.data.pairing.noisy_truth import noisy_truth
 from vsr.data.pairing.report import compare_pairs, compare_rows, describe
 from vsr.data.sets.train_clips import TrainClips
 from vsr.data.sets.video import TestClips
 from vsr.interfaces import DataSet, with_defaults
+from vsr.media.arrays import ArrayRules
 from vsr.media.images import Array, Frame
 from vsr.prepare.check_names import roots_of, search, sections_of_parts
-from vsr.prepare.check_values import Values, describe_values, values_of
+from vsr.prepare.check_values import Values, describe_values, values_of, within_budget
 from vsr.utils.parallel_map import map_files
 from vsr.utils.progress import Progress
 from vsr.utils.text import some
@@ -157,6 +160,8 @@ def _check_set(
     if dataset is not None and images:
         _check_extras(dataset, result, full=full)
         _check_pairs(dataset, result, full=full)
+        if text := noisy_truth(options, key, dataset):
+            result.notes.append(text)
     return result, dataset, digests
 
 
@@ -222,9 +227,9 @@ def _check_images(
     chosen = [image for image in chosen if all(path in sizes for path in image.files)]
     reading = Reading(options.color, options.arrays)
     looks = list(_in_threads(functools.partial(_look, reading), chosen, f"datasets.{result.key}: decoding"))
-    for side in ("GT", "LQ"):
-        if found := [look.values[side] for look in looks if side in look.values]:
-            result.notes.append(describe_values(side, found, reading.rules(of_lq=side == "LQ")))
+    _check_values(
+        [image for image in images if all(path in sizes for path in image.files)], chosen, looks, reading, result
+    )
     digests: dict[bytes, str] = {}
     twins: list[str] = []
     grey: list[str] = []
@@ -251,6 +256,43 @@ def _check_images(
         if names:
             result.notes.append(f"{len(names)} of {len(chosen)} decoded images {text}: {some(names)}")
     return digests
+
+
+def _check_values(
+    images: Sequence[Image], chosen: Sequence[Image], looks: Sequence["_Look"], reading: Reading, result: SetCheck
+) -> None:
+    """Describe the values of the arrays. One wrong value stops a run, so more than the ``chosen`` ones are read."""
+    decoded = {image.key for image in chosen}
+    for side in ("GT", "LQ"):
+        rules = reading.rules(of_lq=side == "LQ")
+        found = [look.values[side] for look in looks if side in look.values]
+        if not found:
+            continue
+        others = (image for image in images if image.key not in decoded)
+        files = (
+            (image.storage_of(path), path) for image in others for path in image.files if _side(image, path) == side
+        )
+        sources = (storage.source(path) for storage, path in files if storage.is_array(path) or reading.keeps_bands)
+        to_read, is_complete = within_budget(sources, rules)
+        for values in _in_threads(functools.partial(_values, rules), to_read, f"datasets.{result.key}: values"):
+            if isinstance(values, Values):
+                found.append(values)
+            if fault := values.fault if isinstance(values, Values) else values:
+                result.problem(fault)
+        result.notes.append(describe_values(side, found, rules))
+        if not is_complete:
+            result.notes.append(f"{side}: the values of the other images were not checked; --full reads all files")
+
+
+def _values(rules: ArrayRules, source: Source) -> Values | str:
+    try:
+        return values_of(source, rules)
+    except (ValueError, OSError) as error:
+        return str(error)
+
+
+def _side(image: Image, path: str) -> str:
+    return "GT" if path == image.pair.gt else "LQ"
 
 
 def _check_sizes(
@@ -341,7 +383,7 @@ def _look(reading: Reading, image: Image) -> _Look:
     look = _Look()
     is_whole = True
     for path in image.files:
-        storage, side = image.storage_of(path), "GT" if path == image.pair.gt else "LQ"
+        storage, side = image.storage_of(path), _side(image, path)
         try:
             if storage.is_array(path) or reading.keeps_bands:
                 look.values[side] = values_of(storage.source(path), reading.rules(of_lq=side == "LQ"))
@@ -356,7 +398,7 @@ def _look(reading: Reading, image: Image) -> _Look:
         return look
     first = np.ascontiguousarray(frames[0])
     look.digest = hashlib.blake2b(str(first.shape).encode() + first.tobytes(), digest_size=16).digest()
-    look.grey = not reading.keeps_bands and any(bool((f == f[..., :1]).all()) for f in frames)
+    look.grey = reading.color == "rgb" and any(bool((f == f[..., :1]).all()) for f in frames)
     look.flat = any(f.min() == f.max() for f in frames)
     if len(frames) > 1 and not look.flat and is_whole and len({f.shape[2] for f in frames}) == 1:
         thumbnails = list(map(_thumbnail, frames))

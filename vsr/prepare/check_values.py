@@ -1,17 +1,20 @@
 """Find the bands, the type and the range of the values in array files, for `vsr data check`."""
 
 import math
-from collections.abc import Iterator, Sequence
+import os
+from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 import numpy as np
 
 from vsr.data.files.array_parts import strips
 from vsr.data.files.picture_files import Source
-from vsr.media.arrays import ArrayRules, Crop, read_stored, to_unit_range
+from vsr.media.arrays import ArrayRules, Crop, count_outside, not_finite_text, outside_text, read_stored, spans_type
 from vsr.media.image_decoding import decode_pixels
 from vsr.media.images import Array, checked_header, read_bytes
 from vsr.utils.text import amount
+
+CHECKED_BYTES = 1 << 31  # of GT, and of LQ, of one set, besides the sample that is decoded
 
 
 class Values(NamedTuple):
@@ -19,6 +22,7 @@ class Values(NamedTuple):
 
     Args:
         low, high: Of the finite values; infinite if there is none.
+        outside: The number of finite values outside the range.
         fault: Why a data set cannot use the values; '': it can.
     """
 
@@ -27,34 +31,48 @@ class Values(NamedTuple):
     low: float
     high: float
     not_finite: int
+    outside: int
     fault: str
-
-    @property
-    def is_out_of_range(self) -> bool:
-        return bool(self.fault) and not self.not_finite
 
 
 def values_of(source: Source, rules: ArrayRules) -> Values:
     """Read a whole image, strip by strip; raise ValueError or OSError if it cannot be read."""
-    low, high, not_finite = math.inf, -math.inf, 0
+    low, high, not_finite, outside = math.inf, -math.inf, 0, 0
     for strip in _stored(source, rules):
         finite = strip[np.isfinite(strip)] if strip.dtype.kind == "f" else strip
         not_finite += strip.size - finite.size
+        outside += count_outside(finite, rules)
         if finite.size:
             low, high = min(low, finite.min().item()), max(high, finite.max().item())
     name = source.path if source.frame is None else f"{source.path}, frame {source.frame}"
     fault = ""
     if not_finite:
-        fault = (
-            f"{name}: expected finite values, got {not_finite} that are NaN or infinite. Replace them by values "
-            f"within {rules.range_option}, for example with numpy.nan_to_num."
-        )
-    else:
-        try:
-            to_unit_range(np.array([low, high], strip.dtype), name, rules)
-        except ValueError as error:
-            fault = str(error)
-    return Values(strip.shape[2], strip.dtype.name, low, high, not_finite, fault)
+        fault = f"{not_finite_text(name, not_finite, rules)}."
+    elif outside and not rules.clip:
+        no_data = source.header.marks.no_data if source.header else None
+        fault = outside_text(name, strip.dtype, (low, high), outside, rules, no_data)
+    return Values(strip.shape[2], strip.dtype.name, low, high, not_finite, outside, fault)
+
+
+def within_budget(sources: Iterable[Source], rules: ArrayRules) -> tuple[list[Source], bool]:
+    """Return the first images whose values may stop a run, of up to CHECKED_BYTES, and whether these are all."""
+    chosen: list[Source] = []
+    left = CHECKED_BYTES
+    for source in sources:
+        if size := _bytes_to_check(source, rules):
+            left -= size
+            if left < 0:
+                return chosen, False
+            chosen.append(source)
+    return chosen, True
+
+
+def _bytes_to_check(source: Source, rules: ArrayRules) -> int:
+    """Return the size of an image whose values may stop a run; 0 if its type cannot hold such values."""
+    header = source.header
+    if header is None:  # an ordinary picture, with color: bands
+        return 0 if rules.range is None else os.path.getsize(source.path)
+    return 0 if spans_type(header.dtype, rules) else math.prod(header.size) * header.bands * header.dtype.itemsize
 
 
 def _stored(source: Source, rules: ArrayRules) -> Iterator[Array]:
@@ -77,6 +95,12 @@ def describe_values(side: str, found: Sequence[Values], rules: ArrayRules) -> st
         text += f", and {not_finite} NaN or infinite"
     ranges = dict.fromkeys("[{:.6g}, {:.6g}]".format(*rules.range_of(np.dtype(name))) for name in types)
     text += f"; {' and '.join(ranges)} becomes [0, 1]"
-    if any(values.is_out_of_range for values in found):
-        text += f". Set {rules.range_option} to [{math.floor(low)}, {math.ceil(high)}] or wider; --full reads all files"
+    outside = sum(values.outside for values in found)
+    if outside and rules.clip:
+        images = sum(values.outside > 0 for values in found)
+        text += f". arrays.clip changes {amount(outside, 'value')} in {amount(images, 'image')}"
+    elif outside:
+        text += f". Set {rules.range_option} to [{math.floor(low)}, {math.ceil(high)}] or wider"
+        if rules.range is not None:
+            text += f", or {rules.clip_option} for the {amount(outside, 'value')} outside"
     return text

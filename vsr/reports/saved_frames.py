@@ -14,6 +14,8 @@ from vsr.interfaces import Array
 from vsr.media.array_writing import from_unit_range, result_type, write_array
 from vsr.media.arrays import ArrayHeader
 from vsr.media.images import checked_header, read_bytes, write_image
+from vsr.media.photo_files import Photo, write_photo
+from vsr.media.tiff_marks import TiffMarks
 from vsr.reports.file_names import frame_file
 from vsr.utils.files import atomic_write
 from vsr.utils.levels import in_unit_range
@@ -35,27 +37,36 @@ def source_for_result(lq: Source, reading: Reading) -> Source | None:
     return lq._replace(header=dataclasses.replace(lq.header, dtype=result_type(lq.header.dtype, of_lq, of_result)))
 
 
-def save_frame(path: Path, frame: Array, like: Source | None, reading: Reading) -> None:
+def save_frame(path: Path, frame: Array, like: Source | None, reading: Reading, marks: TiffMarks | None = None) -> None:
     """Save a restored frame in the format, type and range of a file of its data set.
 
-    Pictures of any format become PNG, which loses nothing. What a PNG cannot hold becomes .npy.
+    Pictures of any format become PNG, which loses nothing. What a PNG cannot hold becomes .npy, and a picture with
+    ``marks`` a TIFF.
 
     Args:
         path: With the suffix .png, which is replaced for arrays.
         frame: (h, w, c): uint8, uint16, or floats in [0, 1].
         like: That file; None: the data set names no files.
         reading: From ``reading_of_results``.
+        marks: The place and the calibration of the frame.
     """
     rules = reading.rules()
     header = like.header if like else None
     if header is None and (pixels := _as_picture(frame, like, reading)) is not None:
-        _write_png(path, pixels)
+        if marks is None:
+            _write_png(path, pixels)
+        else:
+            write_photo(path.with_suffix(".tif"), Photo(pixels, marks=marks))
         return
     if header is None:
         kind = frame.dtype if rules.range is None else np.dtype(np.float32)
         height, width, bands = frame.shape
-        header = ArrayHeader(height, width, bands, frames=None, dtype=kind, layout=str(rules.axes))
-    write_array(path.with_suffix(header.suffix), in_unit_range(frame), header, rules)
+        header = ArrayHeader(
+            height, width, bands, frames=None, dtype=kind, layout="chw" if rules.axes == "chw" else "hwc"
+        )
+    suffix = header.suffix if marks is None else ".tif"
+    header = dataclasses.replace(header, marks=marks or TiffMarks())
+    write_array(path.with_suffix(suffix), in_unit_range(frame), header, rules, same_area=True)
 
 
 def _as_picture(frame: Array, like: Source | None, reading: Reading) -> Array | None:

@@ -57,7 +57,7 @@ def free_memory(device: torch.device) -> int:
     if device.type == "xpu":
         cached = torch.xpu.memory_reserved(device) - torch.xpu.memory_allocated(device)
         return torch.xpu.mem_get_info(device)[0] + cached
-    on_host = min([int(psutil.virtual_memory().available), *_left_in_groups()])
+    on_host = min([int(psutil.virtual_memory().available), *_left_in_groups(), *_left_of_addresses()])
     if device.type == "mps":  # it uses the machine's memory, up to a limit of the system
         allocated = torch.mps.current_allocated_memory()
         cached = torch.mps.driver_allocated_memory() - allocated
@@ -87,6 +87,15 @@ def without_spilling(device: torch.device) -> Iterator[None]:
         yield
     finally:
         torch.cuda.set_per_process_memory_fraction(before, device)
+
+
+def _left_of_addresses() -> Iterator[int]:
+    """Yield what `ulimit -v` has left to this process, as some batch systems set it; nothing without that limit."""
+    if hasattr(psutil, "RLIMIT_AS"):  # Linux and FreeBSD
+        process = psutil.Process()
+        limit, _ = process.rlimit(psutil.RLIMIT_AS)
+        if limit != psutil.RLIM_INFINITY:
+            yield max(0, limit - process.memory_info().vms)
 
 
 def _left_in_groups(groups: Path = Path("/proc/self/cgroup"), root: Path = Path("/sys/fs/cgroup")) -> Iterator[int]:

@@ -155,13 +155,22 @@ class Skipped:
 
 @contextlib.contextmanager
 def noted() -> Iterator[list[str]]:
-    """Collect the messages about skipped files in this block instead of logging them."""
+    """Collect the messages about skipped files and changed data in this block instead of logging them."""
     notes: list[str] = []
     token = _notes.set(notes)
     try:
         yield notes
     finally:
         _notes.reset(token)
+
+
+def note_change(text: str, *, is_warning: bool) -> None:
+    """Log how a data set changes the data, or add it to the notes of ``noted``."""
+    notes = _notes.get()
+    if notes is None:
+        log.log(logging.WARNING if is_warning else logging.INFO, "%s", text)
+    else:
+        notes.append(text)
 
 
 def is_litter(name: str) -> bool:

@@ -3,7 +3,7 @@
 import copy
 import logging
 import os
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple, Protocol, TypeAlias, TypeVar
@@ -158,7 +158,14 @@ class DiskStorage:
                 f"{argument}: expected folders of images ({' '.join(IMAGE_SUFFIXES)}) or video files "
                 f"({' '.join(VIDEO_SUFFIXES)}) in '{root}', got none.{skipped.reasons()}"
             )
+        self._files.check_clips(found.values())
+        firsts = (str(clip.folder) if clip.is_video else clip.path(0) for clip in found.values())
+        self.warn_of_unused_range(firsts, argument)
         return named_clips(found, path, argument)
+
+    def warn_of_unused_range(self, files: Iterable[str], argument: str) -> None:
+        """Warn if the range of the root ``argument`` does not apply to some of its files."""
+        (self._lq_files if "dataroot_lq" in argument else self._files).warn_of_unused_range(files, argument)
 
     def images(self, root: str, argument: str) -> list[str]:
         path = _folder_or_file(root, argument)
@@ -173,6 +180,7 @@ class DiskStorage:
             raise ValueError(
                 f"{argument}: expected images ({' '.join(IMAGE_SUFFIXES)}) in '{root}', got none.{skipped.reasons()}"
             )
+        self.warn_of_unused_range((str(path / name) for name in found), argument)
         return list(in_order(found))
 
     def listed(self, name: str, root: str | None = None) -> str:
@@ -284,6 +292,7 @@ class RootStorage:
                 f"{argument}: expected files with color: bands, got the LMDB '{root}', which holds RGB pictures. Name "
                 "the folder of the files: arrays need no LMDB, as a crop reads only its part. Or set color: rgb."
             )
+        self.disk.warn_of_unused_range([root], argument)
         if self._lmdb is None:
             from vsr.data.files.lmdb_reader import LmdbStorage  # the package lmdb is optional
 

@@ -4,8 +4,9 @@ A frame of a clip array has a path like a file in a folder: 'clip.npy/00000003.n
 """
 
 import contextlib
+import logging
 import os
-from collections.abc import Iterator
+from collections.abc import Collection, Iterable, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
@@ -14,13 +15,25 @@ import numpy as np
 from vsr.data.augment import Region
 from vsr.data.files.png_crops import decode_crop
 from vsr.data.files.reading import Reading
+from vsr.data.files.roots import Clip
 from vsr.data.files.tiff_kinds import is_tiff_array
 from vsr.media.array_files import ARRAY_SUFFIXES
-from vsr.media.arrays import ArrayHeader, ArrayRules, Crop, array_header, read_array, to_unit_range
+from vsr.media.arrays import (
+    MOST_COLOURS,
+    ArrayHeader,
+    ArrayRules,
+    Crop,
+    ShapeError,
+    array_header,
+    read_array,
+    to_unit_range,
+)
 from vsr.media.image_decoding import decode_pixels
 from vsr.media.image_headers import PNG
 from vsr.media.images import Frame, check_header, checked_header, image_size, quick_header, read_bytes, read_image
 from vsr.utils.text import amount
+
+log = logging.getLogger(__name__)
 
 NPY = ".npy"
 RGB_BYTES = 3  # of a pixel of an ordinary picture
@@ -75,6 +88,12 @@ class OrdinaryPictures:
         """Return the number of frames of a clip array; None for any other file."""
         return None
 
+    def check_clips(self, clips: Collection[Clip]) -> None:
+        """Raise ValueError if what was found of a root are arrays whose shape the options do not explain."""
+
+    def warn_of_unused_range(self, files: Iterable[str], argument: str) -> None:
+        """Warn if arrays.range is set, but does not apply to some of the files of a root."""
+
     def crops(self, path: str) -> bool:
         return path.lower().endswith(".png")
 
@@ -99,7 +118,7 @@ class PicturesAndArrays(OrdinaryPictures):
         self.rules: ArrayRules = reading.rules(of_lq=of_lq)
         self.keeps_bands = reading.keeps_bands
         self._color = reading.color
-        self._as_stored = self.keeps_bands or self.rules.range is not None
+        self._as_stored = self.keeps_bands or self.rules.describes_pictures
         self._bands: _Bands | None = None
         self._confirmed = set[tuple[str, bool, bool]]()  # forms of ordinary pictures that have those bands
         self._expects_ordinary_tiffs = False  # then TIFFs are not opened twice, to find out what they are
@@ -121,6 +140,36 @@ class PicturesAndArrays(OrdinaryPictures):
                 return array_header(path, self.rules).frames
         return None
 
+    def check_clips(self, clips: Collection[Clip]) -> None:
+        # A stack that is not understood counts as one frame, and later errors would only speak of a short clip.
+        errors = []
+        for clip in clips:
+            if clip.is_video or clip.numbered or not self.is_array(first := clip.path(0)):
+                return
+            try:
+                self._check_colours(first, header := array_header(first, self.rules))
+            except ShapeError as error:
+                errors.append(error)
+                continue
+            except (ValueError, OSError):  # reported when the file is used
+                return
+            if len(clip.files) == 1 and header.bands > 1:
+                log.warning(
+                    "%s: its shape %s is read as a clip of one frame with %d bands. For grey frames set arrays.axes to "
+                    "thw", first, header.shape, header.bands,
+                )  # fmt: skip
+            return
+        raise errors[0]
+
+    def warn_of_unused_range(self, files: Iterable[str], argument: str) -> None:
+        if self.rules.range is None or self.keeps_bands:
+            return
+        if other := next((file for file in files if not file.lower().endswith(ARRAY_SUFFIXES)), None):
+            log.warning(
+                "%s: not applied to ordinary pictures and videos in %s, such as %s. With color: bands it applies to "
+                "these, too", self.rules.range_option, argument, other,
+            )  # fmt: skip
+
     def crops(self, path: str) -> bool:
         return super().crops(path) or self.is_array(path)
 
@@ -130,6 +179,8 @@ class PicturesAndArrays(OrdinaryPictures):
                 return self._as_it_is(path, region) if self.keeps_bands else super().read(path, region)
         file, frame = file_and_frame(path)
         pixels: Frame = read_array(file, self.rules, frame=frame, crop=Crop(*region) if region else None)
+        if not self.keeps_bands and pixels.shape[2] not in (1, 3):
+            self._check_colours(file, array_header(file, self.rules))
         self._check_bands(file, pixels.shape[2], pixels.dtype.itemsize)
         return pixels.repeat(3, 2) if pixels.shape[2] == 1 and not self.keeps_bands else pixels
 
@@ -145,8 +196,24 @@ class PicturesAndArrays(OrdinaryPictures):
                 "clips, such as VideoTrainDataset, with clips in a folder of their own; or save each slice as a file."
             )
         keeps_type = header.dtype in (np.uint8, np.uint16) and self.rules.range is None
+        self._check_colours(file, header)
         self._check_bands(file, header.bands, header.dtype.itemsize if keeps_type else FLOAT_BYTES)
         return header.size
+
+    def _check_colours(self, path: str, header: ArrayHeader) -> None:
+        if self.keeps_bands or header.bands in (1, 3):
+            return
+        advice = "Set color: bands to use the channels as they are."
+        if (
+            header.frames is None
+            and header.tiff_axes != "YXS"
+            and (header.layout == "chw" or header.bands > MOST_COLOURS)
+        ):
+            advice = "If these are the grey frames of a clip, set arrays.axes to thw; if not, set color: bands."
+        raise ShapeError(
+            f"{path}: expected 1 or 3 bands with color: {self._color}, got {header.bands} in the shape {header.shape}. "
+            f"{advice}"
+        )
 
     def _opens_as_array(self, path: str) -> bool:
         lower = path.lower()
@@ -198,11 +265,6 @@ class PicturesAndArrays(OrdinaryPictures):
 
     def _check_bands(self, path: str, count: int, value_bytes: int) -> None:
         if not self.keeps_bands:
-            if count not in (1, 3):
-                raise ValueError(
-                    f"{path}: expected 1 or 3 bands with color: {self._color}, got {count}. Set color: bands to use "
-                    "the channels as they are."
-                )
             self.pixel_bytes = max(self.pixel_bytes, 3 * value_bytes)
             return
         if self._bands is None:

@@ -29,7 +29,8 @@ class Reading:
         """Return how the arrays of GT, or those of LQ, become pictures."""
         name = "lq_range" if of_lq and self.arrays.lq_range is not None else "range"
         ends = getattr(self.arrays, name)
-        return ArrayRules(None if ends is None else tuple(ends), self.arrays.axes, range_option=f"arrays.{name}")
+        stated = None if ends is None else tuple(ends)
+        return ArrayRules(stated, self.arrays.axes, self.arrays.clip, range_option=f"arrays.{name}")
 
 
 _current: ContextVar[Reading | None] = ContextVar("reading", default=None)

@@ -44,7 +44,7 @@ def frame_writer(root: Path, suffix: str | None, part: LoadedSet | None = None) 
             if part is None:
                 write_image(path, view)
             else:
-                save_frame(path, view, part.source(key), part.results_reading)
+                save_frame(path, view, part.source(key), part.results_reading, part.marks(key, *view.shape[:2]))
 
     return write
 

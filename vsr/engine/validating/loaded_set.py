@@ -1,7 +1,6 @@
 """The data of a validation or test set, and how it is loaded. ``evaluate`` measures a model on it."""
 
 import itertools
-import logging
 from collections.abc import Collection, Iterator, Sequence
 from functools import cached_property
 from typing import Any
@@ -18,15 +17,15 @@ from vsr.data.grey import GreyDataset
 from vsr.data.loading.loader import build_val_loader, share_of
 from vsr.data.loading.workers import WatchedLoader
 from vsr.data.sources import Sources, sources_of
+from vsr.engine.validating.picture_sizes import check_picture_sizes
 from vsr.interfaces import with_defaults
+from vsr.media.tiff_marks import TiffMarks, marks_of_picture
 from vsr.models.own_code import replaces
 from vsr.models.restoration import RestorationModel
 from vsr.models.rounding import Rounding, rounding_of
 from vsr.processes import dist
 from vsr.reports.saved_frames import reading_of_results, source_for_result
 from vsr.utils.seeds import seeded
-
-log = logging.getLogger(__name__)
 
 
 class LoadedSet:
@@ -45,12 +44,12 @@ class LoadedSet:
         self.section: DatasetOptions = options.datasets[key]
         self.name = self.section.name or key
         self.dataset: Any = dataset_of(options, key)
+        check_picture_sizes(self.dataset, key, scale=self.scale, colours=self.colours)
         self.facts = with_defaults(self.dataset, interfaces.EvaluationSet)
         self.results_reading = reading_of_results(options.color, options.arrays)
         self.compare_bicubic = options.val.compare_bicubic
         self.methods_checked = False  # see ``warn_of_unapplied_methods``
         self._rounding: Rounding | None = None
-        self._warn_of_unused_range()
         self.left_out = self._cropped_frames(options.val.crop_frames)
 
     def first_sample(self, model: RestorationModel) -> Any:
@@ -178,6 +177,16 @@ class LoadedSet:
             return None
         return sources.gt or (source_for_result(sources.lq, self.results_reading) if sources.lq else None)
 
+    def marks(self, key: str, height: int, width: int) -> TiffMarks | None:
+        """Return the place and the calibration of a restored frame of this size, if its own TIFF file states them."""
+        sources = self._sources.get(key) or self._sources.get(key.rpartition("/")[0])  # several frames are predicted
+        for source in reversed(sources or ()):  # GT first
+            marks = source and (source.header.marks if source.header else marks_of_picture(source.path))
+            if marks and marks.is_stated:
+                is_cut = 0 <= marks.size[0] - height < self.scale and 0 <= marks.size[1] - width < self.scale
+                return marks.cropped(height, width) if is_cut else marks  # GT is cut to a multiple of the scale
+        return None
+
     @property
     def applied_range(self) -> Sequence[float] | None:
         """arrays.range, if it maps the values of this set's files."""
@@ -191,15 +200,6 @@ class LoadedSet:
         """Whether files of GT, or without GT those of LQ, are read as arrays."""
         files = (sources.gt or sources.lq for sources in self._sources.values())
         return any(file is not None and file.header is not None for file in files)
-
-    def _warn_of_unused_range(self) -> None:
-        if self.options.arrays.range is None or self.options.color == "bands" or not self._sources:
-            return
-        if not any(file and file.header for sources in self._sources.values() for file in sources):
-            log.warning(
-                "arrays.range: not applied to datasets.%s, whose files are ordinary pictures. With color: bands it "
-                "applies to these, too", self.key,
-            )  # fmt: skip
 
     @cached_property
     def _sources(self) -> dict[str, Sources]:

@@ -16,7 +16,7 @@ from vsr.data.sample import to_float
 from vsr.engine.validating.evaluate import EvaluationSet
 from vsr.engine.validating.time_shift import ShiftWatch
 from vsr.media.array_files import ARRAY_SUFFIXES
-from vsr.media.arrays import ArrayRules, array_header
+from vsr.media.arrays import ArrayRules, Axes, array_header
 from vsr.media.images import Frame, natural_key, quick_header
 from vsr.media.reader import count_frames, read_pictures
 from vsr.models.restoration import Batch
@@ -75,7 +75,7 @@ class RestoredFrames:
 
         clips = _names_by_clip(test_set.dataset)
         for clip, frames in clips.items():
-            source = _source_of(root, clip, is_only_clip=len(clips) == 1)
+            source = _source_of(root, clip, test_set, is_only_clip=len(clips) == 1)
             names = [frame + view for frame in frames for view in self.views]
             if source.is_dir():
                 in_order = bool(clip) and not stereo
@@ -161,7 +161,7 @@ def find_restored(root: Path, test_sets: Sequence[EvaluationSet], *, stereo: boo
         raise FileNotFoundError(f"--restored: expected a folder or a video, found no {root}.")
     if (root / PICTURES).is_dir():  # the results of vsr or BasicSR
         root = root / PICTURES
-    sources = {part.key: source for part in test_sets if (source := _named(root, part.name))}
+    sources = {part.key: source for part in test_sets if (source := _named(root, part.name, part))}
     if not sources and len(test_sets) > 1:
         names = and_more([part.name for part in test_sets], 8)
         raise ValueError(f"{root}: expected a folder for at least one of the sets {names}, found none. Name it so.")
@@ -187,7 +187,7 @@ def _names_by_clip(dataset: Any) -> dict[str, list[str]]:
     return names
 
 
-def _named(folder: Path, name: str) -> Path | None:
+def _named(folder: Path, name: str, test_set: EvaluationSet) -> Path | None:
     """Return the subfolder, the video or the array with this name."""
     path = folder / name
     if path.is_dir():
@@ -195,7 +195,8 @@ def _named(folder: Path, name: str) -> Path | None:
     if not path.parent.is_dir():
         return None
     named = [file for file in sorted(path.parent.iterdir()) if file.stem == path.name]
-    videos = [file for file in named if kind_of(file) == "video"] or [file for file in named if _is_clip_array(file)]
+    videos = [file for file in named if kind_of(file) == "video"]
+    videos = videos or [file for file in named if _is_clip_array(file, test_set.results_reading.arrays.axes or "hwc")]
     if len(videos) > 1:
         found = and_more([file.name for file in videos])
         raise ValueError(f"{path.parent}: expected one video for {name}, got {found}. Move the others away.")
@@ -206,15 +207,15 @@ def _is_array(file: Path) -> bool:
     return file.suffix.lower() in ARRAY_SUFFIXES
 
 
-def _is_clip_array(file: Path) -> bool:
+def _is_clip_array(file: Path, axes: Axes) -> bool:
     try:
-        return _is_array(file) and array_header(file, ArrayRules(axes="hwc")).frames is not None
+        return _is_array(file) and array_header(file, ArrayRules(axes=axes)).frames is not None
     except ValueError:  # such as a picture that only looks like an array by its suffix
         return False
 
 
-def _source_of(root: Path, clip: str, *, is_only_clip: bool) -> Path:
-    source = _named(root, clip) if clip else root
+def _source_of(root: Path, clip: str, test_set: EvaluationSet, *, is_only_clip: bool) -> Path:
+    source = _named(root, clip, test_set) if clip else root
     if source is None and is_only_clip:
         return root
     if source is None:

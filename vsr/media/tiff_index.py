@@ -1,0 +1,187 @@
+"""What a TIFF file holds, and where its pages lie. Its tags decide what it is, never its codec."""
+
+import contextlib
+import math
+import os
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import IO, Any
+
+import numpy as np
+import tifffile
+
+from vsr.media.array_content import Array, Content
+from vsr.media.tiff_codecs import can_decode
+from vsr.media.tiff_forms import GREY, RGB, Tag
+from vsr.media.tiff_marks import TiffMarks, marks_of
+
+MISSING = -1  # the byte count of each piece of a page that the file lacks
+_UNSIGNED = 1  # a value of Tag.SAMPLE_FORMAT
+_MANY_PAGES = 16  # a file with fewer is parsed each time that it is opened
+_MOST_KEPT = 4096  # indexes of one process
+
+_kept: dict[tuple[Any, ...], "TiffIndex"] = {}
+
+
+@dataclass(frozen=True)
+class TiffIndex:
+    """The one array of a TIFF file. It keeps no file open.
+
+    Attributes:
+        axes: In tifffile's letters.
+        dtype: With the byte order of the file.
+        keyframe: The number of the page that describes all pages.
+        block: The offset of the values, if they are one uncompressed block. Then there are no ``pieces``.
+        pieces: (pages, 2, pieces of a page): the offsets and the byte counts of the strips or tiles.
+        needs_picture_reader: The file is a picture that only ``vsr.media.image_decoding`` shows as it is meant.
+    """
+
+    shape: tuple[int, ...]
+    axes: str
+    dtype: np.dtype[Any]
+    marks: TiffMarks
+    keyframe: int
+    block: int | None
+    pieces: Array
+    needs_picture_reader: bool
+
+
+def open_tiff(file: str | Path | IO[bytes]) -> Any:
+    """Return a ``TiffFile`` of this file alone: an OME-TIFF may describe the pages of other files, too."""
+    return tifffile.TiffFile(file, _multifile=False)
+
+
+def is_picture(series: Any) -> bool:
+    """Return whether a series of tifffile is one picture of 8 or 16 bits, or fewer: in grey or colours, and alpha."""
+    page = series.keyframe
+    if page.sampleformat != _UNSIGNED or not (page.bitspersample <= 8 or page.bitspersample == 16):
+        return False
+    if page.photometric not in (GREY, RGB):  # such as a palette; the reader of pictures refuses further pages
+        return True
+    colours = 3 if page.photometric == RGB else 1
+    may_be_alpha = page.photometric == RGB or all(page.extrasamples)  # 0 marks a further band
+    has_alpha = page.samplesperpixel == colours + 1 and may_be_alpha
+    return bool(series.size == page.size and (page.samplesperpixel == colours or has_alpha))
+
+
+def index_of(content: Content) -> TiffIndex:
+    """Return the index of a file. That of a long clip is kept, since finding its pages takes time for each page.
+
+    Raises:
+        ValueError: The file is truncated or damaged, or has several arrays.
+    """
+    stamp = _stamp(content)
+    if known := _kept.get(stamp):
+        return known
+    with library_errors(content.name):
+        file = open_tiff(content.file)
+        all_series = file.series
+    series = _only_series(content, all_series)
+    index = _index(content, file, series)
+    if stamp and series.size >= _MANY_PAGES * series.keyframe.size:
+        if len(_kept) >= _MOST_KEPT:
+            _kept.clear()  # one operation, so threads need no lock
+        _kept[stamp] = index
+    return index
+
+
+@contextlib.contextmanager
+def library_errors(name: str | Path) -> Iterator[None]:
+    """Turn an error of tifffile into a ValueError with the file's name."""
+    try:
+        yield
+    except MemoryError:
+        raise
+    except Exception as error:  # damaged files cause many kinds
+        advice = "It is truncated or damaged; copy it again"
+        if "imagecodecs" in str(error):
+            advice = "Run `pip install imagecodecs`, or save the file with Deflate or LZW"
+        raise ValueError(f"{name}: expected a TIFF that tifffile can read, got: {error}. {advice}") from error
+
+
+def _stamp(content: Content) -> tuple[Any, ...]:
+    """Return what changes with the content of a file on disk; () for bytes in memory."""
+    try:
+        state = os.fstat(content.file.fileno())
+    except OSError:
+        return ()
+    return str(content.name), state.st_ino, state.st_size, state.st_mtime_ns, state.st_ctime_ns
+
+
+def _index(content: Content, file: Any, series: Any) -> TiffIndex:
+    page = series.keyframe
+    if page.dtype is None:
+        bits = page.bitspersample
+        raise ValueError(f"{content.name}: expected integers or floats, got an unknown type of {bits} bits")
+    content.check_reaches(max(map(sum, zip(page.dataoffsets, page.databytecounts, strict=False)), default=0))
+    with library_errors(content.name):
+        block = series.dataoffset
+        marks = marks_of(file, page)
+    _check_complete(content, file, series, block)
+    is_upright = page.tags.valueof(Tag.ORIENTATION, 1) == 1
+    is_as_stored = page.photometric in (GREY, RGB) and page.bitspersample >= 8 and is_upright and can_decode(page)
+    with library_errors(content.name):
+        return TiffIndex(
+            shape=tuple(series.shape),
+            axes=_axes(file, series),
+            dtype=np.dtype(page.dtype).newbyteorder(file.byteorder),
+            marks=marks,
+            keyframe=page.index,
+            block=block,
+            pieces=_pieces(series) if block is None else np.empty(0),
+            needs_picture_reader=is_picture(series) and series.size == page.size and not is_as_stored,
+        )
+
+
+def _pieces(series: Any) -> Array:
+    count = len(series.keyframe.dataoffsets)
+    pieces = np.full((len(series), 2, count), MISSING, np.int64)
+    for of_page, page in zip(pieces, series, strict=True):
+        if page is not None and len(page.dataoffsets) == len(page.databytecounts) == count:
+            of_page[:] = page.dataoffsets, page.databytecounts
+    return pieces
+
+
+def _axes(file: Any, series: Any) -> str:
+    """Return the axes. The plain pages (I) of a part of an OME-TIFF get the only axis along which it has several."""
+    axes: str = series.axes
+    if not axes.startswith("I") or not file.is_ome:
+        return axes
+    sizes = {axis: int(size) for axis, size in re.findall(r"\bSize([ZCT])=\"(\d+)\"", file.ome_metadata)}
+    sizes["C"] = sizes.get("C", 1) // series.keyframe.samplesperpixel
+    long = [axis for axis, size in sizes.items() if size > 1]
+    return long[0] + axes[1:] if len(long) == 1 else axes
+
+
+def _check_complete(content: Content, file: Any, series: Any, block: int | None) -> None:
+    """Raise ValueError for a truncated file, of which tifffile takes the remaining pages for the whole array."""
+    size, page = math.prod(series.shape), series.keyframe
+    if block is not None:
+        content.check_reaches(block + size * page.dtype.itemsize)
+        if size > page.size and series.kind in ("shaped", "imagej", "ome"):  # these state their pages
+            return
+    with library_errors(content.name):
+        link = file.pages.next_page_offset  # where the last page that was found names the next one
+    if link is None or any(content.read(link, file.tiff.offsetsize)):
+        raise ValueError(
+            f"{content.name}: expected more than {len(file.pages)} page(s), but the next one is missing. "
+            "The file is truncated; copy it again"
+        )
+    if (file.imagej_metadata or {}).get("images", 1) * page.size > size:  # it may link no further pages
+        raise ValueError(f"{content.name}: expected all pages of ImageJ, got fewer. Copy the file again")
+
+
+def _only_series(content: Content, all_series: list[Any]) -> Any:
+    """Return the one array of a file. Previews and GDAL's overviews and masks do not count."""
+    arrays = [series for series in all_series if not series.keyframe.is_reduced and not series.keyframe.is_mask]
+    if not arrays:
+        raise ValueError(f"{content.name}: expected a TIFF with a picture, got none. It is truncated; copy it again")
+    if len(arrays) > 1:
+        shapes = ", ".join(str(series.shape) for series in arrays[:3])
+        raise ValueError(
+            f"{content.name}: expected one array, got {len(arrays)}, starting with {shapes}. "
+            "Stack them, or save each in its own file"
+        )
+    return arrays[0]

@@ -1,0 +1,136 @@
+"""What a TIFF states about its pixels besides their values: their place on Earth, their size, and missing data."""
+
+import contextlib
+import dataclasses
+import html
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, Literal
+
+import numpy as np
+
+from vsr.media.geo_tags import GeoTag, geo_tags, resized_geo_tags
+
+TIFF_SUFFIXES = (".tif", ".tiff")
+TIME_STEPS = ("finterval", "TimeIncrement")  # the entries of a calibration for the time between frames
+_NO_DATA = 42113  # GDAL's tag
+_X_RESOLUTION, _Y_RESOLUTION, _RESOLUTION_UNIT = 282, 283, 296
+_INCH = 2
+_OF_IMAGEJ = ("unit", "yunit", "zunit", "tunit", "spacing", "finterval", "fps", "mode")
+_OF_OME = re.compile(r"\b((?:PhysicalSize[XYZ]|TimeIncrement)(?:Unit)?)=\"([^\"]*)\"")
+_TYPES_OF_IMAGEJ = (np.uint8, np.uint16, np.int16, np.float32)
+_TYPES_OF_OME = (*_TYPES_OF_IMAGEJ, np.int8, np.int32, np.uint32, np.float64)
+
+
+@dataclass(frozen=True)
+class TiffMarks:
+    """The tags of a TIFF that its result keeps, and its mark for missing data.
+
+    Attributes:
+        size: The height and width of the pixels that they describe.
+        geo: The place of a GeoTIFF.
+        resolution: Pixels per unit, across and down.
+        resolution_unit: As in the tag: 1 none, 2 inch, 3 centimetre.
+        dialect: The kind of its description, if it has one of ImageJ or OME.
+        calibration: The entries of that description that give units, and distances in space and time.
+        no_data: The value of pixels without data, as GDAL states it.
+    """
+
+    size: tuple[int, int] = (1, 1)
+    geo: tuple[GeoTag, ...] = ()
+    resolution: tuple[float, float] | None = None
+    resolution_unit: int = _INCH
+    dialect: Literal["", "imagej", "ome"] = ""
+    calibration: Mapping[str, Any] = field(default_factory=dict)
+    no_data: float | None = None
+
+    @property
+    def is_stated(self) -> bool:
+        """Whether the file has a place or a calibration, which only a TIFF can keep."""
+        return bool(self.geo or self.calibration)
+
+    def cropped(self, height: int, width: int) -> "TiffMarks":
+        """Return the marks of the upper left part of this size."""
+        return dataclasses.replace(self, size=(height, width))
+
+    def geo_tags_for(self, height: int, width: int) -> list[tuple[Any, ...]]:
+        """Return tifffile's ``extratags`` for the same area with this size."""
+        return resized_geo_tags(self.geo, width / self.size[1], height / self.size[0])
+
+    def arguments_for(self, shape: tuple[int, ...], dtype: np.dtype[Any], axes: str) -> dict[str, Any]:
+        """Return the arguments of ``tifffile.imwrite`` for the same area in an array of this form."""
+        height, width = shape[axes.index("Y")], shape[axes.index("X")]
+        is_rgb24 = axes.endswith("S") and shape[-1] == 3 and dtype == np.uint8
+        across, down = width / self.size[1], height / self.size[0]
+        metadata: dict[str, Any] = {"axes": axes}
+        arguments: dict[str, Any] = {"metadata": metadata, "extratags": self.geo_tags_for(height, width)}
+        if self.resolution:
+            arguments["resolution"] = self.resolution[0] * across, self.resolution[1] * down
+            arguments["resolutionunit"] = self.resolution_unit
+        if self.dialect == "imagej" and dtype in _TYPES_OF_IMAGEJ and ("S" not in axes or is_rgb24):
+            arguments["imagej"] = True
+            metadata |= {key: _escaped(value) for key, value in self.calibration.items()}
+        elif self.dialect == "ome" and dtype in _TYPES_OF_OME:
+            arguments["ome"] = True
+            metadata |= self.calibration
+            for key, factor in (("PhysicalSizeX", across), ("PhysicalSizeY", down)):
+                if key in metadata:
+                    metadata[key] /= factor
+        return arguments
+
+
+def marks_of(file: Any, page: Any) -> TiffMarks:
+    """Return the marks of a page of a file of tifffile."""
+    marks = TiffMarks(
+        size=(page.imagelength, page.imagewidth),
+        geo=geo_tags(page),
+        resolution=_resolution(page),
+        resolution_unit=int(page.tags.valueof(_RESOLUTION_UNIT, _INCH)),
+        no_data=_number(page.tags.valueof(_NO_DATA, "")),
+    )
+    if file.is_ome:
+        texts = dict(_OF_OME.findall(file.ome_metadata))
+        stated = {key: html.unescape(text) if key.endswith("Unit") else _number(text) for key, text in texts.items()}
+        valid = {key: value for key, value in stated.items() if value}
+        return dataclasses.replace(marks, dialect="ome", calibration=valid)
+    if file.is_imagej:
+        stated = {key: value for key, value in (file.imagej_metadata or {}).items() if key in _OF_IMAGEJ}
+        return dataclasses.replace(marks, dialect="imagej", calibration=stated)
+    return marks
+
+
+def marks_of_picture(path: str | Path) -> TiffMarks | None:
+    """Return the marks of an ordinary picture if it is a TIFF with a place on Earth, or with a calibration."""
+    if Path(path).suffix.lower() not in TIFF_SUFFIXES:
+        return None
+    import tifffile  # takes 0.1 s
+
+    with contextlib.suppress(Exception), tifffile.TiffFile(path) as file:  # the reader of pictures reports damage
+        marks = marks_of(file, file.pages.first)
+        return marks if marks.is_stated else None
+    return None
+
+
+def _resolution(page: Any) -> tuple[float, float] | None:
+    try:
+        across, down = (a / b for a, b in map(page.tags.valueof, (_X_RESOLUTION, _Y_RESOLUTION)))
+    except (TypeError, ValueError, ZeroDivisionError):  # missing, or no fractions
+        return None
+    is_stated = across > 0 and down > 0 and ((across, down) != (1, 1) or page.is_imagej)
+    return (across, down) if is_stated else None
+
+
+def _escaped(value: Any) -> Any:
+    """Return an entry of ImageJ's description in ASCII, with Java's escapes."""
+    if not isinstance(value, str):
+        return value
+    return "".join(letter if letter.isascii() else f"\\u{ord(letter):04X}" for letter in value)
+
+
+def _number(text: str) -> float | None:
+    try:
+        return float(text)
+    except (TypeError, ValueError):
+        return None
