@@ -80,10 +80,13 @@ def run(given: argparse.Namespace) -> int:
     from vsr.engine.validating.tested_weights import names_weights
     from vsr.inference.export import export_onnx, export_program, save_program
     from vsr.inference.players import export_for_players, for_players, write_script
+    from vsr.media.array_settings import array_settings_of
     from vsr.processes import logs
     from vsr.utils.files import atomic_write, sha256, way_to
+    from vsr.weights.files import ENTRY
     from vsr.weights.find import find_weights
     from vsr.weights.load import load_network
+    from vsr.weights.trained_with import TrainedWith
 
     logs.setup()
     _check_flags(given)
@@ -105,6 +108,7 @@ def run(given: argparse.Namespace) -> int:
         raise ValueError(f"{target}: expected another file for the export, got its checkpoint. Name another one.")
     _check_target(target, place, weights, overwrite=given.overwrite)
     network = load_network(source, options, param_key=param_key)
+    trained = TrainedWith(arrays=array_settings_of(network), prediction=getattr(network, "prediction_settings", None))
     form = {key: vars(given)[key] for key in ("batch", "num_frame", "dynamic")}
     with tempfile.TemporaryDirectory() as folder:
         made = Path(folder, "exported")
@@ -122,12 +126,17 @@ def run(given: argparse.Namespace) -> int:
         else:
             program, report = export_program(network, given.size, **form)
             save_program(program, made)
-        content = _stamped(made.read_bytes(), place + b" " + weights, onnx=given.file.endswith(".onnx"))
+        content = made.read_bytes()
+        if given.file.endswith(".onnx") and not trained.is_ordinary:
+            content += _metadata("vsr.trained_with", trained.entries()[ENTRY])
+        content = _stamped(content, place + b" " + weights, onnx=given.file.endswith(".onnx"))
     _check_target(target, place, weights, overwrite=given.overwrite)  # an export takes minutes
     target.parent.mkdir(parents=True, exist_ok=True)
     with atomic_write(target) as file:
         file.write(content)
     print(f"{given.file}: {report}")
+    for line in trained.lines():
+        print(f"{given.file}: {line}")
     if given.layout == "players" and not given.state:
         written = write_script(played, target, precision=given.precision)
         about = "script for VapourSynth and mpv" if written else "kept, because it was edited. Delete it for a new one"
@@ -171,13 +180,17 @@ def _check_target(target: Path, place: bytes, weights: bytes, *, overwrite: bool
 def _stamped(content: bytes, source: bytes, *, onnx: bool) -> bytes:
     """Append the stamp: to an ONNX model as an entry of its metadata, to a program as the comment of its archive."""
     if onnx:
-        from onnx import ModelProto
-
-        entry = ModelProto(metadata_props=[{"key": "vsr", "value": " " * STAMP_BYTES}])
-        content += entry.SerializeToString()[:-STAMP_BYTES]  # readers merge messages that follow each other
+        content += _metadata("vsr", " " * STAMP_BYTES)[:-STAMP_BYTES]
     else:
         content = content[:-2] + struct.pack("<H", STAMP_BYTES)  # a zip file ends with the length of its comment
     return Seal().add(content + source + b" ")
+
+
+def _metadata(key: str, value: str) -> bytes:
+    """Return an entry to append to an ONNX model: readers merge messages that follow each other."""
+    from onnx import ModelProto
+
+    return bytes(ModelProto(metadata_props=[{"key": key, "value": value}]).SerializeToString())
 
 
 def _digest(content: bytes) -> bytes:

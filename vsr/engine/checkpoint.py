@@ -12,6 +12,7 @@ from typing import Any
 import torch
 
 from vsr.config import Options, dump_options, hash_options
+from vsr.config.dump import stored_options
 from vsr.engine.basicsr_runs import last_step_of_basicsr
 from vsr.engine.planning.reference_batch import samples_a_step
 from vsr.engine.run_folder import RunFolder
@@ -24,6 +25,7 @@ from vsr.runs.folder import by_step
 from vsr.runs.origin import weights_digest
 from vsr.utils.files import atomic_write, sha256
 from vsr.utils.trash import remove
+from vsr.weights.trained_with import TrainedWith
 
 log = logging.getLogger(__name__)
 MISSES = 2  # failed saves in a row after which on_save_error: stop ends the run: one may be a hiccup of the network
@@ -107,7 +109,7 @@ def finish_save(folder: RunFolder) -> Path | None:
         return None
     weights = {"params": model["network_g"], "params_ema": model["network_ema"]}
     weights = {name: dict(value) for name, value in weights.items() if value is not None}  # as ``model.weights`` gives
-    _write(folder.models / names.weights_name(step), weights)
+    _write(folder.models / names.weights_name(step), {**weights, **TrainedWith.of(stored_options(content)).entries()})
     if adversary is not None:
         _write(folder.models / names.weights_name(step, "d"), {"params": adversary["network"]})
     origins = {"resumed_from": content["resumed_from"]} if "resumed_from" in content else {}  # not in early versions
@@ -205,8 +207,8 @@ def _write_identity(folder: RunFolder, step: int) -> None:
 
 
 def save_weights(folder: RunFolder, model: RestorationModel, name: str) -> None:
-    """Write ``models/<name>`` with ``params`` and ``params_ema``, the format of BasicSR."""
-    _write(folder.models / name, model.weights())
+    """Write ``models/<name>`` with ``params`` and ``params_ema``, the format of BasicSR, and with ``TrainedWith``."""
+    _write(folder.models / name, {**model.weights(), **TrainedWith.of(model.options).entries()})
 
 
 def name_latest(folder: RunFolder, step: int) -> None:

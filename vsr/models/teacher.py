@@ -12,9 +12,11 @@ from vsr.data.sample import collated, prefixed, to_device
 from vsr.inference import Runner, Settings
 from vsr.inference.inputs import check_restores
 from vsr.interfaces import has_frames, spec_of
+from vsr.media.array_settings import array_settings_of
 from vsr.models.extra_inputs import DefaultInputs, is_image, per_view, take_extra_inputs
 from vsr.utils.frame_indices import generate_frame_indices
 from vsr.weights.load import load_network
+from vsr.weights.trained_with import TrainedWith, warn_of_other_settings
 
 log = logging.getLogger(__name__)
 
@@ -43,6 +45,7 @@ class Teacher:
                 train.teacher.weights, network or None, device, param_key=train.teacher.param_key
             )
             check_restores(self.network.requires_grad_(False))
+        warn_of_other_settings("train.teacher", TrainedWith(arrays=array_settings_of(self.network)), options)
         uses_tf32 = train.precision == "float32" and train.tf32
         self._runner = Runner(self.network, Settings(device=device, precision="tf32" if uses_tf32 else train.precision))
         self._spec = spec_of(self.network)

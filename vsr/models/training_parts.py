@@ -36,7 +36,9 @@ from vsr.optim.optional import ScheduleFree
 from vsr.processes import dist, logs
 from vsr.runs.folder import is_of_run
 from vsr.utils.records import Record
+from vsr.weights.find import local_path
 from vsr.weights.load import build_network, fill, for_inference, read_weights
+from vsr.weights.trained_with import trained_with, warn_of_other_settings
 
 log = logging.getLogger(__name__)
 
@@ -93,6 +95,7 @@ class TrainingParts(Restorer):
         path = self.options.path
         averaged = self.trains or self.options.val.weights == "ema"
         weights = read_weights(source, path.param_key_g, averaged=averaged, foreign_bgr=path.bgr_g)
+        warn_of_other_settings(source, trained_with(local_path(source)), self.options)
         is_stage = self.trains and is_of_run(Path(source))
         load = partial(
             fill, weights=weights, source=source, strict=path.strict_load_g, fold_rgb=True, is_stage=is_stage

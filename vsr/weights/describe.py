@@ -17,6 +17,7 @@ from vsr.weights.key_maps import translate, unwrap
 from vsr.weights.layouts import as_mapping, describe_state, find_network
 from vsr.weights.load import find_option
 from vsr.weights.other_networks import IN_SPANDREL, name_other
+from vsr.weights.trained_with import trained_with
 
 
 def describe_file(path: str | Path) -> str:
@@ -56,7 +57,8 @@ def describe_use(path: str | Path, content: str | None = None) -> list[str]:
         return [f"cannot be loaded without options: {str(error).removeprefix(f'{path}: ')}"]
     named = yaml.safe_dump(option, default_flow_style=True, sort_keys=False, width=math.inf).strip()
     imported = ["imports: [vsr.archs.from_spandrel]"] if option["type"] == "Spandrel" else []
-    return [*imported, f"network_g: {named}", f"vsr restore INPUT --weights {shlex.quote(str(path))}"]
+    command = f"vsr restore INPUT --weights {shlex.quote(str(path))}"
+    return [*imported, f"network_g: {named}", *trained_with(Path(path)).lines(), command]
 
 
 def _describe_weights(path: Path, content: Any) -> str:

@@ -39,7 +39,7 @@ from vsr.weights.detect_images import (
     unet_discriminator,
     vgg_discriminator,
 )  # fmt: skip
-from vsr.weights.detect_prediction import convlstm, simvp
+from vsr.weights.detect_prediction import convlstm, simvp, simvp_v2
 from vsr.weights.other_networks import IN_SPANDREL, name_other
 from vsr.weights.shapes import Assumed, Shapes, count, has_any, in_out, root, unless_rgb, upsampled_by
 
@@ -309,6 +309,7 @@ _FAMILIES: tuple[tuple[tuple[str, ...], Callable[[Shapes, Assumed], dict[str, An
     ((r"m_layers\.0\.blocks\.0\.c1_r\.", r"m_upsample\."), tspanv2),
     ((r"cell_list\.0\.conv_h\.", r"conv_last\."), convlstm),
     ((r"hid\.enc\.0\.layers\.", r"dec\.readout\."), simvp),
+    ((r"hid\.enc\.0\.block\.", r"dec\.readout\."), simvp_v2),
     ((r"edvr\.pcd_align\.", r"backward_trunk\."), _iconvsr),
     ((r"deform_align\.", r"backbone\."), _basicvsrpp),
     ((r"backward_trunk\.", r"fusion\.weight"), _basicvsr),

@@ -24,6 +24,13 @@ def convlstm(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
     }
 
 
+def simvp_v2(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
+    del assume
+    is_gsta = any(".spatial_gating_unit." in name and ".conv_spatial." in name for name in shapes)
+    variant = "gSTA, OpenSTL's default, or VAN" if is_gsta else "a MetaFormer"
+    raise ValueError(f"SimVP v2 with {variant} as its translator: vsr's SimVP is v1, OpenSTL's model_type IncepU.")
+
+
 def simvp(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
     del assume  # its tensors determine everything
     width, num_in_ch, kernel, _ = shapes["enc.enc.0.conv.conv.weight"]

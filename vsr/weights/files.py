@@ -78,6 +78,7 @@ _MEMBERS = (
 
 _TORCH_PICKLE = b"\x80\x02\x8a\nl\xfc\x9cF\xf9 j\xa8P\x19."  # start of files written by torch before 1.6
 _METADATA = {"written_by": "vsr"}  # of .safetensors files
+ENTRY = "vsr"  # of a checkpoint, or of its metadata; see ``vsr.weights.trained_with``
 
 
 class Unread:
@@ -144,23 +145,43 @@ def read_file(path: Path, *, device: str = "cpu") -> Any:
         ) from error
 
 
-def write_file(path: Path, weights: Mapping[str, Tensor]) -> None:
-    """Write a network's tensors atomically: a .safetensors file contains them directly, others under 'params'."""
+def read_entries(path: Path) -> Mapping[str, Any]:
+    """Return the entries of a checkpoint that are no networks, without reading its tensors; {} if it is unreadable."""
+    try:
+        if is_safetensors(path):
+            with importlib.import_module("safetensors").safe_open(path, "pt") as file:
+                return dict(file.metadata() or {})
+        if not zipfile.is_zipfile(path):  # older than any version of vsr
+            return {}
+        content = read_file(path, device="meta")
+    except Exception:  # many kinds; reading the weights reports them
+        return {}
+    entries = content if isinstance(content, dict) else {}
+    return {key: value for key, value in entries.items() if isinstance(value, str | int)}
+
+
+def write_file(path: Path, weights: Mapping[str, Tensor], entries: Mapping[str, str] | None = None) -> None:
+    """Write a network's tensors atomically: a .safetensors file contains them directly, others under 'params'.
+
+    Args:
+        entries: Texts to store beside them, or in the metadata.
+    """
+    entries = entries or {}
     path.parent.mkdir(parents=True, exist_ok=True)
     if path.suffix == ".safetensors":
         tensors = {name: value.clone().contiguous() for name, value in weights.items()}
-        content = _safetensors(path).save(tensors, metadata=_METADATA)
+        content = _safetensors(path).save(tensors, metadata={**_METADATA, **entries})
         with atomic_write(path) as file:
             file.write(content)
     else:
         with atomic_write(path) as file:
-            torch.save({"params": dict(weights)}, file)
+            torch.save({"params": dict(weights), **entries}, file)
 
 
 def is_written_by_vsr(path: Path, content: Mapping[Any, Any]) -> bool:
     """Return whether any version of vsr has written a checkpoint, whatever its name is now.
 
-    A .pth file has no mark, since other programs read all its entries as networks; its form shows it. vsr saves plain
+    Most .pth files have no mark, since some programs read all entries as networks; their form shows it. vsr saves plain
     dicts into an open file, which torch 2.1 and later store as archive/byteorder and so on. BasicSR, NAFNet and
     FMA-Net save an OrderedDict to a path, after which torch names that folder.
     """
@@ -169,20 +190,22 @@ def is_written_by_vsr(path: Path, content: Mapping[Any, Any]) -> bool:
     if is_safetensors(path):
         with importlib.import_module("safetensors").safe_open(path, "pt") as file:
             # Earlier versions wrote no mark. Their published folders have the options beside the weights.
-            return file.metadata() == _METADATA or path.with_name(OPTIONS).is_file()
+            return _METADATA.items() <= (file.metadata() or {}).items() or path.with_name(OPTIONS).is_file()
     if type(content.get("params")) is not dict or not zipfile.is_zipfile(path):
         return False
     with zipfile.ZipFile(path) as archive:
         return "archive/byteorder" in archive.namelist()
 
 
-def holds(path: Path, weights: Mapping[str, Tensor]) -> bool:
-    """Return whether a file contains these tensors as ``write_file`` writes them, and nothing else."""
+def holds(path: Path, weights: Mapping[str, Tensor], entries: Mapping[str, str] | None = None) -> bool:
+    """Return whether a file contains these tensors and entries as ``write_file`` writes them, and nothing else."""
     try:
         content = read_file(path)
     except (OSError, ValueError):
         return False
-    if isinstance(content, dict) and content.keys() == {"params"}:
+    if read_entries(path).get(ENTRY) != (entries or {}).get(ENTRY):
+        return False
+    if isinstance(content, dict) and content.keys() - {ENTRY} == {"params"}:
         content = content["params"]
     if not isinstance(content, dict) or content.keys() != weights.keys():
         return False

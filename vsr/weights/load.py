@@ -29,11 +29,9 @@ from vsr.weights.key_maps import red_first, translate, unwrap
 from vsr.weights.layouts import as_mapping, describe_state, find_discriminator, find_network, get_entry
 from vsr.weights.mismatch import compare, random_share
 from vsr.weights.of_run import warn_of_starting_weights
+from vsr.weights.trained_with import PARTS_FROM, TrainedWith, stored_with, trained_with
 
 log = logging.getLogger(__name__)
-
-# Arguments with checkpoints for parts of a network: not needed when the whole network is loaded.
-_PARTS_FROM = frozenset({"spynet_path", "edvr_path", "load_path"})
 
 
 def list_networks() -> list[str]:
@@ -70,7 +68,7 @@ def _with_downloads(option: Mapping[str, Any]) -> dict[str, Any]:
     """Return the option with files instead of the published names and addresses of its pretrained parts."""
     if torch.get_default_device().type == "meta":  # nothing is loaded
         return dict(option)
-    named = {key: option[key] for key in _PARTS_FROM if isinstance(option.get(key), str)}
+    named = {key: option[key] for key in PARTS_FROM if isinstance(option.get(key), str)}
     return {**option, **{key: str(local_path(name)) for key, name in named.items() if is_download(name)}}
 
 
@@ -83,6 +81,10 @@ def load_network(
     bgr: bool | None = None,
 ) -> nn.Module:
     """Build a network and load a checkpoint, ready for inference; see also ``build_network``.
+
+    ``vsr.restore`` finds the range and the bands of the training in the network's attribute ``array_settings``. A
+    predictor has ``prediction_settings``: unless their ``test_type`` is 'nextframe', its ``forward`` returns
+    differences to the last frame, or flows.
 
     Args:
         path: A .pth or .safetensors file from vsr, BasicSR, NAFNet, KAIR, OpenMMLab (mmagic), Lightning, or from early
@@ -111,9 +113,16 @@ def load_network(
     if option["type"] not in NETWORKS.table:
         state_size_multiple(network, option)
     channels = spec_of(network).input_channels
-    if isinstance(options, Options) and (settings := _array_settings(options)) != ArraySettings():
-        network.array_settings = settings  # type: ignore[assignment]  # for ``vsr.restore``
-    elif channels not in (3, 6):
+    trained = _settings(path, options)
+    for line in trained.lines():
+        log.info("%s: %s", path, line)
+    if trained.prediction:
+        network.prediction_settings = trained.prediction  # type: ignore[assignment]
+    elif spec_of(network).kind == "prediction":
+        log.info("%s: states no prediction.test_type; assuming nextframe", path)
+    if trained.arrays != ArraySettings():
+        network.array_settings = trained.arrays  # type: ignore[assignment]  # for ``vsr.restore``
+    elif channels not in (3, 6) and not trained.prediction:
         log.info("%s: restores images with %d channel%s, not 3", path, channels, "" if channels == 1 else "s")
     return network.to(device).eval()
 
@@ -138,15 +147,17 @@ def _found_options(
     return options
 
 
-def _array_settings(options: Options) -> ArraySettings:
-    arrays = options.arrays
-    return ArraySettings(
-        bands=options.color == "bands",
-        range=None if arrays.range is None else tuple(arrays.range),
-        lq_range=None if arrays.lq_range is None else tuple(arrays.lq_range),
-        axes=arrays.axes,
-        show_bands=tuple(options.val.show_bands),
-    )
+def _settings(path: Path, options: Options | Mapping[str, Any] | None) -> TrainedWith:
+    """Return how a checkpoint was trained. It knows best: its run may have been resumed with another range."""
+    stored = stored_with(path)
+    if not isinstance(options, Options):
+        return stored or trained_with(path)
+    stated = TrainedWith.of(options)
+    if stored is None:
+        return stated
+    if differences := stored.differences(stated):
+        log.warning("%s: was trained with %s as the options say; using its own", path, "; ".join(differences))
+    return stored.with_options(stated)
 
 
 def _with_option(
@@ -162,6 +173,7 @@ def _with_option(
     weights: Mapping[str, Tensor] = read_weights(path, param_key, averaged=not raw, bgr=bgr, foreign_bgr=stated)
     if options is None:
         weights = _translated(weights, str(path))
+        options = trained_with(path).network
     return _network_option(options, weights, str(path)), weights
 
 
@@ -173,7 +185,7 @@ def _network_option(
         options = options.network_g.as_option()
     if options is None:
         options = deduce(weights, source=source)
-    return {key: value for key, value in options.items() if key not in _PARTS_FROM}
+    return {key: value for key, value in options.items() if key not in PARTS_FROM}
 
 
 def convert(
@@ -189,7 +201,8 @@ def convert(
 
     Args:
         path, param_key, bgr, options: See ``load_network``.
-        target: A .pth file, which gets ``{"params": ...}``, or a .safetensors file.
+        target: A .pth file, which gets ``{"params": ...}``, or a .safetensors file. Both keep the range, the bands
+            and the test_type of the training.
         overwrite: Replace an existing target that has other content. The files that are read are never replaced.
 
     Raises:
@@ -210,10 +223,11 @@ def convert(
         options = load_options(options)
     stated = options.path.bgr_g if isinstance(options, Options) else None
     weights = _translated(read_weights(path, param_key, bgr=bgr, foreign_bgr=stated), str(path))
-    weights = _fitting_option(_network_option(options, weights, str(path)), weights, str(path))
+    trained = _settings(path, options)
+    weights = _fitting_option(_network_option(options or trained.network, weights, str(path)), weights, str(path))
     if overwrite or not os.path.lexists(target):
-        write_file(target, weights)
-    elif not holds(target, weights):
+        write_file(target, weights, trained.entries())
+    elif not holds(target, weights, trained.entries()):
         raise FileExistsError(
             f"{target}: expected a new file, got one with other content. Choose another name, or add --overwrite."
         )

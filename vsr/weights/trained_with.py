@@ -1,0 +1,212 @@
+"""What the tensors of a checkpoint do not show: how its data were scaled, and what a predictor returns.
+
+A checkpoint carries this as one JSON text: a .pth file beside ``params``, which other programs ignore, and a
+.safetensors file in its metadata. The checkpoint of a run on ordinary pictures has no such entry.
+"""
+
+import dataclasses
+import json
+import logging
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, Self
+
+from vsr.config import Options, PredictionOptions
+from vsr.config.dump import stored_options, to_data
+from vsr.media.array_settings import ArraySettings, range_text
+from vsr.registry import NETWORKS
+from vsr.runs.folder import is_of_run, read_options, root_of
+from vsr.weights.files import ENTRY, read_entries
+
+log = logging.getLogger(__name__)
+
+# Arguments with checkpoints for parts of a network: not needed when the whole network is loaded.
+PARTS_FROM = frozenset({"spynet_path", "edvr_path", "load_path"})
+RETURNS = {  # by prediction.test_type
+    "nextframe": "the next frames",
+    "subtract": "differences, which have to be added to the last input frame",
+    "opticalflow": "optical flows, by which the last input frame has to be warped",
+}
+
+
+@dataclass(frozen=True, kw_only=True)
+class PredictionSettings:
+    """How a predictor was trained. ``vsr.load_network`` gives them to it as its attribute ``prediction_settings``.
+
+    Attributes:
+        test_type: prediction.test_type.
+        frames_ahead, frame_interval: Those of its data set.
+        size: The height and width to which the data set has resized the frames; None: unknown.
+    """
+
+    test_type: str = "nextframe"
+    frames_ahead: int = 1
+    frame_interval: int = 1
+    size: tuple[int, ...] | None = None
+
+    def __post_init__(self) -> None:
+        counts = (self.frames_ahead, self.frame_interval, *(self.size or ()))
+        if self.test_type not in RETURNS or not all(type(count) is int and count > 0 for count in counts):
+            raise ValueError(f"expected the settings of a prediction, got {self}")
+
+
+@dataclass(frozen=True, kw_only=True)
+class TrainedWith:
+    """The options of a run that a user of its weights needs.
+
+    Attributes:
+        prediction: None unless the run predicts frames.
+        network: network_g, if it is one of vsr's. The tensors do not always show the bands or the number of frames.
+    """
+
+    arrays: ArraySettings = field(default_factory=ArraySettings)
+    prediction: PredictionSettings | None = None
+    network: Mapping[str, Any] | None = None
+
+    @classmethod
+    def of(cls, options: Options | Mapping[str, Any]) -> Self:
+        """Return the record for options, or for their plain data, which may be from an earlier version."""
+        data = to_data(options)
+        prediction = _prediction(data)
+        arrays = {**(data.get("arrays") or {}), "bands": data.get("color") == "bands"}
+        arrays["show_bands"] = (data.get("val") or {}).get("show_bands", ())
+        if prediction:  # its data sets have no LQ files
+            arrays["lq_range"] = None
+        network = data.get("network_g") or {}
+        is_known = network.get("type") in NETWORKS.table and not data.get("basicsr")
+        arguments = {key: value for key, value in network.items() if key not in PARTS_FROM}
+        return cls(
+            arrays=_record(ArraySettings, arrays), prediction=prediction, network=arguments if is_known else None
+        )
+
+    @classmethod
+    def from_text(cls, text: str) -> Self:
+        data = json.loads(text)
+        network = data.get("network")
+        return cls(
+            arrays=_record(ArraySettings, data["arrays"]),
+            prediction=_record(PredictionSettings, data["prediction"]) if data.get("prediction") else None,
+            network=network if network and network["type"] in NETWORKS.table else None,
+        )
+
+    @property
+    def is_ordinary(self) -> bool:
+        """Whether the weights restore ordinary pictures, so that their tensors are all that a user needs."""
+        return self.arrays == ArraySettings() and self.prediction is None
+
+    def entries(self) -> dict[str, str]:
+        """Return what a checkpoint holds besides its networks."""
+        return {} if self.is_ordinary else {ENTRY: json.dumps(dataclasses.asdict(self))}
+
+    def with_options(self, options: "TrainedWith") -> "TrainedWith":
+        """Return the record with those settings of an option file that the weights do not depend on."""
+        now = options.arrays
+        arrays = dataclasses.replace(
+            self.arrays,
+            axes=now.axes or self.arrays.axes,
+            clip=now.clip or self.arrays.clip,
+            show_bands=now.show_bands or self.arrays.show_bands,
+        )
+        return dataclasses.replace(self, arrays=arrays)
+
+    def lines(self) -> list[str]:
+        """Describe what a program has to do around the network."""
+        lines = []
+        arrays = self.arrays
+        if arrays.bands:
+            lines.append("trained with color: bands; it takes the channels of a file in their order")
+        if arrays.range or arrays.lq_range:
+            lines.append(
+                f"it takes the range {range_text(arrays.lq_range or arrays.range)} of a file as 0 to 1; in its result, "
+                f"0 to 1 stands for the range {range_text(arrays.range)}"
+            )
+        if self.prediction:
+            test_type = self.prediction.test_type
+            lines.append(f"trained with prediction.test_type: {test_type}; it returns {RETURNS[test_type]}")
+        return lines
+
+    def differences(self, options: "TrainedWith") -> list[str]:
+        """Describe the options that give the network other values than it was trained with, or misread its result."""
+        then, now = self.arrays, options.arrays
+        found = []
+        if then.range is not None and then.range != now.range:
+            found.append(f"arrays.range {range_text(then.range)}, not {range_text(now.range)}")
+        if (then.lq_range or (then.range and now.lq_range)) and then.input_rules.range != now.input_rules.range:
+            ends = range_text(then.input_rules.range), range_text(now.input_rules.range)
+            found.append("arrays.lq_range {}, not {}".format(*ends))
+        if then.bands and not now.bands:
+            found.append("color: bands")
+        if self.prediction and options.prediction and self.prediction.test_type != options.prediction.test_type:
+            found.append(f"prediction.test_type {self.prediction.test_type}, not {options.prediction.test_type}")
+        return found
+
+
+def stored_with(path: Path) -> TrainedWith | None:
+    """Return the record in a checkpoint or a training state; None if it has none, or cannot be read.
+
+    Raises:
+        ValueError: The record is damaged.
+    """
+    entries = read_entries(path)
+    try:
+        if ENTRY in entries:
+            return TrainedWith.from_text(entries[ENTRY])
+        return TrainedWith.of(stored_options(entries)) if {"step", "draw", "options"} <= entries.keys() else None
+    except (ValueError, TypeError, KeyError, AttributeError) as error:
+        raise ValueError(
+            f"{path}: expected the range and the bands of its training in the entry '{ENTRY}', got something else "
+            f"({error}). Copy the file again, or remove the entry."
+        ) from error
+
+
+def trained_with(path: Path) -> TrainedWith:
+    """Return the record of a checkpoint. Earlier versions stored none: then the run folder's options count."""
+    stored = stored_with(path)
+    if stored is None and is_of_run(path):
+        return TrainedWith.of(read_options(root_of(path)))
+    return stored or TrainedWith()
+
+
+def warn_of_other_settings(source: str | Path, trained: TrainedWith, options: Options) -> None:
+    """Warn if options scale or interpret the data otherwise than the training of a checkpoint did."""
+    if found := trained.differences(TrainedWith.of(options)):
+        log.warning(
+            "%s: was trained with %s. Its results are worse or wrong until it is trained with the present options",
+            source, "; ".join(found),
+        )  # fmt: skip
+
+
+def completed(options: Options, path: Path) -> Options:
+    """Return the options of a test with the ranges and the test_type of its checkpoint, unless they state their own."""
+    trained = trained_with(path)
+    then, now = trained.arrays, options.arrays
+    if (then.range or then.lq_range) and now.range is None and now.lq_range is None:
+        of_gt, of_lq = (None if ends is None else list(ends) for ends in (then.range, then.lq_range))
+        options = dataclasses.replace(options, arrays=dataclasses.replace(now, range=of_gt, lq_range=of_lq))
+        log.info("arrays.range: using %s, with which %s was trained", range_text(then.range), path)
+    prediction = options.prediction or PredictionOptions()
+    test_type: Any = trained.prediction.test_type if trained.prediction else prediction.test_type
+    if prediction.test_type == PredictionOptions().test_type != test_type:
+        options = dataclasses.replace(options, prediction=dataclasses.replace(prediction, test_type=test_type))
+        log.info("prediction.test_type: using %s, with which %s was trained", test_type, path)
+    return options
+
+
+def _prediction(data: Mapping[str, Any]) -> PredictionSettings | None:
+    if data.get("model_type") != "PredictionModel" and not data.get("prediction"):
+        return None
+    sections = sorted((data.get("datasets") or {}).items(), key=lambda item: item[0] != "train")
+    section = next((section for _, section in sections if {"H", "W"} <= (section or {}).keys()), None)
+    stated = {**section, "size": (section["H"], section["W"])} if section else {}
+    test_type = (data.get("prediction") or {}).get("test_type", PredictionSettings.test_type)
+    try:
+        return _record(PredictionSettings, {**stated, "test_type": test_type})
+    except ValueError:  # the arguments of a user's own data set may mean something else
+        return PredictionSettings(test_type=test_type)
+
+
+def _record(kind: Any, data: Mapping[str, Any]) -> Any:
+    """Build a dataclass from those entries that are its fields; lists become tuples."""
+    values = {each.name: data[each.name] for each in dataclasses.fields(kind) if each.name in data}
+    return kind(**{name: tuple(value) if isinstance(value, list) else value for name, value in values.items()})
