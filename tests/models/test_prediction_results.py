@@ -18,7 +18,8 @@ from vsr.config import load_options
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.media.images import read_image
-from vsr.models.prediction_results import against_baselines, flow_picture, results_folder, weight_pictures
+from vsr.models.prediction_results import flow_picture, results_folder, weight_pictures
+from vsr.models.prediction_verdict import log_verdict
 from vsr.models.restoration import RestorationModel
 from vsr.registry import MODELS, NETWORKS
 
@@ -291,7 +292,8 @@ def test_skips_are_advised_where_there_may_be_more(
     option: Path, caplog: pytest.LogCaptureFixture, network: dict[str, Any], advised: bool
 ) -> None:
     given = [*DEFAULTS, *(f"network_g.{key}={str(value).lower()}" for key, value in network.items())]
-    against_baselines("val", {"loss": 2.0}, {"copy-last": {"loss": 1.0}}, load_options(option, given).network_g)
+    options = load_options(option, given)
+    log_verdict("val", {"loss": 2.0}, {"copy-last": {"loss": 1.0}}, options, higher=False, is_blank=False)
     (printed,) = (r.getMessage() for r in caplog.records if "is worse than copying" in r.getMessage())
     assert printed.endswith("train it longer, or enable skips (network_g.noskip)" if advised else "train it longer")
 

@@ -279,7 +279,10 @@ def _validation(facts: Facts, checker: Checker) -> None:
     sets = [key for key in entries(facts.get("datasets")) if key != "train"]
     held_out = [key for key in sets if facts.get("datasets", key, "test_only")]
     sets = [key for key in sets if key not in held_out]
-    for key, known in (("set", sets), ("metric", list(entries(facts.get("val", "metrics"))))):
+    metrics = list(entries(facts.get("val", "metrics")))
+    if facts.get("model_type") == "PredictionModel" or facts.get("prediction"):  # it measures this itself
+        metrics.append("loss")
+    for key, known in (("set", sets), ("metric", metrics)):
         name = facts.get("val", "best", key)
         if key == "set" and name in held_out:
             text = f"expected a validation set, got {show(name)}, which has test_only. Name another, or remove one key."

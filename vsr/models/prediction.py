@@ -13,8 +13,9 @@ from torch import Tensor
 from vsr.config import Options, PredictionOptions
 from vsr.interfaces import Array, Metric, spec_of
 from vsr.models.prediction_options import check_prediction
-from vsr.models.prediction_results import LOSS, PredictionResults, against_baselines, write_pictures
+from vsr.models.prediction_results import PredictionResults, write_pictures
 from vsr.models.prediction_rollout import Forecast, Rollout, as_frame, with_time
+from vsr.models.prediction_verdict import CONSTANT, COPY, LOSS, Contrast, judging_metric, log_verdict
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.restorer import OnFrame, Restore, Totals
 from vsr.models.samples import frame_keys
@@ -73,7 +74,8 @@ class PredictionModel(RestorationModel):
     ``Rollout``. The losses cover all of them, with x still the last true frame and a flow from each frame to the next.
 
     Every validation has the metric ``loss``, the unweighted loss of the table; the other metrics compare the predicted
-    frame. Results are compared with two predictions without a network: a copy of the last frame, and the memory's mean.
+    frame. Results are compared with three predictions without a network: a copy of the last frame, the memory's mean,
+    and a constant frame.
     """
 
     compares_input = True
@@ -128,6 +130,7 @@ class PredictionModel(RestorationModel):
         self.metrics = {LOSS: self.item_loss, **self.metrics}
         self._flow: Tensor | None = None  # of the last prediction
         self._unrounded: dict[str, Unrounded] = {}  # the frames of the sample that is being measured, by key
+        self._is_blank: dict[str, bool] = {}  # by the name of a set, from its validation until ``compare``
 
     def check_sample(self, sample: Batch, where: str, *, train: bool) -> None:
         shape, name = tuple(sample["lq"].shape), self.options.network_g.type
@@ -293,11 +296,15 @@ class PredictionModel(RestorationModel):
     # ---------------------------------------------------------------- baselines and results
 
     def baselines(self) -> Mapping[str, Restore]:
-        return {"mean-of-memory": self.mean_of_memory}
+        return {"mean-of-memory": self.mean_of_memory, CONSTANT: constant_frame}
 
     def compare(self, set_name: str, totals: Totals, baselines: Mapping[str, Totals]) -> Totals:
-        known = {"copy-last": baselines.get("input", {}), "mean-of-memory": baselines["mean-of-memory"]}
-        return against_baselines(set_name, totals, known, self.options.network_g)
+        known = {COPY: baselines.get("input", {}), **{who: found for who, found in baselines.items() if who != "input"}}
+        metric = judging_metric(self.options)
+        stated = self.options.val.metrics[metric].better if metric in self.options.val.metrics else None
+        higher = stated == "higher" if stated else metric in self.metrics and self.metrics[metric].higher_is_better
+        log_verdict(set_name, totals, known, self.options, higher=higher, is_blank=self._is_blank.pop(set_name, False))
+        return {f"{name} of {who}": value for who, found in known.items() for name, value in found.items()}
 
     def check_new_run(self, states: Path) -> None:
         if self.prediction.load:
@@ -331,19 +338,25 @@ class PredictionModel(RestorationModel):
         after_gaps: Collection[str] = (),
     ) -> list[Record]:
         predict = restore or self.restore_at_precision
+        contrast = Contrast()
 
         def predict_and_keep(batch: Batch) -> Tensor:
             self._flow = None
             frames = predict(batch)
             self._unrounded = self._unrounded_frames(frames, batch) if "gt" in batch else {}
+            for each in self._unrounded.values() if restore is None else ():
+                contrast.add(each.frame, each.target)
             return frames
 
         try:
-            return super().validate(
+            records = super().validate(
                 loader, restore=predict_and_keep, on_frame=on_frame, lead=lead, after_gaps=after_gaps
             )
         finally:
             self._unrounded = {}
+        if restore is None and (section := self.options.datasets.get(self.set_key)):
+            self._is_blank.setdefault(section.name or self.set_key, contrast.is_blank())
+        return records
 
     def _unrounded_frames(self, frames: Tensor, batch: Batch) -> dict[str, Unrounded]:
         """Return the predicted frames of a batch of one; for frames that were not made from flows, assume zero flow."""
@@ -366,6 +379,13 @@ class PredictionModel(RestorationModel):
             if metric.takes_unclamped:
                 restored, target = (255 * each.permute(1, 2, 0).double().numpy() for each in unrounded[:2])
         return super().measured(metric, restored, target, batch)
+
+
+def constant_frame(batch: Batch) -> Tensor:
+    """Predict the median of each channel of the input frames for all pixels, as a baseline."""
+    lq = batch["lq"]
+    median = lq.transpose(1, 2).flatten(2).cpu().median(2).values.to(lq.device)  # a GPU's is not deterministic
+    return _like_gt(median[:, None, :, None, None].expand(-1, _frames_ahead(batch) or 1, -1, *lq.shape[-2:]), batch)
 
 
 def _frames_ahead(batch: Batch) -> int | None:

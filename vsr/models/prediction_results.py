@@ -14,7 +14,6 @@ their training states; nothing is read from this folder.
 """
 
 import contextlib
-import logging
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Protocol
@@ -24,18 +23,14 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
-from vsr.config import Component, Options, PredictionOptions
+from vsr.config import Options, PredictionOptions
 from vsr.media.images import Frame, write_image
 from vsr.models.prediction_rollout import Forecast, with_time
-from vsr.models.restorer import Totals
 from vsr.models.weight_pictures import drawn_indices, slot_pictures
 from vsr.optim import state_by_name
 from vsr.utils.files import atomic_write
 from vsr.utils.levels import three_bands, to_levels
 
-log = logging.getLogger(__name__)
-
-LOSS = "loss"  # the metric of every prediction model
 DATASETS = {"HumanEvaDataset": "Humaneva", "CharadesDataset": "Charades_v1_480"}
 ROWS = "rows"  # the picture of several frames ahead
 GAP, GAP_LEVEL = 2, 128  # pixels between its frames, and their grey
@@ -102,33 +97,6 @@ def _rate(model: Predictor, part: str) -> float | None:
     factor = next(group["lr_mul"] for group in groups if any(value is parameter for value in group["params"]))
     rate: float = model.options.training.optim_g.args["lr"] * factor
     return rate
-
-
-def against_baselines(name: str, means: Totals, baselines: Mapping[str, Totals], network: Component) -> Totals:
-    """Log how a validation compares with predictions without a network; warn if it is worse than copying a frame.
-
-    Args:
-        name: Name of the set.
-        means: The network's totals, by metric.
-        baselines: Totals of 'copy-last', which predicts the last frame, and of others.
-        network: network_g, to see whether it could use more skips.
-
-    Returns:
-        The baselines' totals, by names such as 'loss of copy-last'.
-    """
-    losses = ", ".join(f"{who} {found[LOSS]:.5f}" for who, found in baselines.items() if LOSS in found)
-    last = baselines["copy-last"].get(LOSS)
-    if LOSS in means and last is not None:
-        if means[LOSS] < last:
-            log.info("%s: loss %.5f, baselines: %s", name, means[LOSS], losses)
-        else:
-            unet = network.type == "MemoryPrediction" and network.args["encoder"] == "unet_conv"
-            more = ", or enable skips (network_g.noskip)" if unet and any(network.args["noskip"]) else ""
-            log.warning(
-                "%s: loss %.5f, baselines: %s. The network is worse than copying the last frame: train it longer%s",
-                name, means[LOSS], losses, more,
-            )  # fmt: skip
-    return {f"{metric} of {who}": value for who, found in baselines.items() for metric, value in found.items()}
 
 
 class PredictionResults:

@@ -25,7 +25,8 @@ class BestOptions:
     # Key in datasets of the validation set that selects the best weights. null: the first validation set.
     set: str | None = option(None, "measurement")
     # Name in val.metrics of the metric that selects the best weights. null: the first metric. With null, other commands
-    # use the last weights of a run that has a GAN or perceptual loss, unless the first metric is perceptual.
+    # use the last weights of a run that has a GAN or perceptual loss, unless the first metric is perceptual. A
+    # prediction that trains with L1Loss alone selects by its own metric, loss.
     metric: str | None = option(None, "measurement")
 
 

@@ -1,7 +1,9 @@
 """Data sets for frame prediction: sequences of frames from whole clips, downscaled."""
 
+import contextlib
 import itertools
 import logging
+import math
 import os
 import sys
 from collections import OrderedDict
@@ -17,6 +19,7 @@ from torch.utils.data import Dataset
 from vsr.data.channels import as_rgb8, in_groups
 from vsr.data.files.clips import Deinterlace, check_seed, used_range
 from vsr.data.files.extras import ExtraOption
+from vsr.data.files.folders import note_change
 from vsr.data.files.images import open_storage
 from vsr.data.files.names import first_duplicate, gaps, log_left_out
 from vsr.data.files.pairs import Pair, PairReader, require_memory
@@ -40,10 +43,12 @@ from vsr.media.optical_flow import dis_flow
 from vsr.registry import DATASETS
 from vsr.utils.parallel_map import map_files
 from vsr.utils.records import names_ahead
-from vsr.utils.text import require_known
+from vsr.utils.text import and_more, require_known
 
 log = logging.getLogger(__name__)
 
+INTERVAL, SIDE = 50, 64  # the defaults of frame_interval, and of W and H
+SIZED_CLIPS = 32  # of which the log names the sizes
 RECENT_BYTES = 64 << 20  # size of the cache of downscaled frames: neighbouring samples share most of theirs
 MANY_VIDEOS = 100  # number of videos above which the log recommends preparing the frames
 
@@ -116,10 +121,10 @@ class _NextFrames(Dataset[Sample]):
         partition: str,
         input_size: int = 10,
         frames_ahead: int = 1,
-        frame_interval: int = 50,
+        frame_interval: int = INTERVAL,
         random_interval: bool = False,
-        W: int = 64,  # noqa: N803 (the option's name)
-        H: int = 64,  # noqa: N803
+        W: int = SIDE,  # noqa: N803 (the option's name)
+        H: int = SIDE,  # noqa: N803
         with_flow: bool = False,
         extra: ExtraOption | None = None,
         frames: Sequence[int] | None = None,
@@ -163,6 +168,7 @@ class _NextFrames(Dataset[Sample]):
         self._keep = min((self._steps + 1) * frame_interval, RECENT_BYTES // self._frame_bytes)  # d samples in a row
         self._items = [self._queries(len(clip.files), samples_per_clip) for clip in self.clips]
         self._ends = np.cumsum([len(queries) for queries in self._items])
+        self._report_changes()
         if cache_data:
             self._preload()
 
@@ -310,6 +316,8 @@ class _NextFrames(Dataset[Sample]):
             usable = (len(longest.files) - 1) // self._steps
             ahead = f" and frames_ahead {self.frames_ahead}" * several
             advice = f"Lower it to {usable} or less." if usable else f"Lower input_size{' or frames_ahead' * several}."
+            if not self.is_train and len(longest.files) > (self.input_size - 1) * self.frame_interval:
+                advice += " To predict frames that do not exist yet, use `vsr restore`."
             raise ValueError(
                 f"frame_interval: expected at most {usable} with input_size {self.input_size}{ahead}: the longest "
                 f"of {len(clips)} clips, '{longest.name}', has {len(longest.files)} frames, and {needed} are needed "
@@ -346,6 +354,26 @@ class _NextFrames(Dataset[Sample]):
         return f"{clip.name}/{stem(clip.files[target])}"
 
     # --- pixels ----------------------------------------------------------------------------------
+
+    def _report_changes(self) -> None:
+        """Log the resizing and the skipped frames. The defaults suit only the published sets."""
+        is_own = not self.folders
+        sizes = set()
+        for clip in self.clips[:: math.ceil(len(self.clips) / SIZED_CLIPS)]:
+            with contextlib.suppress(ValueError, OSError):  # reported when the frame is read
+                sizes.add(self.storage.size(clip.path(0))[::-1])
+        if others := sorted(sizes - {self.size}):
+            before = and_more([f"{width}x{height}" for width, height in others], 3)
+            text = (
+                f"{self.partition}: frames of {before} are resized to {self.size[0]}x{self.size[1]}; W and H set this"
+            )
+            note_change(text, is_warning=is_own and self.size == (SIDE, SIDE))
+        if (interval := self.frame_interval) > 1:
+            text = (
+                f"{self.partition}: the frames of a sample are {'up to ' * self.random_interval}{interval} frames "
+                f"apart, so it skips {interval - 1} of {interval}; frame_interval: 1 takes each frame"
+            )
+            note_change(text, is_warning=is_own and interval == INTERVAL)
 
     def _pixel_bytes(self) -> int:
         """Return the size of a pixel in memory, and compare the bands of the clips."""

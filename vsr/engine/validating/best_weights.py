@@ -16,6 +16,8 @@ from vsr.engine.run_folder import RunFolder
 from vsr.engine.states import abandoned
 from vsr.engine.validating.definitions import higher_is_better
 from vsr.engine.validating.evaluate import EvaluationSet, evaluate
+from vsr.models.prediction import PredictionModel
+from vsr.models.prediction_verdict import LOSS, default_metric
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist
 from vsr.reports.results import Best, format_bests
@@ -58,6 +60,7 @@ class BestWeights:
         self.folder = folder
         self.file = folder.models / names.BEST_WEIGHTS
         self._file_checked = False  # whether this process has compared the file with its stored digest
+        self._default_metric = self.first_metric
 
     @property
     def selecting_set(self) -> EvaluationSet:
@@ -70,7 +73,13 @@ class BestWeights:
 
     @property
     def selection(self) -> Selection:
-        return Selection(self.selecting_set.name, self.model.options.val.best.metric or self.first_metric)
+        return Selection(self.selecting_set.name, self.model.options.val.best.metric or self._default_metric)
+
+    def follow(self, state: ValidationState) -> None:
+        """Choose the metric for a run whose val.best names none. A resumed prediction keeps the metric ``loss``."""
+        if isinstance(self.model, PredictionModel):
+            is_by_loss = state.best is not None and state.best.metric == LOSS
+            self._default_metric = LOSS if is_by_loss else default_metric(self.model.options)
 
     def higher_is_better(self, metric: str) -> bool:
         return higher_is_better(self.model.options, self.model, metric)

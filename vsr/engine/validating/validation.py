@@ -119,6 +119,7 @@ class Validation:
         if start == 0 and not self.model.roll_backs:  # what is there comes from an attempt that saved no state
             self._best.drop(state)
             state = ValidationState()
+            self._best.follow(state)
             self.progress.guarded("the starting weights", verdict.keep_starting_weights, self.model, self.folder.root)
         elif not self.sets and self._best.file.exists() and start < self._train.total_iter:
             log.warning("%s: is not updated without a validation set, but other commands prefer it", self._best.file)
@@ -279,6 +280,7 @@ class Validation:
                 log.warning("%s: ignored, as it could not be read: %s", self.folder.root / VALIDATION_STATE, error)
                 self._state = ValidationState()
         self._state = ValidationState.from_json(dist.broadcast_json(self._state.to_json()))
+        self._best.follow(self._state)
         return self._state
 
 
