@@ -19,7 +19,8 @@ GREATEST = 2.0  # limit for frames in [0, 1]: sharpening may exceed 1; unscaled 
 _OTHER_KINDS = {
     "discriminator": "a discriminator. Take the weights of network_g, net_g_*.pth",
     "flow": "an optical flow network. It is a module of restoration networks such as BasicSR's BasicVSR",
-    "prediction": "a network that predicts the next frame. Use test.py with its option file",
+    "prediction": "a network that predicts frames. As the only or first network, `vsr restore` gives it a clip: "
+    "a video, a folder of frames, or an array of them",
 }
 
 

@@ -235,14 +235,14 @@ def _like_the_first(runner: Runner, frames: Iterable[Any], extras: Extras) -> It
             is_array = isinstance(frame, np.ndarray)
             if not first:
                 first.append(frame if is_array else None)
-            yield _to_tensor(frame) if is_array else frame
+            yield to_tensor(frame) if is_array else frame
 
     count = len(frames) if isinstance(frames, Sized) else None
     restored = runner.stream(tensors(), extras, count=count)
-    return map(lambda result: _to_array(result, first[0]), restored)  # noqa: C417  (a generator would hold the result)
+    return map(lambda result: to_array(result, first[0]), restored)  # noqa: C417  (a generator would hold the result)
 
 
-def _to_tensor(frame: Array) -> Tensor:
+def to_tensor(frame: Array) -> Tensor:
     """Return an image (h, w, c) or (h, w) as a tensor (c, h, w) with its own memory."""
     white = LEVELS.get(frame.dtype.name)
     if frame.ndim not in (2, 3) or (white is None and frame.dtype.kind != "f"):
@@ -256,7 +256,7 @@ def _to_tensor(frame: Array) -> Tensor:
     return torch.from_numpy(np.array(planes, np.float32, order="C")) / (white or 1)
 
 
-def _to_array(result: Tensor, like: Array | None) -> Tensor | Array:
+def to_array(result: Tensor, like: Array | None) -> Tensor | Array:
     """Return a restored image (c, h, w) as an array of the type and number of axes of ``like``, if there is one."""
     if like is None:
         return result

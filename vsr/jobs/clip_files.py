@@ -8,6 +8,7 @@ from pathlib import Path
 
 import torch
 
+from vsr.inference import Settings, describe_network
 from vsr.jobs.array_clips import ArrayClip, ArraySegments
 from vsr.jobs.chain import AHEAD, Chain, SomeFrames
 from vsr.jobs.clips import Sink, restore_segments, segments_of
@@ -27,8 +28,9 @@ from vsr.jobs.names import is_pattern, is_pipe
 from vsr.jobs.options import FileOptions
 from vsr.jobs.origins import file_id
 from vsr.jobs.output_folder import ResultFolder
-from vsr.jobs.picture_files import PictureFiles
+from vsr.jobs.picture_files import LOST_PLACE, PictureFiles
 from vsr.jobs.pipes import PipeSink, opened_pipe
+from vsr.jobs.predicted_clip import PredictedClip
 from vsr.jobs.sizes import Size
 from vsr.jobs.video import DamagedSegmentError, Segments, remove_joined_parts
 from vsr.media.array_files import ARRAY_SUFFIXES
@@ -37,6 +39,7 @@ from vsr.media.encoding.pipes import PipeSource, Y4mWriter
 from vsr.media.encoding.writer import plan_output
 from vsr.media.photo_files import check_room
 from vsr.media.source import VideoSource
+from vsr.media.tiff_marks import TIFF_SUFFIXES
 from vsr.processes import dist
 from vsr.reports.pages.comparison import page_of_clips
 from vsr.reports.pages.side_by_side import compare_frames
@@ -70,10 +73,14 @@ def restore_source(
         return True
 
     with contextlib.ExitStack() as pipes:
-        whole = open_clip(source, options, as_video=has_rate, pipes=pipes, files=job.files)
+        whole = open_clip(source, options, as_video=has_rate and not job.predictor, pipes=pipes, files=job.files)
         clip = cut_excerpt(whole, options)
         if not is_complete:
-            chain = chain_for(job, source, feed_of(job, whole, among).starting_at(find_excerpt(whole, options).first))
+            feed = feed_of(job, whole, among).starting_at(find_excerpt(whole, options).first)
+            if job.predictor:
+                clip, chain = _prediction(job, clip, feed, as_video=has_rate)
+            else:
+                chain = chain_for(job, source, feed)
             size = result_size(clip, chain, options, step=2 if has_rate else 1)
             _check_memory(clip, options.size, *size)
             sink: Sink
@@ -85,6 +92,7 @@ def restore_source(
                 sink = _video_sink(job, clip, target, results, size, wait)
             else:
                 sink = _pipe_sink(job, clip, target, size, pipes)
+            _warn_of_lost_place(clip, target, keeps_formats=not (has_rate or to_array or is_pattern(target)))
             job.begin()
             try:
                 is_complete = restore_segments(chain, clip, sink, size, quicker=_quicker_weights(job, source))
@@ -95,6 +103,28 @@ def restore_source(
     if is_complete and options.compare and dist.is_main():
         _compare(job, clip, target)
     return is_complete
+
+
+def _prediction(job: RestoreJob, past: Clip, feed: Feed, *, as_video: bool) -> tuple[Clip, Chain]:
+    """Return the frames that follow a clip, and the networks of --then, which restore them."""
+    assert job.predictor is not None
+    future = PredictedClip(past, job.predictor, dataclasses.replace(feed, extras=feed.extras_of(job.networks[0])))
+    numbers = {name: extra for name, extra in feed.extras.items() if name in job.extras.numbers}
+    further = job.networks[1:] or [describe_network(torch.nn.Identity())]
+    settings = job.settings if job.networks[1:] else Settings(device="cpu")
+    chain = Chain(further, settings, feed=Feed((future.height, future.width), feed.bands, numbers))
+    if not as_video:
+        return future, chain
+    rate = float(past.rate) if isinstance(past, VideoSource) else job.options.rate
+    return FrameVideo(future, rate / job.predictor.interval), chain
+
+
+def _warn_of_lost_place(clip: Clip, target: Path, *, keeps_formats: bool) -> None:
+    frames = clip.folder if isinstance(clip, FrameVideo) else clip
+    if keeps_formats or target.suffix.lower() in TIFF_SUFFIXES or not isinstance(frames, FrameFolder):
+        return
+    if (marks := frames.marks(0)) and marks.geo:
+        log.warning(LOST_PLACE, clip.path)
 
 
 def _is_restored(source: Path, target: Path, results: ResultFolder) -> bool:

@@ -5,6 +5,7 @@ import functools
 import itertools
 import logging
 import os
+import shlex
 from collections import Counter
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
@@ -24,6 +25,7 @@ from vsr.media.images import UNREAD_IMAGE_SUFFIXES
 from vsr.media.opening import is_animated
 from vsr.media.photo_files import FORMATS
 from vsr.media.pillow_formats import more_suffixes
+from vsr.utils.text import amount
 
 log = logging.getLogger(__name__)
 
@@ -209,6 +211,8 @@ class Inputs:
         """
         self._files = files or PictureFiles()
         if self.has_pipe:
+            if spec.is_stereo:
+                raise ValueError(_stereo_advice(self._paths))
             return self._find_for_pipe()
         output = _Output(self.output)
         paths = output.without_results(self._paths)
@@ -275,6 +279,8 @@ class Inputs:
 
     def _add_pairs(self, found: Found, pictures: list[Path], folders: list[Path]) -> None:
         """Add the stereo pairs: two named pictures, and those in folders."""
+        if found.videos:
+            raise ValueError(_stereo_advice(found.videos))
         if len(pictures) not in (0, 2):
             raise ValueError(f"input: expected a left and a right view, got {len(pictures)} pictures. Name a folder.")
         found.photos += itertools.pairwise(pictures)
@@ -283,7 +289,10 @@ class Inputs:
                 raise ValueError(
                     f"{self.output}: expected a folder outside {folder}: the results would be taken for more views."
                 )
-            videos = [video for listing in self._listings(folder, self._files) for video in listing.videos]
+            listings = self._listings(folder, self._files)
+            videos = [video for listing in listings for video in listing.videos]
+            if videos and not any(listing.pictures for listing in listings):
+                raise ValueError(_stereo_advice(videos))
             if videos:
                 found.warnings.append(f"{listed(videos)}: skipped, because the network restores stereo pairs")
             found.photos += pairs_in(folder)
@@ -300,6 +309,19 @@ def find_inputs(network: object, inputs: Iterable[str | Path], output: str | Pat
 def has_videos(inputs: Iterable[str | Path]) -> bool:
     """See ``Inputs.has_videos``."""
     return Inputs(inputs).has_videos()
+
+
+def _stereo_advice(videos: list[Path]) -> str:
+    """Return the error for videos that a stereo network has got, with the commands that make pairs of them."""
+    is_pair = len(videos) == 2 and all(map(Path.is_file, videos))
+    left, right = (shlex.quote(str(video)) for video in videos) if is_pair else ("LEFT_VIDEO", "RIGHT_VIDEO")
+    return (
+        f"{listed(videos)}: expected pairs of pictures for a stereo network, got {amount(len(videos), 'video')}. Save "
+        "the frames of each view in a folder, and run this command again with views as its only input:\n"
+        "  mkdir -p views/left views/right\n"
+        f"  ffmpeg -i {left} views/left/%06d.png\n"
+        f"  ffmpeg -i {right} views/right/%06d.png"
+    )
 
 
 def _add_pictures(found: Found, pictures: list[Path], *, as_clips: bool) -> None:

@@ -15,6 +15,7 @@ from vsr.jobs.feed import Feed, Trial
 from vsr.jobs.job_hash import JobHash, earlier_hashes, hash_job
 from vsr.jobs.options import FileOptions, stated_bands
 from vsr.jobs.picture_files import NPY, PictureFiles, holds_bands
+from vsr.jobs.predicting import Predictor, predicts
 from vsr.media.array_files import ARRAY_SUFFIXES
 from vsr.media.array_settings import ArraySettings
 from vsr.media.photo_files import FORMATS
@@ -28,7 +29,7 @@ _CLIP_SETTINGS = ("padding", "chunk", "chunk_overlap", "ahead", "behind", "exact
 _PHOTO_SETTINGS = ("self_ensemble", "precision")
 _SIZE = ("outscale", "height", "width")
 _CLIP_OPTIONS = (*_SIZE, "start", "duration", "hdr", "deinterlace", "codec", "crf", "pix_fmt", "lossless", "fps")
-_ARRAY_SETTINGS = ("bands", "range", "lq_range", "axes")
+_ARRAY_SETTINGS = ("bands", "range", "lq_range", "axes")  # not clip: without it, the same result or an error
 _PHOTO_OPTIONS = (*_SIZE, "alpha", "quality")
 
 
@@ -82,6 +83,14 @@ class RestoreJob:
         object.__setattr__(self, "files", PictureFiles(self.options.array_settings(networks)))
         object.__setattr__(self, "extras", ExtraInputs(self.options.extra or {}, self.networks))
 
+    @functools.cached_property
+    def predictor(self) -> Predictor | None:
+        """The first network, if it predicts the frames after a clip."""
+        network = self.networks[0].network
+        if not predicts(network):
+            return None
+        return Predictor(network, self.settings, self.options.frames_ahead, self.options.frame_interval)
+
     def bands_for(self, source: Path, bands: int | None, *, is_photo: bool = False) -> int | None:
         """Return ``Feed.bands`` for a source with so many bands, or with None for ordinary pictures.
 
@@ -122,6 +131,8 @@ class RestoreJob:
     @property
     def leading_spec(self) -> NetworkSpec:
         """That of the network that decides what the inputs are: one for pairs or clips, if there is one."""
+        if self.predictor:
+            return dataclasses.replace(self.predictor.spec, temporal="window", takes_photos=False)
         return leading_spec(network.spec for network in self.networks)
 
     def begin(self) -> None:
@@ -151,6 +162,9 @@ class RestoreJob:
 
     def _hash(self, changed: dict[str, Any], named: dict[str, Any], perhaps_named: dict[str, Any]) -> JobHash:
         of_inputs = _changed(self.files.arrays, _ARRAY_SETTINGS)
+        if predictor := self.predictor:
+            counts = predictor.frames_ahead, predictor.interval
+            of_inputs["prediction"] = [predictor.trained.test_type, predictor.trained.size, *counts]
         if self.options.extra:
             of_inputs["extra"] = self.extras.identity
         changed, named = changed | of_inputs, named | of_inputs

@@ -64,6 +64,8 @@ def preview_jobs(jobs: Mapping[str, RestoreJob], inputs: Inputs) -> Path:
         raise ValueError(f"--weights: expected 1 to {MOST} for a preview, got {len(jobs)}.")
     if inputs.has_pipe:
         raise ValueError("--preview: expected files, got a pipe. Name files, or use --start and --duration.")
+    if any(job.predictor for job in jobs.values()):
+        raise ValueError("--preview: expected networks that restore, got one that predicts a few frames. Remove it.")
     first_job = next(iter(jobs.values()))
     found = inputs.find(leading_spec(job.leading_spec for job in jobs.values()), first_job.files)
     found.skip(first_job.extras.paths.values(), "it is an extra input")
@@ -73,6 +75,7 @@ def preview_jobs(jobs: Mapping[str, RestoreJob], inputs: Inputs) -> Path:
     if any(job.files != first_job.files for job in jobs.values()):
         raise ValueError("--weights: expected weights for the same bands and range in a preview. Show them one by one.")
     options = first_job.options
+    options.warn_of_other_ranges([each.network for each in first_job.networks])
     ignored = [name for name, is_set in (("exact", first_job.settings.exact), ("compare", options.compare)) if is_set]
     if ignored:
         log.warning("--%s is ignored in a preview", " and --".join(ignored))

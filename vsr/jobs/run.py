@@ -19,12 +19,15 @@ from vsr.jobs.extras import Extras
 from vsr.jobs.file_values import OF_ARRAYS, with_file_values
 from vsr.jobs.inputs import COMPARED, Found, Inputs
 from vsr.jobs.job import RestoreJob
-from vsr.jobs.names import is_pipe
+from vsr.jobs.names import frame_names, is_pipe, listed
 from vsr.jobs.options import FileOptions
 from vsr.jobs.origins import file_ids
 from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.photos import FATAL, Outcome, restore_photo_files
+from vsr.jobs.predicting import Predictor, predict_frames, predicts
 from vsr.media.array_files import ARRAY_SUFFIXES
+from vsr.media.array_settings import range_text
+from vsr.media.clipping import log_clipped
 from vsr.media.encoding.encoders import CONTAINERS
 from vsr.media.photo_files import FORMATS, format_of
 from vsr.network_spec import extra_inputs_of
@@ -36,6 +39,7 @@ from vsr.weights.load import load_network
 
 log = logging.getLogger(__name__)
 
+OF_PREDICTION = ("frames_ahead", "frame_interval")  # the keywords of ``restore`` for a network that predicts
 NetworkOrName = AnyNetwork | str | Path
 
 
@@ -68,6 +72,9 @@ def restore(
     The network's attribute ``temporal`` determines its input: an 'image' network gets single frames, a 'window' network
     the ``num_frame`` frames around each frame, a 'clip' network all frames at once. It runs in eval mode.
 
+    A network for frame prediction reads the last frames, and the result holds the frames that follow them. The keywords
+    ``frames_ahead`` and ``frame_interval`` replace those of its training.
+
     Args:
         network: The network, any function with the same signature, or weights as for `vsr restore --weights`.
         frames: A tensor (t, 3, h, w) or an iterable of (3, h, w): RGB, floating point in [0, 1] or uint8. Or numpy
@@ -85,7 +92,8 @@ def restore(
             0.01 dB.
         more: For frames in memory, the network's ``extra_inputs``, such as ``mask=...``. For files, the options of
             ``restore_files``, and extra inputs as paths or numbers; the networks in ``then`` may be names, too.
-            NumPy arrays hold the values of files: ``range``, ``lq_range`` and ``axes`` replace those of the run.
+            NumPy arrays hold the values of files: ``range``, ``lq_range``, ``axes`` and ``clip`` replace those of the
+            run.
 
     Returns:
         (t, 3, s*h, s*w), or an iterator of (3, s*h, s*w): floating point, not clamped, on the frames' device. For
@@ -101,12 +109,23 @@ def restore(
         if output is not None:
             raise ValueError(f"output: expected none for frames in memory, got {output}. Name the input's file, too.")
         of_arrays = {name: more.pop(name) for name in OF_ARRAYS if name in more and name not in extra_inputs_of(loaded)}
+        options = FileOptions(**of_arrays)
+        options.warn_of_other_ranges([loaded])
+        if predicts(loaded):
+            if tile or tiling or self_ensemble:
+                raise ValueError(
+                    "tile, self_ensemble: expected neither for a network that predicts frames. Remove them."
+                )
+            counts = (more.pop(name, None) for name in OF_PREDICTION)
+            predictor = Predictor(loaded, Settings(device=device, precision=precision), *counts)
+            predicting = functools.partial(predict_frames, predictor, **more)
+            return with_file_values(predicting, frames, options.array_settings([loaded]), predictor.frames_ahead)
         restoring = functools.partial(
             restore_frames, loaded, padding=padding, chunk=chunk, chunk_overlap=chunk_overlap, tile=tile,
             tile_overlap=tile_overlap, self_ensemble=self_ensemble, tiling=tiling, device=device, precision=precision,
             **more,
         )  # fmt: skip
-        return with_file_values(restoring, frames, FileOptions(**of_arrays).array_settings([loaded]))
+        return with_file_values(restoring, frames, options.array_settings([loaded]))
     settings = Settings(
         padding=padding,
         chunk=chunk,
@@ -166,11 +185,15 @@ def run_job(job: RestoreJob, inputs: Inputs) -> Outcome:
     """Restore all inputs; see ``restore_files``."""
     if inputs.has_pipe:
         _check_for_pipe(job, inputs)
+    if job.predictor:
+        _check_for_prediction(job, inputs)
     found = inputs.find(job.leading_spec, job.files)
     found.skip(job.extras.paths.values(), "it is an extra input")
     found.report()
     target = inputs.target(found)
     report_unused_options(job, found, target)
+    job.options.warn_of_other_ranges([each.network for each in job.networks])
+    _warn_of_unused_range(job, found)
 
     outcome = Outcome()
     if found.photos:
@@ -201,6 +224,7 @@ def run_job(job: RestoreJob, inputs: Inputs) -> Outcome:
             if len(found) == 1 or (isinstance(error, OSError) and error.errno in FATAL):
                 raise
             outcome.fail(source, error)
+    log_clipped()
     return outcome
 
 
@@ -213,6 +237,31 @@ def _check_for_pipe(job: RestoreJob, inputs: Inputs) -> None:
         raise ValueError(message.format("--compare"))
     if job.settings.exact and any(map(is_pipe, inputs.names)):
         raise ValueError(message.format("--exact"))
+
+
+def _check_for_prediction(job: RestoreJob, inputs: Inputs) -> None:
+    if any(map(is_pipe, inputs.names)):
+        raise ValueError("input: expected a file for a network that predicts frames, got a pipe. Name a file.")
+    if job.options.compare:
+        raise ValueError(
+            "--compare: expected a network that restores, got one that predicts frames, which have no input to compare "
+            "with. Remove it; `vsr test` compares predictions with the true frames."
+        )
+
+
+def _warn_of_unused_range(job: RestoreJob, found: Found) -> None:
+    """Warn of inputs that get the whole range of their type, although the network was trained with a range."""
+    arrays = job.files.arrays
+    if FileOptions().array_settings([job.networks[0].network]).input_rules.range is None:
+        return
+    first_frames = [clip / name for clip in found.clips for name in frame_names(clip)[:1]]
+    sources = found.videos if arrays.bands else [*found.files(), *first_frames]
+    if others := [source for source in sources if source.suffix.lower() not in ARRAY_SUFFIXES]:
+        log.warning(
+            "%s: the range %s is not applied to ordinary pictures and videos. If they hold such values, as a PNG with "
+            "12 of its 16 bits does, the result is wrong: restore them as pictures with --bands, or as .npy or TIFF",
+            listed(others), range_text(arrays.input_rules.range),
+        )  # fmt: skip
 
 
 def report_unused_options(job: RestoreJob, found: Found, target: Path) -> None:
@@ -231,11 +280,16 @@ def report_unused_options(job: RestoreJob, found: Found, target: Path) -> None:
         (("hdr", "deinterlace"), bool(found.videos), "videos"),
         (("alpha",), bool(found.photos), "photos"),
         (("quality",), writes_lossy or keeps_frame_formats, "JPEG and WebP"),
-        (("range", "lq_range", "axes"), bool(found.clips) or has_arrays, "arrays"),
+        (("range", "lq_range", "axes", "clip"), bool(found.clips) or has_arrays, "arrays"),
+        (OF_PREDICTION, job.predictor is not None, "networks that predict frames"),
+        (("tile", "self_ensemble"), job.predictor is None or len(job.networks) > 1, "networks that restore"),
         (("exact",), bool(clip_results) and is_recurrent, "recurrent networks on clips"),
     ]
-    given = {**dataclasses.asdict(job.options), "exact": job.settings.exact}
-    defaults = {**dataclasses.asdict(FileOptions()), "exact": False}
+    settings = job.settings
+    tile = settings.tiling.tile if settings.tiling else 0
+    given = {**dataclasses.asdict(job.options), "exact": settings.exact, "tile": tile}
+    given["self_ensemble"] = settings.self_ensemble
+    defaults = {**dataclasses.asdict(FileOptions()), "exact": False, "tile": 0, "self_ensemble": False}
     for names, is_used, purpose in uses:
         for name in names:
             if not is_used and given[name] != defaults[name]:
