@@ -126,12 +126,10 @@ def _load_starting_weights(
 
 
 def _warn_of(changes: Sequence[Difference]) -> None:
-    """Warn of what has changed since the state. The data and the samples per step have warnings with more detail."""
+    """Warn of what has changed since the state. Data, code and samples per step have warnings with more detail."""
     for change in changes:
         if change.part == "options":
             log.warning("the options differ from the state's: %s", change)
-        elif change.part == "code":
-            log.warning("%s was edited since the state was saved. Further steps train the new code", change.key)
         elif change.part == "teacher":
             log.warning("train.teacher: its weights differ from those that the run was trained with so far")
 

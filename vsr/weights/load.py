@@ -28,6 +28,7 @@ from vsr.weights.input_kind import state_size_multiple, state_temporal
 from vsr.weights.key_maps import red_first, translate, unwrap
 from vsr.weights.layouts import as_mapping, describe_state, find_discriminator, find_network, get_entry
 from vsr.weights.mismatch import compare, random_share
+from vsr.weights.network_probe import warn_of_edited_network
 from vsr.weights.of_run import warn_of_starting_weights
 from vsr.weights.trained_with import PARTS_FROM, TrainedWith, stored_with, trained_with
 
@@ -110,6 +111,8 @@ def load_network(
     option, weights = _with_option(path, options, param_key, bgr)
     network = build_network(option)
     fill(network, weights, source=str(path), fold_rgb=True)
+    if isinstance(options, Options):
+        warn_of_edited_network(path, options, build_network)
     if option["type"] not in NETWORKS.table:
         state_size_multiple(network, option)
     channels = spec_of(network).input_channels

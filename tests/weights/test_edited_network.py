@@ -1,0 +1,36 @@
+"""The weights of a run get a warning in a network that computes something else than in their training."""
+
+import sys
+
+import cv2
+import numpy as np
+import pytest
+import researcher
+
+from vsr.cli.main import main
+
+
+@pytest.mark.slow
+@pytest.mark.probes
+def test_restore_warns_of_an_edit_that_matters_and_needs_no_data_for_it(tmp_path, monkeypatch, capsys):
+    def restore(name):
+        capsys.readouterr()
+        assert main(["restore", "in.png", name, "--weights", "experiments/run"]) == 0
+        return capsys.readouterr().err
+
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.syspath_prepend(tmp_path)
+    monkeypatch.setattr(sys, "dont_write_bytecode", True)
+    researcher.create()
+    cv2.imwrite("in.png", np.zeros((16, 16, 3), np.uint8))
+    try:
+        assert main(["train", "-opt", "x.yml"]) == 0
+        (tmp_path / "train").rename("gone")
+        researcher.HARMLESS["new switch"]()
+        assert "other code" not in restore("a.png")
+        researcher.HARMFUL["helper"][0]()
+        warning = restore("b.png")
+    finally:
+        researcher.forget()
+    assert "was trained with other code" in warning
+    assert "+     return F.gelu(x)" in warning
