@@ -3,6 +3,7 @@
 import functools
 import logging
 import re
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -142,6 +143,9 @@ def test_nafnets_files_of_nafssr_mean_what_those_in_options_mean(
         output = re.findall(r"(\w+): [^:\n]* is ignored: ", caplog.text)
         assert sorted(output) == sorted(keys)  # all others are honoured
         expected = vsr.load_options(path)
+        if "train" in expected.datasets:  # NAFNet's files validate on the set that vsr's keep for the test
+            sets = {"train": expected.datasets["train"], "val": replace(expected.datasets["test"], test_only=False)}
+            expected = replace(expected, datasets=sets)
         for one, other in same_sections(found, expected):
             assert one == other
         assert found.model_type == expected.model_type == "StereoModel"

@@ -201,7 +201,7 @@ def test_frames_with_the_longest_names_are_saved_with_a_suffix(tmp_path: Path) -
 
 
 def test_a_test_does_not_archive_its_own_input(tiny: Path, clips: Path) -> None:
-    options = load_options(tiny, [f"path.results_root={clips.parent}", "name=clips", "path.pretrain_network_g=x.pth"])
+    options = load_options(tiny, [f"path.results_root={clips.parent}", "name=clips", f"path.pretrain_network_g={tiny}"])
     with pytest.raises(ValueError, match=r"dataroot_gt: expected a file outside .*clips, whose content a new test"):
         run_test(options)
 
