@@ -105,4 +105,8 @@ class EmergencyCheckpoint:
             log.error("step %d failed, and the state of step %d could not be saved: %s", step + 1, step, fault)
         else:
             saver.saved = step
-            log.error("the run stops with an error; the state of step %d is saved, the same command continues", step)
+            log.error(
+                "the run stops with an error; the state of step %d is saved, the same command continues once the "
+                "cause is mended",
+                step,
+            )

@@ -9,6 +9,7 @@ from vsr.config.sections.datasets import validation_keys
 from vsr.config.signatures import arguments
 from vsr.data.inventory import inventories
 from vsr.data.overlap import shared_frames
+from vsr.data.pairing.noisy_truth import warn_of_noisy_truth
 from vsr.data.pairing.report import warn_of_faulty_pairs
 from vsr.engine import checkpoint
 from vsr.engine.building import checked_model, plan_memory
@@ -75,6 +76,7 @@ def _build(plan: RunPlan, folder: RunFolder, launch: Launch) -> StartedRun:
     check_data(datasets)
     folder.data = inventories(datasets)
     warn_of_faulty_pairs(datasets)
+    warn_of_noisy_truth(options, data.dataset)
 
     folder.fitted = plan_memory(options, data, launch.device, folder.fitted)
     model = checked_model(options, data, launch.device)
