@@ -8,7 +8,7 @@ from kit import write_frames
 
 from vsr import recipes
 from vsr.config import dump_options, load_options
-from vsr.config.published import Figure, published
+from vsr.config.published import Figure, PublishedSet, published
 from vsr.config.published_match import match_recipe
 from vsr.engine.test import test as run_test
 from vsr.reports.published import format_published, notes_on_bicubic, with_data
@@ -91,7 +91,7 @@ def test_a_bicubic_value_near_the_published_one_agrees():
 
 
 @pytest.mark.slow
-def test_a_test_prints_the_differences_and_that_other_data_have_another_bicubic_value(tmp_path, caplog):
+def test_a_test_prints_the_differences_and_that_other_data_have_another_bicubic_value(tmp_path, caplog, monkeypatch):
     write_frames(tmp_path / "gt" / "a", 2, (64, 64), seed=0)
     torch.save({"params": build_network(load_options(VID4).network_g.as_option()).state_dict()}, tmp_path / "mine.pth")
     overrides = [
@@ -100,6 +100,10 @@ def test_a_test_prints_the_differences_and_that_other_data_have_another_bicubic_
         f"path.pretrain_network_g={tmp_path / 'mine.pth'}",
     ]  # fmt: skip
     with caplog.at_level(logging.INFO, "vsr"):
+        run_test(load_options(VID4, overrides))
+        assert "has 171 frames (calendar, city, foliage, walk), and this one has 2" in caplog.text
+        assert "27.28" not in caplog.text
+        monkeypatch.setitem(published().sets, "Vid4", PublishedSet(count=2, unit="frame"))
         records = run_test(load_options(VID4, overrides))["test"]
 
     psnr = sum(record.metrics["psnr"] for record in records) / 2

@@ -37,7 +37,7 @@ from vsr.reports.costs import Cost, cost_to_store
 from vsr.reports.ema_lag import decay_of_run, warn_of_lagging_average
 from vsr.reports.measured import write_about
 from vsr.reports.pages.report import common_baseline, pick_examples, write_report
-from vsr.reports.published import format_published, notes_on_bicubic, notes_on_conditions, published_fact
+from vsr.reports.published import format_published, notes_on_bicubic, notes_on_conditions, published_fact, with_data
 from vsr.reports.results import decimals_of, format_sets, totals, write_csv, write_sets_csv
 from vsr.reports.saved_frames import read_saved, saved_file
 from vsr.reports.summary import Example, Results
@@ -277,6 +277,7 @@ def _compare_with_published(model: RestorationModel, part: EvaluationSet, result
     match = match_recipe(options, part.key)
     if match is None or not results.totals:
         return ""
+    match = with_data(match, results)
     notes = notes_on_conditions(match, options.val, auto_tile=model.tiling.tile != options.val.tile)
     if match.bicubic:
         notes += notes_on_bicubic(match.bicubic, totals(part.measure_input(model), results.definitions))
