@@ -10,7 +10,7 @@ import cv2
 import numpy as np
 import pytest
 import torch
-from kit import assert_same_run
+from kit import ROOT, assert_same_run
 from two_machines import (
     TEST,
     TRAIN,
@@ -59,7 +59,11 @@ def test_other_options_and_code_are_named_together(tmp_path: Path) -> None:
     edit(second / "x.yml", "L1Loss", "MSELoss")
     edit(second / "x.yml", "print_freq: 1", "print_freq: 2")
     edit(second / "lab.py", "nn.ReLU()", "nn.Tanh()")
+    (second / "tuning.py").touch()
+    for folder in machines:
+        edit(folder / "lab.py", "def reach(", "try:\n    import tuning\nexcept ImportError:\n    pass\n\ndef reach(")
     error = refusal(machines, *TRAIN, "--fresh")
+    assert "(rank 0):\n    the module tuning is missing" in error
     assert "(rank 1):" in error
     assert "train.losses.pixel.type is MSELoss, but L1Loss on rank 0" in error
     assert "logger.print_freq is 2, but 1 on rank 0" in error
@@ -122,6 +126,17 @@ def test_another_version_is_named(tmp_path: Path) -> None:
     with (second / "lab.py").open("a") as file:
         file.write("from vsr.engine.machines import checks\nchecks.__version__ = '0.1.0'\n")
     assert "the version of vsr is 0.1.0, but " in refusal(machines, *TRAIN, by_srun=True)
+
+
+@pytest.mark.long
+def test_another_commit_of_the_same_version_is_named(tmp_path: Path) -> None:
+    machines = two_copies(tmp_path)
+    for number, folder in enumerate(machines):
+        shutil.copytree(ROOT / "vsr", folder / "vsr")  # python -m looks in the current folder first
+        with (folder / "vsr/engine/steps.py").open("a") as file:
+            file.write(f"COMMIT = {number}\n")
+    error = refusal(machines, *TRAIN, by_srun=True, NEW_PYTHON="1")
+    assert "vsr itself is of another commit, or was edited: vsr/engine/steps.py\n" in error
 
 
 def test_what_does_not_change_the_result_may_differ(tmp_path: Path, undisturbed: Path) -> None:
@@ -216,6 +231,30 @@ def test_a_machine_that_has_only_helped_does_not_begin_the_run_again(tmp_path: P
     assert re.search(rf"but they are in \S+:{re.escape(str(first / RUN))}, which is not shared", ended.output)
     succeed((second, first), *TRAIN, "--fresh", "--set", "train.total_iter=2", by_srun=True)
     assert "continuing after step 2" in succeed((second, first), *TRAIN, by_srun=True)
+
+
+@pytest.mark.long
+def test_a_finished_run_without_states_is_measured_again_without_a_shared_folder(tmp_path: Path) -> None:
+    machines = first, _ = two_copies(tmp_path, shared=False)
+    succeed(machines, *TRAIN, by_srun=True)
+    shutil.rmtree(first / RUN / "training_states")
+    output = succeed(machines, *TRAIN, "--set", "val.metrics.psnr.crop_border=2", by_srun=True)
+    assert "the best weights, of step 8, were measured again" in output
+    assert (first / RUN / "models/net_g_best.pth").is_file()
+
+
+@pytest.mark.long
+def test_machines_of_two_processes_each(tmp_path: Path) -> None:
+    machines = first, second = two_copies(tmp_path, shared=False)
+    program = ["--nproc_per_node=2", *VSR]
+    (second / "val/0003.png").rename(second / "kept.png")
+    assert "(rank 2):\n    datasets.val has 3 samples" in refusal(machines, *TRAIN, program=program)
+    (second / "kept.png").rename(second / "val/0003.png")
+    (first / "in_step_4").write_text("taken back")
+    _, staying = run(machines, *TRAIN, program=program)
+    assert len(re.findall(r"\[rank \d\] \S+ \(ranks 0 to 1\) got a signal", staying.output)) == 1
+    assert "continuing after step" in succeed(machines, *TRAIN, "--set", "val.save_img=true", program=program)
+    assert len(list((first / RUN / "visualization").rglob("*.png"))) == 4
 
 
 def test_all_stages_train_alike_with_and_without_a_shared_folder(tmp_path: Path) -> None:

@@ -33,7 +33,7 @@ folders.LATENESS = float(os.environ.get("LATENESS", 0.2))
 
 def reach(place):
     file = pathlib.Path(f"in_{place}")
-    if file.exists():
+    if os.environ["LOCAL_RANK"] == "0" and file.exists():
         action = file.read_text()
         file.unlink()
         if action == "lost":  # as without power or link, no connection is closed
@@ -126,7 +126,8 @@ class Machine:
 
     def __init__(self, folder: Path, words: Sequence[str], **environment: str) -> None:
         self._file = folder / f"output_{time.monotonic_ns()}"
-        new = functools.partial(subprocess.Popen, start_new_session=True) if torch.cuda.is_available() else Fork
+        is_new = torch.cuda.is_available() or "NEW_PYTHON" in environment  # a fork keeps the modules of the tests
+        new = functools.partial(subprocess.Popen, start_new_session=True) if is_new else Fork
         environment = {
             **os.environ, "PYTHONPATH": os.pathsep.join([str(ROOT), str(folder)]), "OMP_NUM_THREADS": "1",
             "CUDA_VISIBLE_DEVICES": "", "GLOO_SOCKET_IFNAME": "lo", **environment,

@@ -3,27 +3,36 @@
 import ast
 import contextlib
 import difflib
+import importlib.util
 import sys
 from collections.abc import Sequence
 from pathlib import Path
 
 from vsr.config import Options
 from vsr.engine.machines.same_options import SHOWN, place_mark
-from vsr.processes import dist
+from vsr.processes import dist, machines
+from vsr.runs.code import Sources, user_sources
 from vsr.runs.origin import digest_of
 from vsr.utils.text import some
 
 Line = tuple[str, str]  # as it is written, and with a ``place_mark`` for each path that exists on its machine
 
-_NOT_THE_USERS = frozenset({"torch", "sitecustomize", "usercustomize", *sys.stdlib_module_names})
+_PACKAGE = Path(__file__).parents[2]
 
 
 def code_differences(options: Options) -> list[str]:
-    """Describe each file that both processes have imported, with other code in it. All processes call it.
+    """Describe each file with other code than on rank 0. All processes call it.
 
     Comments, docstrings, layout, and the paths of folders and of equal files do not count.
     """
-    sources = _sources(options)
+    sources = user_sources(options)
+    if machines.are_several():
+        return _lacking(sources) + _edited(sources | _sources_of_vsr())
+    return _edited(sources)
+
+
+def _edited(sources: Sources) -> list[str]:
+    """Describe the edits in the files that both processes have."""
     digests = {name: digest_of(text) for name, text in sources.items()}
     first_digests = dist.broadcast_json(digests)
     unequal = [name for name, digest in digests.items() if first_digests.get(name, digest) != digest]
@@ -41,24 +50,23 @@ def code_differences(options: Options) -> list[str]:
     return found
 
 
-def _sources(options: Options) -> dict[str, str]:
-    """Return the text of the imported files of the user and of vsr, by names that are equal on all machines."""
-    packages = {"vsr", *(name.partition(".")[0] for name in options.imports)}  # these count even if they are installed
+def _lacking(sources: Sources) -> list[str]:
+    """Describe the modules that another machine has and this one has not: an optional import would hide that."""
+    packages = {name.partition("/")[0].removesuffix(".py") for name in sources}
+    of_others = {package for each in dist.gather_json(sorted(packages)) for package in each} - packages
+    absent = [name for name in sorted(of_others) if name not in sys.modules and importlib.util.find_spec(name) is None]
+    return [f"the module {name} is missing, which another machine imports" for name in absent]
+
+
+def _sources_of_vsr() -> dict[str, str]:
+    """Return the loaded files of vsr: its version number does not tell two commits apart."""
     sources = {}
     for name, module in list(sys.modules.items()):
-        file = str(getattr(module, "__dict__", {}).get("__file__"))
-        package = name.partition(".")[0]
-        is_users = "-packages" not in file and package not in _NOT_THE_USERS
-        if file.endswith(".py") and (is_users or package in packages):
+        file = Path(str(getattr(module, "__dict__", {}).get("__file__")))
+        if name.startswith("vsr.") and file.suffix == ".py" and file.is_relative_to(_PACKAGE):
             with contextlib.suppress(OSError):
-                sources[_file_name(name, Path(file))] = Path(file).read_text(encoding="utf-8", errors="replace")
+                sources[file.relative_to(_PACKAGE.parent).as_posix()] = file.read_text("utf-8", errors="replace")
     return sources
-
-
-def _file_name(module: str, file: Path) -> str:
-    """Return the path of a module's file from its top package: 'lab/nets.py'."""
-    depth = module.count(".") + 1 + (file.stem == "__init__")
-    return "/".join(file.parts[-depth:])
 
 
 def _code_lines(text: str) -> list[Line]:

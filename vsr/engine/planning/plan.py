@@ -2,7 +2,7 @@
 
 import logging
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -102,12 +102,23 @@ def as_planned(stated: Options) -> Options:
 
     Hours that no run has turned into steps yet count as the whole recipe.
     """
+    return scaled(stated, _planned_budget(stated))
+
+
+def as_planned_on_rank_0(stated: Options) -> Options:
+    """Return rank 0's ``as_planned`` on every process: another machine may not see the run folder."""
+    budget = budget_from(dist.broadcast_json(asdict(_planned_budget(stated)) if dist.is_main() else None))
+    assert budget is not None
+    return scaled(stated, budget)
+
+
+def _planned_budget(stated: Options) -> Budget:
     root = run_root(stated)
     budget = budget_by_fraction(stated)
     stored = read_budget(root)
     if stored is not None and stored.hours is not None and stored.hours == stated.training.hours:
         budget = replace(stored, recipe_steps=budget.recipe_steps)
-    return scaled(stated, replace(budget, ended_at=ended_at(stated, root, budget.steps)))
+    return replace(budget, ended_at=ended_at(stated, root, budget.steps))
 
 
 def check_same_budget(stated: Options, found: Found | None, *, force: bool) -> None:

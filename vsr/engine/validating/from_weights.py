@@ -10,7 +10,9 @@ from vsr.config.dump import to_data
 from vsr.config.sections.datasets import validation_keys
 from vsr.data.inventory import inventories
 from vsr.engine.guards.stopping import StopRequest
-from vsr.engine.planning.plan import as_planned
+from vsr.engine.machines.checks import check_data, check_model
+from vsr.engine.machines.run_files import weights_of_rank_0
+from vsr.engine.planning.plan import as_planned, as_planned_on_rank_0
 from vsr.engine.probing.recording import RunRecorder
 from vsr.engine.run_folder import RunFolder, write_options
 from vsr.engine.validating.checks import check_validation
@@ -39,7 +41,7 @@ def validate_from_weights(stated: Options, folder: RunFolder, device: torch.devi
     recorder = RunRecorder(stated, folder)
     asked = Identity(options=to_data(stated))
     has_other_options = dist.is_main() and bool(differences(read_identity(folder.root), asked, ["measurement"]))
-    _validate(as_planned(stated), folder, step, device, recorder)
+    _validate(as_planned_on_rank_0(stated), folder, step, device, recorder)
     if not dist.any_process(has_other_options or (dist.is_main() and recorder.has_validated())):
         return False
     if dist.is_main():
@@ -64,17 +66,20 @@ def _last_step(options: Options, folder: RunFolder) -> int | None:
 def _validate(options: Options, folder: RunFolder, step: int, device: torch.device, recorder: RunRecorder) -> None:
     """Validate the weights of ``step`` and the best ones, unless their stored results still hold."""
     sets = [EvaluationSet(key, options) for key in validation_keys(options.datasets)]
-    folder.data = inventories({part.key: part.dataset for part in sets})
+    datasets = {part.key: part.dataset for part in sets}
+    check_data(datasets)
+    folder.data = inventories(datasets)
 
     model: RestorationModel = MODELS.build({"type": options.model_type}, options=options, device=device)
     model.take_added_layers()
     weights = folder.models / names.weights_name(step)
-    entries = checkpoint_entries(weights)
+    entries = checkpoint_entries(weights_of_rank_0(weights))
     if "params" not in entries:
         raise ValueError(f"{weights}: expected the last weights of the run, got a damaged file. Copy it again.")
     fill(model.network_g, entries["params"], source=str(weights))
     if model.network_ema is not None:
         fill(model.network_ema, entries.get("params_ema") or entries["params"], source=str(weights))
+    check_model(model)
     for part in sets:
         model.check_sample(part.first_sample(model), f"datasets.{part.key}", train=False)
     check_validation(model, sets, folder, is_finished=True)
