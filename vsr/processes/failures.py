@@ -68,6 +68,8 @@ def exit_if_stuck(timeout: float) -> None:
     def wait_and_exit() -> None:
         seconds = LAST_SHARE * timeout
         time.sleep(seconds)
+        if dist.on_loss is None:  # the command has returned
+            return
         text = f"another process of the run was lost {seconds:g} s ago, and this one is still blocked"
         try:
             os.write(2, f"[rank {dist.rank()}] error: {text}\n".encode())  # the log file may be what blocks
