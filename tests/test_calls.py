@@ -49,7 +49,7 @@ def test_a_dict_trains_the_weights_of_the_command_and_the_records_agree_with_the
     )
     assert run.folder == tmp_path / "experiments/from_python"
 
-    tested = vsr.test(run.options)
+    tested = vsr.test(run)
     assert (tested.weights, tested.folder) == (run.weights, tmp_path / "results/from_python")
     assert tested.metrics["val"] == pytest.approx(run.metrics["val"])
     assert tested.report.is_file()

@@ -34,18 +34,20 @@ def stage_of(file):
 def test_a_copy_of_any_recipe_has_the_options_of_the_recipe():
     for name in DERIVED:
         kind = "test" if name.startswith("test/") else "train"
-        assert load_options(copy(name), kind=kind) == load_options(name), name
+        assert load_options(copy(name), kind=kind) == load_options(name, kind=kind), name
 
 
 @pytest.mark.parametrize("kind", ["train", "test"])
 def test_the_kind_of_the_command_chooses_the_base_and_the_log_names_it(kind, caplog):
     Path("x.yml").write_text("base: nafssr_t_x4.yml\nname: mine\n")
-    assert load_options("x.yml", kind=kind) == replace(load_options(f"{kind}/NAFSSR/nafssr_t_x4"), name="mine")
+    recipe = load_options(f"{kind}/NAFSSR/nafssr_t_x4", kind=kind)
+    assert load_options("x.yml", kind=kind) == replace(recipe, name="mine")
     assert f"using the recipe {kind}/NAFSSR/nafssr_t_x4" in caplog.text
 
 
 def test_a_copy_for_training_keeps_its_base_in_a_test():
-    assert load_options(copy("train/NAFSSR/nafssr_s_x4"), kind="test") == load_options("train/NAFSSR/nafssr_s_x4")
+    recipe = "train/NAFSSR/nafssr_s_x4"
+    assert load_options(copy(recipe), kind="test") == load_options(recipe, kind="test")
 
 
 def test_several_recipes_of_one_name_are_listed():

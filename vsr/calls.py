@@ -135,14 +135,14 @@ def _result_of_run(options: Options) -> TrainResult:
     return TrainResult(folder=root, weights=Path(file), step=step, metrics=metrics, options=options)
 
 
-def test(options: Source, overrides: Overrides = (), *, weights: str | Path | None = None) -> TestResult:
+def test(options: Source | TrainResult, overrides: Overrides = (), *, weights: str | Path | None = None) -> TestResult:
     """Measure a network on the test sets of the options, as the command ``vsr test`` does.
 
     Under torchrun, every process makes this call, and gets the same result.
 
     Args:
         options: The path of an option file, the name of a recipe, a dict with the keys of such a file, or the result
-            of ``load_options``.
+            of ``load_options``. Or the result of ``train``, to test that run.
         overrides: Changes of the options: ``{"val.save_img": False}``, or ``["val.save_img=false"]``.
         weights: A checkpoint, a run folder, a published name or an address. None: the weights of the run, if the
             options have a section ``train``, and else path.pretrain_network_g.
@@ -150,6 +150,8 @@ def test(options: Source, overrides: Overrides = (), *, weights: str | Path | No
     Raises:
         ValueError, OSError: The options, the data or the weights have a mistake, which the message names.
     """
+    if isinstance(options, TrainResult):
+        options = options.options
     with _as_a_guest():
         texts = override_texts(overrides)
         if weights is not None:

@@ -34,6 +34,28 @@ def test_a_run_is_measured_in_its_own_network_with_its_own_windows(tiny, recipe,
     assert repeated.metrics["val"] == pytest.approx(run.metrics["val"])
 
 
+@pytest.mark.parametrize(
+    ("model_type", "network", "dataset"),
+    [
+        ("ImageModel", SMALL, {"type": "PairedImageDataset"}),
+        (
+            "VideoModel",
+            {"type": "RecurrentLKVSR", "num_feat": 16, "scale": 2},
+            {"type": "VideoRecurrentTrainDataset", "num_frame": 3},
+        ),
+    ],
+)
+def test_a_recipe_with_windows_measures_networks_for_images_and_for_clips(
+    tiny, recipe, clips, model_type, network, dataset
+):
+    train = dataset | {"dataroot_gt": clips / "train", "gt_size": 16, "num_worker_per_gpu": 0}
+    own = {"model_type": model_type, "network_g": network, "datasets.train": train, "datasets.val": None}
+    run = vsr.train(tiny, SHORT | own | {"val.val_freq": None})
+    assert len(vsr.test(recipe, weights=run.folder).records["val"]) == 5 + 4  # all frames of both clips
+    with pytest.raises(ValueError, match="expected weights for scale 4"):
+        vsr.test("test/EDVR/edvr_m_x4_reds4", weights=run.folder)
+
+
 def test_a_file_for_training_measures_another_run(tiny):
     vsr.train(tiny, SHORT)
     other = vsr.train(tiny, SHORT | {"name": "other", "network_g.width": 4})

@@ -60,6 +60,8 @@ def read_options(
     """Return the options, and the merged nodes of all files and overrides, translated to vsr's keys."""
     problems: list[str] = []
     checker = Checker()
+    if not isinstance(path, str | os.PathLike | Mapping):
+        raise TypeError(f"options: expected a path, the name of a recipe or a dict, got {type(path).__name__}.")
     source = read_dict(path) if isinstance(path, Mapping) else option_file(path)
     texts = override_texts(overrides)
     root = _merged(source, texts, kind, problems, checker)

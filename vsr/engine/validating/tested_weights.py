@@ -5,20 +5,22 @@ import logging
 import os
 import re
 import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
 from vsr.config import OptionError, Options, load_options
 from vsr.config.dump import to_data
 from vsr.config.load import Source
+from vsr.interfaces import spec_of
 from vsr.processes import logs
 from vsr.runs.folder import is_test, newest_weights, read_options, run_root
 from vsr.runs.names import MEASURED, MODELS, OPTIONS
 from vsr.runs.status import status_of
+from vsr.utils.meta import on_meta
 from vsr.weights.find import find_weights
 from vsr.weights.hub import refuse_imports
-from vsr.weights.load import find_option, load_network
+from vsr.weights.load import build_network, find_option, load_network
 
 log = logging.getLogger(__name__)
 
@@ -58,12 +60,17 @@ def options_for_weights(source: Source, overrides: Sequence[str], weights: str |
 
     stated = data["network_g"]
     if (of_run := _options_beside(checkpoint)) is not None:
+        if of_run.scale != of_test.scale:
+            raise ValueError(
+                f"--weights: expected weights for scale {of_test.scale}, as in the test, got {weights} for scale "
+                f"{of_run.scale}. Choose a test for that scale."
+            )
         _take_from_run(data, of_run)
     elif not any(map(_OF_NETWORK.match, overrides)):
         data["network_g"] = _fitting_network(stated, checkpoint)
     if data["network_g"] != stated:
         log.info("--weights: testing the network of these weights: %s", data["network_g"])
-        _fit_windows(data, stated)
+        _fit_sets(data)
 
     try:
         with logs.muted(logging.INFO):  # the overrides were logged above
@@ -91,6 +98,8 @@ def _take_from_run(data: dict[str, Any], options: Options) -> None:
     stated, trained = data["network_g"], run["network_g"]
     if stated["type"] == f"{trained['type']}Local":  # the same weights, with the pooling that suits whole images
         trained = {key: trained.get(key, value) for key, value in stated.items()} | {"type": stated["type"]}
+    if (run["model_type"], data["model_type"]) == ("ImageModel", "VideoModel"):  # which restores frame by frame
+        run["model_type"] = "VideoModel"
     data |= {key: run[key] for key in OF_THE_RUN}
     data["network_g"] = trained
     data["imports"] = list(dict.fromkeys([*data["imports"], *run["imports"]]))
@@ -112,12 +121,18 @@ def _fitting_network(stated: dict[str, Any], checkpoint: Path) -> dict[str, Any]
         return stated
 
 
-def _fit_windows(data: dict[str, Any], stated: Mapping[str, Any]) -> None:
-    """Give the test sets as many frames per window as the new network takes."""
-    before, now = (network.get("num_frame", network.get("num_seq")) for network in (stated, data["network_g"]))
+def _fit_sets(data: dict[str, Any]) -> None:
+    """Let the test sets of windows give what the network takes: windows of its length, or whole clips."""
+    with logs.muted(logging.WARNING), on_meta():
+        spec = spec_of(build_network(data["network_g"]))
     for section in data["datasets"].values():
-        if before and now and section.get("num_frame") == before:
-            section["num_frame"] = now
+        if "padding" not in section:  # images, pairs, or whole clips, which every video network takes
+            continue
+        if spec.temporal == "window":
+            section["num_frame"] = spec.num_frame
+        elif section["type"] == "VideoTestDataset":
+            del section["padding"]
+            section |= {"type": "VideoRecurrentTestDataset", "num_frame": -1}
 
 
 def advice_on_runs(options: Options) -> str:
