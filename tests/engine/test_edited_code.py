@@ -2,6 +2,7 @@
 
 import csv
 import json
+import os
 import random
 import shutil
 import sys
@@ -211,6 +212,31 @@ def test_old_weights_in_an_edited_network_get_a_warning_and_no_place_in_a_table(
     assert "not the results of the run" in one_run.text
 
 
+def test_old_weights_in_a_model_class_that_restores_in_another_way_get_a_warning(one_run):
+    method = "    def restore(self, batch):\n        return 1.0 * super().restore(batch)\n\n"
+    edit("own_model.py", "    def losses", f"{method}    def losses")
+    one_run.sweep()
+    true = one_run.table()
+    edit("own_model.py", "1.0 * super", "0.5 * super")
+    assert one_run.run("test", "-opt", f"{ROOT}/options.yml") == 0
+    assert "OwnModel restores in another way now" in one_run.text
+    assert one_run.table(str(ROOT)) == true
+    assert one_run.sweep("--test") == ["plain_seed=0", "test plain_seed=0"]  # it is another way to measure
+    assert one_run.table() != true
+    assert "ignored" not in one_run.text
+
+
+def test_single_runs_of_a_sweep_leave_a_table_that_knows_the_others(one_run):
+    one_run.sweep()
+    HARMLESS["new switch"]()
+    add_variant("{name: gated, network_g.gated: true}")
+    one_run.sweep("--only", "2")
+    assert len(one_run.table()) == 2
+    assert "not comparable" not in one_run.text
+    edit("own_metric.py", "higher_is_better = False", "higher_is_better = True")
+    assert one_run.sweep() == ["plain_seed=0", "gated_seed=0"]
+
+
 def test_published_weights_come_without_the_source(one_run):
     one_run.sweep()
     assert one_run.run("publish", str(ROOT), "shared", "--license", "mit") == 0, one_run.text
@@ -340,6 +366,17 @@ def test_the_probe_changes_no_bit_of_a_training_and_its_failure_costs_none(lab, 
     probed = weights_after("probed", 2, 3)
     monkeypatch.setattr(recording.Prober, "training", lambda *_: 1 / 0)
     torch.testing.assert_close(weights_after("failed", 3), probed, rtol=0, atol=0)
+
+
+def test_a_run_that_was_stopped_has_a_probe_and_continues_after_a_harmless_edit(one_run):
+    stop = "        if os.environ.pop('OWN_STOP', None):\n            signal.raise_signal(signal.SIGINT)\n"
+    edit("own_model.py", "        terms = super", f"        import os, signal\n{stop}        terms = super")
+    os.environ["OWN_STOP"] = "1"
+    one_run.run("sweep", "s.yml")
+    assert not (ROOT / "models/net_g_2.pth").exists()
+    HARMLESS["new switch"]()
+    assert one_run.sweep() == ["plain_seed=0"]
+    assert read_identity(ROOT).edits == ()
 
 
 def test_a_class_of_a_notebook_is_probed_at_each_start(lab):

@@ -222,7 +222,8 @@ def _test(
     if dist.is_main():
         write_identity(root, identity_of_test(model, subject.weights))
         if subject.weights and is_of_run(subject.weights):  # before any result, which it may have to disown
-            record_test(root, options, [part.key for part in test_sets], edited_network=subject.edited_network)
+            keys = [part.key for part in test_sets]
+            record_test(root, options, keys, subject.weights, edited_network=subject.edited_network)
     dist.wait_for_all()
     warn_of_faulty_pairs({part.key: part.dataset for part in test_sets})
     if subject.budget:

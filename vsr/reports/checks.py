@@ -62,17 +62,20 @@ def caveats(runs: Sequence[Run], metrics: Iterable[tuple[str, str]], *, compare:
 
 def _of_code(runs: Sequence[Run]) -> list[str]:
     """Return a line for each edit since the training, and for each decision of the user's about one."""
+    has_own_code = any(run.trained.identity.code for run in runs)
     names: dict[str, list[str]] = {}
     for run in runs:
         trained = run.trained
         checks = trained.checks
         remarks = []
         if run.is_of_edited_network:
-            remarks.append("not the results of the run, as the code of network_g was edited after its training")
+            remarks.append("not the results of the run, as the code of its network was edited after its training")
         if checks.overruled:
             remarks.append(f"counted by --keep, although {and_more(checks.overruled, 3)}")
         elif trained.root and checks.accepted and checks.accepted[0].code != trained.identity.code:
             remarks += _harmless_edits(trained.root, is_probed=trained.identity.code is not None)
+        elif trained.identity.old_code and not checks.accepted and has_own_code:
+            remarks.append("of an earlier version, so its code is unchecked; a sweep of these runs checks it")
         if checks.retrained:
             remarks.append("trained again by --retrain, in place of an earlier run")
         for remark in remarks:
@@ -90,7 +93,8 @@ def _harmless_edits(root: Path, *, is_probed: bool) -> list[str]:
     accepted = read_sources(root / ACCEPTED_SOURCE)
     if not is_probed:
         has_own_code = any(not name.startswith("vsr/") for name in accepted)
-        return ["of an earlier version, so edits of the losses and the training set are unchecked"] * has_own_code
+        remark = "of an earlier version, so earlier edits of the losses and the training set are unchecked"
+        return [remark] if has_own_code else []
     trained = read_sources(root / SOURCE)
     files = [name for name, text in accepted.items() if trained.get(name) != text and not name.startswith("vsr/")]
     return [f"{and_more(files, 4)} changed after the training, without an effect on the probe"] if files else []
@@ -162,7 +166,7 @@ def results_of(run: Run, weights: Path, digest: str, step: int | None) -> Run:
 
 def _is_of_edited_network(test: Run) -> bool:
     if test.is_of_edited_network:
-        log.warning("%s: ignored, as the code of network_g was edited between the training and this test", test.root)
+        log.warning("%s: ignored, as the code of the network was edited between the training and this test", test.root)
     return test.is_of_edited_network
 
 

@@ -365,7 +365,9 @@ def different_options(runs: Sequence[Run]) -> list[tuple[str, list[str]]]:
     changed = {difference.key for difference in found if difference.affects != "place"}
     if all(run.name.endswith(f"seed={run.seed}") for run in runs):
         changed.discard("manual_seed")
-    flat = [dict(flatten(run.options)) for run in runs]
+    # An argument that is newer than a run has the value with which a sweep has accepted it.
+    later = [run.trained.checks.accepted[0].options if run.trained.checks.accepted else {} for run in runs]
+    flat = [dict(flatten(more)) | dict(flatten(run.options)) for run, more in zip(runs, later, strict=True)]
     keys = dict.fromkeys(key for options in flat for key in options)
     rows = [(key, [options.get(key, "") for options in flat]) for key in keys if overlaps(key, changed)]
     return [(key, values) for key, values in rows if len(set(values)) > 1]

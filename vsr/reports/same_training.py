@@ -159,6 +159,8 @@ def _of_stage(one: Identity, other: Identity, intent: _Intent) -> Iterator[Obsta
     if not intent.any_option:
         yield from (_obstacle(each) for each in options if each.key in chosen and not intent.varies(each.key))
     for each in found:
+        if each.part == "code" and intent.varies("imports"):  # the variants are modules
+            continue
         if each.part in ("samples", "data", "code", "teacher", "edits") and not _follows_from(each, chosen):
             yield _obstacle(each)
 

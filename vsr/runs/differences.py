@@ -1,8 +1,9 @@
 """``differences``: how two runs differ, in the words of the options, and what each difference affects."""
 
+import os
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from pathlib import Path, PureWindowsPath
+from pathlib import PureWindowsPath
 from typing import Any, Literal
 
 from vsr.config import effects as of_options
@@ -16,7 +17,7 @@ from vsr.utils.text import and_more
 Part = Literal["options", "steps", "samples", "data", "code", "start", "teacher", "edits", "measured"]  # of an Identity
 
 STARTING_WEIGHTS = "path.pretrain_network_g"
-PLACES = ("dataroot", "meta_info")  # how the arguments of vsr's data sets begin that say where the files are
+PLACES = ("dataroot", "dataroot_gt", "dataroot_lq", "meta_info_file")  # they locate the files that a record lists
 
 # The options on which the readings of a topic depend. Those of other topics depend on all.
 _DEPENDS_ON = {
@@ -120,11 +121,12 @@ def _is_moved(option: Difference, key: str, before: Identity, now: Identity) -> 
     new = now.data.get(key)
     if not (old and new and old.has_same_content(new)) or None in (option.before, option.now):
         return False
-    if old.sized and any(name.startswith(PLACES) for name in option.key.split(".")):
-        return True
-    # The user's own set may list no files, and its path may have any name: then its samples decide.
-    is_path = isinstance(option.now, str) and ("/" in f"{option.before}{option.now}" or Path(option.now).exists())
-    return is_path and key == "train" and _agree(before.probe, now.probe, probe.SAMPLES)
+    name = option.key.rpartition(".")[2]
+    if key == "train" and all(each.probe and probe.SAMPLES in each.probe.readings for each in (before, now)):
+        # The user's own set may list no files, and its path may have any name.
+        is_path = isinstance(option.now, str) and ("/" in f"{option.before}{option.now}" or os.path.exists(option.now))
+        return (is_path or name in PLACES) and _agree(before.probe, now.probe, probe.SAMPLES)
+    return bool(old.sized) and name in PLACES
 
 
 def _is_renamed_argument(option: Difference, before: Identity, now: Identity) -> bool:

@@ -35,7 +35,7 @@ def check_frame(options: Options, trained: Identity, root: Path) -> FrameCheck:
     """Restore and measure the frame again; nothing is compared if its set, its options or its weights have changed."""
     stored = read_measured(root / names.VALIDATION)
     changes = [each.key for each in option_differences(trained.options, options, ["measurement"])]
-    changes = [key for key in changes if not key.rpartition(".")[2].startswith(PLACES)]
+    changes = [key for key in changes if key.rpartition(".")[2] not in PLACES]
     is_rough = options.val.precision in ("float16", "bfloat16")
     if is_rough or any(key.startswith("val.") and not key.startswith(("val.metrics.", "val.best")) for key in changes):
         return FrameCheck()

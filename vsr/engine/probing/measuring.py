@@ -10,7 +10,6 @@ from vsr.config import Options
 from vsr.data.sample import collated
 from vsr.engine.probing.samples import evaluation_samples, sample_readings, small
 from vsr.engine.probing.training import SIDE, Findings, build_model
-from vsr.engine.validating.definitions import restores_itself
 from vsr.engine.validating.loaded_set import LoadedSet
 from vsr.interfaces import spec_of
 from vsr.models.own_code import replaces
@@ -20,6 +19,7 @@ from vsr.registry import METRICS
 from vsr.runs.probe import FORWARD, RESTORING, noise, number, sketch
 
 MEASURED_SIDE = 256  # of GT; NIQE and MS-SSIM need about 200
+OF_RESTORING = ("arranged", "prepare", "restore", "restored")  # methods of a model class
 ERROR = 0.1  # of the frames that the metrics get
 
 
@@ -60,12 +60,15 @@ def _probe_set(model: RestorationModel, part: LoadedSet, found: Findings) -> Non
             if torch.tensor(value).isfinite():
                 of_metric = found.readings.setdefault(f"val.metrics.{name}", {})
                 of_metric[f"{part.key}: {record.key}"] = number(value, FORWARD)
+    for name, metric in model.metrics.items():
+        if f"val.metrics.{name}" in found.readings:
+            found.readings[f"val.metrics.{name}"]["higher is better"] = number(metric.higher_is_better, 0)
     own = [name for name, option in model.options.val.metrics.items() if option.metric.type not in METRICS.table]
     for name in own:
         if f"val.metrics.{name}" not in found.readings:  # such as one that compares a frame with the one before
             found.unchecked[f"val.metrics.{name}"] = "it has no value for a single sample"
 
-    if restores_itself(model):
+    if replaces(model, *OF_RESTORING):
         crop = small(sample, spec_of(model.network_g).valid_side(SIDE), part.scale, is_clip=is_clip)
         with torch.inference_mode():
             restored = [frames for _, frames in model.restored([collated([crop])])]

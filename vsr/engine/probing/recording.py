@@ -2,11 +2,13 @@
 
 import contextlib
 import functools
+import inspect
 import logging
 import shutil
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
+from typing import cast
 
 from vsr.config import Options
 from vsr.config.sections.datasets import validation_keys
@@ -14,12 +16,22 @@ from vsr.engine.identities import continued
 from vsr.engine.probing.prober import Prober, measuring_changes
 from vsr.engine.run_folder import RunFolder
 from vsr.processes import dist
+from vsr.registry import MODELS
 from vsr.runs import names
 from vsr.runs.checks import last_good_sources, read_checks, write_checks
-from vsr.runs.code import all_sources, changed_lines, present_code, read_sources, vsr_digest, write_sources
+from vsr.runs.code import (
+    all_sources,
+    changed_lines,
+    edited_definitions,
+    present_code,
+    read_sources,
+    vsr_digest,
+    write_sources,
+)
 from vsr.runs.differences import code_difference, differences
 from vsr.runs.folder import newest_weights, root_of
 from vsr.runs.identity import Identity, read_identity, read_measuring, write_measuring
+from vsr.runs.probe import RESTORING, Probe
 from vsr.runs.status import status_of
 from vsr.runs.validations import read_state, write_state
 from vsr.utils.text import and_more
@@ -184,11 +196,32 @@ def is_edited_network(weights: Path, options: Options) -> bool:
     return not (checks.overruled and any(version.code == present_code(options) for version in checks.accepted))
 
 
-def record_test(root: Path, options: Options, keys: Sequence[str], *, edited_network: bool) -> None:
-    """Probe the sets and the metrics of a test, so that a sweep can tell when to repeat it; call on rank 0."""
+def record_test(root: Path, options: Options, keys: Sequence[str], weights: Path, *, edited_network: bool) -> None:
+    """Probe the sets and the metrics of a test of a run, so that a sweep can tell when to repeat it; on rank 0."""
     with _without_failing("the probe of the test"):
         probe = Prober().measuring(options, keys)
-        write_measuring(root, replace(probe, edited_network=edited_network))
+        is_edited = edited_network or _is_edited_model_class(root_of(weights), options, probe)
+        write_measuring(root, replace(probe, edited_network=is_edited))
+
+
+def _is_edited_model_class(run: Path, options: Options, now: Probe) -> bool:
+    """Warn if the user's model class, which restores in its own way, was edited; return whether that has an effect."""
+    if RESTORING not in now.readings:
+        return False
+    trained = read_identity(run)
+    newest = read_checks(run).versions(trained)[0]
+    edited = edited_definitions(newest.code or {}, present_code(options), same_options=False)
+    classes = {
+        f"{kind.__module__}.{kind.__name__}" for kind in inspect.getmro(cast(type, MODELS.get(options.model_type)))
+    }
+    before = trained.measuring.readings.get(RESTORING, {}) if trained.measuring else {}
+    agreements = [before[key].agrees_with(each) for key, each in now.readings[RESTORING].items() if key in before]
+    if classes.isdisjoint(edited) or (agreements and all(agreements)):
+        return False
+    effect = "restores in another way now" if agreements else "was edited, and vsr cannot check whether that matters"
+    lines = changed_lines(last_good_sources(run), all_sources(options))
+    log.warning("%s: was trained with other code: %s %s%s", run, options.model_type, effect, lines)
+    return bool(agreements)
 
 
 @contextlib.contextmanager

@@ -204,6 +204,8 @@ def _steps(model: RestorationModel, batch: Batch) -> dict[str, Reading]:
     train = model.options.training
     every = math.lcm(train.net_d_iters, train.net_d_reg_every) if model.adversary else 1  # then all parts learn
     networks = model.trained_networks()
+    if model.network_ema is not None:
+        networks["the average"] = model.network_ema
     before = {key: copy.deepcopy(network.state_dict()) for key, network in networks.items()}
     readings = {}
     for step in dict.fromkeys((math.ceil(train.total_iter / every) * every, 1)):

@@ -57,6 +57,10 @@ def check_runs(
         if comparison.conflicts and run.root not in kept:
             stale.append((run, comparison))
         record(run, comparison, keep=run.root in kept)
+    chosen = {run.root for run in numbered(runs)}
+    for run in others:  # a table may follow without another sweep
+        if run.root not in chosen and run.finished() and (comparison := run.compare()):
+            record(run, comparison)
     if not fresh:
         _refuse([(run, comparison) for run, comparison in stale if not _resumes(run, comparison)])
         stale = []

@@ -121,7 +121,7 @@ def how_to_finish(path: Path) -> str:
     with logs.muted(logging.WARNING):
         runs = read_sweep(path, stored_flags(path), probes=False)
     if any(run.conflicts() for run in runs):
-        return f"`vsr sweep` checks whether the runs still count. If they do not: {WAYS_OUT}"
+        return f"`vsr sweep` checks these runs, and shows the edits for which it refuses them. {WAYS_OUT}"
     if all(run.status().diverged for run in runs):
         return f"The {names.TRAIN_LOG} of each run says where it has diverged."
     return "Run `vsr sweep` first."
