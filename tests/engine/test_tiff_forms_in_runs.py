@@ -116,6 +116,21 @@ def test_the_range_applies_to_a_tiff_that_only_the_reader_of_pictures_understand
     assert np.array_equal(tifffile.imread("out.tif"), 200 - read_photo("a.tif").pixels)
 
 
+def test_a_geotiff_with_a_mask_and_an_overview_is_one_picture_and_a_turned_one_loses_its_place(caplog):
+    pixels = np.zeros((16, 32, 3), np.uint8)
+    with tifffile.TiffWriter("scene.tif") as file:
+        file.write(pixels, extratags=place(), metadata=None)
+        file.write(np.ones((16, 32), bool), subfiletype=4, photometric="mask", metadata=None)
+        file.write(pixels[::2, ::2], subfiletype=1, metadata=None)
+    vsr.restore(nearest, "scene.tif", "out.tif")
+    assert place_of("out.tif") == (5, 500000, 32632)
+
+    write_tiff("turned.tif", pixels, extratags=[*place(), (274, "H", 1, 6, True)])
+    vsr.restore(nearest, "turned.tif", "upright.tif")
+    assert "loses the georeferencing" in caplog.text
+    assert not array_header("upright.tif", ArrayRules()).marks.geo
+
+
 def test_each_frame_of_a_folder_keeps_its_own_place_and_a_loss_is_reported(caplog):
     for number in range(2):
         write_tiff(f"clip/{number}.tif", np.zeros((8, 8, 3), np.uint8), "tiff_lzw", extratags=place(number))

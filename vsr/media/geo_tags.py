@@ -18,7 +18,10 @@ class GeoTag(NamedTuple):
 
 def geo_tags(page: Any) -> tuple[GeoTag, ...]:
     """Return the tags of a page of tifffile that state its place."""
-    return tuple(GeoTag(code, page.tags.valueof(code)) for code in _TYPES if code in page.tags)
+    values = {code: page.tags.valueof(code) for code in _TYPES if code in page.tags}
+    return tuple(
+        GeoTag(code, tuple(value) if isinstance(value, np.ndarray) else value) for code, value in values.items()
+    )
 
 
 def resized_geo_tags(tags: tuple[GeoTag, ...], factor_x: float, factor_y: float) -> list[tuple[Any, ...]]:

@@ -366,7 +366,8 @@ def _tiff(data: bytes, whole: bool) -> Header | None:
     form = TiffForm.of(page)
     is_preview = [bool(each.number(Tag.SUBFILE_TYPE, 0) & 1) for each in pages]
     starts_with_preview = is_preview[0] and (len(pages) > 1 or bool(page.numbers(Tag.SUB_DIRECTORIES)))
-    frames = is_preview.count(False) * page.number(Tag.DEPTH, 1)
+    is_extra = [bool(each.number(Tag.SUBFILE_TYPE, 0) & 0b101) for each in pages]  # a preview, or GDAL's mask
+    frames = is_extra.count(False) * page.number(Tag.DEPTH, 1)
     ends = [0]
     for offsets, lengths in ((Tag.STRIP_OFFSETS, Tag.STRIP_BYTES), (Tag.TILE_OFFSETS, Tag.TILE_BYTES)):
         ends += map(sum, zip(page.numbers(offsets), page.numbers(lengths), strict=False))

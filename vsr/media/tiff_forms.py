@@ -18,7 +18,7 @@ _TIFF_COLOURS = {  # '': read
 class Tag(enum.IntEnum):
     """Tags of TIFF."""
 
-    SUBFILE_TYPE = 254  # bit 0 marks a smaller version of another page
+    SUBFILE_TYPE = 254  # bit 0 marks a smaller version of another page, bit 2 a mask
     WIDTH = 256
     HEIGHT = 257
     BITS = 258

@@ -14,7 +14,7 @@ import tifffile
 
 from vsr.media.array_content import Array, Content
 from vsr.media.tiff_codecs import can_decode
-from vsr.media.tiff_forms import GREY, RGB, Tag
+from vsr.media.tiff_forms import GREY, RGB
 from vsr.media.tiff_marks import TiffMarks, marks_of
 
 MISSING = -1  # the byte count of each piece of a page that the file lacks
@@ -120,8 +120,9 @@ def _index(content: Content, file: Any, series: Any) -> TiffIndex:
         block = series.dataoffset
         marks = marks_of(file, page)
     _check_complete(content, file, series, block)
-    is_upright = page.tags.valueof(Tag.ORIENTATION, 1) == 1
-    is_as_stored = page.photometric in (GREY, RGB) and page.bitspersample >= 8 and is_upright and can_decode(page)
+    is_as_stored = (
+        page.photometric in (GREY, RGB) and page.bitspersample >= 8 and not marks.is_turned and can_decode(page)
+    )
     with library_errors(content.name):
         return TiffIndex(
             shape=tuple(series.shape),

@@ -2,7 +2,9 @@
 
 import contextlib
 import dataclasses
+import functools
 import html
+import logging
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -12,6 +14,9 @@ from typing import Any, Literal
 import numpy as np
 
 from vsr.media.geo_tags import GeoTag, geo_tags, resized_geo_tags
+from vsr.media.tiff_forms import Tag
+
+log = logging.getLogger(__name__)
 
 TIFF_SUFFIXES = (".tif", ".tiff")
 TIME_STEPS = ("finterval", "TimeIncrement")  # the entries of a calibration for the time between frames
@@ -36,6 +41,7 @@ class TiffMarks:
         dialect: The kind of its description, if it has one of ImageJ or OME.
         calibration: The entries of that description that give units, and distances in space and time.
         no_data: The value of pixels without data, as GDAL states it.
+        is_turned: Whether a viewer rotates or flips the stored pixels.
     """
 
     size: tuple[int, int] = (1, 1)
@@ -45,6 +51,7 @@ class TiffMarks:
     dialect: Literal["", "imagej", "ome"] = ""
     calibration: Mapping[str, Any] = field(default_factory=dict)
     no_data: float | None = None
+    is_turned: bool = False
 
     @property
     def is_stated(self) -> bool:
@@ -89,6 +96,7 @@ def marks_of(file: Any, page: Any) -> TiffMarks:
         resolution=_resolution(page),
         resolution_unit=int(page.tags.valueof(_RESOLUTION_UNIT, _INCH)),
         no_data=_number(page.tags.valueof(_NO_DATA, "")),
+        is_turned=page.tags.valueof(Tag.ORIENTATION, 1) != 1,
     )
     if file.is_ome:
         texts = dict(_OF_OME.findall(file.ome_metadata))
@@ -101,6 +109,20 @@ def marks_of(file: Any, page: Any) -> TiffMarks:
     return marks
 
 
+def upright_marks(marks: TiffMarks, name: str | Path) -> TiffMarks:
+    """Return the marks of a picture after it was turned upright: those of the stored pixels then no longer hold."""
+    if not marks.is_turned:
+        return marks
+    if marks.geo:
+        _warn_of_turned_place(str(name))
+    return TiffMarks()
+
+
+@functools.cache  # a file is opened several times
+def _warn_of_turned_place(name: str) -> None:
+    log.warning("%s: its result loses the georeferencing, since the tag Orientation turns the picture", name)
+
+
 def marks_of_picture(path: str | Path) -> TiffMarks | None:
     """Return the marks of an ordinary picture if it is a TIFF with a place on Earth, or with a calibration."""
     if Path(path).suffix.lower() not in TIFF_SUFFIXES:
@@ -108,7 +130,7 @@ def marks_of_picture(path: str | Path) -> TiffMarks | None:
     import tifffile  # takes 0.1 s
 
     with contextlib.suppress(Exception), tifffile.TiffFile(path) as file:  # the reader of pictures reports damage
-        marks = marks_of(file, file.pages.first)
+        marks = upright_marks(marks_of(file, file.pages.first), path)
         return marks if marks.is_stated else None
     return None
 

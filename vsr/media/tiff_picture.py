@@ -10,6 +10,7 @@ from vsr.media.array_tiff import TiffArray
 from vsr.media.image_decoding import decode_pixels
 from vsr.media.images import checked_header
 from vsr.media.tiff_index import TiffIndex, index_of
+from vsr.media.tiff_marks import upright_marks
 
 
 def open_tiff_array(content: Content) -> "TiffArray | TiffPicture":
@@ -29,7 +30,7 @@ class TiffPicture:
         self.shape: tuple[int, ...] = header.size if bands == 1 else (*header.size, bands)
         self.axes = "YXS"[: len(self.shape)]
         self.dtype: np.dtype[Any] = np.dtype(f"uint{header.bits}")
-        self.marks = index.marks
+        self.marks = upright_marks(index.marks, content.name)
 
     def read(self, box: Sequence[slice]) -> Array:
         return decode_pixels(self._data, self._name, self._header).reshape(self.shape)[tuple(box)]
