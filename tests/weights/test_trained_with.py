@@ -120,6 +120,13 @@ def test_an_export_states_the_range(capsys):
     assert json.loads(stated["vsr.trained_with"])["arrays"]["range"] == [0, 4095]
 
 
+def test_a_published_folder_keeps_the_range_and_its_card_states_it():
+    assert main(["publish", "experiments/run", "shared", "--licence", "mit"]) == 0
+    assert "4095" in Path("shared/README.md").read_text()
+    [weights] = Path("shared").glob("*.safetensors")
+    assert vsr.load_network(shutil.copy(weights, "sent/away")).array_settings.range == (0, 4095)
+
+
 def test_a_damaged_record_is_refused():
     torch.save({**torch.load(CHECKPOINT, weights_only=True), "vsr": '{"arrays": {"range": [1]}}'}, "sent/away/a.pth")
     with pytest.raises(ValueError, match=r"a\.pth: expected the range and the bands of its training"):

@@ -28,6 +28,7 @@ from vsr.utils.trash import remove_tree
 from vsr.weights.files import read_file
 from vsr.weights.find import find_weights
 from vsr.weights.load import convert
+from vsr.weights.trained_with import TrainedWith, stored_with
 
 log = logging.getLogger(__name__)
 
@@ -155,7 +156,7 @@ def model_card(
         summary += f" The training was {markdown(run.budget_note)}."
 
     paragraphs = [f"---\n{yaml.safe_dump(front, sort_keys=False)}---", f"# {markdown(run.name)}", summary]
-    paragraphs += ["## Use", *_usage(options, folder or run.name)]
+    paragraphs += ["## Use", *_usage(options, folder or run.name, stored_with(weights) or TrainedWith.of(options))]
     paragraphs += ["## Results", _results(results)]
     if report:
         paragraphs.append(f"Each clip, curves and pictures: [{REPORT}]({REPORT}).")
@@ -165,6 +166,8 @@ def model_card(
 
 
 def _purpose(options: Mapping[str, Any]) -> str:
+    if TrainedWith.of(options).prediction:
+        return "predicts the frames that follow a clip"
     material = "videos" if options["model_type"] == "VideoModel" else "pictures"
     scale = options.get("scale", 1)
     if scale > 1:
@@ -172,12 +175,12 @@ def _purpose(options: Mapping[str, Any]) -> str:
     return f"restores {material}"
 
 
-def _usage(options: Mapping[str, Any], folder: str) -> list[str]:
+def _usage(options: Mapping[str, Any], folder: str, trained: TrainedWith) -> list[str]:
     """Return two paragraphs: the command that uses the published folder, and what it needs."""
     if folder.startswith("-"):  # it would be read as a flag
         folder = f"./{folder}"
-    suffix = "mp4" if options["model_type"] == "VideoModel" else "png"
-    if options.get("color") == "bands":
+    suffix = "mp4" if options["model_type"] == "VideoModel" or trained.prediction else "png"
+    if trained.arrays.bands or trained.arrays.input_rules.range:
         suffix = "npy"
     command = f"vsr restore in.{suffix} out.{suffix} --weights {shlex.quote(folder)}"
 
@@ -186,6 +189,8 @@ def _usage(options: Mapping[str, Any], folder: str) -> list[str]:
         needs += f" The modules {', '.join(map(markdown_code, options['imports']))} must be importable."
     if options.get("basicsr"):
         needs += f" Set `basicsr` in {OPTIONS} to the full path of its fork."
+    if lines := trained.lines():
+        needs += f" For a program that calls the network itself: {markdown('; '.join(lines))}."
     return [f"```\n{command}\n```", needs]
 
 

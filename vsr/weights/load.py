@@ -152,9 +152,9 @@ def _found_options(
 
 def _settings(path: Path, options: Options | Mapping[str, Any] | None) -> TrainedWith:
     """Return how a checkpoint was trained. It knows best: its run may have been resumed with another range."""
-    stored = stored_with(path)
     if not isinstance(options, Options):
-        return stored or trained_with(path)
+        return trained_with(path)
+    stored = stored_with(path)
     stated = TrainedWith.of(options)
     if stored is None:
         return stated

@@ -17,6 +17,7 @@ from vsr.config.dump import stored_options, to_data
 from vsr.media.array_settings import ArraySettings, range_text
 from vsr.registry import NETWORKS
 from vsr.runs.folder import is_of_run, read_options, root_of
+from vsr.runs.names import weights_name
 from vsr.weights.files import ENTRY, read_entries
 
 log = logging.getLogger(__name__)
@@ -76,9 +77,8 @@ class TrainedWith:
         network = data.get("network_g") or {}
         is_known = network.get("type") in NETWORKS.table and not data.get("basicsr")
         arguments = {key: value for key, value in network.items() if key not in PARTS_FROM}
-        return cls(
-            arrays=_record(ArraySettings, arrays), prediction=prediction, network=arguments if is_known else None
-        )
+        record = cls(arrays=_record(ArraySettings, arrays), prediction=prediction)
+        return dataclasses.replace(record, network=arguments) if is_known and not record.is_ordinary else record
 
     @classmethod
     def from_text(cls, text: str) -> Self:
@@ -163,7 +163,7 @@ def stored_with(path: Path) -> TrainedWith | None:
 def trained_with(path: Path) -> TrainedWith:
     """Return the record of a checkpoint. Earlier versions stored none: then the run folder's options count."""
     stored = stored_with(path)
-    if stored is None and is_of_run(path):
+    if stored is None and is_of_run(path) and path.match(weights_name("*")):  # not those of a discriminator
         return TrainedWith.of(read_options(root_of(path)))
     return stored or TrainedWith()
 
