@@ -9,6 +9,7 @@ from pathlib import Path
 
 from torch import Tensor
 
+from vsr.data.files.names import gaps
 from vsr.interfaces import Array
 from vsr.jobs.chain import to_frame
 from vsr.jobs.excerpts import Clip
@@ -45,6 +46,11 @@ class PredictedClip(FrameFolder):
         self.bits = 16 if past.bits > 8 else 8
         self.icc_profile = pictures.icc_profile if pictures else None
         self.array = pictures.array if pictures else None
+        read = set(pictures.names[self._positions.start :]) if pictures else set()
+        for before, after, lost in gaps(pictures.names) if pictures else ():
+            if before in read:
+                text = "%s: %s follows %s, with %d missing. The network takes them for neighbours"
+                log.warning(text, self.path, after, before, lost)
         log.info("%s: %s", self.path, predictor.describe(past.height, past.width))
 
     def marks(self, number: int) -> TiffMarks | None:
