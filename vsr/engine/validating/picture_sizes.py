@@ -5,30 +5,32 @@ from typing import Any
 
 import torch
 
-from vsr.data.files.picture_files import FLOAT_BYTES
 from vsr.data.fingerprint import images_of
 from vsr.utils.memory import free_memory
 from vsr.utils.progress import size_text
 from vsr.utils.text import amount
 
-FLOAT_COPIES = 2  # of a picture while it is measured, at least: its GT and its result
+# Bytes for each value of a result, a little below the peaks of a validation in tiles with PSNR, which were 13.4 without
+# GT, 16.6 with GT of 8 bits, and 34.3 with GT of 16 bits.
+BYTES = 13
+BYTES_WITH_DEEP_GT = 28
 
 
 def check_picture_sizes(dataset: Any, key: str, *, scale: int, colours: int) -> None:
     """Raise ValueError if the memory cannot hold the largest picture of a set. It reads only headers."""
     try:
         images = images_of(dataset)
-    except TypeError:  # the set does not list its files
+    except (TypeError, ValueError, OSError):  # it lists no files; damaged ones are reported when they are read
         return
     largest = max(images, key=lambda image: math.prod(image.pair.size), default=None)
     if largest is None:
         return
     height, width = (side * scale for side in largest.pair.size)
     path = largest.files[0]
-    storage = largest.storage_of(path)
-    header = storage.source(path).header
+    header = largest.storage_of(path).source(path).header
     bands = header.bands if header else colours
-    need = height * width * (storage.pixel_bytes + FLOAT_COPIES * FLOAT_BYTES * bands)
+    has_deep_gt = largest.pair.gt is not None and header is not None and header.bits > 8
+    need = height * width * bands * (BYTES_WITH_DEEP_GT if has_deep_gt else BYTES)
     free = free_memory(torch.device("cpu"))
     if need > free:
         raise ValueError(
