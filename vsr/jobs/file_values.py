@@ -11,7 +11,7 @@ from vsr.interfaces import Array
 from vsr.media.array_settings import ArraySettings
 from vsr.media.array_writing import from_unit_range, result_type
 from vsr.media.arrays import MOST_COLOURS, to_unit_range
-from vsr.media.clipping import log_clipped
+from vsr.media.clipping import counting_clipped
 from vsr.utils.levels import in_unit_range
 
 OF_ARRAYS = ("range", "lq_range", "axes", "clip")  # the keywords of ``vsr.restore``
@@ -59,9 +59,9 @@ def _each(restore: Callable[[Any], Any], frames: Iterable[Any], settings: ArrayS
         mapped = to_unit_range(native, f"frames[{number}]", settings.input_rules)
         return in_unit_range(mapped).astype(np.float32, copy=False)
 
-    for picture in restore(itertools.starmap(to_picture, enumerate(all_frames))):
-        if not np.isfinite(picture).all():
-            raise ValueError("network: expected finite values, got NaN or infinite ones. Use precision float32.")
-        values = from_unit_range(picture, dtype, settings.result_rules)
-        yield values.transpose(2, 0, 1) if has_channels_first and values.ndim == 3 else values
-    log_clipped()
+    with counting_clipped():
+        for picture in restore(itertools.starmap(to_picture, enumerate(all_frames))):
+            if not np.isfinite(picture).all():
+                raise ValueError("network: expected finite values, got NaN or infinite ones. Use precision float32.")
+            values = from_unit_range(picture, dtype, settings.result_rules)
+            yield values.transpose(2, 0, 1) if has_channels_first and values.ndim == 3 else values

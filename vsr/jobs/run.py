@@ -27,7 +27,7 @@ from vsr.jobs.photos import FATAL, Outcome, restore_photo_files
 from vsr.jobs.predicting import Predictor, predict_frames, predicts
 from vsr.media.array_files import ARRAY_SUFFIXES
 from vsr.media.array_settings import range_text
-from vsr.media.clipping import log_clipped
+from vsr.media.clipping import counting_clipped
 from vsr.media.encoding.encoders import CONTAINERS
 from vsr.media.photo_files import FORMATS, format_of
 from vsr.network_spec import extra_inputs_of
@@ -181,6 +181,7 @@ def restore_files(
     return run_job(RestoreJob.of(network, settings, **(how or {}), **options), Inputs(inputs, output))
 
 
+@counting_clipped()
 def run_job(job: RestoreJob, inputs: Inputs) -> Outcome:
     """Restore all inputs; see ``restore_files``."""
     if inputs.has_pipe:
@@ -224,7 +225,6 @@ def run_job(job: RestoreJob, inputs: Inputs) -> Outcome:
             if len(found) == 1 or (isinstance(error, OSError) and error.errno in FATAL):
                 raise
             outcome.fail(source, error)
-    log_clipped()
     return outcome
 
 

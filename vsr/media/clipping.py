@@ -1,6 +1,8 @@
 """Count and log the values that arrays.clip and --clip have changed."""
 
+import contextlib
 import logging
+from collections.abc import Iterator
 from pathlib import Path
 
 from vsr.utils.text import amount
@@ -21,8 +23,11 @@ def note_clipped(name: str | Path, count: int, size: int, ends: str) -> None:
         log.warning("%s: clipped %d of %d values to %s%s", name, count, size, ends, more)
 
 
-def log_clipped() -> None:
-    """Log the total of this process since the last call, if several pictures were clipped."""
+@contextlib.contextmanager
+def counting_clipped() -> Iterator[None]:
+    """Count from zero in this block, and then log the total of this process if several pictures were clipped."""
+    _counts.clear()
+    yield
     if len(_counts) > 1:
         log.warning("clipped %s in %s", amount(sum(_counts.values()), "value"), amount(len(_counts), "picture"))
     _counts.clear()

@@ -268,7 +268,8 @@ def _check_values(
         found = [look.values[side] for look in looks if side in look.values]
         if not found:
             continue
-        others = (image for image in images if image.key not in decoded)
+        is_fit = not any(values.fault for values in found)  # else all files may have that fault
+        others = (image for image in images if is_fit and image.key not in decoded)
         files = (
             (image.storage_of(path), path) for image in others for path in image.files if _side(image, path) == side
         )

@@ -99,8 +99,12 @@ def describe_values(side: str, found: Sequence[Values], rules: ArrayRules) -> st
     if outside and rules.clip:
         images = sum(values.outside > 0 for values in found)
         text += f". arrays.clip changes {amount(outside, 'value')} in {amount(images, 'image')}"
+    elif outside and rules.range is not None:
+        wider = math.floor(min(low, rules.range[0])), math.ceil(max(high, rules.range[1]))
+        text += (
+            f", which leaves {amount(outside, 'value')} outside. For outliers set {rules.clip_option}; else set "
+            f"{rules.range_option} to {list(wider)} or wider"
+        )
     elif outside:
         text += f". Set {rules.range_option} to [{math.floor(low)}, {math.ceil(high)}] or wider"
-        if rules.range is not None:
-            text += f", or {rules.clip_option} for the {amount(outside, 'value')} outside"
     return text

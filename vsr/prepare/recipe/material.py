@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -33,9 +34,10 @@ VAL_WORDS = ("val", "valid", "validation")
 GT_WORDS = ("gt", "hr", "hq", "sharp", "clean", "target")
 LQ_WORDS = ("lq", "lr", "blur", "blurred", "noisy", "input")
 OF_ARRAYS = (
-    "Arrays, such as files with further bands, need no conversion: write an option file with color: bands or "
-    "arrays.range, as docs/bands.md shows."
+    "Arrays, such as files with further bands, need an option file with color: bands or the section arrays: "
+    "write it as docs/bands.md shows"
 )
+_OF_AN_ARRAY = re.compile(r"in grey or RGB, got [^.]*(bands|values|pages|12 bits)")  # why it is no picture
 Size = tuple[int, int]  # height, width
 
 
@@ -164,8 +166,9 @@ def _material(gt: str, lq: str | None, kind: str | None, left_out: LeftOut) -> M
         material = _clips(storage, gt, lq, guess, left_out)
     if not material.items:
         reasons = "; ".join(left_out.lines())
-        advice = f" {OF_ARRAYS}" * any(word in reasons for word in (" bands", " values", " pages", " frames. "))
-        raise ValueError(f"--data: expected usable {guess.kind} in {gt}, got none: {reasons}.{advice}")
+        if _OF_AN_ARRAY.search(reasons):
+            reasons = f"{reasons.replace('. Convert it first', '')}. {OF_ARRAYS}"
+        raise ValueError(f"--data: expected usable {guess.kind} in {gt}, got none: {reasons}.")
     return material
 
 
