@@ -118,6 +118,13 @@ def decoded_files(dataset: Any) -> list[str]:
     return [path for image in spread(images, SAMPLED) for path in image.pair[:2] if path is not None]
 
 
+def pixel_digest(storage: Storage, path: str) -> str:
+    """Return a digest of one image, which is the same in any encoding."""
+    digest = hashlib.sha256()
+    _add_pixels(digest, storage, path)
+    return digest.hexdigest()
+
+
 def _add_pixels(digest: Any, storage: Storage, path: str) -> str:
     """Add an image to a hash, and return its size as text. An array is read in strips, as it may be large."""
     height, width = storage.size(path)

@@ -29,6 +29,7 @@ BAD_STEPS = "bad_steps"
 FINISH_REQUEST = "FINISH"
 PREEMPTED = "PREEMPTED"  # there from a scheduler's signal until the run continues
 DIVERGED = "DIVERGED"  # there from the end by values that are not finite until the run continues
+ELSEWHERE = "RUN_IS_ELSEWHERE"  # on a machine that does not share the run folder: where that is
 RESUMED_FROM = "resumed_from.txt"  # only earlier versions wrote it
 
 # In MODELS.

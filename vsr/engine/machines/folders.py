@@ -25,7 +25,6 @@ log = logging.getLogger(__name__)
 # Seconds until a network file system has to show a new file. One that is slower counts as not shared, which is safe.
 LATENESS = 20.0
 POLL = 0.05  # seconds
-ELSEWHERE = "RUN_IS_ELSEWHERE"
 
 # The folders that some process does not see, each with whether this process sees it.
 _unshared: dict[Path, bool] = {}
@@ -70,7 +69,7 @@ def check_run_folder(folder: RunFolder, *, fresh: bool, earlier: Sequence[Path] 
         folder.visualization = pictures_folder(root)
         with contextlib.suppress(OSError):  # this machine needs no writable disk
             root.mkdir(parents=True, exist_ok=True)
-            (root / ELSEWHERE).write_text(f"{host}:{path}", encoding="utf-8", errors="replace")
+            (root / names.ELSEWHERE).write_text(f"{host}:{path}", encoding="utf-8", errors="replace")
 
 
 def check_results_folder(root: Path) -> None:
@@ -168,7 +167,7 @@ def _check_newest_states(root: Path, *, is_outside: bool) -> None:
 
 def _check_not_elsewhere(root: Path) -> None:
     """Raise ValueError if this machine has only helped with a run, so that it would begin that run again."""
-    note = root / ELSEWHERE
+    note = root / names.ELSEWHERE
     if note.is_file() and not has_started(root) and newest_step(root) < 0:
         raise ValueError(
             f"{root}: expected the states of the run here, on rank 0, but they are in "

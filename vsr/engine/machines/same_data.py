@@ -5,7 +5,6 @@ their sizes and parts of their bytes for as many as the time allows. Pixels deci
 unknown: a PNG that was compressed again, and its copy in an LMDB, are the same data.
 """
 
-import hashlib
 import json
 import os
 import random
@@ -18,7 +17,7 @@ from typing import Any
 
 from torch import Tensor
 
-from vsr.data.fingerprint import SAMPLED, _add_pixels, images_of, spread
+from vsr.data.fingerprint import SAMPLED, images_of, pixel_digest, spread
 from vsr.data.inventory import SECONDS, UNKNOWN, files_of, sizes_of
 from vsr.engine.machines.same_weights import Checksum, are_close, checksum
 from vsr.media.array_files import ARRAY_SUFFIXES
@@ -163,10 +162,8 @@ def _pixel_digests(dataset: Any, paths: Mapping[str, str]) -> dict[str, str]:
     digests = {}
     for name, path in paths.items():
         if path in storages:
-            digest = hashlib.sha256()
             try:
-                _add_pixels(digest, storages[path], path)
-                digests[name] = digest.hexdigest()
+                digests[name] = pixel_digest(storages[path], path)
             except (ValueError, OSError):  # on_bad_sample may skip it, on all machines alike
                 digests[name] = "damaged"
     return digests
