@@ -18,7 +18,6 @@ from vsr.engine import test as testing
 from vsr.engine import train as training
 from vsr.engine.all_stages import RecipeStage, read_stages, train_all_stages
 from vsr.engine.stages import check_repeated_test
-from vsr.engine.validating.tested_weights import names_weights, options_for_weights
 from vsr.processes import dist, logs, slurm
 from vsr.runs.checkpoints import step_of
 from vsr.runs.folder import read_log, run_root
@@ -28,6 +27,7 @@ from vsr.utils.precision import keeping_tf32
 from vsr.utils.records import Record
 from vsr.utils.seeds import keeping_random_state
 from vsr.weights.of_run import run_weights
+from vsr.weights.tested import names_weights, options_for_weights
 
 log = logging.getLogger(__name__)
 

@@ -70,6 +70,7 @@ def write_tiff(path: Path, pixels: np.ndarray, *, planes: bool = False, **form: 
         }
     ),
 )
+@pytest.mark.filterwarnings("ignore:Corrupt EXIF data")  # Pillow says so of some valid layouts
 def test_tiffs_of_all_layouts(tmp_path: Path, shape, most, orientation, white_is_0, form) -> None:
     stored = pixels = noise(shape, most)
     if white_is_0 and shape[2] == 1:

@@ -139,6 +139,7 @@ def test_photos_in_avif_and_cmyk_are_read_in_rgb(tmp_path: Path, name: str) -> N
     assert photo_header(tmp_path / name).size == (8, 4)
 
 
+@pytest.mark.filterwarnings("ignore:Corrupt EXIF data")
 def test_damaged_exif_loses_only_the_exif(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     Image.new("RGB", (8, 8)).save(tmp_path / "a.jpg", exif=b"Exif\0\0II*\0\x08\0\0\0\xff\xff" + b"\x87i" * 20)
     with caplog.at_level(logging.WARNING):

@@ -73,6 +73,7 @@ SHARED: dict[str, tuple[str, dict[str, Any], Callable[..., Any]]] = {
 
 
 @pytest.mark.parametrize("layout", SHARED)
+@pytest.mark.filterwarnings("ignore:`torch.jit:DeprecationWarning", "ignore::torch.jit.TracerWarning")
 def test_a_shared_file_restores_a_photo_by_one_command(
     layout: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -77,7 +77,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(given: argparse.Namespace) -> int:
     from vsr.config import load_options
     from vsr.engine.stages import for_test
-    from vsr.engine.validating.tested_weights import names_weights
     from vsr.inference.export import export_onnx, export_program, save_program
     from vsr.inference.players import export_for_players, for_players, write_script
     from vsr.media.array_settings import array_settings_of
@@ -86,6 +85,7 @@ def run(given: argparse.Namespace) -> int:
     from vsr.weights.files import ENTRY
     from vsr.weights.find import find_weights
     from vsr.weights.load import load_network
+    from vsr.weights.tested import names_weights
     from vsr.weights.trained_with import TrainedWith
 
     logs.setup()

@@ -44,7 +44,7 @@ def run(given: argparse.Namespace) -> int:
         from vsr.cli import launch
         from vsr.engine.stages import check_repeated_test
         from vsr.engine.test import measure_restored, test
-        from vsr.engine.validating.tested_weights import names_weights, options_for_weights
+        from vsr.weights.tested import names_weights, options_for_weights
 
     with launch.reporting() as outcome:
         if given.weights is not None:

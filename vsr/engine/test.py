@@ -28,7 +28,6 @@ from vsr.engine.validating.evaluate import EvaluationSet, evaluate
 from vsr.engine.validating.frame_pictures import frame_writer
 from vsr.engine.validating.restored_frames import RestoredFrames, find_restored
 from vsr.engine.validating.restored_names import place_digest, place_name
-from vsr.engine.validating.tested_weights import advice_on_runs
 from vsr.models.build import build_model
 from vsr.models.restoration import RestorationModel
 from vsr.models.restorer import OnFrame
@@ -51,6 +50,7 @@ from vsr.utils.devices import device_name
 from vsr.utils.records import Record
 from vsr.weights.find import find_checkpoint
 from vsr.weights.published import TABLE
+from vsr.weights.tested import advice_on_runs
 
 log = logging.getLogger(__name__)
 

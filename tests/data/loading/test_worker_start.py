@@ -157,6 +157,7 @@ class Unsendable(Dataset[int]):
         return int(self.function(item))
 
 
+@pytest.mark.filterwarnings("ignore:Got pickle error")
 def test_what_cannot_be_sent_is_forked_or_refused_where_the_method_was_asked_for(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:

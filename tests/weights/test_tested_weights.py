@@ -8,7 +8,7 @@ import yaml
 
 import vsr
 from vsr.cli.launch import test_main as run_test_main
-from vsr.engine.validating.tested_weights import options_for_weights
+from vsr.weights.tested import options_for_weights
 
 SHORT = {"train.total_iter": 2, "train.scheduler": None}
 SMALL = {"type": "MSRResNet", "num_feat": 4, "num_block": 1, "upscale": 2}
