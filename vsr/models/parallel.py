@@ -24,7 +24,10 @@ def parallel(network: nn.Module, device: torch.device, *, find_unused: bool = Fa
     return wrapper
 
 
-def _average_in_float64(_: None, bucket: torch_dist.GradBucket) -> torch.futures.Future[Tensor]:
+def _average_in_float64(
+    _: None,
+    bucket: torch_dist.GradBucket,  # type: ignore[name-defined]  # DDP checks this annotation
+) -> torch.futures.Future[Tensor]:
     """Average gradients so that the order of the sum does not show in float32.
 
     That order depends on a gradient's place in its bucket, and DDP arranges the buckets anew after its first step. So
