@@ -117,8 +117,9 @@ def load_network(
         state_size_multiple(network, option)
     channels = spec_of(network).input_channels
     trained = _settings(path, options)
-    for line in trained.lines():
-        log.info("%s: %s", path, line)
+    returns_frames = trained.prediction is None or trained.prediction.test_type == "nextframe"
+    if lines := trained.lines():  # a program shows only warnings, and would take differences for frames
+        log.log(logging.INFO if returns_frames else logging.WARNING, "%s: %s", path, "; ".join(lines))
     if trained.prediction:
         network.prediction_settings = trained.prediction  # type: ignore[assignment]
     elif spec_of(network).kind == "prediction":
