@@ -104,7 +104,7 @@ class Classifier(nn.Module):
         (lambda: build("VGGStyleDiscriminator"), "a discriminator. Take the weights of network_g"),
         (lambda: build("UNetDiscriminatorSN"), "a discriminator"),
         (lambda: build("SpyNet"), "an optical flow network"),
-        (lambda: build("MemoryPrediction"), "predicts the next frame"),
+        (lambda: build("MemoryPrediction"), "predicts frames"),
         (Flow, "Flow, which needs first and second"),
         (Classifier, "Does it restore images"),
         (lambda: "net_g_8.pth", r"got str. Load it: vsr.load_network"),

@@ -1,7 +1,6 @@
 """Find the weights that a run starts from or a test uses, by the stages of a recipe."""
 
 import logging
-import os
 from dataclasses import replace
 from pathlib import Path
 
@@ -17,7 +16,6 @@ from vsr.runs.identity import TRAINING, read_identity, start_of
 from vsr.runs.names import MODELS, OPTIONS
 from vsr.runs.status import status_of
 from vsr.weights.of_run import run_weights
-from vsr.weights.trained_with import completed
 
 log = logging.getLogger(__name__)
 
@@ -132,8 +130,7 @@ def _check_finished(named: StageOptions, before: Options, weights: Path, options
 def for_test(options: Options, *, named: bool | None = None) -> Options:
     """Return the options with the checkpoint to test or export in path.pretrain_network_g.
 
-    In a file with a section ``train`` that option names the start of the run, so the run's own weights replace it. A
-    range or a test_type that the options do not state becomes that of the checkpoint.
+    In a file with a section ``train`` that option names the start of the run, so the run's own weights replace it.
 
     Args:
         options: A checked option file.
@@ -142,12 +139,6 @@ def for_test(options: Options, *, named: bool | None = None) -> Options:
     Raises:
         FileNotFoundError: No checkpoint is named, and the run has no weights.
     """
-    options = _with_tested_weights(options, named=named)
-    weights = Path(str(options.path.pretrain_network_g))
-    return completed(options, weights) if os.path.isfile(weights) else options
-
-
-def _with_tested_weights(options: Options, *, named: bool | None) -> Options:
     path = options.path
     models = _models(options)
     started = run_options(run_root(options))

@@ -3,6 +3,7 @@
 import contextlib
 import functools
 import logging
+import os
 import tempfile
 from dataclasses import replace
 from pathlib import Path
@@ -15,6 +16,7 @@ from vsr.processes.transfer import broadcast_bytes
 from vsr.runs import names
 from vsr.runs.folder import is_of_run, root_of, run_root
 from vsr.utils.files import sha256
+from vsr.weights.trained_with import completed
 
 log = logging.getLogger(__name__)
 
@@ -30,7 +32,16 @@ def starting_weights(options: Options, earlier_stage: Options | None = None) -> 
 
 
 def for_test(options: Options, *, named: bool | None = None) -> Options:
-    """Return ``stages.for_test``; the weights of a run are rank 0's. All processes call it."""
+    """Return ``stages.for_test``; the weights of a run are rank 0's. All processes call it.
+
+    A range or a test_type that the options do not state becomes that of the checkpoint.
+    """
+    options = _with_tested_weights(options, named=named)
+    weights = Path(str(options.path.pretrain_network_g))
+    return completed(options, weights) if os.path.isfile(weights) else options
+
+
+def _with_tested_weights(options: Options, *, named: bool | None) -> Options:
     if not machines.are_several():
         return stages.for_test(options, named=named)
     chosen = None
