@@ -86,11 +86,11 @@ def test_a_forecast_without_the_future_is_the_prediction_of_a_test(test_type, ca
     records = vsr.test(options).records
     Path("sent/away").mkdir(parents=True)
     convert("experiments/run/models/net_g_2.pth", "sent/away/net.safetensors")
-    assert main(["restore", "today", "next", "--weights", "sent/away/net.safetensors"]) == 0
     caplog.clear()
     vsr.load_network("sent/away/net.safetensors")
     warnings = [record.getMessage() for record in caplog.records if record.levelno == logging.WARNING]
     assert any("it returns differences" in text for text in warnings) == (test_type == "subtract")
+    assert main(["restore", "today", "next", "--weights", "sent/away/net.safetensors"]) == 0
     for name in ("ahead_01.png", "ahead_02.png"):
         expected = cv2.imread(f"results/run/visualization/val/a/6/{name}")
         assert expected.std() > 0

@@ -73,11 +73,12 @@ def test_a_copy_a_conversion_and_a_state_restore_like_the_run_folder():
         assert "the range [0, 4095]" in " ".join(describe_use(file)) or file.name == "state.pth"
 
 
-def test_basicsr_loads_the_checkpoint_and_that_of_ordinary_pictures_has_only_networks():
-    network = vsr.build_network(OPTIONS["network_g"])
-    network.load_state_dict(torch.load(CHECKPOINT, weights_only=True)["params"], strict=True)  # as BasicSR does
-    vsr.train({**OPTIONS, "name": "plain", "arrays": {}})
-    assert list(torch.load("experiments/plain/models/net_g_2.pth", weights_only=True)) == ["params"]
+def test_basicsr_loads_the_checkpoint_whose_keys_are_all_networks():
+    content = torch.load(CHECKPOINT, weights_only=True)
+    assert list(content) == ["params"]
+    vsr.build_network(OPTIONS["network_g"]).load_state_dict(content["params"], strict=True)  # as BasicSR does
+    torch.save(content, "sent/away/again.pth")
+    assert vsr.load_network("sent/away/again.pth").array_settings.range == (0, 4095)
 
 
 def test_a_test_takes_the_range_of_its_checkpoint_and_warns_of_another(caplog):
@@ -128,7 +129,9 @@ def test_a_published_folder_keeps_the_range_and_its_card_states_it():
 
 
 def test_a_damaged_record_is_refused():
-    torch.save({**torch.load(CHECKPOINT, weights_only=True), "vsr": '{"arrays": {"range": [1]}}'}, "sent/away/a.pth")
+    content = torch.load(CHECKPOINT, weights_only=True)
+    content.vsr = '{"arrays": {"range": [1]}}'
+    torch.save(content, "sent/away/a.pth")
     with pytest.raises(ValueError, match=r"a\.pth: expected the range and the bands of its training"):
         vsr.load_network("sent/away/a.pth")
 

@@ -25,6 +25,7 @@ from vsr.runs.folder import by_step
 from vsr.runs.origin import weights_digest
 from vsr.utils.files import atomic_write, sha256
 from vsr.utils.trash import remove
+from vsr.weights.files import with_entries
 from vsr.weights.trained_with import TrainedWith
 
 log = logging.getLogger(__name__)
@@ -109,7 +110,10 @@ def finish_save(folder: RunFolder) -> Path | None:
         return None
     weights = {"params": model["network_g"], "params_ema": model["network_ema"]}
     weights = {name: dict(value) for name, value in weights.items() if value is not None}  # as ``model.weights`` gives
-    _write(folder.models / names.weights_name(step), {**weights, **TrainedWith.of(stored_options(content)).entries()})
+    _write(
+        folder.models / names.weights_name(step),
+        with_entries(weights, TrainedWith.of(stored_options(content)).entries()),
+    )
     if adversary is not None:
         _write(folder.models / names.weights_name(step, "d"), {"params": adversary["network"]})
     origins = {"resumed_from": content["resumed_from"]} if "resumed_from" in content else {}  # not in early versions
@@ -208,7 +212,7 @@ def _write_identity(folder: RunFolder, step: int) -> None:
 
 def save_weights(folder: RunFolder, model: RestorationModel, name: str) -> None:
     """Write ``models/<name>`` with ``params`` and ``params_ema``, the format of BasicSR, and with ``TrainedWith``."""
-    _write(folder.models / name, {**model.weights(), **TrainedWith.of(model.options).entries()})
+    _write(folder.models / name, with_entries(model.weights(), TrainedWith.of(model.options).entries()))
 
 
 def name_latest(folder: RunFolder, step: int) -> None:

@@ -78,7 +78,7 @@ _MEMBERS = (
 
 _TORCH_PICKLE = b"\x80\x02\x8a\nl\xfc\x9cF\xf9 j\xa8P\x19."  # start of files written by torch before 1.6
 _METADATA = {"written_by": "vsr"}  # of .safetensors files
-ENTRY = "vsr"  # of a checkpoint, or of its metadata; see ``vsr.weights.trained_with``
+ENTRY = "vsr"  # an attribute of a checkpoint, or a key of its metadata; see ``vsr.weights.trained_with``
 
 
 class Unread:
@@ -146,7 +146,7 @@ def read_file(path: Path, *, device: str = "cpu") -> Any:
 
 
 def read_entries(path: Path) -> Mapping[str, Any]:
-    """Return the entries of a checkpoint that are no networks, without reading its tensors; {} if it is unreadable."""
+    """Return the texts and numbers of a checkpoint, without reading its tensors; {} if it is unreadable."""
     try:
         if is_safetensors(path):
             with importlib.import_module("safetensors").safe_open(path, "pt") as file:
@@ -156,8 +156,21 @@ def read_entries(path: Path) -> Mapping[str, Any]:
         content = read_file(path, device="meta")
     except Exception:  # many kinds; reading the weights reports them
         return {}
-    entries = content if isinstance(content, dict) else {}
+    entries = {**content, **getattr(content, "__dict__", {})} if isinstance(content, dict) else {}
     return {key: value for key, value in entries.items() if isinstance(value, str | int)}
+
+
+def with_entries(networks: Mapping[str, Any], entries: Mapping[str, str]) -> dict[str, Any]:
+    """Return the content of a .pth file with texts for ``read_entries``.
+
+    Programs take every key of a checkpoint for a network. So the texts are attributes, like ``_metadata`` of a
+    state_dict.
+    """
+    if not entries:
+        return dict(networks)
+    content = OrderedDict(networks)
+    vars(content).update(entries)
+    return content
 
 
 def write_file(path: Path, weights: Mapping[str, Tensor], entries: Mapping[str, str] | None = None) -> None:
@@ -175,13 +188,13 @@ def write_file(path: Path, weights: Mapping[str, Tensor], entries: Mapping[str, 
             file.write(content)
     else:
         with atomic_write(path) as file:
-            torch.save({"params": dict(weights), **entries}, file)
+            torch.save(with_entries({"params": dict(weights)}, entries), file)
 
 
 def is_written_by_vsr(path: Path, content: Mapping[Any, Any]) -> bool:
     """Return whether any version of vsr has written a checkpoint, whatever its name is now.
 
-    Most .pth files have no mark, since some programs read all entries as networks; their form shows it. vsr saves plain
+    A .pth file has no mark, since other programs read all its entries as networks; its form shows it. vsr saves plain
     dicts into an open file, which torch 2.1 and later store as archive/byteorder and so on. BasicSR, NAFNet and
     FMA-Net save an OrderedDict to a path, after which torch names that folder.
     """
@@ -205,7 +218,7 @@ def holds(path: Path, weights: Mapping[str, Tensor], entries: Mapping[str, str] 
         return False
     if read_entries(path).get(ENTRY) != (entries or {}).get(ENTRY):
         return False
-    if isinstance(content, dict) and content.keys() - {ENTRY} == {"params"}:
+    if isinstance(content, dict) and content.keys() == {"params"}:
         content = content["params"]
     if not isinstance(content, dict) or content.keys() != weights.keys():
         return False

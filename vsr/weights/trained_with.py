@@ -1,7 +1,7 @@
 """What the tensors of a checkpoint do not show: how its data were scaled, and what a predictor returns.
 
-A checkpoint carries this as one JSON text: a .pth file beside ``params``, which other programs ignore, and a
-.safetensors file in its metadata. The checkpoint of a run on ordinary pictures has no such entry.
+A checkpoint carries this as one JSON text: a .pth file as an attribute of its dict, which other programs ignore, and a
+.safetensors file in its metadata. The checkpoint of a run on ordinary pictures has no such record.
 """
 
 import dataclasses
@@ -155,8 +155,8 @@ def stored_with(path: Path) -> TrainedWith | None:
         return TrainedWith.of(stored_options(entries)) if {"step", "draw", "options"} <= entries.keys() else None
     except (ValueError, TypeError, KeyError, AttributeError) as error:
         raise ValueError(
-            f"{path}: expected the range and the bands of its training in the entry '{ENTRY}', got something else "
-            f"({error}). Copy the file again, or remove the entry."
+            f"{path}: expected the range and the bands of its training in the record '{ENTRY}', got something else "
+            f"({error}). Copy the file again, or save only its tensors."
         ) from error
 
 
