@@ -378,7 +378,8 @@ def test_a_machine_comes_back_with_the_command_of_the_manual(tmp_path: Path, und
 def test_three_machines_resume_bit_for_bit(tmp_path: Path) -> None:
     roots = []
     for name in ("whole", "stopped"):
-        machines = [project(tmp_path / name)] * 3
+        machines = [*two_copies(tmp_path / name), project(tmp_path / name / "c")]
+        (machines[2] / "experiments").symlink_to(machines[0] / "experiments", target_is_directory=True)
         if name == "stopped":
             (machines[0] / "in_step_4").write_text("stop")
             succeed(machines, *TRAIN, by_srun=True)
