@@ -254,7 +254,9 @@ def test_plain_folders_compare_by_their_probes_or_else_by_their_source(lab):
     assert "not comparable" not in lab.text
     HARMFUL["helper"][0]()
     lab.table("experiments/b", trained("c", "network_g.width=6"))
-    assert "own_helpers.activate (b: `return F.relu(x)` in own_helpers.py; c: `return F.gelu(x)`" in lab.text
+    assert (
+        "own_helpers.activate (b: own_helpers.py has return F.relu(x); c: own_helpers.py has return F.gelu" in lab.text
+    )
 
 
 def test_a_run_continues_after_an_edit_and_records_only_one_that_matters(lab):
@@ -320,6 +322,8 @@ def test_a_run_of_an_earlier_version_is_checked_by_one_frame(one_run):
     as_earlier_version()
     HARMFUL["helper"][0]()
     assert "the first validation frame gets another" in one_run.refusal()
+    assert one_run.run("test", "-opt", f"{ROOT}/options.yml") == 0
+    assert "was trained with other code" in one_run.text
 
 
 def test_an_edit_of_a_first_stage_is_named_after_its_folder_is_gone(one_run):

@@ -121,7 +121,7 @@ def _with_lines(obstacle: Obstacle, one: Training, other: Training) -> Obstacle:
         return obstacle
     place, *lines = next((edit for edit in edits if edit[1] and edit[2]), edits[0])
     file = place.rpartition(",")[0]
-    ours, theirs = (f"`{each[0].strip()[:80]}` in {file}" if each else f"no such line in {file}" for each in lines)
+    ours, theirs = (f"{file} has {each[0].strip()[:80]}" if each else f"{file} lacks that line" for each in lines)
     return obstacle._replace(one=ours, other=theirs)
 
 

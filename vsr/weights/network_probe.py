@@ -17,7 +17,7 @@ from vsr.interfaces import outputs_of
 from vsr.processes import dist, logs
 from vsr.runs import names
 from vsr.runs.checkpoints import checkpoint_entries
-from vsr.runs.checks import last_good_sources
+from vsr.runs.checks import last_good_sources, read_checks
 from vsr.runs.code import all_sources, changed_lines, edited_definitions, has_all_files, present_code, vsr_digest
 from vsr.runs.folder import best_weights, is_of_run, newest_weights, root_of
 from vsr.runs.identity import Identity, read_identity
@@ -95,6 +95,9 @@ def warn_of_edited_network(weights: Path, options: Options, build: Build) -> boo
         return False
     root = root_of(weights)
     trained = read_identity(root)
+    checks = read_checks(root)
+    if trained.probe is None and not checks.overruled:  # a sweep may have given it one
+        trained = checks.versions(trained)[0]
     if trained.code is None:
         return _warn_of_old_digests(weights, trained, options, build)
     code = present_code(options)
@@ -109,7 +112,7 @@ def warn_of_edited_network(weights: Path, options: Options, build: Build) -> boo
     if agrees is False:
         log.warning(
             "%s: was trained with other code: network_g computes something else now, so these are not the run's "
-            "results. Undo the edit; the run's own files are in %s%s", weights, root / names.SOURCE, lines,
+            "results. To get those, undo the edit%s", weights, lines,
         )  # fmt: skip
     elif agrees is None and (edited := edited_definitions(trained.code, code, same_options=False)):
         log.warning(

@@ -13,6 +13,7 @@ from typing import cast
 from vsr.config import Options
 from vsr.config.sections.datasets import validation_keys
 from vsr.engine.identities import continued
+from vsr.engine.probing.earlier_runs import check_frame
 from vsr.engine.probing.prober import Prober, measuring_changes
 from vsr.engine.run_folder import RunFolder
 from vsr.processes import dist
@@ -29,7 +30,7 @@ from vsr.runs.code import (
     write_sources,
 )
 from vsr.runs.differences import code_difference, differences
-from vsr.runs.folder import newest_weights, root_of
+from vsr.runs.folder import is_of_run, newest_weights, root_of
 from vsr.runs.identity import Identity, read_identity, read_measuring, write_measuring
 from vsr.runs.probe import RESTORING, Probe
 from vsr.runs.status import status_of
@@ -190,10 +191,28 @@ def is_edited_network(weights: Path, options: Options) -> bool:
 
     They are if the user has kept the run for this code.
     """
-    if not warn_of_edited_network(weights, options, build_network):
+    if not is_of_run(weights):
         return False
     checks = read_checks(root_of(weights))
+    if not warn_of_edited_network(weights, options, build_network):
+        return not checks.accepted and _fails_first_frame(weights, options)
     return not (checks.overruled and any(version.code == present_code(options) for version in checks.accepted))
+
+
+def _fails_first_frame(weights: Path, options: Options) -> bool:
+    """Warn if the user's code no longer gives a run of an earlier version the values of its first validation frame."""
+    root = root_of(weights)
+    trained = read_identity(root)
+    if not trained.old_code or not present_code(options):
+        return False
+    frame = Prober().once("the first frame", lambda: check_frame(options, trained, root))
+    if frame is None or not frame.different or frame.only_metrics:
+        return False
+    log.warning(
+        "%s: was trained with other code: its first validation frame gets another %s now, so these are not the run's "
+        "results", weights, frame.different[0],
+    )  # fmt: skip
+    return True
 
 
 def record_test(root: Path, options: Options, keys: Sequence[str], weights: Path, *, edited_network: bool) -> None:

@@ -153,9 +153,11 @@ def _refuse(stale: Sequence[tuple[SweepRun, Comparison]]) -> None:
         by_cause.setdefault(cause, []).append(str(run.root))
     if by_cause:
         lines = "".join(f"\n  {and_more(roots, 3)}:\n    {cause}" for cause, roots in by_cause.items())
+        has_copies = all((run.root / names.SOURCE).is_dir() for run, _ in stale)
+        copies = f" Each run has a copy of your files in {names.SOURCE}/." if has_copies else ""
         raise ValueError(
             f"expected the runs that this sweep asks for, got {len(stale)} that were trained in another way:{lines}\n"
-            f"{WAYS_OUT} Each run has a copy of its files in {names.SOURCE}/."
+            f"{WAYS_OUT}{copies}"
         )
 
 
