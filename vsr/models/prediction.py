@@ -15,7 +15,7 @@ from vsr.interfaces import Array, Metric, spec_of
 from vsr.models.prediction_options import check_prediction
 from vsr.models.prediction_results import PredictionResults, write_pictures
 from vsr.models.prediction_rollout import Forecast, Rollout, as_frame, with_time
-from vsr.models.prediction_verdict import CONSTANT, COPY, LOSS, Contrast, judging_metric, log_verdict
+from vsr.models.prediction_verdict import CONSTANT, COPY, LOSS, Contrast, default_metric, judging_metric, log_verdict
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.restorer import OnFrame, Restore, Totals
 from vsr.models.samples import frame_keys
@@ -305,6 +305,9 @@ class PredictionModel(RestorationModel):
         higher = stated == "higher" if stated else metric in self.metrics and self.metrics[metric].higher_is_better
         log_verdict(set_name, totals, known, self.options, higher=higher, is_blank=self._is_blank.pop(set_name, False))
         return {f"{name} of {who}": value for who, found in known.items() for name, value in found.items()}
+
+    def selecting_metric(self, so_far: str | None) -> str | None:
+        return LOSS if so_far == LOSS else default_metric(self.options)
 
     def check_new_run(self, states: Path) -> None:
         if self.prediction.load:

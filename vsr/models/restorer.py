@@ -336,6 +336,10 @@ class Restorer(Model):
         """
         return {}
 
+    def selecting_metric(self, so_far: str | None) -> str | None:
+        """Return the metric that selects the best weights if val.best names none; ``so_far``: that of a resumed run."""
+        return next(iter(self.metrics), None)
+
     def check_new_run(self, states: Path) -> None:
         """Raise an error if a run must not start at step 0, although the folder ``states`` has no state."""
 

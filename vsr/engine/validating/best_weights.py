@@ -16,8 +16,6 @@ from vsr.engine.run_folder import RunFolder
 from vsr.engine.states import abandoned
 from vsr.engine.validating.definitions import higher_is_better
 from vsr.engine.validating.evaluate import EvaluationSet, evaluate
-from vsr.models.prediction import PredictionModel
-from vsr.models.prediction_verdict import LOSS, default_metric
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist
 from vsr.reports.results import Best, format_bests
@@ -76,10 +74,8 @@ class BestWeights:
         return Selection(self.selecting_set.name, self.model.options.val.best.metric or self._default_metric)
 
     def follow(self, state: ValidationState) -> None:
-        """Choose the metric for a run whose val.best names none. A resumed prediction keeps the metric ``loss``."""
-        if isinstance(self.model, PredictionModel):
-            is_by_loss = state.best is not None and state.best.metric == LOSS
-            self._default_metric = LOSS if is_by_loss else default_metric(self.model.options)
+        """Choose the metric for a run whose val.best names none."""
+        self._default_metric = self.model.selecting_metric(state.best.metric if state.best else None)
 
     def higher_is_better(self, metric: str) -> bool:
         return higher_is_better(self.model.options, self.model, metric)
