@@ -10,6 +10,7 @@ from typing import Any
 
 import torch
 from torch import Tensor, nn
+from torch.utils._pytree import tree_leaves
 
 from vsr._legacy.code_digests import edited_since
 from vsr.config import Options
@@ -83,7 +84,11 @@ def _output(network: nn.Module, inputs: Shapes) -> Reading:
         given[name] = torch.from_numpy(noise(shape, seed)).to(device) / 2 + 0.5
     positional = [given.pop(name) for name in list(given) if name.isdecimal()]
     with seeded(0):
-        return sketch([outputs_of(network.eval()(*positional, **given))["restored"]], FORWARD)
+        result = network.eval()(*positional, **given)
+    try:
+        return sketch([outputs_of(result)["restored"]], FORWARD)  # an output that was added for a figure is no change
+    except ValueError:  # only its model class knows which output is the picture
+        return sketch([each for each in tree_leaves(result) if isinstance(each, Tensor)], FORWARD)
 
 
 def warn_of_edited_network(weights: Path, options: Options, build: Build) -> bool:
