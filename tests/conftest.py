@@ -4,6 +4,7 @@ import atexit
 import gc
 import os
 import shutil
+import signal
 import socket
 import sys
 from collections.abc import Generator, Iterator
@@ -26,6 +27,11 @@ os.environ.setdefault("VSR_READ_WAIT", "1")  # seconds, not a minute, for folder
 gc.set_threshold(10_000, 5, 5)  # imports and the collection of tests make millions of objects
 torch.set_num_threads(1)  # the suite's sums must not depend on the machine's cores
 torch.set_flush_denormal(True)  # features of untrained networks are often that small, and take 60 times as long
+
+# A suite that is started in the background or by nohup inherits these signals as ignored, and vsr leaves them so.
+for name, handler in {"SIGINT": signal.default_int_handler, "SIGHUP": signal.SIG_DFL}.items():
+    if hasattr(signal, name) and signal.getsignal(getattr(signal, name)) == signal.SIG_IGN:
+        signal.signal(getattr(signal, name), handler)
 
 
 def _refuse_the_network(event: str, arguments: tuple[Any, ...]) -> None:

@@ -204,6 +204,25 @@ def alone() -> Iterator[None]:
         _alone = before
 
 
+@contextlib.contextmanager
+def hidden() -> Iterator[None]:
+    """Hide the process group from torch.distributed in this block, which only this process runs.
+
+    Unlike ``alone``, this covers the user's code: a call of ``all_reduce`` there would wait for the others in vain.
+    """
+    members = torch_dist.GroupMember
+    group, members.WORLD = members.WORLD, None
+    try:
+        yield
+    finally:
+        members.WORLD = group
+
+
+def is_one_of_several() -> bool:
+    """Return whether a launcher has started this process beside others, also within ``alone`` and ``hidden``."""
+    return int(os.environ.get("WORLD_SIZE", "1")) > 1
+
+
 def _together() -> bool:
     return torch_dist.is_initialized() and not _alone
 

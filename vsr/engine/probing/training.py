@@ -22,6 +22,7 @@ from vsr.engine.probing.samples import Sample, sample_readings, small, training_
 from vsr.interfaces import spec_of
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.optim import take_step
+from vsr.processes import dist
 from vsr.registry import MODELS
 from vsr.runs.probe import (
     BACKWARD,
@@ -107,6 +108,9 @@ def probe_training(options: Options, dataset: Any) -> Findings:
     device = torch.device("cpu")
     if has_own_step(options):
         found.unchecked[STEP] = f"{options.model_type} runs its own step"
+    elif dist.is_one_of_several() and options.model_type not in MODELS.table:
+        # Such a class may exchange data between the processes, or keep records by rank. Only rank 0 probes.
+        found.unchecked[STEP] = f"{options.model_type} has trained in several processes"
     else:
         device = _probe_model(options, samples, found)
     with found.trying(NETWORK):
