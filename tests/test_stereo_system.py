@@ -121,7 +121,7 @@ def prepared(tmp_path_factory: pytest.TempPathFactory) -> Path:
         assert f"{made}/patches_x{scale}: {count} patches of 3 pairs" in printed
     for kind, name in (("kitti2012", "KITTI2012"), ("kitti2015", "KITTI2015"), ("middlebury", "Middlebury")):
         prepare_stereo(kind, str(raw / name), str(made))
-    flickr = made / "test" / "Flickr1024"
+    flickr = made / "val" / "Flickr1024"
     for folder in (made / "patches_x2", made / "patches_x4", flickr / "hr", flickr / "lr_x2", flickr / "lr_x4"):
         make_lmdb(Recipe(str(folder), f"{folder}.lmdb", "tiles"))
     return root
@@ -138,7 +138,7 @@ def test_lmdbs_become_weights_and_one_table(
 ) -> None:
     monkeypatch.chdir(prepared)  # the option files name datasets/StereoSR
     made = Path("datasets/StereoSR")
-    flickr = made / "test" / "Flickr1024"
+    flickr = made / "val" / "Flickr1024"
     lmdb = [f"datasets.{key}.io_backend.type=lmdb" for key in ("train", "val")]
     lmdb += [f"datasets.train.dataroot_{root}={made}/patches_x{scale}.lmdb" for root in ("gt", "lq")]
     lmdb += [

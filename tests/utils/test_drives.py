@@ -1,6 +1,6 @@
 """Waiting for folders that are away."""
 
-import threading
+import itertools
 import time
 from pathlib import Path
 
@@ -14,6 +14,21 @@ from vsr.utils.drives import read_again
 def _short(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(drives, "_PAUSES", (0.01,))
     monkeypatch.setattr(drives, "_lost", set())
+    monkeypatch.delenv("VSR_READ_WAIT", raising=False)
+
+
+def until(file: Path, comes_back):
+    """Return a function that reads a file, whose folder comes back at the worst moment: just as a try has failed."""
+    tries = itertools.count(1)
+
+    def read() -> bytes:
+        try:
+            return file.read_bytes()
+        finally:
+            if next(tries) == 4:
+                comes_back()
+
+    return read
 
 
 def test_a_folder_that_comes_back_is_read(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
@@ -21,10 +36,7 @@ def test_a_folder_that_comes_back_is_read(tmp_path: Path, caplog: pytest.LogCapt
     file = tmp_path / "set/clip/0.png"
     file.write_bytes(b"pixels")
     (tmp_path / "set").rename(tmp_path / "elsewhere")
-    back = threading.Timer(0.1, lambda: (tmp_path / "elsewhere").rename(tmp_path / "set"))
-    back.start()
-    assert read_again(file.read_bytes, file) == b"pixels"
-    back.join()
+    assert read_again(until(file, lambda: (tmp_path / "elsewhere").rename(tmp_path / "set")), file) == b"pixels"
     assert f"{tmp_path / 'set'}: the folder is unavailable" in caplog.text
     assert f"{file}: readable again" in caplog.text
 
@@ -33,9 +45,7 @@ def test_an_empty_folder_is_a_drive_that_is_not_mounted(tmp_path: Path) -> None:
     (tmp_path / "drive").mkdir()
     (tmp_path / "other").mkdir()
     file = tmp_path / "drive/0.png"
-    back = threading.Timer(0.1, lambda: file.write_bytes(b"pixels"))
-    back.start()
-    assert read_again(file.read_bytes, file) == b"pixels"
+    assert read_again(until(file, lambda: file.write_bytes(b"pixels")), file) == b"pixels"
 
 
 def test_it_waits_only_once_for_a_missing_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

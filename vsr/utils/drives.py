@@ -30,7 +30,9 @@ def read_again(read: Callable[[], Result], path: str | Path) -> Result:
     Raises:
         OSError: From the last attempt, about ``wait_limit()`` seconds after the first one.
     """
-    began, tries = time.monotonic(), 0
+    began = time.monotonic()
+    tries = 0
+    with_folder = 0  # tries after which the folder was there; it may have come back just after a try
     while True:
         try:
             result = read()
@@ -38,7 +40,11 @@ def read_again(read: Callable[[], Result], path: str | Path) -> Result:
             raise
         except OSError as error:
             tries += 1
-            _wait(path, error, tries, time.monotonic() - began)
+            away = missing_part(os.path.dirname(os.path.abspath(path)))
+            with_folder = 0 if away else with_folder + 1
+            if away in _lost or with_folder >= _TRIES:
+                raise
+            _wait(away, error, tries, time.monotonic() - began)
         else:
             if tries:
                 log.error("%s: readable again after %.1f seconds", path, time.monotonic() - began)
@@ -46,11 +52,8 @@ def read_again(read: Callable[[], Result], path: str | Path) -> Result:
             return result
 
 
-def _wait(path: str | Path, error: OSError, tries: int, seconds: float) -> None:
-    """Pause before the next attempt, or raise ``error`` if another attempt is pointless."""
-    away = missing_part(os.path.dirname(os.path.abspath(path)))
-    if away in _lost or (not away and tries >= _TRIES):
-        raise error
+def _wait(away: str, error: OSError, tries: int, seconds: float) -> None:
+    """Pause before the next attempt; raise ``error`` if the folder ``away`` has been missing for too long."""
     if away and seconds >= wait_limit():
         _lost.add(away)
         raise error
