@@ -1,4 +1,3 @@
-import threading
 from pathlib import Path
 from typing import Any
 
@@ -128,13 +127,13 @@ def test_the_quick_order_of_names_is_the_natural_one() -> None:
     assert in_order(["10/x", "9/x", "9/\udcff"]) == ("9/x", "9/\udcff", "10/x")
 
 
-def test_a_frame_is_read_once_its_drive_is_back(write_clip: Any, storage: DiskStorage, tmp_path: Path) -> None:
+def test_a_frame_is_read_once_its_drive_is_back(
+    write_clip: Any, storage: DiskStorage, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     root = write_clip("gt", "a", count=1)
+    monkeypatch.setattr("vsr.utils.drives._wait", lambda *_: (tmp_path / "away").rename(root))
     path = str(root / "a/00000000.png")
     expected = storage.read(path)
     for read in (storage.read, storage.size):
         root.rename(tmp_path / "away")
-        back = threading.Timer(0.2, (tmp_path / "away").rename, (root,))
-        back.start()
         assert np.array_equal(read(path), expected if read == storage.read else expected.shape[:2])
-        back.join()
