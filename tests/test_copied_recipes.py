@@ -17,7 +17,6 @@ FIRST_STAGE = "edvr_m_x4_reds_wotsa.yml"
 @pytest.fixture(autouse=True)
 def _in_an_empty_folder(tmp_path, monkeypatch, caplog):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(logging.getLogger("vsr"), "propagate", True)
     caplog.set_level(logging.INFO, "vsr")
     Path("mine").mkdir()
 

@@ -1,6 +1,5 @@
 """A user's model class that has a name of vsr's is reported before the first step."""
 
-import logging
 import re
 
 import pytest
@@ -13,9 +12,8 @@ from vsr.registry import MODELS
 
 
 @pytest.fixture
-def build(tiny, caplog, monkeypatch):
+def build(tiny, caplog):
     """A function that builds a model class, and returns the warnings."""
-    monkeypatch.setattr(logging.getLogger("vsr"), "propagate", True)
 
     def build(kind, *, train=True):
         MODELS.register(kind)

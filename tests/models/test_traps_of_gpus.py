@@ -1,7 +1,5 @@
 """Faults and costs of PyTorch on CUDA that vsr avoids or reports. The CPU stands in for the GPU."""
 
-import logging
-
 import pytest
 import torch
 import torch.nn.functional as F
@@ -20,7 +18,6 @@ from vsr.ops import pooling
 def test_a_padded_pooling_in_channels_last_format_gets_one_warning(
     tiny, monkeypatch, caplog, pool, channels_last, warnings
 ):
-    monkeypatch.setattr(logging.getLogger("vsr"), "propagate", True)
     monkeypatch.setattr(pooling, "is_affected", lambda device: True)
     layout = torch.channels_last if channels_last else torch.contiguous_format
     model = vsr.build_model(tiny, "cpu")

@@ -22,7 +22,6 @@ from vsr.utils.disk_space import announce_need, in_blocks
 @pytest.fixture(autouse=True)
 def _in_an_empty_folder(tmp_path, monkeypatch, caplog):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(logging.getLogger("vsr"), "propagate", True)
     monkeypatch.setattr("vsr.utils.disk_space.size_text", str)  # whole bytes
     caplog.set_level(logging.INFO, "vsr")
 

@@ -55,7 +55,7 @@ def test_the_script_ends_with_the_lines_for_an_option_file(root: Path) -> None:
     before = tree(root)
     dry = run("--root", root, "--allow_incomplete", "--dry_run")
     assert dry.returncode == 0, dry.stderr
-    assert "300 files would go into" in dry.stderr
+    assert "for 300 files of " in dry.stderr
     assert "train_sharp_bicubic: 4 clips" in dry.stderr.replace("/X4", "")
     assert tree(root) == before
     done = run("--root", root, "--allow_incomplete", "--lmdb", "png", "--flow", "dis", "--workers", "0")

@@ -1,6 +1,7 @@
 """Probe what the code of a network computes, and warn if the weights of a run get other code than they had."""
 
 import contextlib
+import io
 import logging
 import math
 import warnings
@@ -39,10 +40,12 @@ TRAINED_OUTPUT = "output with the weights "  # and their digest
 
 @contextlib.contextmanager
 def unnoticed() -> Iterator[None]:
-    """Compute in this block with seed 0 and without TF32, and leave no trace in logs and random numbers."""
+    """Compute in this block with seed 0 and without TF32, and leave no trace on the screen, in logs or random numbers."""
     with seeded(0), tf32(False), logs.muted(logging.ERROR), dist.alone(), dist.hidden(), warnings.catch_warnings():
         warnings.simplefilter("ignore")
-        yield
+        printed = io.StringIO()  # what the user's code prints here would look like steps of the run
+        with contextlib.redirect_stdout(printed), contextlib.redirect_stderr(printed):
+            yield
 
 
 @torch.no_grad()
