@@ -65,7 +65,6 @@ def test_frames_on_channels_of_any_size_are_restored_as_by_vsr(name: str) -> Non
 @torch.no_grad()
 @pytest.mark.parametrize("fade", [False, True])
 @pytest.mark.parametrize("restarts", [False, True])
-@pytest.mark.filterwarnings("ignore:`isinstance.treespec:FutureWarning")  # PyTorch, as it copies its own program
 def test_frame_by_frame_with_the_state_is_the_whole_clip(restarts: bool, fade: bool) -> None:
     network, clip = Looking(restarts=restarts), torch.rand(1, 4, 3, 6, 8)
     played = for_players(network, state=True, fade=fade)

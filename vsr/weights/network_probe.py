@@ -40,7 +40,7 @@ TRAINED_OUTPUT = "output with the weights "  # and their digest
 
 @contextlib.contextmanager
 def unnoticed() -> Iterator[None]:
-    """Compute in this block with seed 0 and without TF32, and leave no trace on the screen, in logs or random numbers."""
+    """Compute in this block with seed 0 and without TF32; leave no trace on the screen, in logs or random numbers."""
     with seeded(0), tf32(False), logs.muted(logging.ERROR), dist.alone(), dist.hidden(), warnings.catch_warnings():
         warnings.simplefilter("ignore")
         printed = io.StringIO()  # what the user's code prints here would look like steps of the run
