@@ -4,6 +4,7 @@ import contextlib
 import gc
 import platform
 import re
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -91,7 +92,7 @@ def without_spilling(device: torch.device) -> Iterator[None]:
 
 def _left_of_addresses() -> Iterator[int]:
     """Yield what `ulimit -v` has left to this process, as some batch systems set it; nothing without that limit."""
-    if hasattr(psutil, "RLIMIT_AS"):  # Linux and FreeBSD
+    if sys.platform == "linux":
         process = psutil.Process()
         limit, _ = process.rlimit(psutil.RLIMIT_AS)
         if limit != psutil.RLIM_INFINITY:
