@@ -4,7 +4,6 @@ import contextlib
 import gc
 import platform
 import re
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -92,10 +91,10 @@ def without_spilling(device: torch.device) -> Iterator[None]:
 
 def _left_of_addresses() -> Iterator[int]:
     """Yield what `ulimit -v` has left to this process, as some batch systems set it; nothing without that limit."""
-    if sys.platform == "linux":
+    if hasattr(psutil, "RLIMIT_AS"):  # Linux and FreeBSD
         process = psutil.Process()
-        limit, _ = process.rlimit(psutil.RLIMIT_AS)
-        if limit != psutil.RLIM_INFINITY:
+        limit, _ = process.rlimit(psutil.RLIMIT_AS)  # type: ignore[attr-defined]  # on other systems
+        if limit != psutil.RLIM_INFINITY:  # type: ignore[attr-defined]
             yield max(0, limit - process.memory_info().vms)
 
 
