@@ -99,9 +99,8 @@ def fingerprint(dataset: Any) -> str | None:
     except TypeError as error:
         log.debug("no fingerprint: %s", error)
         return None
-    images.sort(key=lambda image: natural_key(image.key))
     digest, sizes = hashlib.sha256(), (set[str](), set[str]())
-    for image in spread(images, SAMPLED):
+    for image in _sampled(images):
         for path, found in zip(image.pair[:2], sizes, strict=True):
             if path is not None:
                 found.add(_add_pixels(digest, image.storage_of(path), path))
@@ -112,10 +111,16 @@ def fingerprint(dataset: Any) -> str | None:
 def decoded_files(dataset: Any) -> list[str]:
     """Return the files whose pixels are in the fingerprint of a data set."""
     try:
-        images = sorted(images_of(dataset), key=lambda image: natural_key(image.key))
+        images = images_of(dataset)
     except TypeError:
         return []
-    return [path for image in spread(images, SAMPLED) for path in image.pair[:2] if path is not None]
+    return [path for image in _sampled(images) for path in image.pair[:2] if path is not None]
+
+
+def _sampled(images: list[Image]) -> list[Image]:
+    """Return the images that a fingerprint decodes, in whatever order the set lists them."""
+    in_order = sorted(images, key=lambda image: natural_key(image.key))
+    return list(spread(in_order, SAMPLED))
 
 
 def pixel_digest(storage: Storage, path: str) -> str:

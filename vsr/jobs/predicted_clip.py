@@ -46,12 +46,17 @@ class PredictedClip(FrameFolder):
         self.bits = 16 if past.bits > 8 else 8
         self.icc_profile = pictures.icc_profile if pictures else None
         self.array = pictures.array if pictures else None
-        read = set(pictures.names[self._positions.start :]) if pictures else set()
-        for before, after, lost in gaps(pictures.names) if pictures else ():
+        if pictures:
+            self._warn_of_gaps(pictures)
+        log.info("%s: %s", self.path, predictor.describe(past.height, past.width))
+
+    def _warn_of_gaps(self, pictures: FrameFolder) -> None:
+        """Warn of missing frames between those that the network reads."""
+        read = set(pictures.names[self._positions.start :])
+        for before, after, lost in gaps(pictures.names):
             if before in read:
                 text = "%s: %s follows %s, with %d missing. The network takes them for neighbours"
                 log.warning(text, self.path, after, before, lost)
-        log.info("%s: %s", self.path, predictor.describe(past.height, past.width))
 
     def marks(self, number: int) -> TiffMarks | None:
         """Return the place of the last frame, which the predicted ones share."""
