@@ -28,15 +28,16 @@ class Chunk:
         frames: The branches run over these. x has the network's ``context`` around them, as far as the clip does.
         keep: The part of ``frames`` that is restored. Earlier frames only warm up the forward branches, later ones the
             backward branches.
-        states: For a forward branch the final state of the chunk before, for a backward branch that of the chunk
-            after. A branch without an entry starts as at the end of a clip. The loop does not change them.
+        states: The states by branch: for a forward branch the final state of the chunk before, for a backward branch
+            that of the chunk after. A branch without an entry starts as at the end of a clip. The loop does not change
+            them.
         start: Number of the first frame of x in the clip.
         depth: Run only the first ``depth`` branches; None: all. Frames are restored only if all branches run.
         exact: The final states must reproduce the whole clip, however large they are.
         offload: Features wait in CPU memory.
         report: Called after each update, with the branch, the index, and (frame, state); see ``updates``.
         left: See ``final_states``.
-        resident: With ``offload``, the features of the first ``resident`` frames stay on the device.
+        resident: The number of first frames whose features stay on the device with ``offload``.
         extras: The network's extra inputs, laid out like x.
         forward_only: Skip the backward branches, which is enough to warm up a network that is not ``coupled``.
     """

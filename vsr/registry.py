@@ -224,7 +224,7 @@ def importable(
 
     Args:
         package: The ``globals()`` of the package.
-        registries: Their built-in components become attributes of the package.
+        registries: The registries whose built-in components become attributes of the package.
         modules: Further attributes, each with its module.
     """
 

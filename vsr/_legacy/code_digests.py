@@ -72,8 +72,8 @@ class _File:
     """The top level of a source file.
 
     Args:
-        definitions: By name, the statements that define or change it.
-        imports: By name, the module and the name there, for each ``from ... import``.
+        definitions: The statements that define or change each name.
+        imports: The source module and the name there, for each ``from ... import``.
     """
 
     module: ModuleType

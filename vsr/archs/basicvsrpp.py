@@ -29,7 +29,7 @@ class SecondOrderDeformableAlignment(ModulatedDeformConv2d):
 
     Args:
         num_feat: c.
-        max_residue_magnitude: In pixels.
+        max_residue_magnitude: The largest learned offset, in pixels.
     """
 
     def __init__(self, *, num_feat: int, max_residue_magnitude: float) -> None:

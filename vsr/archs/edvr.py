@@ -45,7 +45,7 @@ def chosen_scale(scale: int | None, *, keeps_size: str = "", kept: bool = False)
 
     Args:
         keeps_size: The option with which a network's output has the size of the input.
-        kept: That option is set.
+        kept: Whether that option is set.
 
     Raises:
         ValueError: the network cannot enlarge so.

@@ -175,8 +175,8 @@ class FRMABlock(nn.Module):
     """Iterative feature refinement with multi-attention: refines features, flows, and what they fuse to.
 
     Args:
-        first_flow: There are no input flows yet: the first block of Net^D.
-        first_fused: There are no fused input features yet: the first block of either network.
+        first_flow: Whether there are no input flows yet: the first block of Net^D.
+        first_fused: Whether there are no fused input features yet: the first block of either network.
         degradation_aware: True for Net^R, which gets features of the degradation's kernels.
         others: See ``vsr.archs.fmanet.FMANet``.
     """
@@ -229,7 +229,7 @@ class FRMABlock(nn.Module):
             center: The initial features of the centre frames, (b, c, h, w).
             fused: (b, c, h, w), or None in a first block.
             flows: f, or None in Net^D's first block.
-            kernels: For Net^R: features of the degradation's kernels, (b*t, c, h, w).
+            kernels: The features of the degradation's kernels for Net^R, (b*t, c, h, w).
         """
         features = per_frame(self.rdb, features)
         centers = center[:, None].expand(-1, self.num_seq, -1, -1, -1).flatten(0, 1)

@@ -26,7 +26,7 @@ class LocalAvgPool2d(nn.Module):
 
     Args:
         window: Height and width of the window, in pixels of the features.
-        max_stride: For each axis, the maximum step of the fast approximation: it only evaluates every such pixel, at
+        max_stride: The maximum step of the fast approximation along each axis: it only evaluates every such pixel, at
             the first of 5, 4, 3, 2 that divides the side, and repeats the means. None: compute the exact mean.
     """
 

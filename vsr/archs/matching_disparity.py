@@ -26,8 +26,8 @@ class Match(NamedTuple):
     """Where each pixel is in the other view; both tensors are (2 * b, 1, h, w).
 
     Attributes:
-        disparity: Its column there minus its own, in pixels.
-        trust: From 0 where the views differ, as at an occlusion, to 1 where they agree.
+        disparity: The pixel's column in the other view minus its own, in pixels.
+        trust: The confidence, from 0 where the views differ, as at an occlusion, to 1 where they agree.
     """
 
     disparity: Tensor

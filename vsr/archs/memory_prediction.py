@@ -73,7 +73,7 @@ class UNetUp(nn.Module):
     """Levels of upsampling by 2 (nearest, then a convolution) and two convolutions; the last one makes the picture.
 
     Args:
-        channels: As in the encoder.
+        channels: The channels of each level, as in the encoder.
         extra: Additional input channels of each level, from the first one on.
         num_out_ch: Channels of the picture.
     """
@@ -135,7 +135,7 @@ class StaticMemory(nn.Module):
     result is conv1x1([u_0; o of the last hop]), or conv1x1(u_0) without hops.
 
     Args:
-        channels: Of the features.
+        channels: The channels of the features.
         embed_size: Channels of queries, keys and values.
         memory_size: Number of slots. If there are more sentences, the last ones are used; empty slots get no weight.
         hops: Number of reads; 0: no memory.
@@ -217,7 +217,7 @@ class MemoryPrediction(Network):
     Args:
         encoder: 'unet_conv' or 'resnet', and the decoder that belongs to it. The ResNet has no skips.
         channels: Channels of a frame, then of each level.
-        noskip: For each level: no skip connection and no memory.
+        noskip: Whether each level runs without skip connection and memory.
         input_size: Input frames ('sentences'); the last one is the query.
         memory_size: Memory slots; if there are more sentences, the last ones are kept.
         embed_size: Channels of the memory at the bottleneck.

@@ -76,7 +76,7 @@ class NAFBlockSR(nn.Module):
         channels: c.
         extraction: Type and arguments of the block.
         fusion: Type and arguments of the fusion; None: no fusion.
-        drop_out_rate: Of the block, if it has this argument.
+        drop_out_rate: The dropout rate of the block, if it has this argument.
     """
 
     def __init__(

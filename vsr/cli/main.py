@@ -103,7 +103,7 @@ def run_command(name: str, arguments: Sequence[str] | None = None, *, prog: str 
 
     Args:
         name: A key of ``COMMANDS``, not of a group.
-        arguments: Those after the name; None: those of the process.
+        arguments: The arguments after the name; None: those of the process.
         prog: Name of the command in ``--help``; None: the name of the script that was started.
     """
     module = _module(name)

@@ -158,8 +158,8 @@ class BasicsrView(Dataset[Any]):
     """A validation set as BasicSR's model classes read it: one of vsr's, or one of theirs with all its attributes.
 
     Args:
-        dataset: From ``build_dataset``.
-        section: Its options.
+        dataset: The data set, from ``build_dataset``.
+        section: The options of the data set.
         on_read: Called with the index of each sample before it is read.
     """
 

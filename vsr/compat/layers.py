@@ -35,7 +35,7 @@ def default_init_weights(
         module_list: One or several modules, including their submodules.
         scale: Factor on the weights.
         bias_fill: Value of all biases.
-        kwargs: For ``nn.init.kaiming_normal_``.
+        kwargs: Further arguments for ``nn.init.kaiming_normal_``.
     """
     modules = [module_list] if isinstance(module_list, nn.Module) else module_list
     for layer in [layer for module in modules for layer in module.modules()]:
@@ -212,8 +212,8 @@ def resize_flow(
 
     Args:
         size_type: What ``sizes`` contains: 'ratio' or 'shape'.
-        sizes: For height and width: factors, or the new sides.
-        interp_mode, align_corners: As in ``F.interpolate``.
+        sizes: The factors for height and width, or the new sides.
+        interp_mode, align_corners: The arguments of ``F.interpolate``.
     """
     if size_type not in ("ratio", "shape"):
         raise ValueError(f"size_type: expected 'ratio' or 'shape', got {size_type!r}.")

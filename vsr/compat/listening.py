@@ -51,7 +51,7 @@ class Listener:
     """Records the results of the metrics of val.metrics.
 
     Args:
-        metrics: By their names in val.metrics.
+        metrics: The metrics, by their names in val.metrics.
         on_value: Called with the name and the value of each result.
     """
 

@@ -37,9 +37,9 @@ class Rates:
     any class.
 
     Args:
-        model: For BasicSR, after its constructor.
+        model: A model written for BasicSR, after its constructor.
         optimizers: All of the model.
-        warmup_iter: Of the run.
+        warmup_iter: The warm-up steps of the run.
         fraction: The run's share of the steps that the schedulers were built for; they are advanced that much faster.
     """
 

@@ -15,7 +15,8 @@ class OwnCode:
 
     Attributes:
         classes: The class and its bases, without those of vsr.
-        independent: None of its bases is vsr's: it comes with a copy of BasicSR, and builds everything itself.
+        independent: Whether the class has no base from vsr: it comes with a copy of BasicSR, and builds everything
+            itself.
     """
 
     classes: tuple[type, ...]
@@ -81,9 +82,9 @@ def call(method: Callable[..., Any], *first: Any, step: int | str, known: Mappin
     """Call a method as the fork's own ``train.py`` would: forks differ in the number and order of arguments.
 
     Args:
-        method: Of a model.
+        method: A method of a model.
         first: The arguments that it always begins with.
-        step: For ``current_iter``, or the only required parameter of an unknown name.
+        step: The value for ``current_iter``, or the only required parameter of an unknown name.
         known: Values for parameters of these names.
 
     Raises:

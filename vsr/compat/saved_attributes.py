@@ -26,7 +26,7 @@ class SavedAttributes:
     """The attributes of a model that its training may change.
 
     Args:
-        model: For BasicSR, just built.
+        model: A model written for BasicSR, just built.
     """
 
     def __init__(self, model: Any) -> None:

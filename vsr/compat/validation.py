@@ -35,8 +35,8 @@ class OwnValidation:
     """Calls ``validation`` of a model on every process, as BasicSR's ``train.py`` and ``test.py`` do.
 
     Args:
-        model: For BasicSR.
-        code: Of its class.
+        model: A model written for BasicSR.
+        code: The code of the model's class.
         opt: The options that it was built with.
     """
 
@@ -178,7 +178,7 @@ class _Loader:
     """A loader as BasicSR's classes expect it. Some iterate over it, others index its ``dataset``.
 
     Attributes:
-        key: Of the sample that the model has taken last.
+        key: The key of the sample that the model has taken last.
     """
 
     batch_size = 1

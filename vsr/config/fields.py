@@ -131,7 +131,7 @@ def component(
     Args:
         registry: Name of the table, 'NETWORKS'.
         rest: The component's keys are in the section itself, not in a mapping below it.
-        default, affects, trait: As for ``option``.
+        default, affects, trait: The arguments of ``option``.
     """
     return _field(default, registry=registry, rest=rest, trait=Trait(affects=affects, **trait))
 

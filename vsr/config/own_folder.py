@@ -63,7 +63,7 @@ def results_root_of(folder: Path, name: str, experiments_root: str, results_root
 
     Args:
         folder: Where the run lies now.
-        name, experiments_root, results_root: As its options.yml states them.
+        name, experiments_root, results_root: The options, as the run's options.yml states them.
     """
     folder = Path(os.path.abspath(folder))
     inside = _short(folder / RESULTS)

@@ -17,8 +17,8 @@ class Figure:
     """What one source has published for one set.
 
     Args:
-        set: Its name in the recipe.
-        values: By the name of the metric in the recipe.
+        set: The name of the set in the recipe.
+        values: The published values, by the name of the metric in the recipe.
         protocol: How they were measured, in words.
     """
 
@@ -43,10 +43,10 @@ class Published:
     """The content of the file. Recipes are named as in ``vsr recipes list``.
 
     Args:
-        sets: By their names in the recipes.
-        figures: Of the network of each recipe.
-        bicubic: Of bicubic upsampling, for the recipes that have its sets and its protocol.
-        missing: For each recipe without figures, the reason.
+        sets: The test sets, by their names in the recipes.
+        figures: The published results of the network of each recipe.
+        bicubic: The published results of bicubic upsampling, for the recipes that have its sets and its protocol.
+        missing: The reason for each recipe that has no published results.
         degradations: How LQ was made, by the name of a folder that the recipes read it from.
     """
 

@@ -29,7 +29,8 @@ class Match:
 
     Args:
         changed: The options in which the test measures something else. If there are any, no figure applies.
-        figures, bicubic: Those of the set, with the test's names of the metrics, and without metrics that it lacks.
+        figures, bicubic: The published results of the set, with the test's names of the metrics, and without metrics
+            that it lacks.
         weights: The file name of the recipe's weights if the test has others; else ''.
         other_data: How the measured data differ from the published set. Then no figure applies.
     """

@@ -58,7 +58,7 @@ class Mark:
     Args:
         source: 'file:12', or the override '--set a.b=v'.
         path: The key as in the file, 'train.pixel_opt.loss_weight'; empty: the whole file.
-        line: From 1; 0 in an override.
+        line: The line number, from 1; 0 in an override.
         hint: The end of error messages, if the line has a character that is easily overlooked.
         empty: Nothing follows the key's colon in the file, not even null.
     """

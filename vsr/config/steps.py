@@ -56,7 +56,7 @@ def scale_steps(
     """Return the options of a training run with all numbers of steps multiplied, and a schedule that follows them.
 
     Args:
-        options: With a section train. They may have been scaled before.
+        options: Options with a section train. They may have been scaled before.
         factor: Steps of the result for each step of ``options``.
         interval: Gives the steps between logs, saves and validations. None: they stay.
         stretch_curve: Leave the arguments of the schedule, and run through its curve at another pace. This keeps its

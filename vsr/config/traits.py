@@ -29,9 +29,9 @@ class Declared:
     """A field of a section, or an argument of a component.
 
     Args:
-        default: None also if it has none.
-        trait: None: it says nothing.
-        table: Of vsr.registry, if it holds components.
+        default: The default value; None also if it has none.
+        trait: The declared trait; None: there is no trait.
+        table: The table of vsr.registry, if the value holds components.
     """
 
     hint: Any = Any
@@ -45,10 +45,10 @@ class Setting:
     """A key of the options, with its value and its trait.
 
     Args:
-        path: Its keys from the top level on; the entries of a list have their index as text.
-        value: None if it is absent.
+        path: The keys from the top level on; the entries of a list have their index as text.
+        value: The value; None if it is absent.
         trait: Complete: ``affects`` is never None.
-        declared: Its field or argument.
+        declared: The field or argument that declares the key.
     """
 
     path: tuple[str, ...]

@@ -166,7 +166,7 @@ def draw_stereo_regions(
     Args:
         size: (height, width) of a view.
         crop: (height, width) of the crops.
-        max_shift: In pixels; 0: the same columns.
+        max_shift: The largest shift, in pixels; 0: the same columns.
     """
     top, left = (int(rng.integers(0, side - part + 1)) for side, part in zip(size, crop, strict=True))
     lowest, highest = max(0, left - max_shift), min(size[1] - crop[1], left + max_shift)

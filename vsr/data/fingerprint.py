@@ -39,10 +39,10 @@ class Image(NamedTuple):
     """An image of a data set, in up to two versions.
 
     Args:
-        pair: Its files.
+        pair: The files of the image.
         reader: Reads them, and the sharp file unless ``sharp_reader`` is set.
         in_clip: Whether it is a frame of the clip in its key, 'CLIP/FRAME'.
-        sharp: Its sharp LQ file, if the set has both blurred and sharp LQ; not part of the fingerprint.
+        sharp: The sharp LQ file, if the set has both blurred and sharp LQ; not part of the fingerprint.
         sharp_reader: Reader of the sharp file; None: ``reader``.
     """
 

@@ -59,7 +59,7 @@ def read_stages(
 
     Args:
         last: The file of the command.
-        overrides: Of the command. An earlier stage gets those that are not specific to the last one.
+        overrides: The overrides of the command. An earlier stage gets those that are not specific to the last one.
         adapt: Changes the options of each earlier stage, as ``--debug`` does.
 
     Raises:
@@ -142,10 +142,11 @@ def train_all_stages(
     """Train the stages that are not finished, in order. The same call continues after an interruption.
 
     Args:
-        stages: From ``read_stages``.
+        stages: The stages, from ``read_stages``.
         fresh: Start all of them over; their folders are archived.
-        force: As for ``train``; and build on a finished stage that was trained in another way.
-        began: As for ``train``.
+        force: The argument of ``train``; it also lets a stage build on a finished stage that was trained in another
+            way.
+        began: The argument of ``train``.
 
     Raises:
         ValueError: A finished stage was trained with another budget, other options or other code.

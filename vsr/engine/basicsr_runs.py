@@ -30,7 +30,7 @@ def choose_state(folder: RunFolder, named: str | None) -> Path | None:
     """Return the state of BasicSR that a run continues from, if it has none of vsr yet. Call on rank 0 alone.
 
     Args:
-        folder: Of the run. Its ``resumed_from`` is set.
+        folder: The folder of the run. Its ``resumed_from`` is set.
         named: path.resume_state.
 
     Raises:

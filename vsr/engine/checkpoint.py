@@ -40,8 +40,8 @@ def save(folder: RunFolder, model: RestorationModel, options: Options, *, step: 
     a state without it is ignored, and a run that continues from a valid state finds its weights, too.
 
     Args:
-        folder: Of the run.
-        model: To save.
+        folder: The folder of the run.
+        model: The model to save.
         options: The run's, kept inside the state.
         step: Steps done.
         draw: Number of the next sample in the run's stream.
@@ -128,8 +128,8 @@ class Saver:
     All processes construct it and call ``save``; rank 0 writes, and all learn the outcome.
 
     Args:
-        folder: Of the run.
-        model: To save.
+        folder: The folder of the run.
+        model: The model to save.
         options: The run's, kept inside the states.
     """
 
@@ -184,7 +184,7 @@ def course(options: Options) -> dict[str, Any]:
     keys. Which options lead to these values is not listed here: their traits say it.
 
     Args:
-        options: With the numbers of steps scaled for this run (``scale_iterations``).
+        options: The options, with the numbers of steps scaled for this run (``scale_iterations``).
     """
     train = options.training
     return {

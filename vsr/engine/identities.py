@@ -27,9 +27,9 @@ def training_identity(model: RestorationModel, options: Options, data: Mapping[s
     ``RunRecorder`` adds the code.
 
     Args:
-        model: Its options have the numbers of steps of the run.
-        options: Of the run, unscaled.
-        data: By the key of each set.
+        model: The model, whose options have the numbers of steps of the run.
+        options: The options of the run, unscaled.
+        data: The record of each data set, by its key.
     """
     return Identity(
         options=to_data(options),

@@ -30,7 +30,7 @@ class EmergencyCheckpoint:
     change the weights, the run had diverged, or the disk does not accept the state.
 
     Args:
-        saver: Of the run.
+        saver: The saver of the run.
         step: Steps done when the block begins.
         draw_after: Returns the number of the first sample after a step, in the run's stream.
     """

@@ -69,9 +69,9 @@ def start_from(
     """Load the state from ``find_state`` into a model; without one, the weights that the run starts from.
 
     Args:
-        options: Of the run, unscaled.
+        options: The options of the run, unscaled.
         force: Allow learning rates that differ from the state's.
-        earlier_stage: As for ``starting_weights``.
+        earlier_stage: The argument of ``starting_weights``.
 
     Raises:
         ValueError: The learning rates of future steps, the network or the optimiser differ from the state's.
@@ -179,7 +179,7 @@ def _compare_course(
 
     Args:
         before: The ``checkpoint.course`` of the state at ``path``, which has done ``step``.
-        options: With the numbers of steps of the run.
+        options: The options, with the numbers of steps of the run.
         changes: Since that state.
     """
     now = checkpoint.course(options)
@@ -216,7 +216,7 @@ def changed_rates(before: Mapping[str, Any], now: Mapping[str, Any], steps: Iter
     """Describe the first of ``steps`` whose learning rate has changed, with both values; None if all are equal.
 
     Args:
-        before, now: As ``checkpoint.course`` returns them.
+        before, now: The two courses, as ``checkpoint.course`` returns them.
         steps: Future steps.
     """
     if before == now:

@@ -34,7 +34,7 @@ class RunFolder:
     Construct it on every process; rank 0 creates the folders, locks them and archives old ones.
 
     Args:
-        options: With name and location of the run.
+        options: The options with the name and location of the run.
         fresh: Start over: an existing folder is renamed, never deleted.
 
     Raises:
@@ -120,7 +120,7 @@ class ResultsFolder:
     results of the previous test stay in place.
 
     Args:
-        options: With name and location of the test.
+        options: The options with the name and location of the test.
 
     Raises:
         RuntimeError: Another process is testing in this folder.

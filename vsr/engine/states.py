@@ -119,7 +119,7 @@ def choose_state(folder: RunFolder, named: str | None, finish_save: Callable[[Ru
     """Return the state that a run continues from; None if it starts from the beginning. Call on rank 0 alone.
 
     Args:
-        folder: Of the run. Its ``resumed_from`` is set.
+        folder: The folder of the run. Its ``resumed_from`` is set.
         named: path.resume_state.
         finish_save: Completes the run's newest state if its save was interrupted.
 
@@ -258,7 +258,7 @@ def note_roll_backs(path: Path, roll_backs: list[dict[str, Any]]) -> None:
     """Record in a state that a run continues from it with lower rates; call on rank 0 alone.
 
     Args:
-        path: Of a valid state. It stays unchanged: the note goes into the file beside it, atomically.
+        path: The path of a valid state. It stays unchanged: the note goes into the file beside it, atomically.
         roll_backs: All of the run so far, as in ``RestorationModel.roll_backs``.
     """
     with atomic_write(names.description_of(path), "w") as file:

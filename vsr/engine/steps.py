@@ -31,15 +31,15 @@ class StepBatches:
     run that is resumed with its sizes.
 
     Args:
-        options: Of the run.
+        options: The options of the run.
         start: Steps done.
         draw: Number of the next sample in the run's stream.
 
     Attributes:
         stages: All of the run.
-        left: Those after ``start``, each with one of its samples; of a finished run the last one.
+        left: The phases after ``start``, each with one of its samples; of a finished run the last one.
         dataset: The training set of the current phase.
-        summed_terms: With train.fit_batch: the names of the loss terms that sum over a batch.
+        summed_terms: The names of the loss terms that sum over a batch; set with train.fit_batch.
     """
 
     def __init__(self, options: Options, start: int, draw: int) -> None:
@@ -193,7 +193,7 @@ class _Share(TrainSampler):
 
     Args:
         whole: The batches of all processes.
-        batches: Of one step, over all processes.
+        batches: The number of batches of one step, over all processes.
 
     Attributes:
         period: The number of steps after which the batches repeat without end; None: they do not.

@@ -60,11 +60,11 @@ class Subject:
     """What a test measures: a checkpoint, or the frames of another program.
 
     Args:
-        digest: Of the weights, or of the place of the frames.
-        step: Of the weights; None: unknown.
+        digest: The digest of the weights, or of the place of the frames.
+        step: The step of the weights; None: unknown.
         budget: How their training was shortened or stretched.
         frames: The other program's, by the key of each set.
-        restored_by: Where they are, and whether they are shifted in time; for captions.
+        restored_by: The place of the other program's frames, and whether they are shifted in time; for captions.
         edited_network: The weights are a run's, and the network no longer computes what it did in that run.
     """
 
@@ -139,7 +139,7 @@ def measure_restored(options: Options, restored: Path) -> dict[str, list[Record]
     """Measure frames that another program has restored, with the sets and metrics of an option file.
 
     Args:
-        options: Their network is not run, and needs no weights.
+        options: The options of the test. Their network is not run, and needs no weights.
         restored: A folder or a video, see ``find_restored``.
 
     Returns:

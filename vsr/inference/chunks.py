@@ -82,7 +82,7 @@ def windows(frames: Iterable[T], num_frame: int, padding: str, *, first: int = 0
     others fewer; so a window is yielded as soon as its last frame, or the end of the clip, has been read.
 
     Args:
-        frames: In order.
+        frames: The frames, in order.
         num_frame, padding: See ``generate_frame_indices``.
         first: Position in the clip of the first frame to yield a window for.
         start: Position in the clip of the first frame in ``frames``.

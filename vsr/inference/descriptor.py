@@ -30,7 +30,7 @@ class NetworkDescriptor:
 
     Attributes:
         network: The user's own object, with PyTorch's wrappers for several GPUs removed.
-        spec: Its facts, for inputs (b, [t,] c, h, w).
+        spec: The properties of the network, for inputs (b, [t,] c, h, w).
         required_extras: The extra inputs that have no default.
     """
 

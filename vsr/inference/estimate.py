@@ -31,7 +31,7 @@ class Workload:
         inputs: (b, c, h, w) or (b, t, c, h, w), on the network's device.
         context: The frames of a chunk that are not restored.
         loops: The network runs as a ``Loop``.
-        exact: Its states are stored on disk, and tiles are the last resort.
+        exact: Whether the network's states are stored on disk, so that tiles are the last resort.
     """
 
     inputs: Inputs
@@ -64,7 +64,7 @@ class MemoryEstimate:
 
     Args:
         trial: See ``Trial``.
-        side: Of the frames that are measured first.
+        side: The side of the frames that are measured first.
         host_room: Bytes of CPU memory that may be used.
     """
 

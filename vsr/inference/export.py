@@ -47,7 +47,7 @@ class Exported:
     Args:
         inputs: Shape of each input, such as '(batch, 5, 3, 4*height, 4*width)'; extra inputs with their names.
         step: Dynamic sides must be multiples of it; 0: the size is fixed.
-        opset: Of the ONNX model; 0 for a program.
+        opset: The operator set of the ONNX model; 0 for a program.
         checked_by: The runtime used for the comparison: 'torch', 'onnxruntime 1.31.1' or 'onnx.reference 1.23.2'.
         difference: Largest |result - network| over all comparisons, relative to the largest |network|, or to 1 if that
             is smaller.
@@ -100,7 +100,7 @@ def export_program(
         size: (height, width) of the input in pixels.
         batch: Batch size of the input.
         num_frame: Frames of the input for a clip network; a window network has a fixed number.
-        channels: Of the input; None: the network's attribute, else 3.
+        channels: The channels of the input; None: the network's attribute, else 3.
         dynamic: Axes that may change at run time: 'batch', 'size', or both. The number of frames is always
             fixed, because networks loop over them.
         tolerance: Maximum of ``Exported.difference``.
@@ -165,7 +165,8 @@ def export_onnx(
     Args:
         path: The file to write; it only appears after a successful comparison.
         opset: Version of ONNX's standard operators; 19 or more with DeformConv.
-        precision: Of weights, input and output: 'float32', or 'float16', which may differ by ``HALF_TOLERANCE``.
+        precision: The precision of weights, input and output: 'float32', or 'float16', which may differ by
+            ``HALF_TOLERANCE``.
         deform: The operator for deformable convolutions: 'DeformConv' or 'GridSample'.
         others: See ``export_program``.
 

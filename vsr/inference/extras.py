@@ -25,7 +25,7 @@ class Inputs:
     Attributes:
         lq: (..., c, h, w).
         extras: The extra inputs by name.
-        factors: For the extra inputs that are images, their size / the size of ``lq``.
+        factors: The size of each extra input that is an image / the size of ``lq``.
         per_frame: The names of the extra inputs that have the leading axes of ``lq``.
     """
 

@@ -53,7 +53,7 @@ class Planner:
     """Chooses and holds the plan for one network.
 
     Attributes:
-        tiling: That of the settings; the planner makes its tiles smaller if it allows that.
+        tiling: The tiling of the settings; the planner makes its tiles smaller if it allows that.
         offload, resident: See ``Chunk``.
         verbose: Also log a plan that changes nothing.
     """

@@ -161,7 +161,7 @@ def for_players(
     """Return a network in the layout of players, for ``export_for_players`` and ``write_script``.
 
     Args:
-        network: For images, windows or clips, grey or RGB.
+        network: A network for images, windows or clips, grey or RGB.
         num_frame: Frames that a clip network gets, and returns, at once; None: ``CLIP_FRAMES``.
         center_frame: A clip network returns only the centre frame, as a window network does.
         state: See ``WithState``; for recurrent networks that only look back.

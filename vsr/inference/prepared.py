@@ -22,7 +22,7 @@ class PreparedNetwork:
     """A twin of a network that shares its weights. Call ``twin`` only within ``computing``.
 
     Args:
-        network: On its device, see ``on_device``.
+        network: The network, on its device, see ``on_device``.
     """
 
     def __init__(self, network: AnyNetwork, settings: Settings) -> None:

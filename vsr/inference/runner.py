@@ -49,8 +49,8 @@ class Runner:
     keeps its plan for the memory from call to call.
 
     Attributes:
-        descriptor, spec: Those of the network.
-        device: Where it computes; None: where the frames are.
+        descriptor, spec: The descriptor and the properties of the network.
+        device: The device on which the network computes; None: where the frames are.
         num_frame: Length of a window; 1 for other networks.
     """
 

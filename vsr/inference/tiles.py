@@ -227,7 +227,7 @@ class Mosaic:
 
     Args:
         output: The name of the network's output to join.
-        dtype, device: Of the result; None: those that the network returns.
+        dtype, device: The type and device of the result; None: those that the network returns.
     """
 
     _total: Tensor

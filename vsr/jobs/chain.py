@@ -46,9 +46,9 @@ class Chain:
     """Networks of which each restores the result of the one before, clamped but not rounded.
 
     Args:
-        networks: At least one.
-        bicubic_share: Of the first network's result; see ``vsr.jobs.mixing``.
-        feed: Of the source; None: RGB without extra inputs.
+        networks: The networks, at least one.
+        bicubic_share: The share of bicubic enlargement in the first network's result; see ``vsr.jobs.mixing``.
+        feed: The feed of the source; None: RGB without extra inputs.
     """
 
     def __init__(
@@ -107,7 +107,7 @@ class Chain:
 
         Args:
             size: Height and width.
-            bits: Per channel, 8 or 16; or FLOAT_BITS for all bands of the result, as float32 in [0, 1].
+            bits: The bits per channel, 8 or 16; or FLOAT_BITS for all bands of the result, as float32 in [0, 1].
             features: A folder for ``exact``.
 
         Raises:

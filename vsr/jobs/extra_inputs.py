@@ -116,7 +116,7 @@ class ExtraInputs:
         Args:
             root: The folder of all sources.
             frames: The file names of the pictures; None for a video or an array.
-            alone: It is the only source, so that its files may lie directly in a folder.
+            alone: Whether this is the only source, so that its files may lie directly in a folder.
         """
         below = absolute(source).relative_to(absolute(root))
         if frames is None:

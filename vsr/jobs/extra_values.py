@@ -34,7 +34,7 @@ class ExtraValues:
 
     Attributes:
         name: The flag and the file or folder, for messages.
-        count: Of the entries; None: one serves all frames.
+        count: The number of entries; None: one serves all frames.
         stored: Yields the entries from one number up to another: pictures as RGB (h, w, 3) of uint8 or uint16, and
             arrays as float32 of any shape.
     """

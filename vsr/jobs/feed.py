@@ -22,7 +22,7 @@ class ExtraFrames:
 
     Attributes:
         read: Yields the entries from one number up to another.
-        factor: For maps (c, h, w), their size / the size of the source; None for other entries.
+        factor: The size of maps (c, h, w) / the size of the source; None for other entries.
     """
 
     read: Callable[[int, int], Iterator[Tensor]]
@@ -60,7 +60,7 @@ class Feed:
 
     Attributes:
         size: Height and width of the frames.
-        bands: Their number, if the frames are taken as they are; None: pictures in grey or RGB.
+        bands: The number of bands, if the frames are taken as they are; None: pictures in grey or RGB.
     """
 
     size: tuple[int, int] = (SIDE, SIDE)

@@ -33,7 +33,7 @@ class Forecast:
     """Watches the first restored frames of a clip, and then logs one line.
 
     Args:
-        name: Of the result.
+        name: The name of the result.
         chain: Restores the frames.
         frames: Number of all frames; None: unknown.
         done: Number of frames that an earlier job has restored.

@@ -40,16 +40,16 @@ class FrameFolder:
 
     Args:
         path: The folder; subfolders are ignored.
-        names: Of the frames; None: all pictures in the folder.
+        names: The names of the frames; None: all pictures in the folder.
         limit: See ``read_photo``.
         files: Reads them; None: arrays need no range.
 
     Attributes:
         frames: Number of frames.
-        width, height: Of every frame.
-        bits: Per channel, 8 or 16; if frames differ, all are read with 16.
-        names: Of the files.
-        icc_profile, array: Of the first frame, see ``Photo``.
+        width, height: The size of every frame.
+        bits: The bits per channel, 8 or 16; if frames differ, all are read with 16.
+        names: The names of the files.
+        icc_profile, array: The colour profile and array header of the first frame, see ``Photo``.
 
     Raises:
         ValueError: The folder has no pictures, or they differ in size.
@@ -157,11 +157,12 @@ class FrameSequence:
         overwrite: See ``ResultFolder``.
         wait: See ``claim_segments``: several processes may share the clip.
         files: Encodes the frames of a source of arrays.
-        suffix: Of the results in a folder; '': that of each source.
+        suffix: The suffix of the results in a folder; '': that of each source.
 
     Attributes:
-        bits: Per channel: 16 if the source has more than 8, and the format supports them; FLOAT_BITS for arrays.
-        work: For locks and features; removed when all frames are there.
+        bits: The bits per channel: 16 if the source has more than 8, and the format supports them; FLOAT_BITS for
+            arrays.
+        work: The folder for locks and features; removed when all frames are there.
 
     Raises:
         ValueError: A file of the user would be replaced, or the format is unknown.

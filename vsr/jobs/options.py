@@ -27,17 +27,17 @@ class FileOptions:
 
     Args:
         outscale, height, width: See ``Size``.
-        start, duration: Of an excerpt of a video or of frames, in seconds.
-        hdr, deinterlace: Of videos, see ``VideoSource``.
-        codec, crf, pix_fmt, lossless: Of videos, see ``plan_output``.
-        fps: Of pictures that become a video.
-        alpha: Of photos, see ``restore_photo``.
-        quality: Of JPEG and WebP, 1 to 100.
+        start, duration: The start and length of an excerpt of a video or of frames, in seconds.
+        hdr, deinterlace: Options for reading videos; see ``VideoSource``.
+        codec, crf, pix_fmt, lossless: Options for writing videos; see ``plan_output``.
+        fps: The frame rate of pictures that become a video.
+        alpha: The treatment of a photo's alpha channel; see ``restore_photo``.
+        quality: The quality of JPEG and WebP, 1 to 100.
         overwrite: See ``ResultFolder``.
         compare: Write a page that compares the results with bicubic enlargement, and of a video a second video.
         weights: The name of the network's weights, for advice.
         bands, range, lq_range, axes, clip: Replace those of the network's ``ArraySettings``.
-        frames_ahead, frame_interval: For a network that predicts frames: replace those of its training.
+        frames_ahead, frame_interval: Values that replace those of the training, for a network that predicts frames.
         extra: The extra inputs of the networks by name: each a folder, a video, a picture, an array or a number.
 
     Raises:

@@ -34,7 +34,7 @@ class Origin:
     The content of a pipe cannot be compared, so each pipe counts as a source that no other job has had.
 
     Args:
-        folder: Of the results.
+        folder: The folder of the results.
     """
 
     def __init__(self, path: Path, folder: Path) -> None:

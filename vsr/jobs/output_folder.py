@@ -33,8 +33,8 @@ class Entry:
     the ``clip_identity`` that is a word of their ``job_hash``.
 
     Args:
-        size: In bytes.
-        modified: In nanoseconds.
+        size: The size of the file, in bytes.
+        modified: The time of the last change, in nanoseconds.
         dates: The size and the date of each source.
     """
 

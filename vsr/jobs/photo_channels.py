@@ -65,7 +65,7 @@ def restore_pair(
     """Restore the two views of a stereo pair: jointly with a stereo network, separately with any other.
 
     Args:
-        left, right: Of one size.
+        left, right: The two views, of one size.
 
     Raises:
         ValueError: As in ``restore_photo``, or the views do not match.

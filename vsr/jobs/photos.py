@@ -49,10 +49,10 @@ class PhotoTask:
     """The state of one photo or pair.
 
     Args:
-        names: Of the results, relative to their folder.
+        names: The names of the results, relative to their folder.
         photos: The pictures: first as read, then as restored.
         error: The error, if any; further steps are then skipped.
-        headers: Of the sources.
+        headers: The headers of the sources.
         memory: The bytes that it needs.
     """
 
@@ -112,7 +112,7 @@ def restore_photos(
         files: Photos, or pairs of a left and a right view.
         target: A folder, or the result's file if there is one photo.
         root: Results are named after their sources' paths below this folder; None: the common parent of all.
-        suffix: Of the results, such as '.png'; '': that of each source.
+        suffix: The suffix of the results, such as '.png'; '': that of each source.
         quality: JPEG and WebP quality, 1 to 100.
         overwrite: See ``ResultFolder``.
         options: See ``restore_photo``.
@@ -341,7 +341,7 @@ def result_names(
     Args:
         sources: One photo or pair each.
         target: A folder, or a file if there is one photo.
-        suffix: Of the results; '': that of each source, or .png if photos cannot be written in its format.
+        suffix: The suffix of the results; '': that of each source, or .png if photos cannot be written in its format.
         root: Results are named after their sources' paths below this folder; None: the common parent of all.
 
     Raises:

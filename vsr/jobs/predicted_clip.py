@@ -26,7 +26,7 @@ class PredictedClip(FrameFolder):
     """The frames after ``past``, as float32 in [0, 1]. They are predicted when they are first read.
 
     Args:
-        feed: Of ``past``.
+        feed: The feed of ``past``.
 
     Raises:
         ValueError: The clip is too short for the network.

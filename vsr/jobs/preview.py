@@ -47,7 +47,7 @@ def preview(
     Large frames are cropped to the part with the finest detail before they are restored. The output is not written.
 
     Args:
-        networks: By their labels.
+        networks: The networks, by their labels.
         inputs, output, settings, how, options: See ``restore_files``.
             Without ``start`` the excerpt is in the middle of the video.
 

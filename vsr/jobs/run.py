@@ -79,7 +79,7 @@ def restore(
         network: The network, any function with the same signature, or weights as for `vsr restore --weights`.
         frames: A tensor (t, 3, h, w) or an iterable of (3, h, w): RGB, floating point in [0, 1] or uint8. Or numpy
             arrays: (t, h, w, 3), an image (h, w, 3), or an iterable of images. Or a file, a folder or a pattern.
-        output: For files, see ``restore_files``.
+        output: The destination, if the source is a file; see ``restore_files``.
         padding: How to fill windows beyond the clip's ends, see ``generate_frame_indices``.
         chunk: Frames that a clip network gets at a time. 0: all frames in memory; of a file, as many as fit.
         chunk_overlap: Frames in memory that neighbouring chunks share.
@@ -90,10 +90,10 @@ def restore(
         device: Device to compute on; a copy of a module runs there. None: that of the network's parameters.
         precision: 'float32', 'tf32' (GPUs only), 'bfloat16', 'float16', or 'auto': the fastest with a loss below
             0.01 dB.
-        more: For frames in memory, the network's ``extra_inputs``, such as ``mask=...``. For files, the options of
-            ``restore_files``, and extra inputs as paths or numbers; the networks in ``then`` may be names, too.
-            NumPy arrays hold the values of files: ``range``, ``lq_range``, ``axes`` and ``clip`` replace those of the
-            run.
+        more: Further arguments. For frames in memory, the network's ``extra_inputs``, such as ``mask=...``. For files,
+            the options of ``restore_files``, and extra inputs as paths or numbers; the networks in ``then`` may be
+            names, too. NumPy arrays hold the values of files: ``range``, ``lq_range``, ``axes`` and ``clip`` replace
+            those of the run.
 
     Returns:
         (t, 3, s*h, s*w), or an iterator of (3, s*h, s*w): floating point, not clamped, on the frames' device. For

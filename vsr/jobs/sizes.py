@@ -21,7 +21,7 @@ class Size:
 
     Args:
         outscale: Size of the result / size of the source.
-        height, width: In pixels. The picture keeps its shape: with both it is as large as fits into them.
+        height, width: The size in pixels. The picture keeps its shape: with both it is as large as fits into them.
 
     Raises:
         ValueError: A value is not above 0, or ``outscale`` is combined with a side.
@@ -50,7 +50,7 @@ class Size:
         """Return the height and width of the result of a source with these sides.
 
         Args:
-            scale: Of the network.
+            scale: The scale of the network.
             pixel_aspect: Width / height of a pixel of the source.
             step: A side that follows from a given one is a multiple of it.
         """

@@ -83,7 +83,7 @@ class WorkFolder:
 
         Args:
             finished: The result; the work of jobs that are newer than it stays.
-            others: False: the work of all other jobs stays.
+            others: Whether to remove the work of other jobs, too.
         """
         remove_tree(self.path, ignore_errors=True)
         for folder in self.others() if others else ():

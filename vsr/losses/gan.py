@@ -118,7 +118,7 @@ class MultiScaleGANLoss(GANLoss):
         Args:
             input: One output, or a list of them. An entry that is itself a list holds the features of a
                 discriminator's layers; the last one is its output.
-            target_is_real, is_disc: As for GANLoss.
+            target_is_real, is_disc: The arguments of GANLoss.
 
         Raises:
             ValueError: a list is empty.

@@ -69,8 +69,8 @@ class ArrayHeader:
     """What an array file holds, and in which form.
 
     Attributes:
-        frames: None for a single picture.
-        dtype: In native byte order.
+        frames: The number of frames; None for a single picture.
+        dtype: The type of the values, in native byte order.
         layout: The stored axes: hw, hwc, chw, thw, thwc or tchw.
         tiff_axes: tifffile's letters for them; '' for .npy.
         marks: The place of a GeoTIFF, and the size of the pixels.

@@ -36,7 +36,7 @@ class Clock:
         Near a jump, the packet's place in the file does not show on which side it belongs.
 
         Args:
-            time: Its stored time.
+            time: The stored time of the packet.
             after: Number of video packets before it in the file.
             expected: The steady time at which the packet before it ends; None: unknown.
         """
@@ -95,7 +95,7 @@ def steady_times(
     Args:
         times, packets, heard: See ``FrameIndex``.
         step: The duration of a frame, in units of the times.
-        unit: In seconds.
+        unit: The unit of the times, in seconds.
         recording: Whether times may also jump forward; in other files a long gap is a still picture.
     """
     known = [time for time in times if time is not None]

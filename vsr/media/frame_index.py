@@ -43,7 +43,7 @@ class FrameIndex:
         packets: The number of each frame's packet, in display order.
         times: The stored time of each frame, in units of the stream's time base; None: unknown.
         length: The stored duration of the last packet, in the same units; 0: unknown.
-        heard: For each packet, the length and the latest end of the sound since the packet before, in seconds.
+        heard: The length and the latest end of the sound between each packet and the one before, in seconds.
 
     Raises:
         ValueError: The file is not a video, or no frame can be decoded.

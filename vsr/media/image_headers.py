@@ -51,13 +51,13 @@ class Header(NamedTuple):
     """The content of an image header.
 
     Args:
-        height, width: Of the stored pixels.
+        height, width: The size of the stored pixels.
         trouble: Description of what vsr would lose by reading the file, except for alpha and bit depth; '': nothing.
         orientation: Exif orientation, 1 to 8: how to rotate or flip the stored pixels.
         needed: Minimum size of the complete file in bytes.
         turned: The decoder always returns the upright picture, whatever its flags and version.
         alpha: Whether it has an alpha channel, which may be opaque everywhere.
-        bits: Per channel; 8 for fewer that can be decoded.
+        bits: The bits per channel; 8 for fewer that can be decoded.
         grey: Whether it is stored as grey; OpenCV returns grey with alpha as colours.
         decoder: The library that reads this form correctly: opencv, pillow or tifffile.
         white: The decoder's value for white, if it is not the largest of its type; 0: that one is black.

@@ -19,7 +19,7 @@ class Directory:
     """A directory of a TIFF: numbers by tag.
 
     Args:
-        order: Of the bytes, as struct writes it.
+        order: The order of the bytes, as struct writes it.
         big: The file is a BigTIFF, whose counts and offsets have 64 bits.
         at: The position of the directory in the data.
     """

@@ -81,7 +81,7 @@ def read_image(path: str | Path, *, most_bits: int = 8) -> Frame:
     Grey images are expanded to three equal channels; an alpha channel that is opaque everywhere is dropped.
 
     Args:
-        most_bits: Per channel: 8, or 16 to return uint16 for files with 16 bits and uint8 for others.
+        most_bits: The most bits per channel: 8, or 16 to return uint16 for files with 16 bits and uint8 for others.
 
     Raises:
         FileNotFoundError: The file does not exist.

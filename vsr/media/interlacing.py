@@ -242,7 +242,7 @@ def film_times(times: Sequence[int], end: int, unit: Fraction) -> tuple[list[int
     Cycles of another rate than NTSC's keep their frames: DVDs mix telecined frames with frames of film.
 
     Args:
-        times, end: Of the stored frames, in units of ``unit`` seconds.
+        times, end: The times and the end of the stored frames, in units of ``unit`` seconds.
 
     Returns:
         The times and their end, in quarters of the unit; and the number of frames before each cycle and after the last.

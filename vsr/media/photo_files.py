@@ -174,7 +174,7 @@ def encode_photo(path: str | Path, photo: Photo, *, quality: int = QUALITY) -> b
     """Return the content of a photo's file.
 
     Args:
-        path: Its suffix selects the format. Unsupported properties are converted, see ``losses``.
+        path: The path, whose suffix selects the format. Unsupported properties are converted, see ``losses``.
         quality: 1 to 100, for JPEG (without chroma subsampling) and WebP; the other formats are lossless.
 
     Raises:

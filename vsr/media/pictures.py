@@ -100,7 +100,7 @@ class Pictures:
         keep_hdr: Keep transfer curve and primaries; False: convert HDR and wide gamuts to BT.709.
         quiet: Do not log that conversion.
         match: Match the fields of film before deinterlacing; the first is tff, bff or auto. None: do not.
-        shape: Of the video's first frame; None: that of the first one given.
+        shape: The shape of the video's first frame; None: that of the first one given.
     """
 
     def __init__(

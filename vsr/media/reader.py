@@ -204,7 +204,7 @@ def frames_between(path: Path, start: int, stop: int | None, timeline: Timeline 
     """Yield the frames from number ``start`` up to ``stop``, seeking to an earlier key frame if that is exact.
 
     Args:
-        timeline: Of the video, if known; None: read it if needed.
+        timeline: The timeline of the video, if known; None: read it if needed.
     """
     if start and not timeline:
         timeline = _timeline(path)

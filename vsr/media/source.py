@@ -48,8 +48,8 @@ class Track:
         codec: ffmpeg's name; '': unknown.
         metadata: language, title and others.
         disposition: ffmpeg's flags: default, forced ...
-        late: It begins too late for ffmpeg to find it, unless the file is opened with ``late_tracks``.
-        empty: It is announced, but contains no sound.
+        late: Whether the track begins too late for ffmpeg to find it, unless the file is opened with ``late_tracks``.
+        empty: Whether the track is announced, but contains no sound.
     """
 
     index: int
@@ -88,12 +88,12 @@ class VideoSource:
             picture per frame. fields: one per field. film: match the fields, and undo 3:2 pulldown.
 
     Attributes:
-        width, height: Of the upright frames, in pixels.
+        width, height: The size of the upright frames, in pixels.
         frames: The exact number of frames that ``read`` returns.
         times: Display time of each frame, ascending, in units of ``time_base``. If a constant frame rate was rounded to
             the file's time units, these are the exact times.
         end: End of the last frame, in the same units.
-        time_base: In seconds.
+        time_base: The unit of timestamps, in seconds.
         rate: Average frame rate.
         start: Time of the file's first audio or video data, in seconds.
         span: The seconds from and up to which the other tracks belong to the frames.
@@ -103,14 +103,15 @@ class VideoSource:
         colour: The tags of the stored frames.
         hdr: PQ or HLG if ``read`` returns HDR; None if it returns SDR.
         light: HDR metadata, if HDR is kept.
-        bits: Per stored value.
+        bits: The bits per stored value.
         interlaced: Whether the stored frames consist of two fields.
         treatment: What ``read`` does about fields; None: the video is progressive.
         damaged: Whether damaged frames have been met so far.
         captions: Whether the frames contain closed captions.
         alpha: Whether the first frame has transparent parts, or may have them in WebM. ``read`` ignores them.
         tracks: All other streams.
-        chapters, metadata, track_metadata: From PyAV, for the file and for the video stream.
+        chapters, metadata, track_metadata: The chapters and tags as PyAV reads them, for the file and for the video
+            stream.
 
     Raises:
         ValueError: The file is not a video, or damaged; or an option is unknown.

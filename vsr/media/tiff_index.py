@@ -30,8 +30,8 @@ class TiffIndex:
     """The one array of a TIFF file. It keeps no file open.
 
     Attributes:
-        axes: In tifffile's letters.
-        dtype: With the byte order of the file.
+        axes: The axes, in tifffile's letters.
+        dtype: The type of the values, with the byte order of the file.
         keyframe: The number of the page that describes all pages.
         block: The offset of the values, if they are one uncompressed block. Then there are no ``pieces``.
         pieces: (pages, 2, pieces of a page): the offsets and the byte counts of the strips or tiles.

@@ -37,7 +37,7 @@ class TiffMarks:
         size: The height and width of the pixels that they describe.
         geo: The place of a GeoTIFF.
         resolution: Pixels per unit, across and down.
-        resolution_unit: As in the tag: 1 none, 2 inch, 3 centimetre.
+        resolution_unit: The unit, as in the tag: 1 none, 2 inch, 3 centimetre.
         dialect: The kind of its description, if it has one of ImageJ or OME.
         calibration: The entries of that description that give units, and distances in space and time.
         no_data: The value of pixels without data, as GDAL states it.

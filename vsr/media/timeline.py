@@ -88,7 +88,7 @@ def make_timeline(times: Sequence[int | None], keys: Collection[int | None]) -> 
     """Return a timeline, or None if frames cannot be found by these times.
 
     Args:
-        times: Of all frames, in display order; None: unknown.
+        times: The times of all frames, in display order; None: unknown.
         keys: Times of the key frames.
     """
     known = tuple(time for time in times if time is not None)
@@ -120,7 +120,7 @@ def regular_times(times: Sequence[int], unit: Fraction, rate: Fraction) -> tuple
 
     Args:
         times: Rounded to whole units, such as the milliseconds of Matroska.
-        unit: In seconds.
+        unit: The unit of the times, in seconds.
     """
     tick = unit.numerator * rate.numerator
     frame = unit.denominator * rate.denominator

@@ -20,11 +20,11 @@ class ImageMetric(Metric):
 
     Args:
         definition: What the number means, printed beside it.
-        unit: Of the value; may be empty.
+        unit: The unit of the value; may be empty.
         crop_border: Pixels to ignore at each side.
         test_y_channel: Compare luma (BT.601, not rounded) instead of RGB.
-        input_order: Of the arrays given to a call: 'HWC' or 'CHW'.
-        left_only: Of a stereo pair measure the left view, without its first LEFT_MARGIN columns.
+        input_order: The order of the axes of the arrays given to a call: 'HWC' or 'CHW'.
+        left_only: Measure only the left view of a stereo pair, without its first LEFT_MARGIN columns.
     """
 
     decimals = 4  # to print

@@ -24,7 +24,7 @@ class Judged(DeviceMetric):
 
     Args:
         compare: The function; of (restored, target), or of restored alone.
-        settings: Of DeviceMetric.
+        settings: The arguments of DeviceMetric.
     """
 
     def __init__(self, compare: Callable[..., Tensor], **settings: Any) -> None:
@@ -139,7 +139,7 @@ class FID(Judged):
 
     Args:
         metric: FrechetInceptionDistance of torchmetrics.
-        settings: Of Judged.
+        settings: The arguments of Judged.
     """
 
     def __init__(self, metric: Any, **settings: Any) -> None:

@@ -38,7 +38,7 @@ class NIQE(DeviceMetric):
     Args:
         model: Means (36,) and covariances (36, 36) of the features of photographs.
         convert_to: 'y': luma of BT.601 with its offset; 'gray': OpenCV's grey.
-        crop_border, input_order, device: As in DeviceMetric.
+        crop_border, input_order, device: The arguments of DeviceMetric.
     """
 
     def __init__(

@@ -19,7 +19,7 @@ class FollowingMetric(Metric):
 
     Args:
         definition: What the number means; printed beside it.
-        input_order: Of arrays given to a call: 'HWC' or 'CHW'.
+        input_order: The order of the axes of arrays given to a call: 'HWC' or 'CHW'.
     """
 
     follows = True
@@ -74,7 +74,7 @@ def checked(restored: Array, target: Array | None, before: tuple[Array, Array] |
     """Return the previous and the current restored frame and, if there is ground truth, the same two frames of it.
 
     Args:
-        restored, target, before: As ``measure`` takes them.
+        restored, target, before: The frames, as ``measure`` takes them.
         name: The metric's, for error messages.
 
     Raises:

@@ -36,7 +36,7 @@ class SSIM(ImageMetric):
         whole_frame: Continue the image by its border pixels and average over all of it; else average
             over the pixels whose window lies inside.
         over_channels: Let the window reach over the channels too (3-D).
-        rest: As for ImageMetric.
+        rest: The arguments of ImageMetric.
     """
 
     def __init__(

@@ -43,8 +43,8 @@ class PairMetric(ImageMetric):
             disparity of the left view, float32 (h, w), NaN where unknown; the pixels that count, bool (h, w), at least
             one; and the number of disparities to search.
         what: What the number means; the border is added.
-        unit, crop_border, input_order: As for ImageMetric. The border applies to the left view and only to the final
-            value: matching and warping use the whole image.
+        unit, crop_border, input_order: The arguments of ImageMetric. The border applies to the left view and only to
+            the final value: matching and warping use the whole image.
         higher_is_better: False if lower values are better.
         max_disparity: The largest disparity to look for plus one, a multiple of 16; None: 128, or if the true disparity
             is known, enough for it.
@@ -192,7 +192,7 @@ def seen_in_both(disparity: Array) -> Array:
     """Return which pixels of the left view are visible in the right one, bool (h, w); see the module.
 
     Args:
-        disparity: Of the left view, (h, w) in pixels, from 0 on; NaN where it is unknown.
+        disparity: The disparity of the left view, (h, w) in pixels, from 0 on; NaN where it is unknown.
     """
     columns = np.arange(disparity.shape[1]) - disparity
     inside = columns >= 0
@@ -209,7 +209,7 @@ def warped(right: Array, disparity: Array, where: Array) -> Array:
 
     Args:
         right: The right view (h, w, c).
-        disparity: Of the left view, (h, w); each place must lie inside the right view.
+        disparity: The disparity of the left view, (h, w); each place must lie inside the right view.
         where: The n pixels, bool (h, w).
     """
     rows, columns = np.nonzero(where)
@@ -264,7 +264,7 @@ def calculate_bad_disparity(
 
     Args:
         threshold: Largest disparity error, in pixels, that still counts as correct.
-        crop_border, max_disparity, input_order: As in calculate_disparity_error.
+        crop_border, max_disparity, input_order: The same arguments as in calculate_disparity_error.
     """
     if not 0 < threshold < math.inf:
         raise ValueError(f"threshold: expected a number of pixels above 0, got {threshold}")
@@ -296,7 +296,7 @@ def calculate_warped_psnr(
         against: The left view that the warped right view is compared with. restored: the restored left view, which
             measures the consistency of the two views (blurred views are consistent, too). target: the GT left view.
         crop_border: Number of border pixels to ignore at each side of the left view.
-        max_disparity: As in calculate_disparity_error.
+        max_disparity: The same argument as in calculate_disparity_error.
         input_order: Order of the axes (height, width, channels) of the arrays that you pass when you call the metric
             from Python.
     """

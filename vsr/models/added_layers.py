@@ -40,7 +40,7 @@ class StrayLayers:
 
         Args:
             model: A ``RestorationModel``.
-            saves_itself: It has its own ``state_dict``.
+            saves_itself: Whether the model has its own ``state_dict``.
             refuses: Raise ValueError instead of a warning.
         """
         stray = {

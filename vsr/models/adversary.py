@@ -126,9 +126,9 @@ class Adversary:
 
         Args:
             restored, real: Images or clips of the same shape.
-            step: From 1.
+            step: The step, from 1.
             share: Factor on the gradient: 1 / number of micro-batches.
-            last: This is the step's last micro-batch: processes exchange gradients.
+            last: Whether this is the step's last micro-batch, in which the processes exchange gradients.
 
         Returns:
             Detached scalars: d_real and d_fake, the two losses, and the mean outputs out_d_real and out_d_fake;

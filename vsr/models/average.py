@@ -12,7 +12,7 @@ def update_ema(average: nn.Module, network: nn.Module, weight: Tensor) -> None:
 
     Args:
         average: Changed in place.
-        network: Of the same class.
+        network: A network of the same class.
         weight: Scalar on the device, 1 - decay; 0 leaves the parameters unchanged, without synchronising with the
             device.
     """

@@ -19,7 +19,8 @@ def keep_as_begun(options: Options, state: Mapping[str, Any] | None, *, force: b
     """Return the options with which a run continues.
 
     Args:
-        options: From the option file, which may be a corrected recipe, or a file whose translation was corrected.
+        options: The options from the option file, which may be a corrected recipe, or a file whose translation was
+            corrected.
         state: The training state that the run resumes from; None for a new run.
         force: Continue with the corrected settings.
     """

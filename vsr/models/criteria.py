@@ -26,9 +26,9 @@ def compute_terms(
     """Return the weighted terms of one loss, each summed over the outputs of its route.
 
     Args:
-        name: Of the loss in train.losses.
+        name: The name of the loss in train.losses.
         criterion: The loss; see ``vsr.interfaces.Loss`` for its three forms.
-        route: Its outputs.
+        route: The outputs that the loss gets.
         outputs: All outputs of the network.
         batch: A prepared batch, with the target of this loss as ``gt``.
         network: network_g.

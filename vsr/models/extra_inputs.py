@@ -20,7 +20,7 @@ class DefaultInputs:
     An input that the training samples have is never among them: validation would measure another task.
 
     Attributes:
-        names: These inputs, as far as ``see`` has found them.
+        names: The names of these inputs, as far as ``see`` has found them.
     """
 
     def __init__(self) -> None:
@@ -93,7 +93,7 @@ def per_frame(extras: Mapping[str, Any], lq: Tensor, windows: list[list[int]] | 
     Args:
         extras: Entries without frames are repeated for each frame.
         lq: The clips.
-        windows: For a window network: the indices of the window around each frame.
+        windows: The indices of the window around each frame, for a window network.
     """
     clips, length = lq.shape[:2]
     arranged = {}

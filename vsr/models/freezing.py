@@ -18,7 +18,7 @@ class Freezing:
 
     Args:
         network: The network to train.
-        options: None: nothing is ever frozen.
+        options: The option train.freeze; None: nothing is ever frozen.
 
     Raises:
         ValueError: A name matches no parameter, everything or nothing would be frozen, or ``until`` is

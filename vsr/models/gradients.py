@@ -61,7 +61,7 @@ class Gradients:
         """Undo the loss scale and clip, in place; return the norm before clipping, not finite if any value is not.
 
         Args:
-            gradients: Of all trained parameters, summed over micro-batches and averaged over processes.
+            gradients: The gradients of all trained parameters, summed over micro-batches and averaged over processes.
         """
         if not gradients:
             return torch.zeros((), device=self.device)

@@ -53,10 +53,10 @@ def check_measurable(metrics: Mapping[str, Metric], where: str, height: int, wid
     """Raise ValueError if frames are too small for a metric.
 
     Args:
-        metrics: By their names in val.metrics.
+        metrics: The metrics, by their names in val.metrics.
         where: The option of the data set, such as 'datasets.val', for error messages.
-        height: Of a restored frame, in pixels.
-        width: Of a restored frame, in pixels.
+        height: The height of a restored frame, in pixels.
+        width: The width of a restored frame, in pixels.
         video: The frames belong to clips; only then metrics that compare consecutive frames apply.
     """
     for name, metric in metrics.items():

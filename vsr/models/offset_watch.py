@@ -18,7 +18,7 @@ class OffsetWatch:
     Does nothing without options or without such layers.
 
     Args:
-        network: In training, already on the device.
+        network: The network in training, already on the device.
         options: The limit, and the action if it is exceeded.
     """
 

@@ -110,7 +110,7 @@ def check_equal_weights(network: nn.Module, option: str, step: int) -> None:
     """Raise ValueError on all processes if their parameters differ. Waits for the device.
 
     Args:
-        network: Of this process.
+        network: The network of this process.
         option: 'network_g' or 'network_d', for the message.
         step: The step that has just ended.
     """

@@ -117,7 +117,7 @@ class PredictionResults:
 
         Args:
             name: best_loss or last.
-            step: Of the network.
+            step: The step of the network.
             best_loss: Minimum of all validations of the run so far.
         """
         shown = write_pictures(self.model, self.dataset, self.folder / name)
@@ -212,7 +212,7 @@ def weight_pictures(weights: Mapping[str, list[Tensor]], size: tuple[int, int]) 
     """Visualise the weights of one sample: a picture for each level, hop and slot; see ``slot_pictures``.
 
     Args:
-        weights: By level, for each hop (1, m) or (1, m, h, w).
+        weights: The memory weights by level, for each hop (1, m) or (1, m, h, w).
         size: Height and width of a frame.
     """
     shown: Pictures = {}

@@ -20,10 +20,10 @@ class Forecast(NamedTuple):
 
     Args:
         frames: (b, n, c, h, w), not clamped.
-        outputs: Of the network. 'restored' is (b, n, c, h, w): the frames, or their differences to the last input
-            frame, or the flow to each from the frame before. The others are those of the first call.
+        outputs: The outputs of the network. 'restored' is (b, n, c, h, w): the frames, or their differences to the last
+            input frame, or the flow to each from the frame before. The others are those of the first call.
         of_inputs: The predictions of the input frames after the first, if they were asked for.
-        weights: Of the memories in the first call, if they were asked for.
+        weights: The weights of the memories in the first call, if they were asked for.
     """
 
     frames: Tensor
@@ -63,7 +63,8 @@ class Rollout:
 
         Args:
             network: The network, or a wrapper or a twin of it.
-            extras: Its extra inputs. Of those with an entry for each frame, predicted frames get the last one.
+            extras: The extra inputs of the network. Of those with an entry for each frame, predicted frames get the
+                last one.
             feed: Replaces each frame that the network reads again; None: it reads its own.
             with_weights, with_inputs: Passed to the first call.
         """

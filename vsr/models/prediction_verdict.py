@@ -53,7 +53,7 @@ def log_verdict(
     """Log how a validation compares with predictions without a network; warn if it has learned nothing.
 
     Args:
-        name: Of the set.
+        name: The name of the set.
         means: The network's totals, by metric.
         baselines: The totals of COPY, CONSTANT and others.
         higher: Whether higher values of the judging metric are better.

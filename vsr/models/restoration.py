@@ -158,8 +158,8 @@ class RestorationModel(TrainingParts):
         offset watch skips.
 
         Args:
-            batches: From the loader: one batch, or several to accumulate over.
-            step: From 1; determines the learning rate and random numbers.
+            batches: The batches from the loader: one batch, or several to accumulate over.
+            step: The step, from 1. It determines the learning rate and random numbers.
 
         Returns:
             Scalars on the device, not yet averaged over processes: each loss term by name,

@@ -328,7 +328,7 @@ class Restorer(Model):
 
         Args:
             set_name: Name of the set.
-            totals: Of the network.
+            totals: The totals of the network.
             baselines: Totals of ``baselines``, by name, and 'input' if the input was measured.
 
         Returns:

@@ -21,7 +21,7 @@ class Rounding:
     """How the frames of one set are measured: rounded if GT has 8 bits, and unrounded if it is finer.
 
     Attributes:
-        floats: For GT of floats. 'by grid': a frame is rounded if its GT lies on the grid of 8 bits.
+        floats: The rule for GT of floats. 'by grid': a frame is rounded if its GT lies on the grid of 8 bits.
         some_rounded, some_unrounded: What is known of the set's frames so far.
     """
 

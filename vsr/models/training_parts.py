@@ -322,7 +322,7 @@ class TrainingParts(Restorer):
 
         Args:
             dataset: The set.
-            key: Its key in ``datasets``.
+            key: The key of the set in ``datasets``.
             stop: Returns whether any process was asked to stop; all processes must call it alike.
             trial: Only one sample is needed, to find errors before the first step.
         """

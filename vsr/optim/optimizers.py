@@ -18,7 +18,7 @@ def check_parts(parts: Sequence[str] | str, names: Iterable[str], option: str) -
     """Return the parts of parameter names given by an option (one or several) as a list.
 
     Args:
-        parts: For example 'tsa' for all parameters with tsa in their names.
+        parts: The parts, for example 'tsa' for all parameters with tsa in their names.
         names: Names of the network's parameters.
         option: The option that contains the parts, for the error message.
 
@@ -50,7 +50,7 @@ def build_optimizer(
 
     Args:
         option: An optimiser as in an option file.
-        named_parameters: Of the network.
+        named_parameters: The parameters of the network.
         lr_mul: Part of a parameter's name -> factor; if several parts match, the longest one applies.
         slowed: (parts of names, factor): additional factors, all of which apply, for parameters whose names contain one
             of the parts; these parameters form a group of their own.
@@ -111,8 +111,8 @@ def load_by_name(
     Moments get the memory format of their parameters: the fused optimisers read both in the order of their memory.
 
     Args:
-        state: From ``state_by_name``; or without names, from an optimiser with one group per factor and the same
-            factors.
+        state: The state from ``state_by_name``; or one without names, from an optimiser with one group per factor and
+            the same factors.
         weights: The network's tensors by name, as saved with the state. Their memory format is the one in which the
             moments were computed; the moments' own strides do not always show it.
         option: The option that sets the optimiser, for error messages.

@@ -25,7 +25,7 @@ def build_schedule(option: Mapping[str, Any] | None, base_lr: float, warmup_iter
     Args:
         option: A scheduler as in an option file.
         base_lr: The optimiser's learning rate.
-        warmup_iter: Before this step the rate is base_lr * step / warmup_iter; -1: no warm-up.
+        warmup_iter: The end of the warm-up. Before this step the rate is base_lr * step / warmup_iter; -1: no warm-up.
 
     Raises:
         ValueError: an argument is unknown or out of range.

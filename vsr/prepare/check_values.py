@@ -21,7 +21,7 @@ class Values(NamedTuple):
     """What a file holds, before it is mapped to [0, 1].
 
     Args:
-        low, high: Of the finite values; infinite if there is none.
+        low, high: The range of the finite values; infinite if there is none.
         outside: The number of finite values outside the range.
         fault: Why a data set cannot use the values; '': it can.
     """

@@ -45,7 +45,7 @@ def contact_sheet(
         first: Position of the first frame to use.
         draws: Number of rows for each list, with different random values.
         seed: Random seed.
-        show_bands: Within ``reading_as("bands")``: the bands for red, green and blue; empty: the first three.
+        show_bands: The bands for red, green and blue within ``reading_as("bands")``; empty: the first three.
 
     Raises:
         FileNotFoundError: The clip does not exist.

@@ -22,7 +22,7 @@ def announce_images(
 
     Args:
         images: The number of all new images.
-        pixels: Their pixels, in total.
+        pixels: The pixels of these files, in total.
     """
     per_pixel = RAW_BYTES if lmdb == "raw" else _png_bytes_per_pixel(sources)
     unused_ends = images * BLOCK / 2

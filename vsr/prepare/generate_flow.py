@@ -86,8 +86,8 @@ def generate_flow(
         root: Folder of clips (images or videos), or their LMDB; the sharp frames in low resolution.
         folder: Target for the flows; None: see ``vsr.data.files.flow.default_flow_root``.
         method: 'dis' runs on the CPU and needs no weights; 'raft' runs in batches, on the GPU if there is one.
-        weights: For RAFT: path of raft-sintel.pth, raft-small.pth or other weights of RAFT.
-        iterations, bgr: For RAFT, see ``vsr.prepare.raft.raft_flows``.
+        weights: The path of raft-sintel.pth, raft-small.pth or other weights of RAFT.
+        iterations, bgr: The settings of RAFT; see ``vsr.prepare.raft.raft_flows``.
         distance, ends: Which pairs of frames get a flow, see ``vsr.data.files.flow.flow_pairs``.
         workers: Number of processes for DIS; 0: use only this one.
 

@@ -69,7 +69,7 @@ class CutSources(Sources):
     """Images of which parts are stored, each with its own key.
 
     Args:
-        parts: For each of ``images`` its parts, by key.
+        parts: The parts of each of ``images``, by key.
     """
 
     parts: tuple[Mapping[str, Region], ...] = ()
@@ -106,9 +106,9 @@ class ImageToStore(NamedTuple):
     """An image to store.
 
     Args:
-        key: Its key in the LMDB: its relative path without suffix; for a frame 'VIDEO/00000012'.
+        key: The key in the LMDB: the relative path without suffix; for a frame 'VIDEO/00000012'.
         path: The image, or its video, or the file from which it is made.
-        frame: For a decoded video frame its pixels in BGR; None: not read yet.
+        frame: The pixels of a decoded video frame, in BGR; None: not read yet.
         cut: The image and the part to store; None: all of ``path``.
     """
 

@@ -57,7 +57,7 @@ class Recipe:
         tile: Approximate side of a tile in pixels.
         level: Compression level of PNGs, 0 to 9; None: the fastest to read.
         only: A text file with the clips or images to include.
-        cut: For images that are cut into parts: the arguments of the cuts.
+        cut: The arguments of the cuts, if images are cut into parts.
     """
 
     root: str

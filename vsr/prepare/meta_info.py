@@ -28,8 +28,8 @@ def meta_info(root: str, *, kind: str = "auto", first: int = 0, every: int = 1) 
     Args:
         root: Folder of images, of clips (image folders) or of videos, at any depth; a video; or an LMDB.
         kind: images, clips, or auto: clips if there are videos, or images only in subfolders.
-        first: For images: index of the first one to take in each folder, from 0.
-        every: For images: take every Nth one in each folder.
+        first: The index of the first image to take in each folder, from 0.
+        every: Take every Nth image in each folder.
 
     Raises:
         FileNotFoundError: The root does not exist.

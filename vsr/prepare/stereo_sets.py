@@ -43,7 +43,7 @@ def prepare_flickr1024(
         root: The folder with Train, Validation and Test, which contain NNNN_L.png and NNNN_R.png; or its archive.
         middlebury: Middlebury's training pairs, which are halved; their patches come first, as in iPASSR.
         parts: Keys of FLICKR; empty: all existing ones.
-        lmdb, workers, dry_run: As in ``make_patches``.
+        lmdb, workers, dry_run: The arguments of ``make_patches``.
 
     Returns:
         Lines that describe the result or the plan.
@@ -104,7 +104,7 @@ def prepare_stereo(
         name: Name of the test set; None: that in TEST_NAMES, or the root's.
         train: Make patches; Middlebury's pairs are halved for them.
         scales: Scales of the patches; None: 4.
-        lmdb, workers, dry_run: As in ``make_patches``.
+        lmdb, workers, dry_run: The arguments of ``make_patches``.
 
     Returns:
         Lines that describe the result or the plan.

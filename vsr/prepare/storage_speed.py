@@ -37,7 +37,7 @@ class Speed:
 
     Args:
         storage: disk, lmdb png ...
-        seconds: Per sample, in one process, with everything in the page cache.
+        seconds: The time per sample, in one process, with everything in the page cache.
         set_bytes: Size of the whole data set, extrapolated.
     """
 
@@ -60,7 +60,8 @@ def compare(options: Options, folder: Path, *, images: int = 60, seconds: float 
     """Copy a part of an option file's training set into each kind of storage, and draw samples from all of them.
 
     Args:
-        options: For training; its data set must have the arguments dataroot_gt, dataroot_lq and io_backend.
+        options: The options of a training; its data set must have the arguments dataroot_gt, dataroot_lq and
+            io_backend.
         folder: An empty folder for the copies, on the disk with the training data.
         images: Approximate number of images to copy: whole clips, at least one.
         seconds: Measuring time per storage.

@@ -98,8 +98,8 @@ def plan_cuts(images: Mapping[str, Sequence[Path]], grid: Grid) -> list[list[Cut
     Only headers are read.
 
     Args:
-        images: By name, the files of an image; the first has the highest resolution, the others an integer fraction
-            of it. If its size is not a multiple, the remaining pixels are dropped, as in BasicSR's data sets.
+        images: The files of each image, by its name; the first has the highest resolution, the others an integer
+            fraction of it. If its size is not a multiple, the remaining pixels are dropped, as in BasicSR's data sets.
         grid: Positions of the cuts, in pixels of the first.
 
     Returns:
@@ -202,7 +202,7 @@ def extract_subimages(
             {}, or the name followed by x and the scale, as in DIV2K, whichever fits. The parts get the names of the
             first root.
         multiscale: Also cut each image at smaller sizes; see ``reduced_cuts``.
-        lmdb, workers, dry_run: As in ``write_cuts``.
+        lmdb, workers, dry_run: The arguments of ``write_cuts``.
 
     Returns:
         Lines that describe the result or the plan.

@@ -57,7 +57,7 @@ def init(timeout: float, device: str | torch.device | None = None) -> torch.devi
 
     Args:
         timeout: Seconds to wait for other processes before an error is raised.
-        device: As for ``choose_device``; 'cuda' is the GPU of this process's local rank.
+        device: The device, as for ``choose_device``; 'cuda' is the GPU of this process's local rank.
 
     Raises:
         ValueError: More processes than GPUs on this machine; or another process has failed before it came here.

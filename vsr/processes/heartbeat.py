@@ -23,7 +23,7 @@ class Heartbeat:
 
     Args:
         group: A gloo group of all processes, which nothing else uses.
-        timeout: Of that group, in seconds.
+        timeout: The timeout of that group, in seconds.
         on_loss: The thread calls it with ``timeout`` when it has lost another process.
     """
 

@@ -39,7 +39,7 @@ def meet(store: Store, rank: int, world_size: int, timeout: float, fault: str = 
     until every process has found its token in the answer and confirmed this with the token of rank 0.
 
     Args:
-        timeout: In seconds.
+        timeout: The timeout, in seconds.
         fault: The error with which this process has failed, if it comes only to report that.
 
     Raises:

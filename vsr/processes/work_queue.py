@@ -16,7 +16,7 @@ def claim_segments(
 
     Args:
         has: Returns whether a segment is complete, whichever process wrote it.
-        folder: For the locks. It may be removed once all segments are complete.
+        folder: The folder for the locks. It may be removed once all segments are complete.
         wait: Wait for the segments of other processes, and take over those of a killed one; False: skip them.
     """
     while True:

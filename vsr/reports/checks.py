@@ -151,8 +151,8 @@ def results_of(run: Run, weights: Path, digest: str, step: int | None) -> Run:
     """Return a run with the results of one checkpoint alone: those of its test, or else of a validation.
 
     Args:
-        digest: Of the weights that are taken from it.
-        step: Of the checkpoint in this run; None: it is from elsewhere.
+        digest: The digest of the weights that are taken from it.
+        step: The step of the checkpoint in this run; None: it is from elsewhere.
     """
     folder = test_folder(run)
     if folder and (test := read_run(folder, run.name)).measured and not _is_of_edited_network(test):

@@ -25,12 +25,13 @@ class Measured:
 
     Args:
         baseline: Totals of the unprocessed input, by metric; empty: not measured.
-        baseline_records: Its values for each frame.
+        baseline_records: The values of the baseline for each frame.
         beside: Kind of the baseline, a key of ``results.BESIDE``.
-        seconds: Per frame, to restore, measure and save it; None: unknown.
-        step: Of the weights; None: unknown.
+        seconds: The time per frame, to restore, measure and save it; None: unknown.
+        step: The step of the weights; None: unknown.
         data: Fingerprint of the set's files; '': unknown.
-        origin: None: unchecked, because an earlier version stored the values, or their file has changed since.
+        origin: The origin of the values. None: unchecked, because an earlier version stored the values, or their file
+            has changed since.
         checkpoint: File name of the weights of a test.
         logged: The totals of a validation in log.jsonl, which has no records.
     """
@@ -68,7 +69,7 @@ def write_about(
     """Write what the csv files of a folder lack: definitions, directions, seconds per frame, origins.
 
     Args:
-        cost: Of the measured network.
+        cost: The cost of the measured network.
         restored_by: Where the frames were, if another program has restored them.
         budget: How the run of the tested weights was shortened or stretched.
     """
@@ -110,7 +111,7 @@ def read_measured(folder: Path, *, pooled: bool = False) -> dict[str, Measured]:
     """Read the csv file of each set in a folder; skip other csv files, and those of sets that a run has dropped.
 
     Args:
-        folder: Of a test, or ``validation`` in a run folder.
+        folder: The folder of a test, or ``validation`` in a run folder.
         pooled: Totals are means over all frames; ``measured.json`` overrides this.
     """
     about = read_about(folder)

@@ -56,7 +56,7 @@ def publish(run: Run, folder: Path, *, licence: str, weights: Path | None = None
 
     Args:
         folder: New, or empty.
-        licence: Of the weights, as an SPDX identifier such as 'cc-by-4.0'.
+        licence: The licence of the weights, as an SPDX identifier such as 'cc-by-4.0'.
         weights: The checkpoint; None: that of ``vsr.weights.of_run.run_weights``.
 
     Raises:
@@ -140,10 +140,10 @@ def model_card(
     """Return the model card: purpose of the network, usage, results, data and licence.
 
     Args:
-        options: As they are shared.
+        options: The options, as they are shared.
         report: Whether report.html is published.
-        results: Those of these weights, from ``results_of``; None: there are none.
-        step: Of the weights; None: unknown.
+        results: The results of these weights, from ``results_of``; None: there are none.
+        step: The step of the weights; None: unknown.
         folder: Name of the published folder; None: that of the run.
     """
     network = options["network_g"]["type"]

@@ -55,7 +55,7 @@ class Run:
 
     Args:
         name: Label among the other runs.
-        root: Its folder.
+        root: The run folder.
         options: All those of its identity, as dicts and lists; empty if they are unknown.
         training: Logged values of training steps, by name: losses, 'lr', 'time' (seconds per step) ...
         validation: Validation curves by set and metric.
@@ -63,15 +63,15 @@ class Run:
         definitions: Exact definitions of metrics, by name; empty if the run does not have them.
         described: Description of each metric from the options, by name.
         higher: Whether a higher value is better, by metric, as far as the run states it.
-        samples: Per step; None: unknown.
+        samples: The samples per step; None: unknown.
         validations: Set and totals of every logged validation.
-        course: Those by set, without the ones that a return to an earlier step has replaced.
-        cost: Of the measured network; None: an earlier version stored the results.
-        restored_by: For a test of another program's frames: where they were.
+        course: The validations by set, without the ones that a return to an earlier step has replaced.
+        cost: The cost of the measured network; None: an earlier version stored the results.
+        restored_by: The place of the frames, for a test of another program's frames.
         budget_note: How the length of the training differs from its recipe's; '': it does not.
         identity: What the run is, as far as its folder has recorded it.
-        membership: Its place in a sweep; for a test, that of the run whose weights it has measured.
-        trained_by: For a test that stands for a training run: that run.
+        membership: The run's place in a sweep; for a test, that of the run whose weights it has measured.
+        trained_by: The training run that a test stands for.
     """
 
     name: str

@@ -66,7 +66,7 @@ def training_obstacles(one: Run, other: Run, *, same_row: bool) -> list[Obstacle
     """Return how two runs were trained differently; what either has not recorded is no difference.
 
     Args:
-        same_row: They are seeds of one variant, so nothing else may differ.
+        same_row: Whether the runs are seeds of one variant, so nothing else may differ.
     """
     found = list(_of_trainings(one.trained, other.trained, same_row))
     if one.restored_by or other.restored_by:

@@ -44,10 +44,10 @@ def save_frame(path: Path, frame: Array, like: Source | None, reading: Reading, 
     ``marks`` a TIFF.
 
     Args:
-        path: With the suffix .png, which is replaced for arrays.
+        path: The path with the suffix .png, which is replaced for arrays.
         frame: (h, w, c): uint8, uint16, or floats in [0, 1].
-        like: That file; None: the data set names no files.
-        reading: From ``reading_of_results``.
+        like: The file of the data set; None: the data set names no files.
+        reading: The way of reading, from ``reading_of_results``.
         marks: The place and the calibration of the frame.
     """
     rules = reading.rules()

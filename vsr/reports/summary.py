@@ -45,8 +45,8 @@ class Results:
         alone_means: What the network got then.
         reference: Reference of disparity metrics, a key of ``vsr.reports.results.REFERENCES``.
         definitions: Each metric's exact definition, by its name, in the order of the columns.
-        higher_is_better: By metric; missing: True.
-        seconds: Per frame, to restore, measure and save it.
+        higher_is_better: Whether higher values are better, by metric; missing: True.
+        seconds: The time per frame, to restore, measure and save it.
         examples: Pictures for the report.
         origin: The weights and the conditions of these values; only rank 0 knows it.
     """

@@ -22,8 +22,8 @@ class Training:
     """The training of measured weights.
 
     Args:
-        identity: Of the training run; empty for weights from elsewhere.
-        step: To which it has come; None: unknown.
+        identity: The identity of the training run; empty for weights from elsewhere.
+        step: The step that the training has reached; None: unknown.
         cut_by: Why that is not the planned end; '': it is, or val.early_stop has chosen it.
         stopped_at: The step at which val.early_stop has ended it.
         root: The run folder, if it is at hand, and still holds this training.

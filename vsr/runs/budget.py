@@ -20,11 +20,11 @@ class Budget:
         recipe_steps: train.total_iter, after train.scale_iterations.
         steps: What train.fraction or train.hours make of it.
         ended_at: The last step of a run that `vsr train --finish` ends earlier.
-        fraction, hours: These options.
-        min_val_freq, min_save_freq: With hours: the shortest intervals at which the time suffices.
-        seconds: With hours: the forecast of the run's time.
-        shared_with: With hours: the names of all stages that share them.
-        measured_for: With hours: a digest of the options and processes whose speed was measured.
+        fraction, hours: The options train.fraction and train.hours.
+        min_val_freq, min_save_freq: The shortest intervals at which the time suffices; set with hours.
+        seconds: The forecast of the run's time; set with hours.
+        shared_with: The names of all stages that share the hours.
+        measured_for: A digest of the options and processes whose speed was measured; set with hours.
     """
 
     recipe_steps: int

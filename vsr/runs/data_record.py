@@ -16,7 +16,7 @@ class DataRecord:
         blocks: Digest of a sample of their bytes; '': unknown.
         pixels: The fingerprint of the set, which decodes a sample of its images; '': unknown.
         decoded_sizes: Digest of the sizes of those images' files.
-        all_decoded: That sample is the whole set.
+        all_decoded: Whether that sample is the whole set.
     """
 
     samples: int

@@ -41,8 +41,8 @@ class Difference:
         key: The key path of an option, or words around one: 'the data of datasets.train'.
         before, now: The values of the first and of the second run, as plain data; None: not set.
         words: What follows the key in a message, if the values would say nothing.
-        of_code: It lies in the code, of this run or of an earlier stage.
-        is_unchecked: That code was edited, and nothing shows whether it matters.
+        of_code: Whether the difference lies in the code, of this run or of an earlier stage.
+        is_unchecked: Whether that code was edited, and nothing shows whether it matters.
     """
 
     part: Part

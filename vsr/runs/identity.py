@@ -32,9 +32,9 @@ class Start:
     """The weights that a run started from, or that a test measured.
 
     Args:
-        digest: Of their content; NO_WEIGHTS: the run started from random ones.
+        digest: The digest of the weights; NO_WEIGHTS: the run started from random ones.
         run: The identity of the run that trained them, such as a first stage; None: they lie in no run folder.
-        cut_at: Their step, if that run had not finished, or they are a checkpoint from before its end.
+        cut_at: The step of the weights, if that run had not finished, or they are a checkpoint from before its end.
         fits: Whether a training has loaded all of them, but for whole parts as stages add and drop them; None: unknown.
     """
 
@@ -57,10 +57,10 @@ class Identity:
     """What a run or a test is. A part that is None or empty is unknown, as in earlier versions, and differs from none.
 
     Args:
-        options: With which its newest steps were trained, and its results measured, as plain data.
-        steps: Its last step, after every scaling.
-        samples: Per step, over all processes.
-        data: By the key of each set.
+        options: The options with which the newest steps were trained, and its results measured, as plain data.
+        steps: The last step, after every scaling.
+        samples: The samples per step, over all processes.
+        data: The record of each data set, by its key.
         code: The user's definitions, see ``present_code``; None: an earlier version has trained it.
         old_code: What such a version has recorded instead, see ``vsr._legacy.code_digests``.
         probe: What the code has computed. A run has it once it has finished, or was stopped.

@@ -14,8 +14,8 @@ class Membership:
     """The place of a run in a sweep. The run folder stores it, so that tables need no sweep file.
 
     Args:
-        variant: Its name.
-        number: Of the variant in the sweep, from 0.
+        variant: The name of the variant.
+        number: The number of the variant in the sweep, from 0.
         baseline: Whether the other variants are compared with this one.
         varied: The key paths that the sweep file sets for any of its variants; None: unknown, as in earlier versions.
         equal_time: Whether the sweep has asked for the same time instead of the same steps.

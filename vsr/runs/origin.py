@@ -18,14 +18,14 @@ class Origin:
     """Stored with the results of each set, in ``log.jsonl`` and ``measured.json``.
 
     Args:
-        weights: Their ``weights_digest``.
-        definitions: Of each metric, by its name.
+        weights: The ``weights_digest`` of the measured weights.
+        definitions: The definition of each metric, by its name.
         totals: val.totals.
         data: Fingerprint of the set's files; '': it has none.
         lq: The scale, and how LQ is made.
         method: The options of inference that change results, such as tiles; '': none is set.
         section: Digest of everything else that changes the values of the same network, such as the frames per window.
-        uncounted: By metric, the number of frames that a run keeps out of its totals since their value was infinite.
+        uncounted: The number of frames, by metric, that a run keeps out of its totals since their value was infinite.
         auto_tile: The side of the tiles that val.auto_tile fell back to; 0: it did not; None: unknown. It is no part of
             ``definition``: it depends on the free memory, and is not known before a set is measured.
     """

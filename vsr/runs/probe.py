@@ -58,7 +58,7 @@ class Basis:
     """Digests of all that a probe depends on. While they stay the same, it is not computed again.
 
     Args:
-        code: Of the user's definitions.
+        code: The digest of the user's definitions.
         steps: train.total_iter.
     """
 
@@ -74,10 +74,10 @@ class Probe:
     """The readings of a training, or those of a measurement.
 
     Args:
-        unchecked: By topic, why it has no readings.
+        unchecked: The reason for each topic that has no readings.
         data: The files of the sets, by their keys.
         inputs: The shapes of the network's arguments, by their names; those of positional ones are '0', '1' ...
-        edited_network: Of a measurement: the network did not compute what it did in the training of its weights.
+        edited_network: Whether the network of a measurement did not compute what it did in the training of its weights.
     """
 
     basis: Basis

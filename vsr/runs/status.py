@@ -19,11 +19,12 @@ class Status:
     """The progress of a training run.
 
     Args:
-        step: Of its newest checkpoint; in a folder without checkpoints, the newest logged one. None: it has neither.
-        last_step: With which it finishes, unless val.early_stop ends it; None: unknown.
+        step: The step of the newest checkpoint; in a folder without checkpoints, the newest logged one. None: it has
+            neither.
+        last_step: The step with which the run finishes, unless val.early_stop ends it; None: unknown.
         awaits_validation: The run has a validation set, and has not validated ``step``.
         stopped_early: val.early_stop has ended it at ``step``.
-        diverged: It has ended as its values were no longer finite.
+        diverged: Whether the run has ended because its values were no longer finite.
     """
 
     step: int | None
@@ -55,7 +56,7 @@ def status_of(root: Path, options: Options | None = None, *, last_step: int | No
 
     Args:
         root: The run folder.
-        options: Of the run. They name its sets, and its length if the folder does not.
+        options: The options of the run. They name its sets, and its length if the folder does not.
         last_step: The step that the caller asks for; None: the one that the run was last started with.
     """
     started = read_options(root)

@@ -43,9 +43,9 @@ class ValidationState:
     """What a run keeps of its validations. The keys of the tables are names of sets, and then of metrics.
 
     Args:
-        step: Of the last validation.
+        step: The step of the last validation.
         bests: The best value of each metric.
-        definitions: Of these values: a digest of all that must stay the same for them to remain valid.
+        definitions: A digest of all that must stay the same for these values to remain valid.
         best: The result of net_g_best.pth.
         weights: The digest of the measured weights in that file.
         uncounted: Keys of the frames that do not count for a metric, since their value was infinite.

@@ -18,7 +18,7 @@ def choose_device(asked: str | torch.device | None = None) -> torch.device:
     convolutions 100 times slower.
 
     Args:
-        asked: For example 'cpu', 'cuda', 'cuda:1', 'xpu' (Intel) or 'mps' (Apple).
+        asked: The name of a device, for example 'cpu', 'cuda', 'cuda:1', 'xpu' (Intel) or 'mps' (Apple).
 
     Raises:
         ValueError: torch does not know the device, or does not find it on this machine.

@@ -37,7 +37,7 @@ def download(url: str, target: Path, *, digest: str = "", report: Callable[[int,
     If several processes call this, one downloads and the others wait.
 
     Args:
-        target: Its folder is created if necessary.
+        target: The path of the file. Its folder is created if necessary.
         digest: SHA-256 in hexadecimal, whole or its first digits; '': unknown, so that only the length is checked.
         report: Called with the number of received bytes and of expected bytes (0: unknown).
 

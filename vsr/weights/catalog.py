@@ -21,8 +21,8 @@ class Entry:
     """A network in one size, for one task.
 
     Args:
-        title: Its name in the paper, and what sets it apart from its neighbours.
-        train: Its recipe, below options/ and without .yml.
+        title: The network's name in the paper, and what sets it apart from its neighbours.
+        train: The training recipe, below options/ and without .yml.
         test: The recipe that tests the weights.
         weights: A name in ``vsr.weights.published.TABLE``, or a file; None: vsr lists no published weights.
         network: The option network_g of an entry without recipes.

@@ -28,7 +28,7 @@ def find_network(content: Any, *, averaged: bool = True, depth: int = 4) -> tupl
     Numbers, texts and everything else between the tensors is dropped.
 
     Args:
-        content: As returned by ``read_file``.
+        content: The content, as returned by ``read_file``.
         averaged: Prefer averaged weights to the trained ones.
         depth: Number of nested levels to search.
 

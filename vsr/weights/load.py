@@ -261,7 +261,7 @@ def read_weights(
         path: See ``load_network``.
         param_key: The entry to read, such as 'params_ema'; None: the first existing one of params_ema, params,
             state_dict, else the whole file.
-        averaged: Without ``param_key``, prefer params_ema to params.
+        averaged: Prefer params_ema to params if there is no ``param_key``.
         bgr: See ``load_network``.
         foreign_bgr: Replaces a ``bgr`` of None, unless vsr has written the file.
     """
@@ -338,8 +338,8 @@ def fill(
 
     Args:
         network: The network to load into.
-        weights: As returned by ``read_weights``; names of another framework are translated if that increases the
-            number of matches.
+        weights: The tensors, as returned by ``read_weights``; names of another framework are translated if that
+            increases the number of matches.
         source: Name of the file, for messages.
         strict: Raise an error for any difference in names or shapes. Otherwise matching tensors are loaded, and
             the others are logged.

@@ -23,8 +23,8 @@ class Mismatch:
 
     Args:
         network: The name of its class.
-        own: Its tensors.
-        weights: Those of the checkpoint.
+        own: The tensors of the network.
+        weights: The tensors of the checkpoint.
         fitting: Names that both have, with the same shape.
         unlike: Names that both have, with other shapes.
         missing: Names that only the network has.

@@ -54,8 +54,8 @@ def trades_metric_for_texture(options: Mapping[str, Any], metric: str | None) ->
     """Return whether a run's losses are meant to worsen the metric that selects its best weights by default.
 
     Args:
-        options: Of the run, as plain data. They may be from another version.
-        metric: Its name in val.metrics; None: the first one.
+        options: The options of the run, as plain data. They may be from another version.
+        metric: The name of the metric in val.metrics; None: the first one.
     """
     losses = [loss for loss in _section(options, "train", "losses").values() if isinstance(loss, Mapping)]
     kinds = [str(loss.get("type")) for loss in losses if loss.get("loss_weight") != 0]

@@ -72,10 +72,10 @@ class Weights:
         network: Type of the network.
         file: Name of the file in the target folder.
         source: Where to download it.
-        digest: Its SHA-256, or the first eight digits, which many publishers put into the file name;
-            '': unknown.
-        size: In bytes; 0: unknown.
-        licence: Of the package or repository that publishes it.
+        digest: The file's SHA-256, or the first eight digits, which many publishers put into the file name; '':
+            unknown.
+        size: The size in bytes; 0: unknown.
+        licence: The licence of the package or repository that publishes it.
         what: Task and training data.
         measured_as: Type of the network with which the published values were measured, if different.
         purpose: The material that it is for, such as 'real video'.

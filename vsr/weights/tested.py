@@ -41,8 +41,8 @@ def options_for_weights(source: Source, overrides: Sequence[str], weights: str |
     """Load options that test these weights instead of their own, in the network that the weights belong to.
 
     Args:
-        source: As for ``load_options``.
-        overrides: They come last, so they also change the network of the weights.
+        source: The option file, as for ``load_options``.
+        overrides: Overrides, as for ``--set``. They come last, so they also change the network of the weights.
         weights: What ``find_weights`` takes.
     """
     if any(map(_NAMES_WEIGHTS.search, overrides)):

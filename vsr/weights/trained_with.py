@@ -37,7 +37,7 @@ class PredictionSettings:
 
     Attributes:
         test_type: prediction.test_type.
-        frames_ahead, frame_interval: Those of its data set.
+        frames_ahead, frame_interval: The options of its training set.
         size: The height and width to which the data set has resized the frames; None: unknown.
     """
 
@@ -57,7 +57,7 @@ class TrainedWith:
     """The options of a run that a user of its weights needs.
 
     Attributes:
-        prediction: None unless the run predicts frames.
+        prediction: The settings of a predictor; None unless the run predicts frames.
         network: network_g, if it is one of vsr's. The tensors do not always show the bands or the number of frames.
     """
 

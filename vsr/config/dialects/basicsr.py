@@ -79,8 +79,8 @@ def translate(root: Node, problems: list[str], *, over: Node | None = None, gpus
     Args:
         root: The file, or the nested mappings of an override.
         problems: Errors are appended to it.
-        over: For an override, or a file with a base: the translated file that it is merged into.
-        gpus_2019: If ``over`` was a file of 2019 or 2020: the number of GPUs that share its ``batch_size``.
+        over: The translated file into which an override, or a file with a base, is merged.
+        gpus_2019: The number of GPUs that share the ``batch_size`` of ``over``, if that was a file of 2019 or 2020.
     """
     if is_own(vsr.registry.MODELS, root.get("model_type")):  # it may have the name of one of BasicSR's classes
         name, mark = root.take("model_type")

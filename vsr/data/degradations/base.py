@@ -26,9 +26,9 @@ class Stage:
         of_clip: The output for a frame depends on neighbouring frames.
         of_lines: Rows and columns differ, so the result must not be transposed.
         needs_rgb: The degradation is refused with color: bands.
-        clip: False: LQ is float32, neither clipped to black and white nor rounded.
-        seed: If set, the degradation does the same to every frame, which only suits tests.
-        extra_name: If set, samples get an entry of this name: a map of LQ's size, filled with ``extra_value``.
+        clip: Whether LQ is clipped. False: LQ is float32, neither clipped to black and white nor rounded.
+        seed: A fixed seed. With it, the degradation does the same to every frame, which only suits tests.
+        extra_name: The name of a further entry of the samples: a map of LQ's size, filled with ``extra_value``.
     """
 
     prob: float
@@ -59,7 +59,7 @@ class Stage:
         Args:
             image: (h, w, c); may be overwritten.
             drawn: Returned by ``draw``.
-            rng: For values that are new in each frame.
+            rng: The random generator for values that are new in each frame.
             size: Size of the final LQ image.
         """
         raise NotImplementedError

@@ -37,7 +37,7 @@ class Shape(NamedTuple):
         kind: One of KERNELS, or 'sinc'.
         size: Side in pixels, odd.
         sigma, theta, beta: See ``shaped_kernel``.
-        cutoff: For a sinc filter, see ``sinc_kernel``.
+        cutoff: The cut-off frequency of a sinc filter; see ``sinc_kernel``.
     """
 
     kind: str

@@ -154,7 +154,7 @@ class SharpenGT(BatchAugment):
     Source: Real-ESRGAN's l1_gt_usm and percep_gt_usm without gan_gt_usm.
 
     Args:
-        weight, radius, threshold: As in the degradation USM.
+        weight, radius, threshold: The arguments of the degradation USM.
     """
 
     prob, keeps_real = 1.0, True
@@ -173,7 +173,7 @@ class _Run:
     Args:
         size: Size of LQ.
         frames: Number of consecutive images of each sample; 2 for a stereo pair.
-        of_views: These images are the views of a pair, which get the same parameters.
+        of_views: Whether the images are the views of a pair, which get the same parameters.
         is_grey: The three channels are equal, and get equal noise.
         drawn: The value of each image by the name of an entry; degradations with ``extra`` fill it in.
     """

@@ -139,7 +139,7 @@ class Degradations:
 
         Args:
             read: Returns the GT (c, s*h, s*w) of a frame within a region that is given in LQ pixels.
-            frames: For each frame the frames that affect it, with itself in the middle; see ``neighbours``.
+            frames: The frames that affect each frame, with that frame in the middle; see ``neighbours``.
             size: Height and width of a whole LQ frame.
             region: The crop in LQ pixels.
             rng: Generator of the sample. It seeds a separate one for every degradation and frame.
@@ -209,9 +209,9 @@ class Degradations:
         """Apply all degradations.
 
         Args:
-            gt: For each frame the GT of the frames that affect it.
-            streams: For each degradation the generator of what is constant in the clip.
-            noises: For each degradation a generator for each frame.
+            gt: The GT of the frames that affect each frame.
+            streams: Each degradation's generator for what is constant in the clip.
+            noises: Each degradation's generators, one for each frame.
             size: Size of LQ.
         """
         images = [self._first_image(sources) for sources in gt]

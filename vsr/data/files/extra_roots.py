@@ -72,7 +72,7 @@ class ExtraRoot:
 
         Args:
             name: Path of the clip below its root.
-            alone: It is the only clip of this root, so that its files may lie directly in the root.
+            alone: Whether this is the only clip of this root, so that its files may lie directly in the root.
         """
         [name] = spelled_as([name], self._names)
         folder = self._folder_of(name, alone=alone)

@@ -216,7 +216,7 @@ class Extras:
 
     Args:
         find: Returns the files of each item, given the entry's root for each of the data set's roots.
-        pair_of, reader: As for ``Extra``.
+        pair_of, reader: The arguments of ``Extra``.
         roots: Number of the data set's roots.
         drawn: Names of the entries that its degradations add.
         cache_data: Keep the files in memory.

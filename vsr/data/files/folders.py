@@ -214,7 +214,7 @@ def walk(
             searched, because they make it ambiguous what a clip is.
         above: (device, inode) of folders that are not entered again.
         every_kind: Also yield MORE_IMAGE_SUFFIXES and MORE_VIDEO_SUFFIXES.
-        more_images: With ``every_kind``: further suffixes of images that the caller can read.
+        more_images: Further suffixes of images that the caller can read; used with ``every_kind``.
         skipped: Collects what is skipped, for the caller's messages.
         arrays: Also yield .npy files as images, and clip arrays as videos.
     """

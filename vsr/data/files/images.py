@@ -221,7 +221,7 @@ class RootStorage:
 
     Args:
         expects_lmdb: Whether io_backend is lmdb; other roots then cause a warning, as reading files is slower.
-        reading: As for ``DiskStorage``.
+        reading: The argument of ``DiskStorage``.
     """
 
     def __init__(self, *, expects_lmdb: bool = False, reading: Reading | None = None) -> None:

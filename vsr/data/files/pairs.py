@@ -26,8 +26,8 @@ class Pair(NamedTuple):
     """A frame in two resolutions.
 
     Args:
-        gt: Its high-quality file, or None.
-        lq: Its low-quality file; None: made from gt.
+        gt: The high-quality file, or None.
+        lq: The low-quality file; None: made from gt.
         size: (height, width) of the LQ frame.
     """
 
@@ -67,12 +67,12 @@ class ClipPair:
     """A clip in two resolutions, with matching frames.
 
     Args:
-        name: Of the clip.
-        gt: Its high-quality files, or None.
-        lq: Its low-quality files, in the same order; None: made from gt.
+        name: The name of the clip.
+        gt: The high-quality files, or None.
+        lq: The low-quality files, in the same order; None: made from gt.
         size: (height, width) of an LQ frame, without bars.
-        bars: Those to remove; None: whole frames are used.
-        source: For a shot the name of its clip; else ''.
+        bars: The bars to remove; None: whole frames are used.
+        source: The name of the clip that a shot comes from; else ''.
     """
 
     name: str

@@ -44,8 +44,8 @@ class Source(NamedTuple):
     """The file behind an image of a data set.
 
     Args:
-        frame: Its number in a clip array; None: the file is the image.
-        header: None for an ordinary picture.
+        frame: The number of the image in a clip array; None: the file is the image.
+        header: The header of an array file; None for an ordinary picture.
     """
 
     path: str
@@ -108,8 +108,8 @@ class PicturesAndArrays(OrdinaryPictures):
     """Reads the files of one side of a data set, GT or LQ. With color: bands all must have the bands of the first.
 
     Attributes:
-        rules: For the arrays of this side.
-        pixel_bytes: Of the largest pixel that was seen, in memory.
+        rules: The rules for the arrays of this side.
+        pixel_bytes: The size of the largest pixel that was seen, in memory.
     """
 
     reads_arrays = True

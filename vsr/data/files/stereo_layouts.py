@@ -40,7 +40,7 @@ class Views:
     """The pairs below a root.
 
     Args:
-        keys: Their names, in order.
+        keys: The names of the pairs, in order.
         same: Names of the two files in the folder of each pair, if they are the same everywhere.
         files: The two files of each pair, relative to the root, if they are not.
     """
@@ -78,7 +78,7 @@ def find_views(names: Sequence[str], official: Files, argument: str, root: str, 
         names: Paths of all images, in natural order.
         official: Names of the two views, without suffix, in the folder of each pair, as in NAFSSR's patches. If there
             are none, pairs are detected by ``pairs_among``.
-        argument, root: For error messages.
+        argument, root: The option and its folder, for error messages.
         packed: If no two images are a pair, each holds both views; see ``vsr.data.files.stereo_packing``.
 
     Raises:

@@ -366,14 +366,15 @@ def decode_video(
     Args:
         path: The video file.
         folder: Target; it must not exist.
-        digits: Of the names: with 8, 00000000 is the video's first frame.
+        digits: The number of digits of the names: with 8, 00000000 is the video's first frame.
         suffix: .png or .jpg.
         quality: JPEG quality, 1 to 100.
         threads: Number of encoding threads; at most one per core.
         first: Number of the first frame, from 0.
         last: Number of the last one, inclusive; None: the video's last.
         deep: Write 16 bits per channel if the video has more than 8; only for .png.
-        compress: False: PNG files of twice the size, which are much faster to write and read.
+        compress: Whether to compress the frames. False: PNG files of twice the size, which are much faster to write and
+            read.
         deinterlace, only: See ``frames_of_video``.
         change: A function that each frame passes before it is written.
 

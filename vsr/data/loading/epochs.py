@@ -55,7 +55,7 @@ def build_loader(dataset: Any, *, seed: int = 0, epoch: int = 0, **arguments: An
         dataset: A data set of ``build_dataset``.
         seed: Random seed of the order.
         epoch: Number of the first epoch, to resume.
-        arguments: Those of ``DataLoader``, such as batch_size, num_workers and drop_last.
+        arguments: The arguments of ``DataLoader``, such as batch_size, num_workers and drop_last.
 
     Raises:
         ValueError: An argument would replace the order of the samples.

@@ -57,7 +57,7 @@ class Fit:
         scale: GT size / LQ size of the written pairs.
         zoom: Pixels of the original GT per LQ pixel, in width and height.
         region: The part of LQ that was written.
-        colour_change: Its mean size, in levels.
+        colour_change: The mean change of the colours, in levels.
         is_photo: The frame was aligned by itself, with perspective.
         had_logo: The region avoids something that only one edition shows in most frames.
     """

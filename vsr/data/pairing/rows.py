@@ -34,8 +34,8 @@ def row_faults(left: Frame, right: Frame, lq_height: int, scale: int) -> list[Fa
     """Return why the rows of two RGB views differ; nothing if they correspond, None if too few points match.
 
     Args:
-        left, right: In the size of LQ or of GT.
-        lq_height, scale: For the distances in LQ and GT pixels.
+        left, right: The two views, in the size of LQ or of GT.
+        lq_height, scale: The height of LQ and the scale, for the distances in LQ and GT pixels.
     """
     size = within(left.shape, SIDE)
     matches = _match(grey(levels(left, size)), grey(levels(right, size)))

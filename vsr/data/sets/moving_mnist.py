@@ -189,7 +189,7 @@ def bouncing(position: float, velocity: float, length: int, free: int) -> list[i
     """Return the pixel after each of ``length`` steps along one axis. A step ends at an edge, and the next one returns.
 
     Args:
-        position, velocity: As shares of the free space.
+        position, velocity: The start and the speed, as shares of the free space.
         free: The free space in pixels.
     """
     pixels = []

@@ -23,7 +23,7 @@ class InputFrames:
 
     Args:
         degradations, extra, cache_data: The options of the data set.
-        clips: Its clips.
+        clips: The clips of the set.
         own_name: Returns the name of a clip, given its path below a root.
         reader: Reads their files.
         size: (height, width) to which the frames are reduced.
@@ -58,7 +58,7 @@ class InputFrames:
         """Return a sample with degraded input frames and their further entries.
 
         Args:
-            positions: Of the input frames in the clip.
+            positions: The positions of the input frames in the clip.
             rng: Generator of a training sample; None in a test, where a frame is degraded alike in all samples.
         """
         entries = self._entries(self._items[clip.name], positions) if self._clips else {}

@@ -41,7 +41,7 @@ def warn_if_below_input(
     """Compare the last weights with the input, and warn if they are far worse. Every process calls it.
 
     Args:
-        model: At the end of its run.
+        model: The model, at the end of its run.
         last: A validation set with the results of these weights. Without a PSNR there, training samples are compared.
         train_set: The training set; None: it is not used.
         stop: Ends the comparison.

@@ -38,8 +38,8 @@ class FaultWatch:
     weights: this always finds damaged samples, and mostly the layer, too. Good steps cost nothing.
 
     Args:
-        model: In training.
-        folder: Of the run; reports are written to ``bad_steps/step_<n>.json``.
+        model: The model in training.
+        folder: The folder of the run; reports are written to ``bad_steps/step_<n>.json``.
         read_again: Returns this process's batches of an earlier step since this run was started.
 
     Attributes:
@@ -79,8 +79,8 @@ class FaultWatch:
 
         Args:
             step: Steps done.
-            batches: Of this process in that step.
-            terms: As returned by ``train_step``.
+            batches: The batches of this process in that step.
+            terms: The loss terms, as returned by ``train_step``.
             logged: The step was logged, so the host has waited for the device anyway.
             saves: A state is about to be saved, whose weights must be finite.
 
@@ -106,7 +106,7 @@ class FaultWatch:
 
         Args:
             step: Steps done.
-            batches: Of this process in that step.
+            batches: The batches of this process in that step.
 
         Returns:
             Whether the run was rolled back to an earlier state and has to be rebuilt.

@@ -26,7 +26,7 @@ def try_largest(stages: Sequence[tuple[Stage, Batch]], build: Callable[[], Resto
     A model is built for this and discarded, so that the run's own model is as it would be without the trial.
 
     Args:
-        stages: Those that are left, each with one of its samples.
+        stages: The phases that are left, each with one of its samples.
         build: Builds a model.
 
     Raises:

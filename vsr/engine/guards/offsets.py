@@ -14,7 +14,7 @@ def judge_offsets(model: RestorationModel, states: Path, step: int) -> int:
     """Warn about offsets above train.offset_watch.limit since the last call, or stop the run. Waits for the device.
 
     Args:
-        model: In training; called by every process.
+        model: The model in training; every process calls this function.
         states: The run's training states. If the run stops, the message names the newest one from before the excess.
         step: Steps done.
 

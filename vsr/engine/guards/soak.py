@@ -96,7 +96,7 @@ def watch(arguments: Sequence[str], train_script: Path, log_file: Path, ranks: i
     """Train, and sample the resources of the run's processes from outside.
 
     Args:
-        arguments: Of train.py.
+        arguments: The arguments of train.py.
         train_script: train.py.
         log_file: The run's log.jsonl, from which the current step is read.
         ranks: Training processes, started by torchrun if there are several.

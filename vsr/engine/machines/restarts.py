@@ -18,7 +18,7 @@ def starts_over(name: str, *, fresh: bool) -> bool:
     """Return ``fresh``, unless a torchrun of the run has started it before. All processes call it.
 
     Args:
-        name: Of the run.
+        name: The name of the run.
 
     Raises:
         SharedError: Only some of the machines ask for a fresh run.

@@ -37,7 +37,8 @@ class Listing:
     """What a machine knows of a data set before it decodes anything.
 
     Args:
-        sizes: Of each file by its name, in the order of the set; UNKNOWN if it is in an LMDB, or the time was up.
+        sizes: The size of each file by its name, in the order of the set; UNKNOWN if it is in an LMDB, or the time was
+            up.
         marks: The ``content_mark`` of the files that there was time for.
     """
 

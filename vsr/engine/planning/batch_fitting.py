@@ -33,7 +33,7 @@ def fit_batches(
     """Set the batch of each phase that is left. All processes call it, and get the same sizes.
 
     Args:
-        data: Of the run.
+        data: The batches of the run.
         build: Builds a model, which is discarded after the trials.
         before: The result of an earlier start. On the same machine its sizes are kept, so that a resume is exact.
 

@@ -77,7 +77,7 @@ def answer_request(options: Options, root: Path, start: int) -> None:
     """Fix the beginning of the decay, if a request is open; call on rank 0 alone.
 
     Args:
-        options: With the numbers of steps of this run.
+        options: The options, with the numbers of steps of this run.
         root: The run folder.
         start: Steps done.
     """
@@ -122,7 +122,7 @@ class FinishRequest:
     """Looks for a new request while a run trains.
 
     Args:
-        options: With the numbers of steps of this run.
+        options: The options, with the numbers of steps of this run.
         root: The run folder.
     """
 

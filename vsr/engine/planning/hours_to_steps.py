@@ -37,9 +37,9 @@ class Unplanned:
     """A run whose steps are not fixed yet.
 
     Args:
-        stated: Its options, before scaling.
-        root: Its folder, which exists.
-        weights: That it starts from, if they exist yet.
+        stated: The options of the run, before scaling.
+        root: The run folder, which exists.
+        weights: The weights that the run starts from, if they exist yet.
     """
 
     stated: Options
@@ -90,9 +90,9 @@ def plan_hours(
     """Measure the runs, give all the same fraction of their recipes, and store that in their folders.
 
     Args:
-        runs: They train one after another.
-        seconds: For all of them.
-        device: To train on.
+        runs: The runs, which train one after another.
+        seconds: The time for all runs together.
+        device: The device to train on.
         began: ``time.monotonic()`` when these seconds began.
         shared_with: The names of all stages that share the hours.
     """

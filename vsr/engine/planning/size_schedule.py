@@ -26,7 +26,7 @@ class Stage:
     Args:
         section: datasets.train with the sizes of these steps.
         crop: Height and width of GT, if the schedule sets them.
-        samples: Of a step, over all processes.
+        samples: The samples of a step, over all processes.
         recipe_batch: batch_size_per_gpu as the options state it. With train.fit_batch ``section`` may have another.
     """
 

@@ -82,9 +82,9 @@ def measure_speed(options: Options, weights: str | None, device: torch.device, r
     """Train and validate for about ``seconds``. All processes call it, and get the same result.
 
     Args:
-        options: With the recipe's numbers of steps.
-        weights: That the run starts from, if they exist yet.
-        device: To train on.
+        options: The options, with the recipe's numbers of steps.
+        weights: The weights that the run starts from, if they exist yet.
+        device: The device to train on.
         root: The run folder, whose disk is timed.
     """
     set_tf32(options.training.tf32)
@@ -205,7 +205,7 @@ class _Deadline(StopRequest):
     """Ends each pass over a validation set after some seconds or items, and forecasts the time of the rest.
 
     Attributes:
-        fewest_items: That a pass has taken.
+        fewest_items: The fewest items that a pass has taken.
         seconds_left: The forecast for the items that all passes have skipped.
         has_waited: Whether a pass has spent much of its time waiting for data.
     """

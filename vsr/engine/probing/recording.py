@@ -48,8 +48,8 @@ class RunRecorder:
     A new run is probed only after its last step, so that nothing changes its steps or delays them.
 
     Args:
-        options: Of the run, unscaled.
-        folder: Before the run has written into it.
+        options: The options of the run, unscaled.
+        folder: The run folder, before the run has written into it.
     """
 
     def __init__(self, options: Options, folder: RunFolder) -> None:

@@ -90,7 +90,7 @@ def probe_training(options: Options, dataset: Any) -> Findings:
     """Return what the code computes; call it in ``unnoticed``.
 
     Args:
-        options: From ``for_probing``.
+        options: The options, from ``for_probing``.
         dataset: The training set of their first phase.
     """
     found = Findings()

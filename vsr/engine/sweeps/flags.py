@@ -13,7 +13,7 @@ class Flags:
     """What the command adds to a sweep file.
 
     Args:
-        overrides: For all runs, as arguments of ``--set``.
+        overrides: The overrides for all runs, as arguments of ``--set``.
         all_stages: Train the earlier stages of each run, too.
     """
 

@@ -24,10 +24,10 @@ def submit(
 
     Args:
         path: The sweep's file.
-        runs: Its runs.
-        page: Of the comparison.
-        arguments: For sbatch, used for all jobs: '--gres=gpu:1'.
-        flags: For ``vsr sweep`` in each task.
+        runs: The runs of the sweep.
+        page: The page of the comparison.
+        arguments: The arguments for sbatch, used for all jobs: '--gres=gpu:1'.
+        flags: The flags for ``vsr sweep`` in each task.
         curves: The figure that the comparison also writes.
 
     Returns:

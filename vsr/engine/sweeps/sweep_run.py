@@ -40,10 +40,10 @@ class Comparison:
     """A stored run beside the one that a sweep asks for.
 
     Args:
-        version: Of the stored run, the one that comes closest.
-        asked: With its earlier stages.
+        version: The version of the stored run that comes closest.
+        asked: The run that the sweep asks for, with its earlier stages.
         conflicts: Why the stored run cannot become that one; empty if it can.
-        changed_metrics: Those that give a run without a probe other values now.
+        changed_metrics: The metrics that give a run without a probe other values now.
     """
 
     version: Identity
@@ -91,11 +91,11 @@ class SweepRun:
     """One run of a sweep, or one of its earlier stages.
 
     Args:
-        arguments: For ``vsr train``.
-        membership: Its variant; None for an earlier stage.
+        arguments: The arguments for ``vsr train``.
+        membership: The variant of the run; None for an earlier stage.
         earlier: The stage that it starts from, if the sweep trains that.
         stated_name: The name that the sweep file gives its variant; None: the name follows from the overrides.
-        seeds: With train.hours: the folders of the runs that differ from it only in their seed, with its own.
+        seeds: The folders of the runs that differ from this one only in their seed, with its own; set with train.hours.
         tests: The sweep tests it when it has finished.
     """
 

@@ -35,9 +35,9 @@ def check_validation(
     """Read and check every sample of the sets, and restore and measure one of each. Every process calls it.
 
     Args:
-        model: With the weights that the run continues from.
+        model: The model, with the weights that the run continues from.
         sets: The validation sets.
-        folder: Of the run. A set whose files an earlier validation has read is not read again.
+        folder: The folder of the run. A set whose files an earlier validation has read is not read again.
         is_finished: The run has no steps left.
     """
     if model.options.val.compare_alone and set(model.options.datasets) == {"train"}:

@@ -27,7 +27,7 @@ def origin_of(part: LoadedSet, model: RestorationModel, weights: str, revision: 
 
     Args:
         part: The set.
-        model: Which has measured.
+        model: The model that has measured the values.
         weights: Digest of the measured weights.
         revision: Number of times that the set's files have changed during a run.
     """

@@ -50,8 +50,8 @@ class EvaluationSet(LoadedSet):
     """One section of ``datasets``, with everything needed to measure a model on it.
 
     Args:
-        key: Of the section, 'val' or 'test_2'.
-        options: Of the run.
+        key: The key of the section, 'val' or 'test_2'.
+        options: The options of the run.
     """
 
     def __init__(self, key: str, options: Options) -> None:
@@ -227,8 +227,8 @@ def evaluate(
     """Measure a model and its baselines on each set, and summarise the results.
 
     Args:
-        model: To measure; every process calls this alike.
-        sets: To measure it on.
+        model: The model to measure; every process calls this alike.
+        sets: The sets to measure it on.
         on_frame: Returns the function that is called with every restored frame of a set.
         stop: Ends this early if a process is asked to stop; an incomplete set is not yielded.
         restore: Returns the function that restores the batches of a set, instead of the model's network.

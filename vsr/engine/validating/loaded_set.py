@@ -32,8 +32,8 @@ class LoadedSet:
     """The data set of one section of ``datasets``.
 
     Args:
-        key: Of the section, 'val' or 'test_2'.
-        options: Of the run.
+        key: The key of the section, 'val' or 'test_2'.
+        options: The options of the run.
     """
 
     def __init__(self, key: str, options: Options) -> None:

@@ -57,7 +57,7 @@ class RestoredFrames:
 
     Args:
         root: A folder with the set's images, or with a folder, video or array for each clip; or its only clip.
-        test_set: Whose frames they are.
+        test_set: The set that the frames belong to.
         stereo: Each sample is a pair.
 
     Raises:

@@ -29,7 +29,7 @@ class _Fit:
     """How much better the frames of a clip fit GT at one shift than without it.
 
     Args:
-        gain: In dB, summed over the frames.
+        gain: The gain in PSNR, in dB, summed over the frames.
         better: The number of frames that fit better.
         worse: The number of those that fit worse. Where GT repeats a frame, neither counts.
     """

@@ -16,7 +16,7 @@ def cropped_template(codec: str, width: int, height: int, right: int, bottom: in
 
     Args:
         codec: A key of ``EVEN_CODECS``.
-        width, height: Of the stored frames.
+        width, height: The size of the stored frames.
         right, bottom: Number of hidden pixels.
     """
     sizes = {"b0": width, "ba": height, "54dd": right, "54aa": bottom}

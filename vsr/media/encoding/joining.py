@@ -35,7 +35,7 @@ def join(plan: Plan, segments: Sequence[str | Path], *, record: Callable[[int], 
     Whatever of these cannot be written is converted or dropped, with a warning.
 
     Args:
-        segments: In order; together they contain each frame of the source once.
+        segments: The files of the segments, in order; together they contain each frame of the source once.
         record: Called with the size of the complete file in bytes, before it gets its name.
 
     Raises:

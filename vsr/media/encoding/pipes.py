@@ -45,7 +45,7 @@ class PipeSource(VideoSource):
     ``sys.maxsize``. Each frame can be read only once.
 
     Args:
-        name: For messages.
+        name: The name of the source, for messages.
         hdr: See ``VideoSource``.
         deinterlace: auto: deinterlace what is marked as interlaced; or off, frames, fields.
 

@@ -30,7 +30,7 @@ class Plan:
 
     Args:
         container: ffmpeg's name.
-        width, height: Of the output frames, in pixels.
+        width, height: The size of the output frames, in pixels.
         colour: The colour tags of the output; frames are converted accordingly.
         transfers: The other tracks of the output.
         notes: One line for each thing that is converted or dropped.

@@ -33,7 +33,7 @@ def write_segment(plan: Plan, frames: Iterable[Picture], first: int, path: str |
         frames: Arrays (h, w, 3) in RGB, uint8 or uint16.
         first: Number of the first frame in the source.
         path: Appears when it is complete.
-        threads: Of the encoder; 0: one per core.
+        threads: The threads of the encoder; 0: one per core.
 
     Raises:
         ValueError: A frame has an unexpected size, there are none, or there are more than in the source.

@@ -43,7 +43,7 @@ class Registration:
     Attributes:
         region: The part of LQ that both editions show, without bars, logos and edges that differ; it may be empty.
         zoom: GT pixels per LQ pixel, in width and height.
-        colour_change: Its mean size, in levels.
+        colour_change: The mean change of the colours, in levels.
     """
 
     def __init__(

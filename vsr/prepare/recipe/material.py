@@ -46,9 +46,9 @@ class Item:
     """A clip, a shot or a photo.
 
     Attributes:
-        size: Of its GT, without bars.
+        size: The size of the GT, without bars.
         clip: The clip that it is, or is a part of; None for a photo.
-        shot: Its frames and their region in that clip.
+        shot: The frames of a shot and their region in that clip.
         partners: The names of a photo's LQ files.
         frame_bytes: What one of its frames, GT and LQ, takes in the cache of decoded videos.
     """
@@ -83,7 +83,7 @@ class Material:
 
     Attributes:
         kind: videos, frames or photos.
-        arguments: Those of the data set that find and select them.
+        arguments: The arguments of the data set that find and select them.
         scale: GT size / LQ size of pairs; None: there is no LQ.
         unusable: Clips of GT that the data set must not open.
         has_unpaired_lq: LQ has clips that GT has not.

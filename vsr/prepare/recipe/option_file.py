@@ -84,9 +84,9 @@ def write_recipe(
     Args:
         data, lq, kind: See ``find_material``.
         task: A key of SCALES.
-        device: For which to choose the batch.
+        device: The device for which to choose the batch.
         weights: A checkpoint to fine-tune.
-        steps: Of training; None: by the device, and fewer for fine-tuning.
+        steps: The training steps; None: by the device, and fewer for fine-tuning.
         force: Overwrite existing files.
 
     Raises:

@@ -59,7 +59,7 @@ def divided(whole: Material, given_val: Material | None, side: int, num_frame: i
 
     Args:
         given_val: The user's data for validation; None: keep some of ``whole`` aside.
-        side: Of the training crops, in pixels of the GT files.
+        side: The side of the training crops, in pixels of the GT files.
         num_frame: Frames of a training sample.
 
     Raises:

@@ -56,7 +56,7 @@ def scan(
 
     Args:
         root: A video, a folder of frames, or a folder of these. Clips that cannot be read are left out, with a warning.
-        deinterlace: As in the data sets.
+        deinterlace: The argument of the data sets.
         keep: See ``find_stretches``.
         workers: Processes, for short clips.
 

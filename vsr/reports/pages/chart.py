@@ -26,10 +26,10 @@ class Line:
 
     Args:
         x: Rising.
-        y: None or a value that is not finite interrupts the line.
+        y: The values. None or a value that is not finite interrupts the line.
         colour: Number of a colour; lines may share one.
-        run: On the page of ``vsr compare``, the number of the run whose checkbox and clock apply to the line.
-        seeds: For a mean, the numbers of its runs; it has the mean of their clocks.
+        run: The number of the run whose checkbox and clock apply to the line, on the page of ``vsr compare``.
+        seeds: The numbers of the runs of a mean; the line has the mean of their clocks.
     """
 
     name: str

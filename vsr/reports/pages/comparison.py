@@ -88,7 +88,7 @@ def page_of_preview(
 
     Args:
         video: The name of a video beside the page.
-        times: By label: the time for one frame, and for the whole video.
+        times: The time for one frame and for the whole video, by label.
     """
     style = "video { display: block; max-width: 100%; margin: 0 0 1rem; }"
     parts = [start_page(f"Preview of {name}", style=style, media="'self' file:" if video else "")]

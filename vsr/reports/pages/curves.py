@@ -20,8 +20,8 @@ class RunGroup:
     """Runs that share a colour: the seeds of a variant, or a single run.
 
     Args:
-        runs: Their numbers among all runs.
-        averaged: Those of which a mean may be taken.
+        runs: The numbers of these runs among all runs.
+        averaged: The runs of which a mean may be taken.
         is_mixed: The seeds are not one experiment, so they have no mean.
     """
 
@@ -40,7 +40,7 @@ class Curves:
     """Makes the lines of the charts that compare runs.
 
     Args:
-        variants: Of these runs; empty: each run has its own colour.
+        variants: The variants of these runs; empty: each run has its own colour.
     """
 
     def __init__(self, runs: Sequence[Run], variants: Sequence[Variant]) -> None:

@@ -35,7 +35,7 @@ def write_curves(path: Path, runs: Sequence[Run]) -> list[Path]:
     """Write a panel for each validated set and metric as PNG and PDF, and return both files.
 
     Args:
-        path: Of either file.
+        path: The path of either file.
 
     Raises:
         ValueError: No run has a validation, or another file is in the way.

@@ -58,9 +58,9 @@ def write_figure(path: Path, runs: Sequence[Run], *, frame: str | None = None, b
     """Write the figure as PNG and PDF, and return both files.
 
     Args:
-        path: Of either file.
+        path: The path of either file.
         frame: 'KEY' or 'SET/KEY'; None: the frame of the first set with the median value.
-        box: None: the region with the most detail.
+        box: The enlarged region; None: the region with the most detail.
 
     Raises:
         ValueError: The frame or the box does not exist, a run has not saved the frame, or another file is in the way.

@@ -27,10 +27,10 @@ class PictureSeries:
 
     Args:
         name: Label on the page.
-        run: Its number; None: does not belong to a run.
+        run: The number of the run; None: does not belong to a run.
         files: Pictures by frame key, each with its step, in order; the step of a test is None.
         values: First metric by frame key, formatted.
-        step: At which ``values`` were measured.
+        step: The step at which ``values`` were measured.
     """
 
     name: str

@@ -142,7 +142,7 @@ def best_table(runs: Sequence[Run], *, bold: bool = True, curves: Curves | None 
 
     Args:
         bold: Mark the best run. Among seeds that would only mark luck.
-        curves: They have the colours of the runs; None: each run has its own.
+        curves: The curves that have the colours of the runs; None: each run has its own.
     """
     curves = curves or Curves(runs, ())
     metrics = metrics_of(runs)

@@ -52,7 +52,7 @@ def write_report(path: str | Path, *, title: str, facts: Mapping[str, str], sets
     The file loads nothing from elsewhere, and its content security policy forbids it.
 
     Args:
-        path: Of the HTML file. It is written atomically.
+        path: The path of the HTML file. It is written atomically.
         facts: Checkpoint, device, date and so on: value by name.
     """
     fact_lines = "".join(f"<dt>{escape(name)}</dt><dd>{escape(str(value))}</dd>" for name, value in facts.items())

@@ -34,7 +34,7 @@ class LatexColumn:
     """A column of numbers.
 
     Args:
-        ranks: For each text: 1 is bold, 2 is underlined.
+        ranks: The rank of each text: 1 is bold, 2 is underlined.
         stacked: The bracket that follows a number gets a line of its own.
     """
 

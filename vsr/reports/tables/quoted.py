@@ -16,7 +16,8 @@ def read_quoted(path: Path, columns: Sequence[Column]) -> list[Row]:
     """Read a YAML file with an entry for each method: its ``source``, its costs, and its values by set and metric.
 
     Args:
-        columns: Of the table. A value of another set or metric is an error, as it is likely to be misspelled.
+        columns: The columns of the table. A value of another set or metric is an error, as it is likely to be
+            misspelled.
 
     Raises:
         ValueError, FileNotFoundError: The file has another form, or does not exist.

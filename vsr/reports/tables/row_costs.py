@@ -24,7 +24,7 @@ class RowCost:
 
     Args:
         option: Builds the measured network, so that it can be timed; None: today's code does not.
-        remark: For the caption.
+        remark: A remark for the caption.
     """
 
     cost: Cost | None = None

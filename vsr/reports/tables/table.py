@@ -43,11 +43,11 @@ def make_table(
     Args:
         runs: Tests or training runs. For a training run the test of its weights is used, or else the newest validation.
         size: Height and width of the input for multiply-adds and time; None: the default of ``vsr info``.
-        device: For measuring the time per frame; None: do not measure it.
-        variants: Of these runs, the baseline first; empty: a row for each run. None: runs that differ only in their
-            seed share a row.
+        device: The device for measuring the time per frame; None: do not measure it.
+        variants: The variants of these runs, the baseline first; empty: a row for each run. None: runs that differ only
+            in their seed share a row.
         quoted: A file with rows from papers, see ``read_quoted``.
-        left_out: For the caption: a line for each run of a sweep that is not among ``runs``.
+        left_out: A line of the caption for each run of a sweep that is not among ``runs``.
 
     Raises:
         ValueError: No run has results.

@@ -30,12 +30,12 @@ class Row:
     """A row of the table.
 
     Args:
-        costs: By column.
+        costs: The costs, by column.
         values: The total of each set and metric; for a variant the mean over its seeds.
-        scores: For a variant of an ablation.
+        scores: The scores, for a variant of an ablation.
         seeds: Number of a variant's runs.
-        hours: Of training; for a variant the mean over its seeds.
-        source: For a row that is quoted from a paper.
+        hours: The hours of training; for a variant the mean over its seeds.
+        source: The source of a row that is quoted from a paper.
     """
 
     name: str

@@ -99,11 +99,12 @@ class TrainLog:
         """Count a step; every print_freq steps, log the means since the last log line.
 
         Args:
-            step: From 1.
+            step: The step, from 1.
             terms: Scalars on the device, as ``train_step`` returns them.
             rate: Learning rate of this step.
-            keys: Of the step's samples on this process.
-            groups: Of the optimiser; if there are several, the rate of each is logged under its name.
+            keys: The keys of the step's samples on this process.
+            groups: The parameter groups of the optimiser; if there are several, the rate of each is logged under its
+                name.
 
         Returns:
             Whether the step was logged, so that the host has waited for the device.

@@ -19,7 +19,7 @@ class Sender:
     """Sends entries to a tracker's client from a separate thread; stops at the first error, which is logged.
 
     Args:
-        name: Of the tracker, as in ``logger``.
+        name: The name of the tracker, as in ``logger``.
         connect: Starts or continues the run in the tracker.
         patience: Seconds that ``close`` waits.
     """

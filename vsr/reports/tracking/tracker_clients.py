@@ -28,7 +28,7 @@ class Start:
     """Settings for starting a run in a tracker.
 
     Args:
-        folder: Of the run; its name becomes the run's name.
+        folder: The folder of the run; its name becomes the run's name.
         run_id: The tracker's ID of the run to continue; None: a new run.
         remember: Stores the ID for the next start.
     """

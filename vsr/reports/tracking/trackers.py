@@ -33,7 +33,8 @@ def start_trackers(options: LoggerOptions, folder: Path, *, resumed: bool) -> li
     """Start the trackers from the options; call on rank 0 alone.
 
     Args:
-        folder: Of the run. It stores the trackers' IDs of the run, so that its curves continue after a resume.
+        folder: The folder of the run. It stores the trackers' IDs of the run, so that its curves continue after a
+            resume.
     """
     found: list[Tracker] = []
     if options.visdom:
