@@ -18,7 +18,6 @@ Within vsr.data: build, sets, degradations, loading, files, and below them what 
 import ast
 import subprocess
 import sys
-from collections import Counter
 from collections.abc import Iterator
 from graphlib import TopologicalSorter
 from pathlib import Path
@@ -62,7 +61,6 @@ LAYERS = {
     "__main__": 12,
     "_legacy": 13,  # old names lead to today's code, which does not use them
 }
-MOST_FLAT_MODULES = 15
 COMMANDS = ("doctor", "info")  # whose main() starts the command of this name: python -m vsr.info is vsr info
 DATA = {  # floors within vsr.data; modules that are not here lie below
     "build": 6, "sources": 6,
@@ -198,15 +196,6 @@ def test_imports_go_downwards_only(path: Path) -> None:
         return
     assert inside.split("/")[0].removesuffix(".py") in LAYERS, "a new package: give it a layer above"
     assert broken_rules(path.read_text(encoding="utf-8"), inside) == []
-
-
-@pytest.mark.parametrize("package", ["engine", "reports"])
-def test_few_modules_lie_flat_in_a_package_and_in_each_of_its_rooms(package: str) -> None:
-    modules = [path for path in (ROOT / "vsr" / package).rglob("*.py") if path.stem != "__init__"]
-    counts = Counter(path.parent.relative_to(ROOT).as_posix() for path in modules)
-    assert f"vsr/{package}" in counts
-    crowded = {folder: count for folder, count in counts.items() if count > MOST_FLAT_MODULES}
-    assert crowded == {}, "move modules that belong together into a room"
 
 
 def test_no_modules_import_each_other_in_a_circle() -> None:

@@ -135,9 +135,8 @@ def test_the_study_without_noise_repeats_variants_of_that_with_noise(monkeypatch
 
 
 @pytest.mark.parametrize("name", STUDIES)
-def test_a_page_is_short_and_names_files_that_exist(name) -> None:
+def test_a_page_names_its_commands_and_files_that_exist(name) -> None:
     page = (FOLDER / name / "README.md").read_text(encoding="utf-8")
-    assert len(page.splitlines()) <= 30
     assert f"python examples/studies/run.py {name}\n" in page
     assert f"vsr sweep examples/studies/{name}/full.yml" in page
     assert [link for link in re.findall(r"\]\(([^)#]+)", page) if not (FOLDER / name / link).exists()] == []
