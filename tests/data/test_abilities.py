@@ -28,6 +28,7 @@ def read_table() -> dict[str, dict[str, str]]:
 
 
 TABLE = read_table()
+MOVING_MNIST = TABLE.pop("MovingMNISTDataset")  # it reads no pictures, so the checks below do not apply
 
 
 @pytest.fixture(scope="module")
@@ -148,8 +149,14 @@ REFUSALS = {
 
 
 def test_the_table_has_every_type_and_every_ability():
-    assert sorted([*TABLE, "MovingMNISTDataset"]) == sorted(DATASETS.table)  # it reads no pictures
-    assert all(list(row) == list(CHECKS) for row in TABLE.values())
+    assert sorted([*TABLE, "MovingMNISTDataset"]) == sorted(DATASETS.table)
+    assert all(list(row) == list(CHECKS) for row in (*TABLE.values(), MOVING_MNIST))
+
+
+def test_moving_mnist_has_no_argument_for_what_the_table_denies():
+    assert [ability for ability, cell in MOVING_MNIST.items() if cell != "no"] == ["grey"]
+    arguments = set(parameters_of(DATASETS.get("MovingMNISTDataset")))
+    assert not arguments & {"degradations", "extra", "with_flow", "dataroot_flow", "io_backend"}
 
 
 @pytest.mark.parametrize(("name", "ability"), [(name, ability) for name, row in TABLE.items() for ability in row])
