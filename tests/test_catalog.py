@@ -1,4 +1,4 @@
-"""The table in docs/networks.md: it is current, its rows are consistent, and what it calls checked has evidence."""
+"""The tables in docs/networks.md: they are current and consistent, and what they call checked has evidence."""
 
 import json
 import re
@@ -53,7 +53,7 @@ def test_the_recipes_and_the_weights_of_a_row_belong_together():
         tested = recipes.load(info.recipe_path(entry.test))
         assert trained.network_g.type.removesuffix("Local") == network, entry
         assert trained.scale == tested.scale, entry
-        if entry.weights:  # the published figure is that of these weights
+        if entry.weights:  # the published result is that of these weights
             file = entry.weights.name if isinstance(entry.weights, File) else TABLE[entry.weights].file
             assert Path(tested.path.pretrain_network_g).name == Path(file).name, entry
 

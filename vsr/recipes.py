@@ -4,11 +4,12 @@ python -m vsr.recipes            print the page
 python -m vsr.recipes --write    write docs/recipes.md
 
 The first comments of a recipe contain its title and labelled entries, one per line: ``# Expected: ...``. The
-figures of the test recipes are in options/test/published.toml.
+results of the test recipes are in options/test/published.toml.
 """
 
 import argparse
 import functools
+import re
 import sys
 from collections.abc import Sequence
 from pathlib import Path
@@ -24,8 +25,8 @@ LABELS = {
     "test": ("Weights",),
     "former name": ("Renamed",),  # a file that only keeps a released name working
 }
-TRAIN_COLUMNS = ("file", "what", "data", "patch", "batch", "steps", "before", "expected")
-TEST_COLUMNS = ("file", "what", "data", "published", "weights")
+TRAIN_COLUMNS = ("recipe", "data", "training", "expected")
+TEST_COLUMNS = ("recipe", "data", "published", "weights")
 INTRODUCTION = """\
 # Recipes
 
@@ -42,10 +43,13 @@ what differs from that file in the same folder.
 
 | column | meaning |
 |---|---|
-| batch | samples per step of all GPUs; [`--fit-batch`](training.md#batch-size-and-number-of-steps) keeps it on yours |
-| before | recipe of the previous stage, which must be trained first |
+| data | the training set, if there is one; then the sets that are measured |
+| training: patch | the size of a sample's GT: frames x height x width |
+| training: batch | samples per step of all GPUs; \
+[`--fit-batch`](training.md#batch-size-and-number-of-steps) keeps it on yours |
+| training: after | the recipe of the previous stage, which must be trained first |
 | expected | published results for these settings, with metric and source. They are not results of vsr |
-| published | the same for a test; `vsr test` [prints them](metrics.md#published-figures) beside its own |
+| published | the same for a test; `vsr test` [prints them](metrics.md#published-results) beside its own |
 
 Compare results only if colour space, border and type of SSIM are the same. SSIM uses an 11 x 11 Gaussian window unless
 stated otherwise. Totals are means over the frames of each clip, then over clips; for FMA-Net over all frames.
@@ -105,11 +109,14 @@ def _train_row(path: Path) -> list[str]:
     options = load(path)
     title, labelled = header(path)
     named = options.path.pretrain_network_g
-    stage = f"`{Path(named.stage).name}`" if isinstance(named, StageOptions) else "-"
-    patch = _patch(options.datasets["train"])
-    batch = str(options.training.reference_batch)
-    steps = f"{options.training.total_iter:,}"
-    return [_link(path), title, _sets(options), patch, batch, steps, stage, labelled["Expected"]]
+    training = [
+        f"patch {_patch(options.datasets['train'])}",
+        f"batch {options.training.reference_batch}",
+        f"{options.training.total_iter:,} steps",
+    ]
+    if isinstance(named, StageOptions):
+        training.append(f"after `{Path(named.stage).name}`")
+    return [f"{_link(path)}<br>{title}", _sets(options), "<br>".join(training), _with_links(labelled["Expected"])]
 
 
 def _test_row(path: Path) -> list[str]:
@@ -117,7 +124,7 @@ def _test_row(path: Path) -> list[str]:
     weights = labelled["Weights"].removeprefix("vsr weights get ")
     if weights != labelled["Weights"]:
         weights = f"`{weights}`"
-    return [_link(path), title, _sets(load(path)), in_words(recipe_name(path)), weights]
+    return [f"{_link(path)}<br>{title}", _sets(load(path)), in_words(recipe_name(path)), weights]
 
 
 def _patch(section: DatasetOptions) -> str:
@@ -152,6 +159,12 @@ def _sets(options: Options) -> str:
 def _link(path: Path) -> str:
     file = path.relative_to(RECIPES).as_posix()
     return f"[{file.partition('/')[2]}](../options/{file})"
+
+
+def _with_links(text: str) -> str:
+    """Link the results and the studies that a comment of an option file names."""
+    text = text.replace("benchmarks/RESULTS.md", "[Results](../benchmarks/RESULTS.md)")
+    return re.sub(r"examples/studies/(\w+)", r"[study of \1](../\g<0>/README.md)", text)
 
 
 def main(arguments: Sequence[str] | None = None) -> int:

@@ -18,7 +18,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--frames", type=int, default=5, metavar="N", help="frames per clip (default: %(default)s)")
     parser.add_argument("--memory", action="store_true", help="also measure the peak memory, on the CPU")
     parser.add_argument(
-        "--write", action="store_true", help="regenerate the table in docs/networks.md of vsr's source folder"
+        "--write", action="store_true", help="regenerate the tables in docs/networks.md of vsr's source folder"
     )
 
 

@@ -1,6 +1,6 @@
-"""The rows of the table in docs/networks.md: which recipes and weights belong together, and what was checked of them.
+"""The rows of the tables in docs/networks.md: which recipes and weights belong together, and what was checked of them.
 
-``vsr.info`` adds the costs, the published figures and the licences. After a change, run ``vsr info --write``.
+``vsr.info`` adds the costs, the published results and the licences. After a change, run ``vsr info --write``.
 """
 
 from collections.abc import Mapping
@@ -141,7 +141,7 @@ CATALOG["clean photos, x4"] = [
     Entry("SwinIR, light", "train/SwinIR/swinir_light_x4_div2k", weights="swinir_light_x4"),
     Entry("HAT", "train/HAT/hat_x4_df2k", "test/HAT/hat_x4", File("HAT_SRx4.pth", "Apache-2.0")),
     Entry("SPAN: fast", "train/SPAN/span_x4_df2k", "test/SPAN/span_x4", "span_x4",
-        checked="figure of its smaller NTIRE 2024 weights reproduced"),
+        checked="published PSNR of its smaller NTIRE 2024 weights reproduced"),
     Entry("RRDBNet for PSNR", "train/RRDBNet/rrdbnet_psnr_x4_div2k", "test/RRDBNet/rrdbnet_psnr_x4", "rrdbnet_psnr_x4"),
     Entry("ESRGAN: invents texture", "train/RRDBNet/esrgan_x4_div2k", "test/RRDBNet/esrgan_x4", "esrgan_x4"),
     Entry("RCAN", "train/RCAN/rcan_x4_div2k", "test/RCAN/rcan_x4", File("RCAN_BIX4-official.pth")),
@@ -163,7 +163,7 @@ CATALOG["noisy photos"] = [
     Entry("NAFNet's baseline, width 32", "train/NAFNet/baseline_w32_sidd",
         "test/NAFNet/baseline_w32_sidd", "baseline_sidd_width32"),
     Entry("DnCNN: grey, sigma 25", "train/DnCNN/dncnn_25_train400", "test/DnCNN/dncnn_25", "dncnn_25",
-        checked="published figure reproduced with the weights", weights_were_run=True),
+        checked="published PSNR reproduced with the weights", weights_were_run=True),
     Entry("RIDNet", network={"type": "RIDNet"}),
 ]
 CATALOG["blurred photos"] = [
@@ -188,7 +188,7 @@ CATALOG["frame prediction"] = [
         "test/MemoryPrediction/unet_spatial_weight_pixwise_humaneva",
         checked="its demo beats a copy of the last frame"),
 ]
-CATALOG["part of a training"] = [
+CATALOG["flow networks and discriminators"] = [
     Entry("optical flow of the BasicVSR family", weights="spynet_sintel_final", network={"type": "SpyNet"}),
     Entry("Real-ESRGAN's discriminator, for `path.pretrain_network_d`",
         weights="realesrgan_x4plus_netd", network={"type": "UNetDiscriminatorSN"}),
