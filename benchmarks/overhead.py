@@ -33,7 +33,7 @@ from vsr.config import LoggerOptions, Options, load_options  # noqa: E402
 from vsr.engine import checkpoint  # noqa: E402
 from vsr.engine.guards.soak import read_use  # noqa: E402
 from vsr.engine.run_folder import RunFolder  # noqa: E402
-from vsr.engine.validating.evaluate import EvaluationSet  # noqa: E402
+from vsr.engine.validating.evaluate import Evaluator  # noqa: E402
 from vsr.media.images import write_image  # noqa: E402
 from vsr.models.restoration import RestorationModel  # noqa: E402
 from vsr.registry import MODELS  # noqa: E402
@@ -187,7 +187,7 @@ def main() -> None:
         share = 100 * (said + saved) / ours
         print(f"| log and checkpoints, ms a step | | {1000 * said:.3f} + {1000 * saved:.3f} | {share:.2f} % | 2 % |")
 
-        val_set, before = EvaluationSet("val", options), read_use(os.getpid(), 0).children
+        val_set, before = Evaluator("val", options), read_use(os.getpid(), 0).children
         for _ in range(3):
             val_set.measure(model)
         left = read_use(os.getpid(), 0).children - before

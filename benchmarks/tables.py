@@ -12,7 +12,7 @@ Their code is run.
 Super-resolution is measured on Y without a border of 4 pixels, denoising on the whole grey image. Each network leaves
 its option file and report in results/tables_NAME. The exit status is 1 if a PSNR differs by more than 0.02 dB.
 
-The figures of IMDN, RLFN and BSRN are those of their papers, as the tables of later work quote them. DnCNN's of BSD68
+The results of IMDN, RLFN and BSRN are those of their papers, as the tables of later work quote them. DnCNN's of BSD68
 is in its authors' readme. DnCNN's of Set12 and SPAN's are the results of the authors' code: KAIR, and team 38 in
 Amazingren/NTIRE2024_ESR.
 """
@@ -37,17 +37,17 @@ from vsr import load_options, registry
 from vsr.compat.forks import load_fork, unload_fork
 from vsr.engine.test import test
 
-TOLERANCE = 0.02  # dB; the published figures are rounded to 0.01
-Figures = Mapping[str, tuple[float, float | None]]  # PSNR and SSIM by the name of the set
+TOLERANCE = 0.02  # dB; the published results are rounded to 0.01
+Results = Mapping[str, tuple[float, float | None]]  # PSNR and SSIM by the name of the set
 
 
 class Network(NamedTuple):
-    """Published weights with their figures.
+    """Published weights with their results.
 
     Args:
         weights: Name of the file.
         network: The option network_g.
-        published: The authors' figures.
+        published: The authors' results.
         checkout: Name of the folder with the authors' code; '': vsr has the network.
         module: The module in it that defines the network; '': it is a fork of BasicSR.
         white: Value of white in the network's input and output.
@@ -56,15 +56,15 @@ class Network(NamedTuple):
 
     weights: str
     network: Mapping[str, Any]
-    published: Figures
+    published: Results
     checkout: str = ""
     module: str = ""
     white: float = 1
     sigma: int = 0
 
 
-def four_sets(*figures: tuple[float, float]) -> Figures:
-    return dict(zip(("Set5", "Set14", "BSD100", "Urban100"), figures, strict=True))
+def four_sets(*results: tuple[float, float]) -> Results:
+    return dict(zip(("Set5", "Set14", "BSD100", "Urban100"), results, strict=True))
 
 
 NETWORKS = {
@@ -125,7 +125,7 @@ def register(entry: Network, code: Path) -> None:
     registry.NETWORKS.override(entry.network["type"], build)
 
 
-def measure(name: str, entry: Network, weights: Path, sets: Mapping[str, Path], code: Path) -> Figures:
+def measure(name: str, entry: Network, weights: Path, sets: Mapping[str, Path], code: Path) -> Results:
     """Test a network as `vsr test` does, and return the means over the images of each set."""
     sys.stdout = sys.stderr  # what the authors' code prints is no part of the table
     if entry.checkout:

@@ -117,7 +117,7 @@ def test_killed_at_a_random_moment_the_same_command_gives_the_same_run(
 
 
 @pytest.mark.slow
-def test_two_processes_validate_to_the_figures_of_one(tiny: Path, tmp_path: Path) -> None:
+def test_two_processes_validate_to_the_results_of_one(tiny: Path, tmp_path: Path) -> None:
     # 9 windows of two clips: the set does not divide by the world size.
     train(options_of(tiny, "train.total_iter=4"))
     weights = tmp_path / "experiments" / "tiny" / "models" / "net_g_4.pth"
@@ -182,7 +182,7 @@ def test_test_writes_pictures_csv_and_report(tiny: Path, tmp_path: Path) -> None
     assert report.count("data:image/png;base64,") >= 6
 
 
-def test_a_test_reports_its_data_and_warns_if_published_figures_use_others(
+def test_a_test_reports_its_data_and_warns_if_published_results_use_others(
     tiny: Path, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     train(options_of(tiny, "train.total_iter=2"))

@@ -12,7 +12,7 @@ from prediction_sets import write_humaneva
 from vsr.config import load_options
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
-from vsr.engine.validating.evaluate import EvaluationSet
+from vsr.engine.validating.evaluate import Evaluator
 from vsr.media.images import write_image
 from vsr.models.restoration import RestorationModel
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
@@ -70,7 +70,7 @@ def test_a_run_stopped_and_continued_equals_one_that_was_not(
 def test_the_baseline_of_a_prediction_is_that_nothing_moves(option: Path) -> None:
     options = load_options(option, WINDOWS)
     model = MODELS.build({"type": "VideoModel"}, options=options, device=torch.device("cpu"))
-    val_set = EvaluationSet("val", options)
+    val_set = Evaluator("val", options)
     records = val_set.baseline(model)
     assert records is not None
     for record, sample in zip(records, (val_set.dataset[i] for i in range(3)), strict=True):

@@ -154,14 +154,14 @@ def test_the_comments_of_a_test_recipe_match_its_values(path: Path) -> None:
         assert Path(weights).name in printed["Weights"]
     recipe = recipes.recipe_name(path)
     assert_metrics_match(options, in_words(recipe))
-    for figure in [*published().figures.get(recipe, ()), *published().bicubic.get(recipe, ())]:
-        assert figure.set in [section.name for section in options.datasets.values()]
-        assert set(figure.values) <= set(options.val.metrics)
+    for result in [*published().results.get(recipe, ()), *published().bicubic.get(recipe, ())]:
+        assert result.set in [section.name for section in options.datasets.values()]
+        assert set(result.values) <= set(options.val.metrics)
 
 
-def test_each_test_recipe_has_figures_or_a_reason_and_no_other_has() -> None:
-    assert sorted([*published().figures, *published().missing]) == sorted(map(recipes.recipe_name, TEST))
-    assert set(published().bicubic) <= set(published().figures)
+def test_each_test_recipe_has_results_or_a_reason_and_no_other_has() -> None:
+    assert sorted([*published().results, *published().missing]) == sorted(map(recipes.recipe_name, TEST))
+    assert set(published().bicubic) <= set(published().results)
     assert [path for path in TEST if "# Published" in path.read_text(encoding="utf-8")] == []
 
 

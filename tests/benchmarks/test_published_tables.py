@@ -42,7 +42,7 @@ def tables(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
 
 
 @pytest.mark.slow
-def test_a_measured_figure_stands_beside_the_published_one(tables: Any, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_measured_result_stands_beside_the_published_one(tables: Any, capsys: pytest.CaptureFixture[str]) -> None:
     assert tables.main(["--weights", "weights", "--sets", "sets", "--code", "code"]) == 1  # 0.05 dB is too much
     printed = capsys.readouterr()
     assert "| Lab | Flat | 29.50 / 0.9900 | 29.453 / 0.99" in printed.out  # 20 log10(255 / (10 * 219 / 255))

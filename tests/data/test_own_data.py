@@ -15,7 +15,7 @@ from vsr.data import build_dataset
 from vsr.data.files.affixes import find_affixes, several_lq
 from vsr.data.inventory import compare_inventories, inventory
 from vsr.data.loading.verify import every_sample
-from vsr.engine.planning.size_schedule import stages_of
+from vsr.engine.planning.size_schedule import phases_of
 from vsr.registry import DATASETS, parameters_of
 
 
@@ -144,7 +144,7 @@ def test_a_schedule_crops_strips_to_its_own_oblong_sizes():
     options["datasets"]["train"]["schedule"] = {"wide": {"from_step": 2, "gt_size": [8, 24]}}
     Path("strips.yml").write_text(json.dumps(options))
     loaded = load_options("strips.yml")
-    assert [stage.dataset(loaded)[0, 0]["gt"].shape[1:] for stage in stages_of(loaded)] == [(4, 8), (8, 24)]
+    assert [phase.dataset(loaded)[0, 0]["gt"].shape[1:] for phase in phases_of(loaded)] == [(4, 8), (8, 24)]
 
 
 def test_color_y_is_matlabs_luma_and_grey_pairs_have_a_channel_for_each_view():

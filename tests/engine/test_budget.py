@@ -12,7 +12,7 @@ from vsr.config import load_options
 from vsr.engine.planning import speed_trial as timing
 from vsr.engine.planning.hours_to_steps import fit_steps
 from vsr.engine.planning.plan import as_planned
-from vsr.engine.planning.size_schedule import stages_of
+from vsr.engine.planning.size_schedule import phases_of
 from vsr.engine.planning.speed_trial import Timing
 from vsr.engine.train import train
 from vsr.models.restoration import RestorationModel
@@ -82,7 +82,7 @@ def test_all_numbers_of_steps_of_a_recipe_follow():
     options = as_planned(load_options(EDVR, [*more, "train.fraction=0.1"]))
     assert (options.train.total_iter, options.train.freeze.until, options.train.ema_decay) == (60000, 5000, 0.999)
     assert (options.val.val_freq, options.val.val_at, options.logger.save_checkpoint_freq) == (500, [0, 100], 500)
-    assert [stage.first for stage in stages_of(options)] == [1, 30001]
+    assert [phase.first for phase in phases_of(options)] == [1, 30001]
     assert options.logger.print_freq == 100
 
     trial = as_planned(load_options(EDVR, ["train.fraction=0.001"]))

@@ -5,7 +5,7 @@ import torch
 from test_end_to_end import options_of
 
 from vsr.engine.test import measure_restored
-from vsr.engine.validating.evaluate import EvaluationSet, evaluate
+from vsr.engine.validating.evaluate import Evaluator, evaluate
 from vsr.registry import MODELS
 
 CLIPS = "datasets.val={type: VideoRecurrentTestDataset, dataroot_gt: %s/val, num_worker_per_gpu: 0}"
@@ -14,7 +14,7 @@ MIDDLE = ["c/0001", "c/0002", "c/0003", "d/0001", "d/0002"]  # the clips have 5 
 
 def measured(options, on_frame=None):
     model = MODELS.build({"type": "VideoModel"}, options=options, device=torch.device("cpu"))
-    [(part, results)] = evaluate(model, [EvaluationSet("val", options)], lambda _: on_frame)
+    [(part, results)] = evaluate(model, [Evaluator("val", options)], lambda _: on_frame)
     return results, part.origin(model, "")
 
 
@@ -39,7 +39,7 @@ def test_the_frames_of_another_program_are_cropped_too(tiny, clips):
 
 def test_a_clip_without_a_frame_left_and_single_images_are_refused(tiny, clips):
     with pytest.raises(ValueError, match=r"more than 4 frames, got 4 in d of datasets\.val"):
-        EvaluationSet("val", options_of(tiny, "val.crop_frames=2"))
+        Evaluator("val", options_of(tiny, "val.crop_frames=2"))
     images = f"datasets.val={{type: PairedImageDataset, dataroot_gt: {clips}/val/c}}"
     with pytest.raises(ValueError, match="not the frames of clips"):
-        EvaluationSet("val", options_of(tiny, images, "val.crop_frames=1"))
+        Evaluator("val", options_of(tiny, images, "val.crop_frames=1"))

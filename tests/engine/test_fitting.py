@@ -10,7 +10,7 @@ from tiny_networks import WindowNet
 
 from vsr.config import load_options
 from vsr.engine.planning.batch_fitting import batch_candidates
-from vsr.engine.planning.size_schedule import stages_of
+from vsr.engine.planning.size_schedule import phases_of
 from vsr.engine.train import train
 from vsr.registry import LOSSES
 
@@ -126,11 +126,11 @@ def test_a_sample_that_does_not_fit_gets_other_advice(tiny, memory):
 
 
 def test_the_sizes_keep_all_processes_busy(tiny):
-    (stage,) = stages_of(load_options(tiny, [*FIT, "train.reference_batch=32"]))
-    assert batch_candidates(stage, 2, may_grow=True) == [1, 2, 4, 8, 16]
-    assert batch_candidates(stage, 3, may_grow=True) == [1, 2, 4]
+    (phase,) = phases_of(load_options(tiny, [*FIT, "train.reference_batch=32"]))
+    assert batch_candidates(phase, 2, may_grow=True) == [1, 2, 4, 8, 16]
+    assert batch_candidates(phase, 3, may_grow=True) == [1, 2, 4]
     with pytest.raises(ValueError, match=r"32 samples of a step can be divided, got 24\. Start 16"):
-        batch_candidates(stage, 24, may_grow=True)
+        batch_candidates(phase, 24, may_grow=True)
 
 
 @pytest.mark.slow

@@ -8,7 +8,7 @@ import torch
 
 from vsr import interfaces
 from vsr.config import load_options
-from vsr.engine.validating.evaluate import EvaluationSet, evaluate, frame_writer
+from vsr.engine.validating.evaluate import Evaluator, evaluate, frame_writer
 from vsr.registry import DATASETS, METRICS, MODELS
 
 SAMPLES = {}  # by the name of a set: its pairs (lq, gt)
@@ -58,7 +58,7 @@ def results_of(**sets):
     sections = [f"datasets.{name}={{type: GivenPairs, which: {name}, num_worker_per_gpu: 0}}" for name in sets]
     options = load_options("run.yml", sections)
     model = MODELS.build({"type": "ImageModel"}, options=options, device=torch.device("cpu"), train=False)
-    parts = [EvaluationSet(name, options) for name in sets]
+    parts = [Evaluator(name, options) for name in sets]
     found = evaluate(model, parts, lambda part: frame_writer(Path(part.name), None, part))
     return model, parts, [results for _, results in found]
 

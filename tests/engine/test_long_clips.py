@@ -17,7 +17,7 @@ from vsr.archs.spynet import SpyNet
 from vsr.config import load_options
 from vsr.data.sets.video import VideoRecurrentTestDataset
 from vsr.engine.validating import evaluate
-from vsr.engine.validating.evaluate import EvaluationSet
+from vsr.engine.validating.evaluate import Evaluator
 from vsr.inference import restore_part
 from vsr.inference.complexity import allocated_by
 from vsr.jobs.clips import parts_of
@@ -39,7 +39,7 @@ def read(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
     return found
 
 
-def build(tiny: Path, clips: Path, network: str, *overrides: str) -> tuple[EvaluationSet, VideoModel]:
+def build(tiny: Path, clips: Path, network: str, *overrides: str) -> tuple[Evaluator, VideoModel]:
     options = load_options(
         tiny,
         [
@@ -49,10 +49,10 @@ def build(tiny: Path, clips: Path, network: str, *overrides: str) -> tuple[Evalu
             *overrides,
         ],
     )
-    return EvaluationSet("val", options), VideoModel(options=options, device=torch.device("cpu"), train=False)
+    return Evaluator("val", options), VideoModel(options=options, device=torch.device("cpu"), train=False)
 
 
-def measure(tiny: Path, clips: Path, network: str, *overrides: str) -> tuple[EvaluationSet, VideoModel, Any, Any]:
+def measure(tiny: Path, clips: Path, network: str, *overrides: str) -> tuple[Evaluator, VideoModel, Any, Any]:
     (part, model), frames = build(tiny, clips, network, *overrides), dict[str, np.ndarray]()
     return part, model, part.measure(model, frames.__setitem__), frames
 

@@ -15,7 +15,7 @@ from vsr.compat.datasets import adapt_dataset
 from vsr.config import OptionError
 from vsr.data.cropped import CroppedDataset
 from vsr.engine.planning.plan import as_planned
-from vsr.engine.planning.size_schedule import stages_of
+from vsr.engine.planning.size_schedule import phases_of
 from vsr.engine.train import train
 from vsr.models.restoration import RestorationModel
 from vsr.registry import DATASETS
@@ -34,7 +34,7 @@ RESTORMER = ("datasets.train.iters=[2, 1]", "datasets.train.gt_sizes=[8, 12]", "
 
 @pytest.fixture(autouse=True)
 def no_collection(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Collecting garbage at each stage would take most of the time of these runs."""
+    """Collecting garbage at each phase would take most of the time of these runs."""
     monkeypatch.setattr("gc.collect", lambda: 0)
 
 
@@ -51,7 +51,7 @@ def shapes(monkeypatch: pytest.MonkeyPatch) -> list[tuple[int, ...]]:
     return found
 
 
-def test_a_schedule_equals_a_run_that_is_resumed_with_the_sizes_of_each_stage(
+def test_a_schedule_equals_a_run_that_is_resumed_with_the_sizes_of_each_phase(
     tiny: Path, tmp_path: Path, shapes: list[tuple[int, ...]]
 ) -> None:
     train(options_of(tiny, *CLIPS, SCHEDULE, name="whole"))
@@ -99,14 +99,14 @@ def test_two_processes_with_workers_resume_across_a_boundary_and_stop_early_toge
     assert_same_run(tmp_path / "experiments/whole", tmp_path / "experiments/parts", 8)
 
 
-def test_restormers_keys_set_the_sizes_and_the_last_stage_goes_on(tiny: Path, shapes: list[tuple[int, ...]]) -> None:
+def test_restormers_keys_set_the_sizes_and_the_last_phase_goes_on(tiny: Path, shapes: list[tuple[int, ...]]) -> None:
     train(options_of(tiny, *RESTORMER, "train.total_iter=4", "datasets.val=null"))
     assert shapes[-4:] == [(2, 3, 8, 8)] * 2 + [(1, 3, 12, 12)] * 2
 
 
 def test_restormers_keys_are_limited_by_the_sizes_of_the_set(tiny: Path, caplog: pytest.LogCaptureFixture) -> None:
-    stages = stages_of(options_of(tiny, *RESTORMER, "datasets.train.gt_size=10", "datasets.train.batch_size_per_gpu=1"))
-    assert [(s.first, s.last, s.crop, s.section.batch_size_per_gpu) for s in stages] == [
+    phases = phases_of(options_of(tiny, *RESTORMER, "datasets.train.gt_size=10", "datasets.train.batch_size_per_gpu=1"))
+    assert [(s.first, s.last, s.crop, s.section.batch_size_per_gpu) for s in phases] == [
         (1, 2, (8, 8), 1),
         (3, 8, (10, 10), 1),
     ]
@@ -154,7 +154,7 @@ def test_a_set_without_gt_size_is_cropped_at_one_place_in_lq_gt_and_flow() -> No
         CroppedDataset(whole, (14, 14), 2, seed=0)[0, 0]
 
 
-def test_a_stage_that_does_not_fit_in_memory_stops_the_run_before_its_first_step(
+def test_a_phase_that_does_not_fit_in_memory_stops_the_run_before_its_first_step(
     tiny: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     original = ClipNet.forward
@@ -171,7 +171,7 @@ def test_a_stage_that_does_not_fit_in_memory_stops_the_run_before_its_first_step
 
 
 @pytest.mark.parametrize(("size", "text"), [("gt_size: 400", "gt_size"), ("num_frame: 5", "the window of network_g")])
-def test_a_stage_that_data_or_network_refuse_stops_the_run_before_its_first_step(
+def test_a_phase_that_data_or_network_refuse_stops_the_run_before_its_first_step(
     tiny: Path, shapes: list[tuple[int, ...]], size: str, text: str
 ) -> None:
     with pytest.raises(ValueError, match=rf"the phase from step 7: datasets\.train.*{text}"):
@@ -199,16 +199,16 @@ def test_mistakes_in_a_schedule_are_named(tiny: Path, overrides: tuple[str, ...]
 def test_scale_iterations_moves_the_boundaries(tiny: Path) -> None:
     for keys, firsts in (((SCHEDULE,), [1, 7, 13]), (RESTORMER, [1, 5])):
         options = options_of(tiny, *keys, "train.reference_batch=4", "train.scale_iterations=true")
-        assert [stage.first for stage in stages_of(as_planned(options))] == firsts
+        assert [phase.first for phase in phases_of(as_planned(options))] == firsts
 
 
-def test_the_log_has_the_end_of_each_stage_and_counts_later_stages_by_their_size(
+def test_the_log_has_the_end_of_each_phase_and_counts_later_phases_by_their_size(
     tiny: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     clock, original = [0.0], RestorationModel.train_step
 
     def timed(self: RestorationModel, batches: list[Any], step: int) -> Any:
-        clock[0] += batches[0]["lq"].numel() / 144  # 8, 27 and 15 s in the three stages
+        clock[0] += batches[0]["lq"].numel() / 144  # 8, 27 and 15 s in the three phases
         return original(self, batches, step)
 
     monkeypatch.setattr(RestorationModel, "train_step", timed)

@@ -16,7 +16,7 @@ from vsr.config import OptionError
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.engine.validating import evaluate
-from vsr.engine.validating.evaluate import EvaluationSet
+from vsr.engine.validating.evaluate import Evaluator
 from vsr.media.images import read_image
 from vsr.models.restoration import RestorationModel
 from vsr.models.video import VideoModel
@@ -270,7 +270,7 @@ def test_frames_that_are_not_consecutive_are_not_compared_over_time(tiny: Path, 
     of_set = f"{{type: {kind}, dataroot_gt: {tmp_path}/gaps, num_frame: 3, allow_gaps: true, padding: replicate}}"
     options = options_of(tiny, f"datasets.val={of_set}", "val.metrics={tof: {type: calculate_tof}}")
     model = MODELS.build({"type": "VideoModel"}, options=options, device=torch.device("cpu"), train=False)
-    records = EvaluationSet("val", options).measure(model)
+    records = Evaluator("val", options).measure(model)
     assert len(records) == 8
     measured = [record.key for record in records if "tof" in record.metrics]
     assert measured == ["a/008", "a/009", "a/012", "b/001", "b/002"]

@@ -10,7 +10,7 @@ import torch
 from kit import run
 
 from vsr import build_network, load_options, metrics
-from vsr.engine.validating.evaluate import EvaluationSet
+from vsr.engine.validating.evaluate import Evaluator
 from vsr.media.images import write_image
 from vsr.processes import dist
 from vsr.registry import MODELS, NETWORKS
@@ -119,7 +119,7 @@ def test_a_clip_that_is_split_has_the_same_values(file: Path, processes: int, mo
     windows = ["datasets.test.type=VideoTestDataset", "datasets.test.num_frame=3", "network_g={type: Middle}"]
     options = load_options(file, windows)
     model = MODELS.build({"type": "VideoModel"}, options=options, device=torch.device("cpu"), train=False)
-    part = EvaluationSet("test", options)
+    part = Evaluator("test", options)
     sent: list[list[Any]] = [[], []]  # by each process: its records, and its values of clips
 
     def gather(value: Any) -> list[Any]:

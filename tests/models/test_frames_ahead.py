@@ -14,7 +14,7 @@ from vsr.data import build_dataset
 from vsr.engine.test import measure_restored
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
-from vsr.engine.validating.evaluate import EvaluationSet
+from vsr.engine.validating.evaluate import Evaluator
 from vsr.media.images import read_image
 from vsr.models.prediction import READS_TRUTH
 from vsr.models.prediction_rollout import Rollout
@@ -112,7 +112,7 @@ def test_a_sample_of_a_clip_has_the_targets_and_flows_of_the_following_samples(t
 )
 def test_the_training_loss_is_the_mean_of_the_losses_of_the_steps_ahead(tmp_path, overrides):
     options = load_options(write_humaneva(tmp_path), [*THREE_AHEAD, *overrides])
-    model, part = model_of(options), EvaluationSet("val", options)
+    model, part = model_of(options), Evaluator("val", options)
     records = part.measure(model)[:3]
     assert [record.ahead for record in records] == [1, 2, 3]
     batch = model.prepare(torch.utils.data.default_collate([part.dataset[0]]))
@@ -136,7 +136,7 @@ def test_results_have_each_step_beside_copy_last_and_say_what_was_measured(digit
     train(options)
     caplog.clear()
     records = run_test(options)["val"]
-    model, dataset = model_of(options), EvaluationSet("val", options).dataset
+    model, dataset = model_of(options), Evaluator("val", options).dataset
     model.load_pretrained(str(tmp_path / "experiments/digits/models/net_g_2.pth"))
     lq, gt = (torch.stack([dataset[index][entry] for index in range(3)]) / 255 for entry in ("lq", "gt"))
     with torch.no_grad():
@@ -211,5 +211,5 @@ def test_the_progress_counts_every_predicted_frame(digits, monkeypatch, caplog):
     monkeypatch.setattr("vsr.engine.validating.evaluate.SECONDS_BETWEEN_LINES", 0)
     options = load_options(digits)
     with caplog.at_level("INFO", logger="vsr"):
-        EvaluationSet("val", options).measure(model_of(options))
+        Evaluator("val", options).measure(model_of(options))
     assert "30 of 30 frames, about 0 s left" in caplog.text

@@ -17,7 +17,7 @@ from vsr import metrics
 from vsr.config import OptionError, Options, load_options
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
-from vsr.engine.validating.evaluate import EvaluationSet
+from vsr.engine.validating.evaluate import Evaluator
 from vsr.inference.tiles import flip_pairs
 from vsr.media.images import read_image
 from vsr.models.restoration import RestorationModel
@@ -260,7 +260,7 @@ def test_metrics_of_pairs_are_refused_of_single_images(official: Path) -> None:
 
 def test_the_picture_of_a_pair_shows_both_views(official: Path) -> None:
     options = options_of(official)
-    val_set = EvaluationSet("val", options)
+    val_set = Evaluator("val", options)
     before, restored, target = val_set.pictures(model_of(official), "0002")
     assert before.shape == restored.shape == target.shape == (40, 240, 3)
     views = [read_image(official.parent / "hr" / "0002" / f"hr{number}.png") for number in range(2)]

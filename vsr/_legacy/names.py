@@ -41,6 +41,7 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
     "vsr.config": {"FMANET_LOSSES": "vsr.models.fmanet_options:FMANET_LOSSES"},
     "vsr.config.dialects.forks": {"drop_outdated": "vsr.config.dialects.unread:drop_outdated"},
     "vsr.config.manual": {"json_schema": "vsr.config.editor_schema:json_schema"},
+    "vsr.config.published": {"Figure": ":PublishedResult"},
     "vsr.data.degradations.base": {
         "check_odd": "vsr.data.checks:check_odd",
         "check_prob": "vsr.data.checks:check_prob",
@@ -73,6 +74,7 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
         "LARGEST_LAG": "vsr.reports.ema_lag:LARGEST_LAG",
         "warn_of_lagging_average": "vsr.reports.ema_lag:warn_of_lagging_average",
     },
+    "vsr.engine.planning.size_schedule": {"Stage": ":Phase", "stages_of": ":phases_of"},
     "vsr.engine.rescue": {"Rescue": ":EmergencyCheckpoint"},
     "vsr.engine.resume": {"resume": "vsr._legacy.functions:resume"},
     "vsr.engine.sweeps.sweep": {
@@ -83,6 +85,7 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
     "vsr.engine.train": {"grouped": "vsr.engine.steps:grouped"},
     "vsr.engine.validating.evaluate": {
         "ClipFrames": "vsr.engine.validating.loaded_set:ClipFrames",
+        "EvaluationSet": ":Evaluator",
         "METHOD": "vsr.engine.validating.definitions:METHOD",
         "PLACES": "vsr.engine.validating.definitions:PLACES",
         "frame_file": "vsr.reports.file_names:frame_file",

@@ -1,4 +1,4 @@
-"""Learn the figures of a validation that a model class runs itself, without changing what it computes.
+"""Learn the results of a validation that a model class runs itself, without changing what it computes.
 
 The values of frames are those that its metric functions return. The totals are those that it reports to TensorBoard.
 """

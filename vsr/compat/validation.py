@@ -1,4 +1,4 @@
-"""Run the validation method of a model class for BasicSR over a whole set, and return the figures that it computed."""
+"""Run the validation method of a model class for BasicSR over a whole set, and return the results that it computed."""
 
 import contextlib
 import inspect
@@ -164,7 +164,7 @@ class OwnValidation:
         if missing := [metric for metric in self._metrics if metric not in measured]:
             self._warn_once(f"the validation of {name} has reported no value of {', '.join(missing)}")
         if not self._metrics and self._opt.train:
-            self._warn_once(f"val.metrics: is empty, so no best weights are chosen; {name} may log figures of its own")
+            self._warn_once(f"val.metrics: is empty, so no best weights are chosen; {name} may log results of its own")
         if [record.key for record in records] == [WHOLE_SET]:
             self._warn_once(f"the totals of {name} are no means of its metrics' values: frames are not listed")
 

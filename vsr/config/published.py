@@ -1,4 +1,4 @@
-"""The published figures of the test recipes, from options/test/published.toml."""
+"""The published results of the test recipes, from options/test/published.toml."""
 
 import functools
 import itertools
@@ -13,7 +13,7 @@ FILE = RECIPES / "test" / "published.toml"
 
 
 @dataclass(frozen=True, kw_only=True)
-class Figure:
+class PublishedResult:
     """What one source has published for one set.
 
     Args:
@@ -30,7 +30,7 @@ class Figure:
 
 @dataclass(frozen=True, kw_only=True)
 class PublishedSet:
-    """The data that figures were measured on; the head of the file explains the fields."""
+    """The data that results were measured on; the head of the file explains the fields."""
 
     count: int
     unit: str
@@ -44,15 +44,15 @@ class Published:
 
     Args:
         sets: The test sets, by their names in the recipes.
-        figures: The published results of the network of each recipe.
+        results: The published results of the network of each recipe.
         bicubic: The published results of bicubic upsampling, for the recipes that have its sets and its protocol.
         missing: The reason for each recipe that has no published results.
         degradations: How LQ was made, by the name of a folder that the recipes read it from.
     """
 
     sets: Mapping[str, PublishedSet]
-    figures: Mapping[str, Sequence[Figure]]
-    bicubic: Mapping[str, Sequence[Figure]]
+    results: Mapping[str, Sequence[PublishedResult]]
+    bicubic: Mapping[str, Sequence[PublishedResult]]
     missing: Mapping[str, str]
     degradations: Mapping[str, str]
 
@@ -63,39 +63,41 @@ def published() -> Published:
     data = tomllib.loads(FILE.read_text(encoding="utf-8"))
     return Published(
         sets={name: PublishedSet(**entry) for name, entry in data["sets"].items()},
-        figures={recipe: _figures(entries) for recipe, entries in data["figures"].items()},
-        bicubic={recipe: _figures(entry["figures"]) for entry in data["bicubic"] for recipe in entry["recipes"]},
+        results={recipe: _results(entries) for recipe, entries in data["results"].items()},
+        bicubic={recipe: _results(entry["results"]) for entry in data["bicubic"] for recipe in entry["recipes"]},
         missing=data["missing"],
         degradations={folder: kind for kind, folders in data["degradations"].items() for folder in folders},
     )
 
 
-def _figures(entries: Sequence[Mapping[str, Any]]) -> list[Figure]:
-    figures = []
+def _results(entries: Sequence[Mapping[str, Any]]) -> list[PublishedResult]:
+    results = []
     for entry in entries:
         values = {name: value for name, value in entry.items() if name not in ("set", "protocol", "source")}
-        figures.append(Figure(set=entry["set"], values=values, protocol=entry["protocol"], source=entry["source"]))
-    return figures
+        results.append(
+            PublishedResult(set=entry["set"], values=values, protocol=entry["protocol"], source=entry["source"])
+        )
+    return results
 
 
 def as_published(value: float) -> str:
-    """Return a figure with the decimals that papers give it."""
+    """Return a result with the decimals that papers give it."""
     return f"{value:.2f}" if value > 1 else f"{value:.4f}"
 
 
 def in_words(recipe: str) -> str:
-    """Return all figures of a recipe: 'Set5 33.04 dB, Set14 29.23 dB (Y, border 4; the authors')'."""
-    if recipe not in published().figures:
+    """Return all results of a recipe: 'Set5 33.04 dB, Set14 29.23 dB (Y, border 4; the authors')'."""
+    if recipe not in published().results:
         return published().missing[recipe]
     parts = []
-    for origin, figures in itertools.groupby(published().figures[recipe], lambda each: (each.protocol, each.source)):
-        parts.append(f"{', '.join(map(_with_set, figures))} ({'; '.join(origin)})")
+    for origin, results in itertools.groupby(published().results[recipe], lambda each: (each.protocol, each.source)):
+        parts.append(f"{', '.join(map(_with_set, results))} ({'; '.join(origin)})")
     return "; ".join(parts)
 
 
-def _with_set(figure: Figure) -> str:
+def _with_set(result: PublishedResult) -> str:
     texts = []
-    for metric, value in figure.values.items():
+    for metric, value in result.values.items():
         number = as_published(value)
         texts.append(f"{number} dB" if metric.startswith("psnr") else f"{metric.partition('_')[0].upper()} {number}")
-    return f"{figure.set} {', '.join(texts)}"
+    return f"{result.set} {', '.join(texts)}"

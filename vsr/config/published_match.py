@@ -1,7 +1,7 @@
-"""Find the published figures that apply to a test: those of a recipe with the same network, set and protocol.
+"""Find the published results that apply to a test: those of a recipe with the same network, set and protocol.
 
 The options are compared, not the file that they came from. So a copy of a recipe, or a file with it as its base, has
-the figures as long as it measures the same.
+the results as long as it measures the same.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -13,7 +13,7 @@ from vsr.config import base
 from vsr.config.effects import differences
 from vsr.config.load import load_options
 from vsr.config.packaged import RECIPES
-from vsr.config.published import Figure, published
+from vsr.config.published import PublishedResult, published
 from vsr.config.reader import OptionError
 from vsr.config.schema import DatasetOptions, Options
 
@@ -28,17 +28,17 @@ class Match:
     """A recipe that a test resembles on one set.
 
     Args:
-        changed: The options in which the test measures something else. If there are any, no figure applies.
-        figures, bicubic: The published results of the set, with the test's names of the metrics, and without metrics
+        changed: The options in which the test measures something else. If there are any, no result applies.
+        results, bicubic: The published results of the set, with the test's names of the metrics, and without metrics
             that it lacks.
         weights: The file name of the recipe's weights if the test has others; else ''.
-        other_data: How the measured data differ from the published set. Then no figure applies.
+        other_data: How the measured data differ from the published set. Then no result applies.
     """
 
     recipe: str
     changed: Sequence[str] = ()
-    figures: Sequence[Figure] = ()
-    bicubic: Sequence[Figure] = ()
+    results: Sequence[PublishedResult] = ()
+    bicubic: Sequence[PublishedResult] = ()
     weights: str = ""
     other_data: str = ""
 
@@ -74,9 +74,9 @@ def _load_quietly(recipe: str) -> Options:
 
 
 def _candidates(options: Options, set_name: str) -> Iterator[str]:
-    """Yield the recipes with figures for a set and this type of network; loading the others would import theirs."""
-    for recipe, figures in published().figures.items():
-        if not any(figure.set == set_name for figure in figures):
+    """Yield the recipes with results for a set and this type of network; loading the others would import theirs."""
+    for recipe, results in published().results.items():
+        if not any(result.set == set_name for result in results):
             continue
         networks = [file.get("network_g") or {} for file in base.read_chain(RECIPES / f"{recipe}.yml")]
         types = [network["type"] for network in networks if "type" in network]
@@ -96,13 +96,13 @@ def _compared(options: Options, key: str, recipe: str, stated: Options) -> Match
         return Match(recipe=recipe, changed=changed)
 
     names = _names_of_metrics(stated, options)
-    figures = _renamed(published().figures[recipe], section.name, names)
-    if not figures:
+    results = _renamed(published().results[recipe], section.name, names)
+    if not results:
         return Match(recipe=recipe, changed=["val.metrics"])
     has_other_weights = stated.path.pretrain_network_g is not None and _weights(stated) != _weights(options)
     return Match(
         recipe=recipe,
-        figures=figures,
+        results=results,
         bicubic=_renamed(published().bicubic.get(recipe, ()), section.name, names),
         weights=_weights(stated) if has_other_weights else "",
     )
@@ -150,7 +150,7 @@ def _degradation(root: Any) -> str:
 
 def _names_other_set(root: Any, name: str) -> bool:
     """Return whether a path leads through the folder of another published set, and not through that of this one."""
-    sets = {figure.set for figures in published().figures.values() for figure in figures}
+    sets = {result.set for results in published().results.values() for result in results}
     named = sets.intersection(_folders(root))
     return bool(named) and name not in named
 
@@ -174,10 +174,10 @@ def _names_of_metrics(stated: Options, options: Options) -> dict[str, str]:
     return names
 
 
-def _renamed(figures: Sequence[Figure], set_name: str, names: Mapping[str, str]) -> list[Figure]:
+def _renamed(results: Sequence[PublishedResult], set_name: str, names: Mapping[str, str]) -> list[PublishedResult]:
     renamed = []
-    for figure in figures:
-        values = {names[metric]: value for metric, value in figure.values.items() if metric in names}
-        if figure.set == set_name and values:
-            renamed.append(replace(figure, values=values))
+    for result in results:
+        values = {names[metric]: value for metric, value in result.values.items() if metric in names}
+        if result.set == set_name and values:
+            renamed.append(replace(result, values=values))
     return renamed

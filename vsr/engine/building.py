@@ -17,12 +17,12 @@ from vsr.utils.memory import empty_cache
 
 
 def checked_model(options: Options, data: StepBatches, device: torch.device) -> RestorationModel:
-    """Build the model, and check that it accepts the samples of all stages that are left."""
+    """Build the model, and check that it accepts the samples of all phases that are left."""
     dist.wait_for_all()  # scanning the data may take one process much longer than another
     model = build_model(options, device)
     model.take_added_layers()
-    for stage, sample in data.left:
-        with data.naming(stage):
+    for phase, sample in data.left:
+        with data.naming(phase):
             if model.frozen_teacher and "lq" in sample:
                 sample["gt"] = model.frozen_teacher.gt_of(sample)
             model.check_sample(sample, "datasets.train", train=True)
@@ -32,7 +32,7 @@ def checked_model(options: Options, data: StepBatches, device: torch.device) -> 
 def plan_memory(
     options: Options, data: StepBatches, device: torch.device, before: Mapping[str, Any] | None = None
 ) -> dict[str, Any] | None:
-    """Choose the batches with train.fit_batch; otherwise check that the later stages fit.
+    """Choose the batches with train.fit_batch; otherwise check that the later phases fit.
 
     Args:
         before: The result of an earlier start of the run.

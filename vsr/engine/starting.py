@@ -22,7 +22,7 @@ from vsr.engine.run_folder import RunFolder, write_options
 from vsr.engine.states import set_aside
 from vsr.engine.steps import StepBatches
 from vsr.engine.validating.checks import check_validation
-from vsr.engine.validating.evaluate import EvaluationSet
+from vsr.engine.validating.evaluate import Evaluator
 from vsr.models.restoration import RestorationModel
 from vsr.optim.schedules import open_ended
 from vsr.processes import dist
@@ -45,7 +45,7 @@ class StartedRun:
     plan: RunPlan
     model: RestorationModel
     data: StepBatches
-    val_sets: list[EvaluationSet]
+    val_sets: list[Evaluator]
 
 
 def start_run(options: Options, folder: RunFolder, launch: Launch) -> StartedRun:
@@ -71,7 +71,7 @@ def _build(plan: RunPlan, folder: RunFolder, launch: Launch) -> StartedRun:
     options = plan.options
     set_tf32(options.training.tf32)
     data = StepBatches(options, plan.start, plan.draw)
-    val_sets = [EvaluationSet(key, options) for key in validation_keys(options.datasets)]
+    val_sets = [Evaluator(key, options) for key in validation_keys(options.datasets)]
     datasets = {"train": data.dataset, **{part.key: part.dataset for part in val_sets}}
     check_data(datasets)
     folder.data = inventories(datasets)
@@ -89,11 +89,11 @@ def _build(plan: RunPlan, folder: RunFolder, launch: Launch) -> StartedRun:
     return StartedRun(plan=plan, model=model, data=data, val_sets=val_sets)
 
 
-def _check_held_out(train_set: Any, val_sets: list[EvaluationSet], options: Options) -> None:
+def _check_held_out(train_set: Any, val_sets: list[Evaluator], options: Options) -> None:
     """Check that the sets with test_only are untouched: now, not after the training. Their data may be missing yet."""
     for key in [key for key, section in options.datasets.items() if section.test_only]:
         try:
-            test_set = EvaluationSet(key, options)
+            test_set = Evaluator(key, options)
         except (ValueError, OSError) as error:
             log.warning("%s. Training does not need datasets.%s, but `vsr test` will", str(error).rstrip("."), key)
             continue
@@ -106,7 +106,7 @@ def _check_held_out(train_set: Any, val_sets: list[EvaluationSet], options: Opti
                 )  # fmt: skip
 
 
-def _check_disjoint(train_set: Any, val_set: EvaluationSet, options: Options) -> None:
+def _check_disjoint(train_set: Any, val_set: Evaluator, options: Options) -> None:
     """Raise ValueError if validation and training share frames."""
     shared = shared_frames(train_set, val_set.dataset)
     if not shared:
@@ -144,9 +144,9 @@ def _describe(run: StartedRun, folder: RunFolder) -> None:
         log.info("this run is already finished: %s to continue it, or start over with --fresh", advice)
         return
 
-    if len(run.data.stages) > 1:
-        for stage, sample in run.data.left:
-            log.info("schedule: %s", stage.describe(sample))
+    if len(run.data.phases) > 1:
+        for phase, sample in run.data.left:
+            log.info("schedule: %s", phase.describe(sample))
     warn_of_unreached(plan.options)
     warn_of_idle_steps(model, plan.start)
     if dist.is_main():
@@ -154,16 +154,16 @@ def _describe(run: StartedRun, folder: RunFolder) -> None:
 
 
 def _describe_data(data: StepBatches, last_step: int) -> None:
-    stage, _ = data.left[0]
-    section = stage.section
+    phase, _ = data.left[0]
+    section = phase.section
     batch = f"batch {section.batch_size_per_gpu}"
-    accumulate = stage.batches / dist.world_size()
+    accumulate = phase.batches / dist.world_size()
     if accumulate > 1:
         batch += f" x {accumulate:.4g} (accumulate)"
     epochs = data.draw_after(last_step) / (len(data.dataset) * section.dataset_enlarge_ratio)
     log.info(
         "data: %d samples x %d; %d processes x %s = %d samples per step; %.1f epochs in %d steps",
-        len(data.dataset), section.dataset_enlarge_ratio, dist.world_size(), batch, stage.samples, epochs, last_step,
+        len(data.dataset), section.dataset_enlarge_ratio, dist.world_size(), batch, phase.samples, epochs, last_step,
     )  # fmt: skip
 
 

@@ -14,7 +14,7 @@ from vsr.data.loading.loader import build_train_loader
 from vsr.data.loading.sampler import TrainSampler
 from vsr.data.sample import prefixed
 from vsr.engine.guards.hangs import HangWatch
-from vsr.engine.planning.size_schedule import Stage, stages_of, values_of
+from vsr.engine.planning.size_schedule import Phase, phases_of, values_of
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.processes import dist, logs
 from vsr.reports.tracking.log import TrainLog
@@ -36,7 +36,7 @@ class StepBatches:
         draw: Number of the next sample in the run's stream.
 
     Attributes:
-        stages: All of the run.
+        phases: All of the run.
         left: The phases after ``start``, each with one of its samples; of a finished run the last one.
         dataset: The training set of the current phase.
         summed_terms: The names of the loss terms that sum over a batch; set with train.fit_batch.
@@ -48,78 +48,78 @@ class StepBatches:
         self._options = options
         self._draw = draw
         self._fits_batch = options.training.fit_batch
-        self.stages = stages_of(options)
-        left = [stage for stage in self.stages if stage.last > start] or self.stages[-1:]
-        later: list[tuple[Stage, dict[str, Any]]] = []
-        for stage in left[1:]:  # fail now, not after days; one set at a time, as an LMDB cannot be opened twice
+        self.phases = phases_of(options)
+        left = [phase for phase in self.phases if phase.last > start] or self.phases[-1:]
+        later: list[tuple[Phase, dict[str, Any]]] = []
+        for phase in left[1:]:  # fail now, not after days; one set at a time, as an LMDB cannot be opened twice
             muted = logging.WARNING if later else logging.NOTSET  # the sets of all phases warn of the same files
-            with self.naming(stage), logs.muted(muted):
-                later.append((stage, self._sample(stage, stage.dataset(options, cached=False))))
-        self._stage = left[0]
-        self.dataset = self._stage.dataset(options)
-        self.left = [(self._stage, self._sample(self._stage, self.dataset)), *later]
+            with self.naming(phase), logs.muted(muted):
+                later.append((phase, self._sample(phase, phase.dataset(options, cached=False))))
+        self._phase = left[0]
+        self.dataset = self._phase.dataset(options)
+        self.left = [(self._phase, self._sample(self._phase, self.dataset)), *later]
 
-    def _sample(self, stage: Stage, dataset: Any) -> dict[str, Any]:
+    def _sample(self, phase: Phase, dataset: Any) -> dict[str, Any]:
         """Return a sample of a phase, and check that the shared memory suffices for its workers."""
         if self._fits_batch:  # the batch is not chosen yet, and may become as small as this
-            stage = stage.with_batch(1)
-        self._check_loader(stage, dataset)
+            phase = phase.with_batch(1)
+        self._check_loader(phase, dataset)
         return {name: value for name, value in dataset[0, 0].items() if name != "replaced"}
 
-    def _check_loader(self, stage: Stage, dataset: Any) -> None:
-        build_train_loader(dataset, stage.section, self._sampler(stage, dataset, self._steps(stage)), pin_memory=False)
+    def _check_loader(self, phase: Phase, dataset: Any) -> None:
+        build_train_loader(dataset, phase.section, self._sampler(phase, dataset, self._steps(phase)), pin_memory=False)
 
-    def loader_fits(self, stage: Stage, size: int) -> bool:
+    def loader_fits(self, phase: Phase, size: int) -> bool:
         """Return whether the shared memory suffices for the workers of a phase with batches of ``size``."""
-        if stage is not self._stage:  # its data set is not open; with the recipe's size its loader reports a lack
-            return size <= stage.recipe_batch
+        if phase is not self._phase:  # its data set is not open; with the recipe's size its loader reports a lack
+            return size <= phase.recipe_batch
         try:
-            self._check_loader(stage.with_batch(size), self.dataset)
+            self._check_loader(phase.with_batch(size), self.dataset)
         except ValueError:
             return False
         return True
 
-    def set_batch(self, stage: Stage, size: int) -> Stage:
+    def set_batch(self, phase: Phase, size: int) -> Phase:
         """Divide the samples of each step of a phase into batches of ``size``; return the changed phase."""
-        changed = stage.with_batch(size)
-        self.stages[self.stages.index(stage)] = changed
-        self.left = [(changed if each is stage else each, sample) for each, sample in self.left]
-        if self._stage is stage:
-            self._stage = changed
+        changed = phase.with_batch(size)
+        self.phases[self.phases.index(phase)] = changed
+        self.left = [(changed if each is phase else each, sample) for each, sample in self.left]
+        if self._phase is phase:
+            self._phase = changed
         return changed
 
-    def naming(self, stage: Stage) -> AbstractContextManager[None]:
+    def naming(self, phase: Phase) -> AbstractContextManager[None]:
         """Return a context that adds the phase to errors, if the run has several."""
-        if len(self.stages) == 1:
+        if len(self.phases) == 1:
             return nullcontext()
-        return prefixed(f"the phase from step {stage.first}")
+        return prefixed(f"the phase from step {phase.first}")
 
     def samples_until(self, step: int) -> int:
         """Return the number of samples that all processes take in the steps 1 to ``step``."""
-        return sum(len(range(stage.first, min(stage.last, step) + 1)) * stage.samples for stage in self.stages)
+        return sum(len(range(phase.first, min(phase.last, step) + 1)) * phase.samples for phase in self.phases)
 
     def draw_after(self, step: int) -> int:
         """Return the number of the first sample after ``step``."""
         return self._draw + self.samples_until(step) - self.samples_until(self.start)
 
-    def _steps(self, stage: Stage) -> range:
-        return range(max(stage.first, self.start + 1), stage.last + 1)
+    def _steps(self, phase: Phase) -> range:
+        return range(max(phase.first, self.start + 1), phase.last + 1)
 
-    def _sampler(self, stage: Stage, dataset: Any, steps: range) -> "_Share":
+    def _sampler(self, phase: Phase, dataset: Any, steps: range) -> "_Share":
         whole = TrainSampler(
             length=len(dataset),
-            enlarge_ratio=stage.section.dataset_enlarge_ratio,
-            batch_size=stage.section.batch_size_per_gpu,
+            enlarge_ratio=phase.section.dataset_enlarge_ratio,
+            batch_size=phase.section.batch_size_per_gpu,
             seed=self._options.manual_seed,
             start_draw=self.draw_after(steps.start - 1),
-            num_batches=len(steps) * stage.batches,
+            num_batches=len(steps) * phase.batches,
         )
-        return _Share(whole, stage.batches)
+        return _Share(whole, phase.batches)
 
     def read_again(self, step: int) -> list[Batch]:
         """Load this process's batches of a step of the current phase again; each phase ends with a check of faults."""
-        sampler = self._sampler(self._stage, self.dataset, range(step, step + 1))
-        no_workers = replace(self._stage.section, num_worker_per_gpu=0)
+        sampler = self._sampler(self._phase, self.dataset, range(step, step + 1))
+        no_workers = replace(self._phase.section, num_worker_per_gpu=0)
         with closing(build_train_loader(self.dataset, no_workers, sampler, pin_memory=False)) as batches:
             return list(batches)
 
@@ -131,15 +131,15 @@ class StepBatches:
         ``progress`` measures the time that the loop waits for them, excluding the work after a step; ``hangs`` watches
         everything but that work.
         """
-        for number, (stage, sample) in enumerate(self.left):
-            if stage is not self._stage:
+        for number, (phase, sample) in enumerate(self.left):
+            if phase is not self._phase:
                 hangs.pause()
-                self._enter(stage, sample)
+                self._enter(phase, sample)
                 progress.pause()
-            terms = model.loss_terms(values_of(sample, "gt") * stage.recipe_batch)
-            progress.begin_stage(stage.last, self._work_after(number), terms, stage.samples)
-            steps = self._steps(stage)
-            with closing(self._groups(model, stage, steps, bad)) as groups:
+            terms = model.loss_terms(values_of(sample, "gt") * phase.recipe_batch)
+            progress.begin_phase(phase.last, self._work_after(number), terms, phase.samples)
+            steps = self._steps(phase)
+            with closing(self._groups(model, phase, steps, bad)) as groups:
                 hangs.go()
                 for step, group in enumerate(groups, steps.start):
                     progress.data_ready()
@@ -148,43 +148,43 @@ class StepBatches:
                     hangs.go()
 
     def trial_batches(
-        self, model: RestorationModel, stage: Stage, sample: Batch, root: Path, *, period: int | None = None
+        self, model: RestorationModel, phase: Phase, sample: Batch, root: Path, *, period: int | None = None
     ) -> Generator[list[Batch], None, None]:
         """Return the micro-batches of any number of steps of a phase, for a trial in the run folder ``root``.
 
         With ``period``, the samples of that many first steps are read again and again.
         """
-        if stage is not self._stage:
-            self._enter(stage, sample)
-        bad = BadSamples(root / BAD_SAMPLES, stage.section.max_bad_samples)
-        return self._groups(model, stage, range(stage.first, stage.first + 10**9), bad, period)
+        if phase is not self._phase:
+            self._enter(phase, sample)
+        bad = BadSamples(root / BAD_SAMPLES, phase.section.max_bad_samples)
+        return self._groups(model, phase, range(phase.first, phase.first + 10**9), bad, period)
 
     def _work_after(self, number: int) -> float:
         """Return the work of the phases after ``left[number]``, in steps of that phase."""
-        work = [stage.samples * values_of(sample, "lq") for stage, sample in self.left]
+        work = [phase.samples * values_of(sample, "lq") for phase, sample in self.left]
         later = sum(len(self._steps(self.left[i][0])) * work[i] for i in range(number + 1, len(work)))
         return later / work[number]
 
     def _groups(
-        self, model: RestorationModel, stage: Stage, steps: range, bad: BadSamples, period: int | None = None
+        self, model: RestorationModel, phase: Phase, steps: range, bad: BadSamples, period: int | None = None
     ) -> Generator[list[Batch], None, None]:
         """Yield this process's micro-batches of each step, and set the weight that the model gives them."""
         if self._fits_batch:
-            model.batches_per_process = stage.batches / dist.world_size()
-            factor = stage.recipe_batch / stage.section.batch_size_per_gpu
+            model.batches_per_process = phase.batches / dist.world_size()
+            factor = phase.recipe_batch / phase.section.batch_size_per_gpu
             model.loss_factors = dict.fromkeys(self.summed_terms, factor)
-        sampler = self._sampler(stage, self.dataset, steps)
+        sampler = self._sampler(phase, self.dataset, steps)
         sampler.period = period
         pin_memory = model.device.type == "cuda"
-        with closing(build_train_loader(self.dataset, stage.section, sampler, pin_memory=pin_memory)) as loader:
+        with closing(build_train_loader(self.dataset, phase.section, sampler, pin_memory=pin_memory)) as loader:
             yield from grouped(bad.watched(loader), sampler.per_step)
 
-    def _enter(self, stage: Stage, sample: Batch) -> None:
-        log.info("%s", stage.describe(sample))
-        self._stage = stage
+    def _enter(self, phase: Phase, sample: Batch) -> None:
+        log.info("%s", phase.describe(sample))
+        self._phase = phase
         self.dataset = None  # with cache_data, two sets may not fit
         empty_cache()  # the blocks that the GPU's allocator keeps have the old sizes
-        self.dataset = stage.dataset(self._options)
+        self.dataset = phase.dataset(self._options)
         dist.wait_for_all()
 
 

@@ -24,7 +24,7 @@ from vsr.engine.probing.recording import is_edited_network, record_test
 from vsr.engine.run_folder import ResultsFolder
 from vsr.engine.stages import run_options
 from vsr.engine.validating.checks import check_val_options
-from vsr.engine.validating.evaluate import EvaluationSet, evaluate
+from vsr.engine.validating.evaluate import Evaluator, evaluate
 from vsr.engine.validating.frame_pictures import frame_writer
 from vsr.engine.validating.restored_frames import RestoredFrames, find_restored
 from vsr.engine.validating.restored_names import place_digest, place_name
@@ -122,7 +122,7 @@ def run_test(options: Options, *, named: bool | None = None) -> Tested:
         warn_of_other_pooling(options.network_g.type, Path(weights))
         is_edited = dist.is_main() and is_edited_network(Path(weights), options)
         dist.wait_for_all()
-        test_sets = [EvaluationSet(key, options) for key in keys]
+        test_sets = [Evaluator(key, options) for key in keys]
         for test_set in test_sets:
             model.check_sample(test_set.first_sample(model), f"datasets.{test_set.key}", train=False)
         subject = replace(_of_weights(model, Path(weights)), edited_network=is_edited)
@@ -169,7 +169,7 @@ def measure_restored(options: Options, restored: Path) -> dict[str, list[Record]
                 f"--restored: expected a model class of vsr, got {options.model_type}, which runs its own validation. "
                 "Use an option file with ImageModel, VideoModel or StereoModel."
             )
-        test_sets = [EvaluationSet(key, options) for key in keys]
+        test_sets = [Evaluator(key, options) for key in keys]
         frames = find_restored(restored, test_sets, stereo=model.of_pairs)
         subject = Subject(digest=place_digest(restored), frames=frames, restored_by=place_name(restored))
         try:
@@ -205,7 +205,7 @@ def _warn_of_lag(options: Options, weights: Path, step: int | None) -> None:
 
 
 def _test(
-    model: RestorationModel, test_sets: Sequence[EvaluationSet], subject: Subject, folder: ResultsFolder
+    model: RestorationModel, test_sets: Sequence[Evaluator], subject: Subject, folder: ResultsFolder
 ) -> dict[str, Results]:
     """Measure every set, and write its results before the next one starts."""
     options = model.options
@@ -229,10 +229,10 @@ def _test(
     if subject.budget:
         log.info("the training of these weights was %s", subject.budget)
 
-    def save(part: EvaluationSet) -> OnFrame | None:
+    def save(part: Evaluator) -> OnFrame | None:
         return frame_writer(pictures_of(part, root), options.val.suffix, part) if saves(options) else None
 
-    def other_frames(part: EvaluationSet) -> RestoredFrames:
+    def other_frames(part: Evaluator) -> RestoredFrames:
         return subject.frames[part.key]
 
     measured: dict[str, Results] = {}
@@ -272,8 +272,8 @@ def _test(
     return measured
 
 
-def _compare_with_published(model: RestorationModel, part: EvaluationSet, results: Results) -> str:
-    """Log the figures of the recipe that this test repeats; return them for the report. Every process calls it."""
+def _compare_with_published(model: RestorationModel, part: Evaluator, results: Results) -> str:
+    """Log the published results of the recipe that this test repeats, and return them. Every process calls it."""
     options = model.options
     match = match_recipe(options, part.key)
     if match is None or not results.totals:
@@ -286,7 +286,7 @@ def _compare_with_published(model: RestorationModel, part: EvaluationSet, result
     return published_fact(results.name, match, results.totals, notes)
 
 
-def _write_set(model: RestorationModel, part: EvaluationSet, results: Results, subject: Subject, root: Path) -> Results:
+def _write_set(model: RestorationModel, part: Evaluator, results: Results, subject: Subject, root: Path) -> Results:
     """Write the values of a set's frames; return its results with pictures and origin, for the report."""
     if part.fingerprint:  # users' own sets may name no files
         log.info("data of %s: %s", results.name, part.fingerprint)
@@ -314,7 +314,7 @@ def write_totals(path: Path, sets: Sequence[Results]) -> None:
         write_sets_csv(path, rows, beside)
 
 
-def write_more(model: RestorationModel, test_sets: Sequence[EvaluationSet], root: Path) -> None:
+def write_more(model: RestorationModel, test_sets: Sequence[Evaluator], root: Path) -> None:
     """Let the model class write additional results; a failure is logged and does not stop the test."""
     try:
         for part in test_sets:
@@ -345,12 +345,12 @@ def saves(options: Options) -> bool:
     return options.val.save_img is not False
 
 
-def pictures_of(part: EvaluationSet, root: Path) -> Path:
+def pictures_of(part: Evaluator, root: Path) -> Path:
     """Return the folder of a set's restored frames."""
     return pictures_folder(root) / part.name
 
 
-def examples_of(part: EvaluationSet, model: RestorationModel, results: Results, pictures: Path) -> list[Example]:
+def examples_of(part: Evaluator, model: RestorationModel, results: Results, pictures: Path) -> list[Example]:
     """Return the pictures of a set's best, median and worst frame by the first metric.
 
     Saved frames are read back; frames that were not saved, which is rare, are restored again.
@@ -367,7 +367,7 @@ def examples_of(part: EvaluationSet, model: RestorationModel, results: Results, 
     return examples
 
 
-def _read_saved(pictures: Path, part: EvaluationSet, key: str) -> np.ndarray | None:
+def _read_saved(pictures: Path, part: Evaluator, key: str) -> np.ndarray | None:
     """Return a saved frame, or both views of a saved pair as six channels; None if it was not saved."""
     for names in ([key], [f"{key}_L", f"{key}_R"]):
         files = [file for name in names if (file := saved_file(pictures, part.options.val.suffix, name))]

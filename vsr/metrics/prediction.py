@@ -12,7 +12,7 @@ class SummedError(ImageMetric):
     """The sum of |difference| to a power over all values of images in [0, 1]; lower is better."""
 
     higher_is_better = False
-    takes_unclamped = True  # as for the published figures
+    takes_unclamped = True  # as for the published results
 
     def __init__(self, name: str, power: int, crop_border: int) -> None:
         definition = describe(name, test_y_channel=False, crop_border=crop_border, left_only=False)

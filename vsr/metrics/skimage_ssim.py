@@ -52,7 +52,7 @@ def calculate_skimage_ssim(
     """SSIM as scikit-image's structural_similarity defines it, computed on RGB or on the Y channel (luma). NAFSSR's
     published results use this definition.
 
-    Its window is flat, 7 x 7. Published NAFSSR figures are this one's; calculate_ssim's are others.
+    Its window is flat, 7 x 7. The published results of NAFSSR use it; calculate_ssim gives other values.
 
     Args:
         crop_border: Number of border pixels to ignore at each side of the image.

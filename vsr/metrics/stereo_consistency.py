@@ -264,7 +264,7 @@ def calculate_bad_disparity(
 
     Args:
         threshold: Largest disparity error, in pixels, that still counts as correct.
-        crop_border, max_disparity, input_order: The same arguments as in calculate_disparity_error.
+        crop_border, max_disparity, input_order: See calculate_disparity_error.
     """
     if not 0 < threshold < math.inf:
         raise ValueError(f"threshold: expected a number of pixels above 0, got {threshold}")
@@ -296,7 +296,7 @@ def calculate_warped_psnr(
         against: The left view that the warped right view is compared with. restored: the restored left view, which
             measures the consistency of the two views (blurred views are consistent, too). target: the GT left view.
         crop_border: Number of border pixels to ignore at each side of the left view.
-        max_disparity: The same argument as in calculate_disparity_error.
+        max_disparity: See calculate_disparity_error.
         input_order: Order of the axes (height, width, channels) of the arrays that you pass when you call the metric
             from Python.
     """

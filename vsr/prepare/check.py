@@ -110,9 +110,9 @@ def check_data(options: Options, *, full: bool = False) -> list[SetCheck]:
             )
         elif same := [digest for digest in pixels[result.key] if digest in pixels["train"]]:
             name = pixels[result.key][same[0]]
-            twin = pixels["train"][same[0]]
+            duplicate = pixels["train"][same[0]]
             result.problem(
-                f"{len(same)} images have the same pixels as images in datasets.train: {name} is {twin} there."
+                f"{len(same)} images have the same pixels as images in datasets.train: {name} is {duplicate} there."
             )
     _note_validated(results, options, files, pixels)
     return results
@@ -231,7 +231,7 @@ def _check_images(
         [image for image in images if all(path in sizes for path in image.files)], chosen, looks, reading, result
     )
     digests: dict[bytes, str] = {}
-    twins: list[str] = []
+    duplicates: list[str] = []
     grey: list[str] = []
     flat: list[str] = []
     unlike: list[str] = []
@@ -243,7 +243,7 @@ def _check_images(
             continue
         first = digests.setdefault(look.digest, image.key)
         if first != image.key:
-            twins.append(f"{image.key} = {first}")
+            duplicates.append(f"{image.key} = {first}")
         for names, applies in ((grey, look.grey), (flat, look.flat), (unlike, look.unlike)):
             if applies:
                 names.append(image.key)
@@ -251,7 +251,7 @@ def _check_images(
         (grey, "are grey; they are read as three equal channels"),
         (flat, "have a single colour"),
         (unlike, "do not look like the same picture in LQ and GT"),
-        (twins, "have the same pixels as another image of the set"),
+        (duplicates, "have the same pixels as another image of the set"),
     ):
         if names:
             result.notes.append(f"{len(names)} of {len(chosen)} decoded images {text}: {some(names)}")

@@ -1,10 +1,10 @@
-"""Put the published figures of a recipe beside the results of a test."""
+"""Put the published results of a recipe beside the results of a test."""
 
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from vsr.config.published import Figure, as_published, published
+from vsr.config.published import PublishedResult, as_published, published
 from vsr.config.published_match import Match
 from vsr.config.schema import ValOptions
 from vsr.reports.results import decimals_of, lay_out
@@ -16,10 +16,10 @@ SAME_BICUBIC = 0.05
 
 
 def with_data(match: Match, results: Results) -> Match:
-    """Return the match without its figures if a test has measured other data than the published set."""
-    if not match.figures:
+    """Return the match without its published results if a test has measured other data than the published set."""
+    if not match.results:
         return match
-    stated = published().sets[match.figures[0].set]
+    stated = published().sets[match.results[0].set]
     found = [each.casefold() for each in dict.fromkeys(record.clip or record.key for record in results.records)]
     missing = [name for name in stated.names if not any(re.search(name, each) for each in found)]
     if len(results.records) != stated.count:
@@ -33,7 +33,7 @@ def with_data(match: Match, results: Results) -> Match:
     details = _listed(stated.names) or stated.measured
     there = amount(stated.count, stated.unit) + f" ({details})" * bool(details)
     text = f"these are not the published data. The published set has {there}, and {here}"
-    return replace(match, figures=(), bicubic=(), other_data=text)
+    return replace(match, results=(), bicubic=(), other_data=text)
 
 
 def _listed(names: Sequence[str]) -> str:
@@ -41,21 +41,21 @@ def _listed(names: Sequence[str]) -> str:
 
 
 def format_published(name: str, match: Match, totals: Mapping[str, float], notes: Sequence[str]) -> str:
-    """Return a table of the figures, a test's ``totals`` on the set ``name``, and their differences; or why not."""
+    """Return a table of the published results beside a test's ``totals`` on the set ``name``; or why none apply."""
     if match.changed:
         changed = and_more(match.changed, 3)
-        return f"{name}: the figures of {match.recipe} do not apply, as this test differs from it in {changed}"
+        return f"{name}: the published results of {match.recipe} do not apply, as this test differs in {changed}"
     if match.other_data:
-        return f"{name}: the figures of {match.recipe} do not apply, as {match.other_data}"
+        return f"{name}: the published results of {match.recipe} do not apply, as {match.other_data}"
     rows = [("", "here", "published", "difference")]
     origins = [""]
-    for figure in match.figures:
-        for metric, value in figure.values.items():
+    for result in match.results:
+        for metric, value in result.values.items():
             if metric in totals:
                 rows.append((metric, *_compared(totals[metric], value)))
-                origins.append(f"  {figure.source} ({figure.protocol})")
+                origins.append(f"  {result.source} ({result.protocol})")
     table = [line + origin for line, origin in zip(lay_out(list(zip(*rows, strict=True))), origins, strict=True)]
-    return "\n".join([f"{name}, beside the published figures of {match.recipe}", *table, *notes])
+    return "\n".join([f"{name}, beside the published results of {match.recipe}", *table, *notes])
 
 
 def published_fact(name: str, match: Match, totals: Mapping[str, float], notes: Sequence[str]) -> str:
@@ -63,11 +63,11 @@ def published_fact(name: str, match: Match, totals: Mapping[str, float], notes: 
     if match.other_data:
         return format_published(name, match, totals, notes)
     parts = []
-    for figure in match.figures:
-        for metric, value in figure.values.items():
+    for result in match.results:
+        for metric, value in result.values.items():
             if metric in totals:
                 _, stated, difference = _compared(totals[metric], value)
-                parts.append(f"{metric} {stated} by {figure.source}, here {difference}")
+                parts.append(f"{metric} {stated} by {result.source}, here {difference}")
     return f"{name}: {'; '.join([*parts, *notes])}" if parts else ""
 
 
@@ -80,7 +80,9 @@ def notes_on_conditions(match: Match, val: ValOptions, *, auto_tile: bool) -> li
     """Return what else explains a difference: other weights, and options that trade exactness for memory or time."""
     notes = []
     if match.weights:
-        notes.append(f"the figures are those of {match.weights}; this test has other weights, or another name for them")
+        notes.append(
+            f"the published results are those of {match.weights}; this test has other weights, or another name for them"
+        )
     used = {
         "val.tile": val.tile,
         "val.auto_tile": auto_tile,
@@ -93,15 +95,15 @@ def notes_on_conditions(match: Match, val: ValOptions, *, auto_tile: bool) -> li
     return notes
 
 
-def notes_on_bicubic(figures: Sequence[Figure], totals: Mapping[str, float]) -> list[str]:
+def notes_on_bicubic(results: Sequence[PublishedResult], totals: Mapping[str, float]) -> list[str]:
     """Return whether the test's ``totals`` of bicubic upsampling are the published ones."""
     notes = []
-    for figure in figures:
-        for metric, value in figure.values.items():
+    for result in results:
+        for metric, value in result.values.items():
             if metric not in totals:
                 continue
             is_same = abs(totals[metric] - value) <= SAME_BICUBIC
-            verdict = "they agree" if is_same else "the data or the protocol differ, so the figures do not compare"
+            verdict = "they agree" if is_same else "the data or the protocol differ, so the results do not compare"
             notes.append(
                 f"bicubic has {metric} {totals[metric]:.3f} here, and {as_published(value)} as published: {verdict}"
             )

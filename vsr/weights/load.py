@@ -172,7 +172,7 @@ def _with_option(
 ) -> tuple[dict[str, Any], Mapping[str, Tensor]]:
     """Return the option of a checkpoint's network, see ``load_network``, and its weights."""
     options = _found_options(path, options)
-    raw = isinstance(options, Options) and options.val.weights == "raw"  # the run's figures are of these weights
+    raw = isinstance(options, Options) and options.val.weights == "raw"  # the run's results are of these weights
     stated = options.path.bgr_g if isinstance(options, Options) else None
     weights: Mapping[str, Tensor] = read_weights(path, param_key, averaged=not raw, bgr=bgr, foreign_bgr=stated)
     if options is None:

@@ -132,7 +132,7 @@ def _vsbasicvsr(file: str, digest: str, what: str) -> Weights:
 def _nafnet(file: str, digest: str, size: int, what: str, *, measured_as: str = "") -> Weights:
     """Return an entry for a mirror of the authors' files on Google Drive; the digests are those of the originals."""
     address = f"https://huggingface.co/nyanko7/nafnet-models/resolve/main/{file}"
-    text = f"{what}; the published figures are {measured_as}'s" if measured_as else what
+    text = f"{what}; the published results are {measured_as}'s" if measured_as else what
     return Weights("NAFNet", file, Url(address), digest, size, "MIT", text, measured_as)
 
 

@@ -2,7 +2,7 @@
 # Batch: 8, 8 processes x 1: torchrun --standalone --nproc_per_node=8 train.py -opt THIS
 # Before: options/train/IART/iart_n16_reds.yml, starts from its final weights, including SpyNet
 # Expected: Vid4 28.26 dB, SSIM 0.8517, Vimeo-90K-T 38.14 dB, SSIM 0.9528 after 300k steps (Y, no border; the authors',
-#   who do not say whether the figure of Vid4 is of this training or of the one on REDS)
+#   who do not say whether the result of Vid4 is of this training or of the one on REDS)
 # Loss: Charbonnier, mean over all values
 # GPU-hours: not published
 # Data: vsr data prepare vimeo90k --root datasets/vimeo90k --lr bicubic

@@ -154,7 +154,7 @@ class SharpenGT(BatchAugment):
     Source: Real-ESRGAN's l1_gt_usm and percep_gt_usm without gan_gt_usm.
 
     Args:
-        weight, radius, threshold: The arguments of the degradation USM.
+        weight, radius, threshold: See the degradation USM.
     """
 
     prob, keeps_real = 1.0, True

@@ -331,9 +331,9 @@ class _Listing:
     def _drop_twins(self) -> None:
         """Drop images with a rarer suffix if one with a usual suffix has the same name, such as masks."""
         usual = {os.path.splitext(name)[0] for name in self.images if _suffix(name) in _USUAL}
-        twins = {n for n in self.images if _suffix(n) not in _USUAL and os.path.splitext(n)[0] in usual}
-        self.others.update(map(_suffix, twins))
-        self.images = [name for name in self.images if name not in twins]
+        duplicates = {n for n in self.images if _suffix(n) not in _USUAL and os.path.splitext(n)[0] in usual}
+        self.others.update(map(_suffix, duplicates))
+        self.images = [name for name in self.images if name not in duplicates]
 
 
 def _suffix(name: str) -> str:

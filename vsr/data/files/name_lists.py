@@ -194,8 +194,8 @@ def check_suffixes_listed(path: str, chosen: Iterable[str], known: Collection[st
     for name in with_twins:
         last_word = re.split(r"[\s,\"'/]+", _composed(name))[-1]
         if last_word not in words:
-            twins = " and ".join(other for other in known if stem(other) == stem(name))
-            raise ValueError(f"{path}: expected one image for each name, got {twins}. Write the suffix into the list.")
+            both = " and ".join(other for other in known if stem(other) == stem(name))
+            raise ValueError(f"{path}: expected one image for each name, got {both}. Write the suffix into the list.")
 
 
 def _composed(text: str) -> str:

@@ -1,6 +1,6 @@
 """Moving MNIST: handwritten digits that bounce in a black frame (Srivastava et al., ICML 2015, arXiv:1502.04681).
 
-The digits move as in OpenSTL's generator (Tan et al., arXiv:2306.11249), on which today's published figures train.
+The digits move as in OpenSTL's generator (Tan et al., arXiv:2306.11249), on which today's published results train.
 """
 
 import gzip

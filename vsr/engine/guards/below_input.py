@@ -13,7 +13,7 @@ from torch import Tensor
 
 from vsr.data.sample import collated
 from vsr.engine.guards.stopping import StopRequest
-from vsr.engine.validating.evaluate import EvaluationSet
+from vsr.engine.validating.evaluate import Evaluator
 from vsr.models.restoration import RestorationModel
 from vsr.models.restorer import Restorer
 from vsr.reports.results import totals
@@ -36,7 +36,7 @@ class Comparison:
 
 
 def warn_if_below_input(
-    model: RestorationModel, last: tuple[EvaluationSet, Results] | None, train_set: Any, stop: StopRequest
+    model: RestorationModel, last: tuple[Evaluator, Results] | None, train_set: Any, stop: StopRequest
 ) -> None:
     """Compare the last weights with the input, and warn if they are far worse. Every process calls it.
 
@@ -64,7 +64,7 @@ def warn_if_below_input(
 
 
 def _on_validation_set(
-    model: RestorationModel, part: EvaluationSet, results: Results, stop: StopRequest
+    model: RestorationModel, part: Evaluator, results: Results, stop: StopRequest
 ) -> Comparison | None:
     kinds = {name: entry.metric.type for name, entry in model.options.val.metrics.items()}
     name = next((name for name in results.totals if kinds.get(name) in _PSNR_TYPES), None)

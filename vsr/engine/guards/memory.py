@@ -10,7 +10,7 @@ from torch import Tensor
 
 from vsr.config import Options
 from vsr.engine.planning.reference_batch import has_own_step
-from vsr.engine.planning.size_schedule import Stage
+from vsr.engine.planning.size_schedule import Phase
 from vsr.interfaces import spec_of
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.processes import dist, logs
@@ -20,26 +20,26 @@ from vsr.utils.precision import half_precision
 log = logging.getLogger(__name__)
 
 
-def try_largest(stages: Sequence[tuple[Stage, Batch]], build: Callable[[], RestorationModel]) -> None:
+def try_largest(phases: Sequence[tuple[Phase, Batch]], build: Callable[[], RestorationModel]) -> None:
     """Run the phase with the largest batch and the one with the largest sample, unless the run begins with it.
 
     A model is built for this and discarded, so that the run's own model is as it would be without the trial.
 
     Args:
-        stages: The phases that are left, each with one of its samples.
+        phases: The phases that are left, each with one of its samples.
         build: Builds a model.
 
     Raises:
         RuntimeError: Out of memory.
     """
-    batches = [stage.values(sample) for stage, sample in stages]
+    batches = [phase.values(sample) for phase, sample in phases]
     samples = [
-        (size // stage.section.batch_size_per_gpu, size) for size, (stage, _) in zip(batches, stages, strict=True)
+        (size // phase.section.batch_size_per_gpu, size) for size, (phase, _) in zip(batches, phases, strict=True)
     ]
     for number in sorted({batches.index(max(batches)), samples.index(max(samples))} - {0}):
-        stage, sample = stages[number]
-        log.info("trying the memory for %s", stage.describe(sample))
-        _two_steps(build(), stage, sample)
+        phase, sample = phases[number]
+        log.info("trying the memory for %s", phase.describe(sample))
+        _two_steps(build(), phase, sample)
         empty_cache()
         if torch.cuda.is_available():
             log.info("they fit, with a peak of %.0f MB", torch.cuda.max_memory_allocated() / 1e6)
@@ -47,25 +47,25 @@ def try_largest(stages: Sequence[tuple[Stage, Batch]], build: Callable[[], Resto
         dist.wait_for_all()
 
 
-def _two_steps(model: RestorationModel, stage: Stage, sample: Batch) -> None:
+def _two_steps(model: RestorationModel, phase: Phase, sample: Batch) -> None:
     """Train twice on copies of a sample: only the second step has the optimiser's state in memory."""
     options = model.options.training
-    batches = [stage.batch_of(sample)] * min(options.accumulate, 2)
-    with memory_advice(model, batches, f"{stage.first}, tried in advance"):
+    batches = [phase.batch_of(sample)] * min(options.accumulate, 2)
+    with memory_advice(model, batches, f"{phase.first}, tried in advance"):
         for _ in range(2):
-            trial_step(model, stage, batches)
+            trial_step(model, phase, batches)
     if model.compiled:
         torch.compiler.reset()  # its graphs hold memory; the compiled code stays in the cache on disk
 
 
-def trial_step(model: RestorationModel, stage: Stage, batches: list[Batch]) -> None:
+def trial_step(model: RestorationModel, phase: Phase, batches: list[Batch]) -> None:
     """Take the step of a phase that needs most memory: a late one, in which all parts learn."""
     options = model.options.training
     every = 1
     if model.adversary:  # a step that also updates network_g, and has the R1 penalty
         every = math.lcm(options.net_d_iters, options.net_d_reg_every)
     with logs.muted(logging.WARNING):  # the run repeats what applies to it
-        model.train_step(batches, math.ceil(stage.last / every) * every)
+        model.train_step(batches, math.ceil(phase.last / every) * every)
 
 
 @contextlib.contextmanager
@@ -114,11 +114,11 @@ def _smaller_batches(options: Options) -> list[str]:
     """Return the ways to take the same samples per step in smaller batches."""
     section = options.datasets["train"]
     batch = section.batch_size_per_gpu
-    has_stages = bool(section.schedule or section.iters)
-    if options.training.fit_batch or (batch == 1 and not has_stages):
+    has_phases = bool(section.schedule or section.iters)
+    if options.training.fit_batch or (batch == 1 and not has_phases):
         return []
     ways = ["train.fit_batch: true (finds a batch that fits, and accumulates the recipe's)"]
-    if has_stages:
+    if has_phases:
         return ways
     parts = next(divisor for divisor in range(2, batch + 1) if batch % divisor == 0)
     if batch // parts > 1 or not options.training.batch_augment:  # Mixup refuses a batch of 1

@@ -10,7 +10,7 @@ from dataclasses import replace
 from vsr.config import Options
 from vsr.config.steps import step_options
 from vsr.engine.planning.scaling import curve_factor
-from vsr.engine.planning.size_schedule import stages_of
+from vsr.engine.planning.size_schedule import phases_of
 from vsr.optim.schedules import open_ended
 from vsr.processes import logs
 
@@ -50,7 +50,7 @@ def warn_of_early_stop(options: Options, step: int) -> None:
 def _unreached(options: Options, last: int) -> Iterator[str]:
     """Describe each phase that does not end, or does not begin, by step ``last``."""
     yield from _unreached_options(options, last)
-    yield from _unreached_stages(options, last)
+    yield from _unreached_phases(options, last)
     if options.network_d is not None:
         yield from _unreached_updates(options, last)
 
@@ -66,10 +66,10 @@ def _unreached_options(options: Options, last: int) -> Iterator[str]:
             yield f"{key} is {setting.value:.0f}, so {consequence}"
 
 
-def _unreached_stages(options: Options, last: int) -> Iterator[str]:
+def _unreached_phases(options: Options, last: int) -> Iterator[str]:
     endless = replace(options, train=replace(options.training, total_iter=sys.maxsize))
     with logs.muted(logging.WARNING):  # the data have logged their limits
-        late = [str(stage.first) for stage in stages_of(endless) if stage.first > last]
+        late = [str(phase.first) for phase in phases_of(endless) if phase.first > last]
     if not late:
         return
     key = "iters"

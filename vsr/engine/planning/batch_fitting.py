@@ -12,7 +12,7 @@ from torch import Tensor
 from torch.nn.modules.batchnorm import _BatchNorm
 
 from vsr.engine.guards.memory import memory_advice, trial_step
-from vsr.engine.planning.size_schedule import Stage
+from vsr.engine.planning.size_schedule import Phase
 from vsr.engine.steps import StepBatches
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.terms import term_name
@@ -56,22 +56,22 @@ def fit_batches(
     data.summed_terms, other_terms = _probe_losses(model, data.left[0][1])
 
     sizes = {}
-    for stage, sample in list(data.left):
+    for phase, sample in list(data.left):
         # A CPU gains little from larger batches, and the system kills a process that takes too much memory.
-        may_grow = model.device.type == "cuda" and not (per_batch or other_terms) and _has_one_size(stage)
-        candidates = batch_candidates(stage, processes, may_grow=may_grow)
-        key = stage.describe_step(sample)
-        if known.get(key) in candidates and not dist.any_process(not _fits(model, stage, sample, known[key])):
+        may_grow = model.device.type == "cuda" and not (per_batch or other_terms) and _has_one_size(phase)
+        candidates = batch_candidates(phase, processes, may_grow=may_grow)
+        key = phase.describe_step(sample)
+        if known.get(key) in candidates and not dist.any_process(not _fits(model, phase, sample, known[key])):
             size = known[key]
         else:
-            size = _largest_that_fits(model, data, stage, sample, candidates)
+            size = _largest_that_fits(model, data, phase, sample, candidates)
         sizes[key] = size
-        _describe(data.set_batch(stage, size), model, [*per_batch, *other_terms])
+        _describe(data.set_batch(phase, size), model, [*per_batch, *other_terms])
     _discard(model)
     return {"machine": machine, "sizes": sizes}
 
 
-def batch_candidates(stage: Stage, processes: int, *, may_grow: bool) -> list[int]:
+def batch_candidates(phase: Phase, processes: int, *, may_grow: bool) -> list[int]:
     """Return the batch sizes into which the samples of a step can be divided, ascending.
 
     Args:
@@ -80,29 +80,29 @@ def batch_candidates(stage: Stage, processes: int, *, may_grow: bool) -> list[in
     Raises:
         ValueError: There is none.
     """
-    largest = stage.samples if may_grow else stage.recipe_batch
+    largest = phase.samples if may_grow else phase.recipe_batch
     busiest = {}  # by size: the samples of the process that gets most
     for size in range(1, largest + 1):
-        batches, rest = divmod(stage.samples, size)
+        batches, rest = divmod(phase.samples, size)
         # With unequal shares each process needs a batch before its last one. Otherwise they would exchange the
         # gradients of one network and the buffers of another in different orders.
         if rest == 0 and (batches % processes == 0 or batches >= 2 * processes):
             busiest[size] = math.ceil(batches / processes) * size
     if not busiest:
-        divisors = [count for count in range(1, processes) if stage.samples % count == 0]
+        divisors = [count for count in range(1, processes) if phase.samples % count == 0]
         raise ValueError(
-            f"train.fit_batch: expected processes among which the {stage.samples} samples of a step can be divided, "
+            f"train.fit_batch: expected processes among which the {phase.samples} samples of a step can be divided, "
             f"got {processes}. Start {divisors[-1]}."
         )
     limit = MOST_WAITING * min(busiest.values())
-    return [size for size, samples in busiest.items() if samples <= limit or size == stage.recipe_batch]
+    return [size for size, samples in busiest.items() if samples <= limit or size == phase.recipe_batch]
 
 
-def _has_one_size(stage: Stage) -> bool:
+def _has_one_size(phase: Phase) -> bool:
     """Return whether all samples have one size; a recipe with batches of 1 may train on whole pictures of any size."""
-    arguments = stage.section.dataset.args
-    is_cropped = stage.crop is not None or arguments.get("gt_size", arguments.get("gt_size_h")) not in (None, "whole")
-    return is_cropped or stage.recipe_batch > 1
+    arguments = phase.section.dataset.args
+    is_cropped = phase.crop is not None or arguments.get("gt_size", arguments.get("gt_size_h")) not in (None, "whole")
+    return is_cropped or phase.recipe_batch > 1
 
 
 def _machine(device: torch.device) -> str:
@@ -124,24 +124,24 @@ class _Trial:
 
 
 def _largest_that_fits(
-    model: RestorationModel, data: StepBatches, stage: Stage, sample: Batch, candidates: list[int]
+    model: RestorationModel, data: StepBatches, phase: Phase, sample: Batch, candidates: list[int]
 ) -> int:
     """Return the largest size that fits on all processes. The search runs uncompiled: each size would take minutes."""
     with model.uncompiled():
-        sizes = _sizes_that_fit(model, data, stage, sample, candidates)
+        sizes = _sizes_that_fit(model, data, phase, sample, candidates)
     if model.options.training.compile not in (False, True, "default"):  # CUDA graphs and autotuning take more memory
-        while len(sizes) > 1 and not _fits(model, stage, sample, sizes[-1]):
+        while len(sizes) > 1 and not _fits(model, phase, sample, sizes[-1]):
             sizes.pop()
     if not sizes:  # the smallest one may still fit when it is compiled
         sizes = [candidates[0]]
-        with memory_advice(model, [stage.batch_of(sample, sizes[0])], f"{stage.first}, tried in advance"):
-            _try(model, stage, sample, sizes[0])
+        with memory_advice(model, [phase.batch_of(sample, sizes[0])], f"{phase.first}, tried in advance"):
+            _try(model, phase, sample, sizes[0])
     dist.wait_for_all()
     return int(min(dist.gather_json(sizes[-1])))
 
 
 def _sizes_that_fit(
-    model: RestorationModel, data: StepBatches, stage: Stage, sample: Batch, candidates: list[int]
+    model: RestorationModel, data: StepBatches, phase: Phase, sample: Batch, candidates: list[int]
 ) -> list[int]:
     """Try ascending sizes, and stop before one that would not fit: some systems swap instead of raising an error."""
     device = model.device
@@ -152,14 +152,14 @@ def _sizes_that_fit(
         free /= dist.local_world_size()
     limit = _in_use(device) + USABLE * free - buckets
 
-    smallest = _try_if_possible(model, stage, sample, candidates[0])
+    smallest = _try_if_possible(model, phase, sample, candidates[0])
     if smallest is None:
         return []
     trials = [smallest]
     for size in candidates[1:]:
-        if _forecast(trials, size) > limit or not data.loader_fits(stage, size):
+        if _forecast(trials, size) > limit or not data.loader_fits(phase, size):
             break
-        trial = _try_if_possible(model, stage, sample, size)
+        trial = _try_if_possible(model, phase, sample, size)
         if trial is None or (device.type == "cuda" and trial.peak > limit):
             break
         trials.append(trial)
@@ -183,20 +183,20 @@ def _in_use(device: torch.device) -> int:
     return int(psutil.Process().memory_info().rss)
 
 
-def _try(model: RestorationModel, stage: Stage, sample: Batch, size: int) -> _Trial:
+def _try(model: RestorationModel, phase: Phase, sample: Batch, size: int) -> _Trial:
     """Take two steps. Only the second one has the optimiser's state in memory, and no search of cuDNN."""
-    batches = [stage.batch_of(sample, size)] * min(2, stage.samples // size)
+    batches = [phase.batch_of(sample, size)] * min(2, phase.samples // size)
     with dist.alone(), without_spilling(model.device):
-        trial_step(model, stage, batches)
+        trial_step(model, phase, batches)
         if model.device.type == "cuda":
             torch.cuda.reset_peak_memory_stats(model.device)
-        trial_step(model, stage, batches)
+        trial_step(model, phase, batches)
     return _Trial(size, 1e6 * (peak_megabytes() or 0))
 
 
-def _try_if_possible(model: RestorationModel, stage: Stage, sample: Batch, size: int) -> _Trial | None:
+def _try_if_possible(model: RestorationModel, phase: Phase, sample: Batch, size: int) -> _Trial | None:
     try:
-        return _try(model, stage, sample, size)
+        return _try(model, phase, sample, size)
     except (RuntimeError, MemoryError) as error:
         if not out_of_memory(error):
             raise
@@ -204,8 +204,8 @@ def _try_if_possible(model: RestorationModel, stage: Stage, sample: Batch, size:
     return None
 
 
-def _fits(model: RestorationModel, stage: Stage, sample: Batch, size: int) -> bool:
-    return _try_if_possible(model, stage, sample, size) is not None
+def _fits(model: RestorationModel, phase: Phase, sample: Batch, size: int) -> bool:
+    return _try_if_possible(model, phase, sample, size) is not None
 
 
 def _discard(model: RestorationModel) -> None:
@@ -283,19 +283,19 @@ def _parts_that_see_the_order(model: RestorationModel) -> list[str]:
     return parts
 
 
-def _describe(stage: Stage, model: RestorationModel, per_batch: list[str]) -> None:
+def _describe(phase: Phase, model: RestorationModel, per_batch: list[str]) -> None:
     """Log the choice for a phase, and in what its steps differ from the recipe's."""
-    size = stage.section.batch_size_per_gpu
+    size = phase.section.batch_size_per_gpu
     log.info(
         "train.fit_batch: from step %d, a step takes the recipe's %d samples in %d batches of %d",
-        stage.first, stage.samples, stage.batches, size,
+        phase.first, phase.samples, phase.batches, size,
     )  # fmt: skip
-    if size != stage.recipe_batch and per_batch:
+    if size != phase.recipe_batch and per_batch:
         log.warning(
             "train.fit_batch: the steps cannot equal the recipe's: batches of %d instead of %d change %s",
-            size, stage.recipe_batch, ", and ".join(per_batch),
+            size, phase.recipe_batch, ", and ".join(per_batch),
         )  # fmt: skip
-    is_like_the_recipe = size == stage.recipe_batch and stage.batches == dist.world_size()
+    is_like_the_recipe = size == phase.recipe_batch and phase.batches == dist.world_size()
     parts = _parts_that_see_the_order(model)
     if parts and not is_like_the_recipe:
         log.info("train.fit_batch: %s differ from those on the recipe's processes", ", and ".join(parts))

@@ -20,7 +20,7 @@ log = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True)
-class Stage:
+class Phase:
     """The steps ``first`` to ``last``, whose batches have one shape.
 
     Args:
@@ -42,7 +42,7 @@ class Stage:
         """The number of batches in a step, over all processes."""
         return self.samples // self.section.batch_size_per_gpu
 
-    def with_batch(self, size: int) -> "Stage":
+    def with_batch(self, size: int) -> "Phase":
         """Return the phase with the same samples per step in batches of ``size``."""
         return replace(self, section=replace(self.section, batch_size_per_gpu=size))
 
@@ -85,32 +85,32 @@ def values_of(sample: Mapping[str, Any], name: str) -> int:
     return max((leaf.numel() for leaf in tree_leaves(dict(sample)) if isinstance(leaf, Tensor)), default=1)
 
 
-def stages_of(options: Options) -> list[Stage]:
+def phases_of(options: Options) -> list[Phase]:
     """Return the phases that a run reaches, in order; without a schedule there is one."""
     section = options.datasets["train"]
     total = options.training.total_iter
-    stages = [Stage(1, total, section, None)]
+    phases = [Phase(1, total, section, None)]
     for entry in sorted([*section.schedule.values(), *_progressive(section)], key=lambda entry: entry.from_step):
         if entry.from_step > total:
             break
-        crop = stages[-1].crop  # an entry without gt_size keeps the one before it
+        crop = phases[-1].crop  # an entry without gt_size keeps the one before it
         if isinstance(entry.gt_size, int):
             crop = (entry.gt_size, entry.gt_size)
         elif entry.gt_size is not None:
             crop = (entry.gt_size[0], entry.gt_size[1])
         section = _with_arguments(section, {"gt_size": crop, "num_frame": entry.num_frame})
         section = replace(section, batch_size_per_gpu=entry.batch_size_per_gpu or section.batch_size_per_gpu)
-        stages[-1] = replace(stages[-1], last=entry.from_step - 1)
-        stages.append(Stage(entry.from_step, total, section, crop))
-    return [_with_samples(stage, options) for stage in stages if stage.first <= stage.last]
+        phases[-1] = replace(phases[-1], last=entry.from_step - 1)
+        phases.append(Phase(entry.from_step, total, section, crop))
+    return [_with_samples(phase, options) for phase in phases if phase.first <= phase.last]
 
 
-def _with_samples(stage: Stage, options: Options) -> Stage:
+def _with_samples(phase: Phase, options: Options) -> Phase:
     """Set the samples of a step: they grow and shrink with the phase's batch."""
-    batch = stage.section.batch_size_per_gpu
+    batch = phase.section.batch_size_per_gpu
     first_batch = options.datasets["train"].batch_size_per_gpu
     samples = max(1, samples_a_step(options) * batch // first_batch)
-    return replace(stage, samples=samples, recipe_batch=min(batch, samples))
+    return replace(phase, samples=samples, recipe_batch=min(batch, samples))
 
 
 def _progressive(section: DatasetOptions) -> list[ScheduleEntry]:

@@ -20,9 +20,9 @@ from vsr.config.steps import step_options
 from vsr.engine.building import checked_model, plan_memory
 from vsr.engine.guards.memory import memory_advice
 from vsr.engine.guards.stopping import StopRequest
-from vsr.engine.planning.size_schedule import Stage
+from vsr.engine.planning.size_schedule import Phase
 from vsr.engine.steps import StepBatches
-from vsr.engine.validating.evaluate import EvaluationSet
+from vsr.engine.validating.evaluate import Evaluator
 from vsr.engine.validating.frame_pictures import frame_writer
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.restorer import OnFrame
@@ -94,7 +94,7 @@ def measure_speed(options: Options, weights: str | None, device: torch.device, r
     began = time.perf_counter()
     with logs.muted(logging.WARNING):  # the run logs all this again
         data = StepBatches(options, 0, 0)
-        val_sets = [EvaluationSet(key, options) for key in validation_keys(options.datasets)]
+        val_sets = [Evaluator(key, options) for key in validation_keys(options.datasets)]
         plan_memory(options, data, device)
         model = checked_model(options, data, device)
         for val_set in val_sets:
@@ -126,16 +126,16 @@ def _time_training(model: RestorationModel, data: StepBatches, root: Path, secon
     total = model.options.training.total_iter
     step = start = cold = 0.0
     cold_steps = 0
-    for stage, sample in data.left:
-        share = (stage.last - stage.first + 1) / total
-        with closing(data.trial_batches(model, stage, sample, root)) as batches:
-            pace = _time_stage(model, stage, batches, share * seconds)
+    for phase, sample in data.left:
+        share = (phase.last - phase.first + 1) / total
+        with closing(data.trial_batches(model, phase, sample, root)) as batches:
+            pace = _time_phase(model, phase, batches, share * seconds)
         start += min(pace.start, seconds / 3)  # what was compiled is not compiled again
 
-        unread_steps = math.ceil(len(data.dataset) / stage.samples) - pace.count
+        unread_steps = math.ceil(len(data.dataset) / phase.samples) - pace.count
         if dist.any_process(pace.waiting > MUCH_WAITING * pace.step):
-            with closing(data.trial_batches(model, stage, sample, root, period=pace.count)) as batches:
-                again = _time_stage(model, stage, batches, share * seconds / 2)
+            with closing(data.trial_batches(model, phase, sample, root, period=pace.count)) as batches:
+                again = _time_phase(model, phase, batches, share * seconds / 2)
             if pace.step > COLD * again.step:
                 cold = max(cold, pace.step - again.step)
                 cold_steps = max(cold_steps, unread_steps)
@@ -144,12 +144,12 @@ def _time_training(model: RestorationModel, data: StepBatches, root: Path, secon
     return Timing(step=step, validation=0.0, save=0.0, start=start, cold=cold, cold_steps=cold_steps)
 
 
-def _time_stage(model: RestorationModel, stage: Stage, batches: Iterator[list[Batch]], seconds: float) -> _Pace:
+def _time_phase(model: RestorationModel, phase: Phase, batches: Iterator[list[Batch]], seconds: float) -> _Pace:
     """Time each part of a phase, and return the mean over its steps."""
     step = waiting = start = 0.0
     count = 0
-    for steps in _phases(model.options, stage):
-        share = len(steps) / (stage.last - stage.first + 1)
+    for steps in _parts(model.options, phase):
+        share = len(steps) / (phase.last - phase.first + 1)
         pace = _time_steps(model, batches, steps, share * seconds)
         step += share * pace.step
         waiting += share * pace.waiting
@@ -158,7 +158,7 @@ def _time_stage(model: RestorationModel, stage: Stage, batches: Iterator[list[Ba
     return _Pace(step=step, waiting=waiting, start=start, count=count)
 
 
-def _phases(options: Options, stage: Stage) -> list[range]:
+def _parts(options: Options, phase: Phase) -> list[range]:
     """Divide the steps of a phase where their cost may change, as when parameters thaw."""
     changes = set()
     for setting in step_options(options):
@@ -168,8 +168,8 @@ def _phases(options: Options, stage: Stage) -> list[range]:
             changes.add(int(setting.value))
         elif setting.trait.steps == "count":
             changes.add(int(setting.value) + 1)
-    firsts = [stage.first, *sorted(step for step in changes if stage.first < step <= stage.last)]
-    return [range(first, end) for first, end in zip(firsts, [*firsts[1:], stage.last + 1], strict=True)]
+    firsts = [phase.first, *sorted(step for step in changes if phase.first < step <= phase.last)]
+    return [range(first, end) for first, end in zip(firsts, [*firsts[1:], phase.last + 1], strict=True)]
 
 
 def _time_steps(model: RestorationModel, batches: Iterator[list[Batch]], steps: range, seconds: float) -> _Pace:
@@ -240,9 +240,7 @@ class _Deadline(StopRequest):
             self.has_waited |= waited > MUCH_WAITING * (last_done - first_done)
 
 
-def _time_validations(
-    model: RestorationModel, val_set: EvaluationSet, folder: Path, seconds: float
-) -> tuple[float, float]:
+def _time_validations(model: RestorationModel, val_set: Evaluator, folder: Path, seconds: float) -> tuple[float, float]:
     """Return the seconds of the first validation on a set, and of a later one, which may find its files in a cache."""
     seconds /= 1 + len(model.options.val.save_outputs)  # each output takes another pass
     deadline = _Deadline(seconds)
@@ -252,7 +250,7 @@ def _time_validations(
     return first, _time_validation(model, val_set, folder, _Deadline(seconds, deadline.fewest_items))
 
 
-def _time_validation(model: RestorationModel, val_set: EvaluationSet, folder: Path, deadline: _Deadline) -> float:
+def _time_validation(model: RestorationModel, val_set: Evaluator, folder: Path, deadline: _Deadline) -> float:
     """Return the seconds of a whole validation on a set, with the pictures that it saves; these go into ``folder``."""
 
     def writer_of(name: str) -> OnFrame:

@@ -9,7 +9,7 @@ from vsr.config import Options
 from vsr.config.effects import differences as option_differences
 from vsr.config.sections.datasets import validation_keys
 from vsr.data.sample import collated
-from vsr.engine.validating.evaluate import EvaluationSet
+from vsr.engine.validating.evaluate import Evaluator
 from vsr.registry import METRICS, MODELS
 from vsr.reports.measured import read_measured
 from vsr.runs import names
@@ -44,7 +44,7 @@ def check_frame(options: Options, trained: Identity, root: Path) -> FrameCheck:
         weights = numbered_weights(root / names.MODELS).get(measured.step or 0) if measured else None
         if measured is None or weights is None or any(each.startswith(f"datasets.{key}.") for each in changes):
             continue
-        part = EvaluationSet(key, options)
+        part = Evaluator(key, options)
         if measured.data and measured.data != part.fingerprint:
             continue
         before = {record.key: record.metrics for record in measured.records}
@@ -61,7 +61,7 @@ def check_frame(options: Options, trained: Identity, root: Path) -> FrameCheck:
 
 
 def _first_frame(
-    options: Options, part: EvaluationSet, weights: Path, definitions: Mapping[str, str]
+    options: Options, part: Evaluator, weights: Path, definitions: Mapping[str, str]
 ) -> tuple[str, dict[str, float]]:
     """Return the key of the first frame, and its values by the metrics that still have these definitions.
 

@@ -11,7 +11,7 @@ import torch
 from vsr.config import Options
 from vsr.config.dump import to_data
 from vsr.config.effects import chosen_values
-from vsr.engine.planning.size_schedule import stages_of
+from vsr.engine.planning.size_schedule import phases_of
 from vsr.engine.probing.measuring import for_measuring, probe_measuring
 from vsr.engine.probing.samples import record_of, stamp_of
 from vsr.engine.probing.training import for_probing, probe_training
@@ -139,7 +139,7 @@ class Prober:
         if self._open is None or self._open[0] != what:
             self.release()
             is_train = key == "train"
-            opened = stages_of(options)[0].dataset(options, cached=False) if is_train else LoadedSet(key, options)
+            opened = phases_of(options)[0].dataset(options, cached=False) if is_train else LoadedSet(key, options)
             self._open = (what, opened)
         return self._open[1]
 

@@ -17,7 +17,7 @@ from vsr.config import Options
 from vsr.data.sample import collated
 from vsr.engine.planning.early_finish import end_with_decay
 from vsr.engine.planning.reference_batch import has_own_step
-from vsr.engine.planning.size_schedule import stages_of
+from vsr.engine.planning.size_schedule import phases_of
 from vsr.engine.probing.samples import Sample, sample_readings, small, training_samples
 from vsr.interfaces import spec_of
 from vsr.models.restoration import Batch, RestorationModel
@@ -98,9 +98,9 @@ def probe_training(options: Options, dataset: Any) -> Findings:
     with found.trying(SAMPLES):
         samples = training_samples(dataset)
         readings = sample_readings(samples)
-        for stage in stages_of(options)[1:]:
-            later = training_samples(stage.dataset(options, cached=False), 2)
-            readings |= sample_readings(later, f"from step {stage.first}: ")
+        for phase in phases_of(options)[1:]:
+            later = training_samples(phase.dataset(options, cached=False), 2)
+            readings |= sample_readings(later, f"from step {phase.first}: ")
         found.readings[SAMPLES] = readings
     if not samples:
         return found

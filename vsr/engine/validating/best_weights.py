@@ -15,7 +15,7 @@ from vsr.engine.machines.run_files import weights_of_rank_0
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.states import abandoned
 from vsr.engine.validating.definitions import higher_is_better
-from vsr.engine.validating.evaluate import EvaluationSet, evaluate
+from vsr.engine.validating.evaluate import Evaluator, evaluate
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist
 from vsr.reports.results import Best, format_bests
@@ -52,7 +52,7 @@ class BestWeights:
     measured again before they compete.
     """
 
-    def __init__(self, model: RestorationModel, sets: Sequence[EvaluationSet], folder: RunFolder) -> None:
+    def __init__(self, model: RestorationModel, sets: Sequence[Evaluator], folder: RunFolder) -> None:
         self.model = model
         self.sets = sets
         self.folder = folder
@@ -61,7 +61,7 @@ class BestWeights:
         self._default_metric = self.first_metric
 
     @property
-    def selecting_set(self) -> EvaluationSet:
+    def selecting_set(self) -> Evaluator:
         key = self.model.options.val.best.set
         return next(part for part in self.sets if key in (None, part.key))
 
@@ -92,7 +92,7 @@ class BestWeights:
                 state.uncounted.pop(part.name, None)
             state.files[part.name] = now
 
-    def comparable(self, state: ValidationState, part: EvaluationSet, results: Results) -> Results:
+    def comparable(self, state: ValidationState, part: Evaluator, results: Results) -> Results:
         """Return the results with their origin, and without the values of frames that were infinite before.
 
         So all validations of a run are totals of the same frames: a black frame cannot select the best weights.
@@ -105,7 +105,7 @@ class BestWeights:
             origin = self._origin(state, part, weights_digest(self.model.inference_network.state_dict()))
         return replace(results, records=records, alone=alone, origin=origin)
 
-    def _origin(self, state: ValidationState, part: EvaluationSet, weights: str) -> Origin:
+    def _origin(self, state: ValidationState, part: Evaluator, weights: str) -> Origin:
         origin = part.origin(self.model, weights, state.revisions.get(part.name, 0))
         uncounted = {metric: len(keys) for metric, keys in state.uncounted.get(part.name, {}).items()}
         return replace(origin, uncounted=uncounted)

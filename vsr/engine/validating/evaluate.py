@@ -46,8 +46,8 @@ Item = TypeVar("Item")
 SECONDS_BETWEEN_LINES = 60
 
 
-class EvaluationSet(LoadedSet):
-    """One section of ``datasets``, with everything needed to measure a model on it.
+class Evaluator(LoadedSet):
+    """Measures a model and its baselines on one section of ``datasets``.
 
     Args:
         key: The key of the section, 'val' or 'test_2'.
@@ -217,13 +217,13 @@ def _frames_before(metric: interfaces.Metric) -> int:
 
 def evaluate(
     model: RestorationModel,
-    sets: Sequence[EvaluationSet],
-    on_frame: Callable[[EvaluationSet], OnFrame | None],
+    sets: Sequence[Evaluator],
+    on_frame: Callable[[Evaluator], OnFrame | None],
     *,
     stop: StopRequest | None = None,
-    restore: Callable[[EvaluationSet], Restore] | None = None,
+    restore: Callable[[Evaluator], Restore] | None = None,
     with_alone: bool = True,
-) -> Iterator[tuple[EvaluationSet, Results]]:
+) -> Iterator[tuple[Evaluator, Results]]:
     """Measure a model and its baselines on each set, and summarise the results.
 
     Args:

@@ -17,7 +17,7 @@ from vsr.engine.machines.folders import collect_pictures
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.validating import verdict
 from vsr.engine.validating.best_weights import BestWeights, Remeasured, note_infinite_values
-from vsr.engine.validating.evaluate import EvaluationSet, evaluate
+from vsr.engine.validating.evaluate import Evaluator, evaluate
 from vsr.engine.validating.frame_pictures import frame_writer
 from vsr.models.restoration import RestorationModel
 from vsr.models.restorer import OnFrame
@@ -48,7 +48,7 @@ class Validation:
         self,
         options: Options,
         model: RestorationModel,
-        sets: Sequence[EvaluationSet],
+        sets: Sequence[Evaluator],
         folder: RunFolder,
         progress: TrainLog,
         stop: StopRequest,
@@ -64,7 +64,7 @@ class Validation:
         self._best = BestWeights(model, sets, folder)
         self._state = ValidationState()  # as it was last read or stored
         self._is_unwritten = False  # True: storing it has failed, so the file is outdated
-        self._last: tuple[EvaluationSet, Results] | None = None  # of the set that selects the best weights
+        self._last: tuple[Evaluator, Results] | None = None  # of the set that selects the best weights
         self._first_frames: dict[str, tuple[str, np.ndarray]] = {}  # key and picture by set, for TensorBoard
 
     def due(self, step: int) -> bool:
@@ -207,7 +207,7 @@ class Validation:
     def _cost(self) -> Cost:
         return cost_to_store(self.options.network_g.as_option(), self.model.network_g)
 
-    def _on_frame(self, part: EvaluationSet, *, step: int) -> OnFrame:
+    def _on_frame(self, part: Evaluator, *, step: int) -> OnFrame:
         """Return the function to call with each restored frame: it keeps rank 0's first one, and saves all if asked."""
         save = self._writer(part.name, step=step, part=part)
         self._first_frames.pop(part.name, None)
@@ -220,12 +220,12 @@ class Validation:
 
         return on_frame
 
-    def _writer(self, name: str, *, step: int, part: EvaluationSet | None = None) -> OnFrame:
+    def _writer(self, name: str, *, step: int, part: Evaluator | None = None) -> OnFrame:
         """Return a function that saves pictures in visualization/NAME/STEP; a failure does not stop the run."""
         write = frame_writer(self.folder.visualization / name / str(step), self.options.val.suffix, part)
         return lambda key, picture: self.progress.guarded("a picture of validation", write, key, picture, again=True)
 
-    def _show_first_frame(self, part: EvaluationSet, step: int) -> None:
+    def _show_first_frame(self, part: Evaluator, step: int) -> None:
         """Show a frame in TensorBoard and trackers: input upsampled, restored, ground truth, side by side."""
         if part.name not in self._first_frames:
             return

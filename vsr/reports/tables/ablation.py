@@ -50,7 +50,7 @@ class Ablation:
     Args:
         variants: The baseline first. Their runs are the finished ones, or the tests of these.
         scores: The scores of each variant, in the same order.
-        method: Lines that say how the figures were computed.
+        method: Lines that say how the results were computed.
         doubts: A line for each run or value that is not counted, and for each mean or verdict that is withheld.
     """
 

@@ -52,7 +52,7 @@ class TrainLog:
         self.folder = folder
         self.start = start
         self.total = total
-        self.begin_stage(total, 0, terms or {})
+        self.begin_phase(total, 0, terms or {})
         self._begin_interval()
         self._step_end = self._since
         self._warned_of_data = False
@@ -64,7 +64,7 @@ class TrainLog:
         shown = dist.is_main() and sys.stderr is not None and sys.stderr.isatty()
         self._bar = tqdm(initial=start, total=total, unit="step", disable=not shown, dynamic_ncols=True)
 
-    def begin_stage(self, last: int, later: float, terms: Mapping[str, Term], samples: int | None = None) -> None:
+    def begin_phase(self, last: int, later: float, terms: Mapping[str, Term], samples: int | None = None) -> None:
         """Begin steps of one size. Their ``last`` one is logged, so that no mean is over two sizes.
 
         The phases after it are expected to take as long as ``later`` of these steps. ``samples`` is their number in a

@@ -1,4 +1,4 @@
-"""``vsr test`` prints the published figures of a recipe, but only while it measures what the recipe does."""
+"""``vsr test`` prints the published results of a recipe, but only while it measures what the recipe does."""
 
 import logging
 
@@ -8,7 +8,7 @@ from kit import write_frames
 
 from vsr import recipes
 from vsr.config import dump_options, load_options
-from vsr.config.published import Figure, PublishedSet, published
+from vsr.config.published import PublishedResult, PublishedSet, published
 from vsr.config.published_match import match_recipe
 from vsr.engine.test import test as run_test
 from vsr.reports.published import format_published, notes_on_bicubic, with_data
@@ -35,7 +35,7 @@ def match_of(*overrides, file=VID4):
 )
 def test_the_paper_and_mmagic_are_both_given_for_the_same_test(overrides):
     match = match_of(*overrides)
-    assert [figure.values["psnr"] for figure in match.figures] == [27.24, 27.28]
+    assert [result.values["psnr"] for result in match.results] == [27.24, 27.28]
     assert (match.recipe, match.weights) == (VID4, "")
 
 
@@ -53,10 +53,10 @@ def test_the_paper_and_mmagic_are_both_given_for_the_same_test(overrides):
         "val.metrics={psnr: {type: calculate_psnr}}",
     ],
 )
-def test_no_figure_applies_after_a_change_and_the_option_is_named(change):
+def test_no_result_applies_after_a_change_and_the_option_is_named(change):
     overrides = [change, "datasets.test.dataroot_lq=null"] if "BlurDown" in change else [change]
     match = match_of(*overrides)
-    assert not match.figures
+    assert not match.results
     assert match.changed == [change.partition("=")[0]]
 
 
@@ -64,30 +64,30 @@ def test_a_copy_and_a_file_with_a_base_are_compared_like_the_recipe(tmp_path):
     (tmp_path / "copy.yml").write_text(dump_options(load_options(VID4)))
     (tmp_path / "based.yml").write_text(f"base: {VID4}\nname: mine\n")
     for file in (tmp_path / "copy.yml", tmp_path / "based.yml"):
-        assert len(match_of(file=file).figures) == 2
-        assert not match_of("network_g.num_feat=8", file=file).figures
+        assert len(match_of(file=file).results) == 2
+        assert not match_of("network_g.num_feat=8", file=file).results
     assert match_of("datasets.test.name=Holiday") is None
 
 
-def test_other_weights_are_noted_and_get_no_figures_if_the_degradation_is_unknown():
+def test_other_weights_are_noted_and_get_no_results_if_the_degradation_is_unknown():
     assert match_of(OWN_WEIGHTS, "name=mine").weights == "BasicVSR_Vimeo90K_BIx4.pth"
     assert match_of(OWN_WEIGHTS, "name=mine", "datasets.test.dataroot_lq=small") is None  # BI or BD
 
 
 @pytest.mark.slow
 @pytest.mark.long
-def test_every_recipe_finds_its_own_figures():
-    for recipe, figures in published().figures.items():
+def test_every_recipe_finds_its_own_results():
+    for recipe, results in published().results.items():
         options = recipes.load(recipes.RECIPES / f"{recipe}.yml")
         for key, section in options.datasets.items():
-            if own := [figure for figure in figures if figure.set == section.name]:
+            if own := [result for result in results if result.set == section.name]:
                 match = match_recipe(options, key)
-                assert (match.recipe, match.figures) == (recipe, own)
+                assert (match.recipe, match.results) == (recipe, own)
 
 
 def test_a_bicubic_value_near_the_published_one_agrees():
-    figures = [Figure(set="Vid4", values={"psnr": 23.78}, protocol="Y", source="")]
-    assert notes_on_bicubic(figures, {"psnr": 23.79})[0].endswith("they agree")
+    results = [PublishedResult(set="Vid4", values={"psnr": 23.78}, protocol="Y", source="")]
+    assert notes_on_bicubic(results, {"psnr": 23.79})[0].endswith("they agree")
 
 
 @pytest.mark.slow
@@ -121,8 +121,8 @@ def measured(recipe, key, keys, definition="PSNR"):
     return format_published("set", with_data(match, results), results.totals, [])
 
 
-def test_every_set_with_a_figure_states_its_size():
-    assert {figure.set for figures in published().figures.values() for figure in figures} == set(published().sets)
+def test_every_set_with_a_result_states_its_size():
+    assert {result.set for results in published().results.values() for result in results} == set(published().sets)
 
 
 def test_a_part_of_a_set_or_other_pictures_get_no_difference():
@@ -134,7 +134,7 @@ def test_a_part_of_a_set_or_other_pictures_get_no_difference():
         assert "33.04" not in printed
 
 
-def test_the_figures_of_moving_mnist_are_only_for_its_fixed_test_file():
+def test_the_results_of_moving_mnist_are_only_for_its_fixed_test_file():
     keys = [f"{sequence}/ahead_{step:02d}" for sequence in range(10_000) for step in range(1, 11)]
     recipe = "test/SimVP/simvp_moving_mnist"
     assert "32.15" in measured(recipe, "test", keys, "MSE, on the fixed test file mnist_test_seq.npy")
