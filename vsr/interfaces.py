@@ -48,31 +48,38 @@ class Network(nn.Module):
     ``forward`` returns the picture, a dict with 'restored' and further outputs, or a list that ends with the picture.
     """
 
-    kind: str = "restoration"  # or 'stereo' (two views on channels), 'prediction', 'flow', 'discriminator'
-    model_type: str | None = None  # the only model class that can train it; None: any model class for its kind
-    temporal: Temporal = "image"  # 'window': frames to their centre frame; 'clip': frames to the same number of frames
-    scale: int  # output size / input size; optional, default: the scale of the option file
-    size_multiple: int = 1  # the sides of an input must be multiples of it
-    min_size: int = 1  # the smallest side of an input, in pixels
-    channels_last: bool = False  # True: faster in this memory format on CPUs
-    checkpointed: tuple[type[nn.Module], ...] = ()  # modules that train.checkpoint_activations recomputes
-    extra_inputs: tuple[str, ...] = ()  # entries of the sample that ``forward`` gets as keyword arguments
-    flow_inputs: tuple[str, ...] = ()  # entries with the channels dx, dy, which turn with the frames, as 'flow' does
+    # The task: 'restoration', 'stereo' (two views on channels), 'prediction', 'flow' or 'discriminator'.
+    kind: str = "restoration"
+    # The only model class that can train the network; None: any model class for its kind.
+    model_type: str | None = None
+    # The input: 'image'; 'window', frames for their centre frame; or 'clip', frames for the same number of frames.
+    temporal: Temporal = "image"
+    scale: int  # Output size / input size. It is optional; the default is the scale of the option file.
+    size_multiple: int = 1  # The number of which the sides of an input must be multiples.
+    min_size: int = 1  # The smallest side of an input, in pixels.
+    channels_last: bool = False  # Whether the network is faster in this memory format on CPUs.
+    checkpointed: tuple[type[nn.Module], ...] = ()  # The modules that train.checkpoint_activations recomputes.
+    extra_inputs: tuple[str, ...] = ()  # The entries of the sample that ``forward`` gets as keyword arguments.
+    # The entries with the channels dx, dy, which turn with the frames, as 'flow' does.
+    flow_inputs: tuple[str, ...] = ()
 
     # Window networks
-    num_frame: int  # length of the window; required
-    center_frame_idx: int  # index of the restored frame; optional, default: the middle one
-    takes_photos: bool = False  # True: trained on still pictures too, so the pictures of a folder are photos
+    num_frame: int  # The length of the window; required.
+    center_frame_idx: int  # The index of the restored frame. It is optional; the default is the middle one.
+    # Whether the network was trained on still pictures too, so that the pictures of a folder are photos.
+    takes_photos: bool = False
 
     # Optional
-    num_in_ch: int  # channels of an image, for error messages and costs; the next two are aliases
-    in_chans: int
-    img_channel: int
-    input_size: int  # the only allowed height and width of an input
-    fixed_size: tuple[int, int]  # height and width that the network was built for; (0, 0): any size
-    input_shapes: Callable[[tuple[int, int]], tuple[tuple[int, ...], ...]]  # of all inputs, for a height and width
-    example_inputs: Callable[[Tensor], Mapping[str, Any]]  # extra inputs for a batch x; default: one channel like x
-    frames_first: Callable[[], Any]  # returns a function of (b, t, c, h, w), if ``forward`` has another layout
+    num_in_ch: int  # The channels of an image, for error messages and costs.
+    in_chans: int  # An alias of ``num_in_ch``.
+    img_channel: int  # An alias of ``num_in_ch``.
+    input_size: int  # The only allowed height and width of an input.
+    fixed_size: tuple[int, int]  # The height and width that the network was built for; (0, 0): any size.
+    # Returns the shapes of all inputs, for a height and width.
+    input_shapes: Callable[[tuple[int, int]], tuple[tuple[int, ...], ...]]
+    # Returns extra inputs for a batch x; the default is one channel like x.
+    example_inputs: Callable[[Tensor], Mapping[str, Any]]
+    frames_first: Callable[[], Any]  # Returns a function of (b, t, c, h, w), if ``forward`` has another layout.
 
 
 class WindowNetwork(Network):
@@ -86,7 +93,7 @@ class WindowNetwork(Network):
     """
 
     temporal = "window"
-    flow_guided: bool = False  # True: it aligns by a flow between the frames; see ``frames_if_guided``
+    flow_guided: bool = False  # Whether the network aligns by a flow between the frames; see ``frames_if_guided``.
 
     def extract(self, frames: Tensor) -> list[Tensor]:
         """Map frames (n, c, h, w), each by itself, to their features: tensors of n entries each."""
@@ -148,12 +155,14 @@ class RecurrentNetwork(Network):
 
     temporal = "clip"
     checkpointed: tuple[type[nn.Module], ...] = (propagation.Step,)
-    branches: Sequence[str] = ("forward",)  # in their order; names that start with 'backward' start at the last frame
-    coupled: bool = True  # False: forward branches read nothing that backward branches return, which saves work
-    context: int = 0  # frames that ``encode_clip`` needs before and after a frame
-    cpu_cache_length: int | None = None  # longer clips keep features and output in CPU memory; None: no limit
-    fade: float = propagation.FADE  # share of its state that the ``stabilized`` network loses in each frame
-    fades: bool = False  # set by ``stabilized``
+    # The names of the branches, in their order. Those that start with 'backward' start at the last frame.
+    branches: Sequence[str] = ("forward",)
+    coupled: bool = True  # Whether forward branches read what backward branches return. False saves work.
+    context: int = 0  # The number of frames that ``encode_clip`` needs before and after a frame.
+    # The clip length above which features and output stay in CPU memory; None: no limit.
+    cpu_cache_length: int | None = None
+    fade: float = propagation.FADE  # The share of its state that the ``stabilized`` network loses in each frame.
+    fades: bool = False  # Whether the state fades; ``stabilized`` sets it.
 
     def __init__(self) -> None:
         super().__init__()
@@ -233,11 +242,11 @@ class RecurrentNetwork(Network):
 class DataSet(Dataset[Any]):
     """A data set whose samples are dicts, see ``vsr.data.sample.Sample``."""
 
-    is_train: bool  # True: a training set; optional, default: as the option file uses it
-    sample_bytes: int = 0  # size of the largest sample, to limit shared memory; 0: unknown
-    clip_names: Sequence[str] = ()  # for data sets of clips
-    gt_files: Sequence[str] = ()  # absolute paths, to detect overlap between training and validation data
-    parts: Mapping[str, Any] = {}  # for a mix of data sets: its parts by name
+    is_train: bool  # Whether this is a training set. It is optional; by default, its place in the option file decides.
+    sample_bytes: int = 0  # The size of the largest sample, to limit shared memory; 0: unknown.
+    clip_names: Sequence[str] = ()  # The names of the clips, for data sets of clips.
+    gt_files: Sequence[str] = ()  # The absolute paths of GT, to detect overlap between training and validation data.
+    parts: Mapping[str, Any] = {}  # The parts of a mix of data sets, by name.
 
     def __len__(self) -> int:
         raise NotImplementedError
@@ -257,12 +266,12 @@ class EvaluationSet(DataSet):
     """A validation or test set: whole frames in order."""
 
     is_train = False
-    keys: Sequence[str]  # name of each sample: 'image', 'clip/frame' or 'clip'
-    has_gt: bool = True
-    has_disparity: bool = False  # True: samples have the true disparity
-    consecutive: bool = False  # True: each sample is a frame, followed by the next frame of the clip
-    baseline_frame: int | None = None  # for prediction: index of the frame of lq that serves as the baseline
-    protocol_note: str = ""  # which variant of a benchmark the samples are; ends the definition of each metric
+    keys: Sequence[str]  # The name of each sample: 'image', 'clip/frame' or 'clip'.
+    has_gt: bool = True  # Whether the samples have GT.
+    has_disparity: bool = False  # Whether the samples have the true disparity.
+    consecutive: bool = False  # Whether each sample is a frame, followed by the next frame of the clip.
+    baseline_frame: int | None = None  # The index of the frame of lq that serves as the baseline of a prediction.
+    protocol_note: str = ""  # The variant of a benchmark that the samples are. It ends the definition of each metric.
 
     def __getitem__(self, item: int) -> Any:
         """Return the sample with this index."""
@@ -282,15 +291,17 @@ class ClipMeasure(Protocol):
 class Metric:
     """Measures a restored frame, with or without its ground truth (GT)."""
 
-    definition: str = ""  # printed with the results; '': the name of the class
-    higher_is_better: bool = True
-    needs_gt: bool = True  # False: also measures frames without GT; ``target`` is None then
-    follows: bool = False  # True: needs the previous frame; the first frame of a clip has no value
-    min_size: int = 1  # smallest side of a frame, in pixels
-    of_pairs: bool = False  # True: measures a stereo pair (h, w, 6) as a whole; others may average over its views
-    left_only: bool = False  # True: measures only the left view of a stereo pair
-    any_picture: bool = False  # True: also takes grey images (h, w, 1), and floats in [0, 255] for finer GT
-    takes_unclamped: bool = False  # True: predicted frames come as floats with white at 255, not clamped or rounded
+    definition: str = ""  # The text that is printed with the results; '': the name of the class.
+    higher_is_better: bool = True  # Whether a higher value is a better one.
+    needs_gt: bool = True  # Whether the metric needs GT. If not, ``target`` is None for frames without GT.
+    follows: bool = False  # Whether the metric needs the previous frame. The first frame of a clip then has no value.
+    min_size: int = 1  # The smallest side of a frame, in pixels.
+    # Whether the metric measures a stereo pair (h, w, 6) as a whole. Others may average over its views.
+    of_pairs: bool = False
+    left_only: bool = False  # Whether the metric measures only the left view of a stereo pair.
+    # Whether the metric also takes grey images (h, w, 1), and floats in [0, 255] for finer GT.
+    any_picture: bool = False
+    takes_unclamped: bool = False  # Whether predicted frames come as floats with white at 255, not clamped or rounded.
 
     # For metrics of a whole data set, such as FID: returns the value for all frames since the last call, on all
     # processes, which must call it together; None if there were none. The results of ``measure`` are ignored then.
@@ -322,12 +333,12 @@ class Metric:
 class Loss(nn.Module):
     """Maps (restored, target), of the same shape and in [0, 1], to a scalar."""
 
-    loss_weight: float  # weight that the result includes; optional, to log the value without it
-    reduction: str = "mean"  # 'sum': the mean is logged, too
-    decibels: bool = False  # True: the unweighted value is the negative PSNR
-    adversarial: bool = False  # True: called with the outputs of a discriminator, like GANLoss
-    parts: Callable[[Tensor, Tensor], Mapping[str, Tensor]]  # optional: returns the terms by name, to log each of them
-    part_weights: Mapping[str, float | None]  # weights of these terms; only with ``parts``
+    loss_weight: float  # The weight that the result includes. It is optional, and lets vsr log the value without it.
+    reduction: str = "mean"  # The reduction over the values. With 'sum', the mean is logged, too.
+    decibels: bool = False  # Whether the unweighted value is the negative PSNR.
+    adversarial: bool = False  # Whether the loss is called with the outputs of a discriminator, like GANLoss.
+    parts: Callable[[Tensor, Tensor], Mapping[str, Tensor]]  # Returns the terms by name, to log each of them; optional.
+    part_weights: Mapping[str, float | None]  # The weights of the terms of ``parts``.
 
     # Optional, for losses of more than two tensors: called instead of the loss itself, with all outputs of the model
     # class's ``forward`` ('restored' and others), the batch, and network_g.
@@ -337,11 +348,11 @@ class Loss(nn.Module):
 class Model:
     """Trains and restores. Inherit from ``vsr.models.restoration.RestorationModel``, which implements all of it."""
 
-    of_pairs: bool = False  # True: restores stereo pairs, which allows metrics of pairs
-    option_sections: tuple[str, ...] = ()  # optional sections of option files that this class reads
-    outputs_images: bool = True  # True: network_g returns images, so that its output channels are checked
-    network_g: nn.Module
-    metrics: Mapping[str, Metric]  # by name in val.metrics
+    of_pairs: bool = False  # Whether the class restores stereo pairs, which allows metrics of pairs.
+    option_sections: tuple[str, ...] = ()  # The optional sections of option files that this class reads.
+    outputs_images: bool = True  # Whether network_g returns images, so that its output channels are checked.
+    network_g: nn.Module  # The network.
+    metrics: Mapping[str, Metric]  # The metrics, by their names in val.metrics.
 
     @staticmethod
     def check_options(facts: Any, checker: Any) -> None:

@@ -40,7 +40,7 @@ REQUIRED: Any = dataclasses.MISSING  # in place of a default
 
 @dataclass(frozen=True, kw_only=True)
 class Trait:
-    """What an option is. A component says it of an argument by ``Annotated[int, Trait(least=1, steps="count")]``.
+    """The properties of an option. An argument declares them as ``Annotated[int, Trait(least=1, steps="count")]``.
 
     The range and ``steps`` apply to a number, or to each number in a list or mapping.
 

@@ -45,7 +45,7 @@ def build_dataset(
         flows: Names of the entries of extra that are flows: flow_inputs of the network.
 
     Raises:
-        ValueError, FileNotFoundError: As raised by the data set's constructor, with the section's name.
+        ValueError, FileNotFoundError: The data set's constructor has failed. The message names the section.
     """
     if isinstance(options, Mapping):
         try:

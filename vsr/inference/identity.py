@@ -43,7 +43,7 @@ class NetworkIdentity:
 
     @property
     def digest(self) -> str:
-        """One hash of all three."""
+        """A hash of the architecture, the code and the weights."""
         return _hash([self.architecture, self.code, self.weights])
 
 

@@ -99,7 +99,7 @@ class ImageMetric(Metric):
         The other arguments are not used.
 
         Raises:
-            ValueError: as for a call.
+            ValueError: The images are not as a call of the metric expects them.
         """
         _check_sizes(restored, target)
         kinds = {image.dtype.kind if image.dtype != np.uint8 else "uint8" for image in (restored, target)}

@@ -35,7 +35,7 @@ class MixedDataset(Dataset[Sample]):
         seed: Random seed of the run.
 
     Raises:
-        FileNotFoundError, ValueError: as a part raises, with its number; or the parts do not go together.
+        FileNotFoundError, ValueError: A part has failed (the message has its number), or the parts do not go together.
     """
 
     is_train = True

@@ -166,7 +166,7 @@ class VideoTestDataset(TestClips):
 
     @staticmethod
     def frames_needed(arguments: Mapping[str, Any]) -> tuple[int, str]:
-        """See the training sets."""
+        """Return the number of frames that a clip must have, and the arguments that ask for them."""
         num_frame, padding = arguments["num_frame"], arguments.get("padding", "reflection_circle")
         return shortest_clip(num_frame, padding), f"num_frame {num_frame} with padding {padding}"
 
@@ -257,7 +257,7 @@ class VideoRecurrentTestDataset(TestClips):
 
     @staticmethod
     def frames_needed(arguments: Mapping[str, Any]) -> tuple[int, str]:
-        """See the training sets."""
+        """Return the number of frames that a clip must have, and the arguments that ask for them."""
         return arguments["num_frame"], f"num_frame {arguments['num_frame']}"
 
     def __len__(self) -> int:
