@@ -1,4 +1,4 @@
-"""The files of the guides "Change a network" and "Run an ablation", run unchanged but for their sizes."""
+"""The files of "The option file", "Change a network" and "Run an ablation", run unchanged but for their sizes."""
 
 import re
 import sys
@@ -6,6 +6,7 @@ from pathlib import Path
 
 import numpy as np
 import pytest
+import yaml
 from kit import ROOT, history
 
 import vsr
@@ -13,7 +14,7 @@ from vsr.config import load_options
 from vsr.engine.sweeps.sweep import read_sweep
 from vsr.engine.train import train
 from vsr.media.images import write_image
-from vsr.registry import NETWORKS
+from vsr.registry import LOSSES, NETWORKS
 
 SHORT = [
     "train.total_iter=2",
@@ -71,3 +72,47 @@ def test_the_masked_network_trains_and_its_result_depends_on_the_mask(lab: Path,
     frames = np.random.default_rng(0).random((5, 8, 8, 3), dtype=np.float32)
     masks = np.ones((5, 8, 8, 1), np.float32)
     assert not np.array_equal(vsr.restore(network, frames, mask=masks), vsr.restore(network, frames, mask=0 * masks))
+
+
+def parts_of_the_page_on_option_files() -> tuple[str, str]:
+    """Return the part that explains the demo's file, and the part that changes it."""
+    explained, changed = (ROOT / "docs" / "option-file.md").read_text(encoding="utf-8").split("## Make it your own")
+    return explained, changed
+
+
+def snippets(language: str, text: str) -> list[str]:
+    return re.findall(rf"```{language}\n(.*?)```", text, re.DOTALL)
+
+
+def test_the_page_on_option_files_shows_the_whole_demo() -> None:
+    explained, _ = parts_of_the_page_on_option_files()
+    demo = (ROOT / "options" / "demo" / "edvr_bunny_x4.yml").read_text(encoding="utf-8")
+    assert yaml.safe_load("".join(snippets("yaml", explained))) == yaml.safe_load(demo)
+
+
+@pytest.mark.slow
+def test_the_demo_trains_with_the_other_network_loss_and_data(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.syspath_prepend(tmp_path)
+    explained, changed = parts_of_the_page_on_option_files()
+    network, losses, data = map(yaml.safe_load, snippets("yaml", changed))
+    options = yaml.safe_load("".join(snippets("yaml", explained))) | network | data
+    options["train"] |= losses["train"]
+    options["train"]["losses"] |= yaml.safe_load(re.search(r"`(pixel: .*?)`", changed)[1])
+    options["imports"] = ["my_losses"]
+    Path("mine.yml").write_text(yaml.safe_dump(options), encoding="utf-8")
+    Path("my_losses.py").write_text(snippets("python", changed)[0], encoding="utf-8")
+    rng = np.random.default_rng(0)
+    for clip in (Path("my_data/train/one"), Path("my_data/val/other")):
+        clip.mkdir(parents=True)
+        for frame in range(8):
+            write_image(clip / f"{frame}.png", rng.integers(0, 256, (64, 64, 3), np.uint8))
+
+    no_workers = [f"datasets.{key}.num_worker_per_gpu=0" for key in ("train", "val")]
+    try:
+        train(load_options("mine.yml", [*SHORT[:3], *no_workers]))
+    finally:
+        LOSSES._entries.pop("PowerLoss", None)
+        sys.modules.pop("my_losses", None)
+    last = history(tmp_path / "experiments" / "edvr_bunny_x4")[2]
+    assert last["total"] == pytest.approx(last["pixel"] + last["fft"])
