@@ -64,11 +64,11 @@ def agree(
     have no effect.
 
     Args:
-        module: On any device.
+        module: The module, on any device.
         examples: Arguments, with small tensors on the CPU, see ``noise``.
         training: Compare in train mode instead of eval mode.
         gradients: Also compare the gradients of the weights and the examples.
-        dtype: Of the weights and the examples. In float64 rounding cannot flip the gradient of a ReLU.
+        dtype: The type of the weights and the examples. In float64 rounding cannot flip the gradient of a ReLU.
         extremes: Also compare with tiny and with huge values. Rounding errors of a deep network would explode.
         kept: Parameters that keep their values, and get no gradient.
 

@@ -179,7 +179,7 @@ class ModulatedDeformConv2d(nn.Module):
     """``modulated_deform_conv2d`` with its weights; offsets and mask come from the caller.
 
     Args:
-        in_channels, out_channels, kernel_size, stride, padding, dilation, groups, bias: As in nn.Conv2d.
+        in_channels, out_channels, kernel_size, stride, padding, dilation, groups, bias: The arguments of nn.Conv2d.
         deform_groups: Number of channel groups with separate offsets.
     """
 

@@ -71,7 +71,7 @@ class Example:
     Attributes:
         arguments: Maps the module and the arguments of a real call to small ones, see ``comparison.noise``.
         dtype: float32 for compiled kernels.
-        parts: For a method of a whole network: the layers that it uses. None: all.
+        parts: The layers that a method of a whole network uses. None: all.
         extremes: Also with tiny and huge values; False if the fast path calls the written layers, only in parts.
         kept: Maps the module to the parameters whose real values the fast path relies on.
     """
@@ -99,7 +99,8 @@ def replaces(
     Args:
         kind, name: The class and its method, which ``fast`` gets as ``written``.
         when: ``when(module, *args)`` returns whether the fast path is worth it, and knows these layers.
-        example: None only if ``fast`` runs the written method on the whole input, so that every edit takes effect.
+        example: The example for the comparison; None only if ``fast`` runs the written method on the whole input, so
+            that every edit takes effect.
     """
 
     def register(fast: Fast) -> Fast:

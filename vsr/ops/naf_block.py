@@ -53,7 +53,7 @@ def mix(x: Tensor, norm: Norm, wide: Pair, depthwise: Pair) -> tuple[Tensor, Ten
 
     Args:
         x: (b, c, h, w).
-        norm: Of c channels.
+        norm: The norm, of c channels.
         wide: (2c, c, 1, 1) and (2c,).
         depthwise: (2c, 1, 3, 3) and (2c,).
 
@@ -84,7 +84,7 @@ def feed(
         scale: (b, c, 1, 1), factor for the channels of ``mixed``; None: no factor.
         narrow: A 1x1 convolution, (c, c, 1, 1) and (c,).
         beta: (1, c, 1, 1), the factor of the first residual.
-        norm: Of c channels.
+        norm: The norm, of c channels.
         wide: The 1x1 convolution before the gate, (2c, c, 1, 1) and (2c,).
         last: The 1x1 convolution after the gate, (c, c, 1, 1) and (c,).
         gamma: (1, c, 1, 1), the factor of the second residual.

@@ -59,7 +59,8 @@ def kinds(torch: Torch, cuda: bool | None = None) -> list[str]:
     """Return which libraries to build: the one for CPUs, and the one for GPUs if wanted.
 
     Args:
-        cuda: None: follow $VSR_BUILD_CUDA (1 or 0) or, without it, build if torch has CUDA and nvcc is found.
+        cuda: Whether to build for CUDA. None: follow $VSR_BUILD_CUDA (1 or 0) or, without it, build if torch has CUDA
+            and nvcc is found.
     """
     if cuda is None:
         choice = os.environ.get("VSR_BUILD_CUDA", "")

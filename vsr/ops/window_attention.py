@@ -46,7 +46,7 @@ def window_attention(
             their pixels from opposite sides.
         margin: Keys and values extend this many pixels beyond the window, with zeros outside the image. Not together
             with ``shift``.
-        scale: None: 1 / sqrt(c / heads).
+        scale: The factor of the scores; None: 1 / sqrt(c / heads).
         dropout: Probability of dropping an attention weight.
     """
     if dropout or not usable(x, bias):

@@ -50,7 +50,7 @@ def conv2d(x: Tensor, weight: Tensor, bias: Tensor | None, *, slope: float = 1.0
         x: (b, c, h, w); fastest with its channels last.
         weight: (k, c, s, s), s odd.
         bias: (k,) or None.
-        slope: Of a leaky ReLU that follows; 0: a ReLU, 1: none.
+        slope: The slope of a leaky ReLU that follows; 0: a ReLU, 1: none.
         add: (b, k, h, w), added to the result; not together with a ``slope``.
 
     Returns:
