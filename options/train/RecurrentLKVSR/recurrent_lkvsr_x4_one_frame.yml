@@ -1,4 +1,4 @@
-# The twin of recurrent_lkvsr_x4 that sees one frame: the same network, material and training time.
+# The recipe recurrent_lkvsr_x4 with one frame: the same network, material and training time.
 # Batch: 16, 1 process x 16
 # Before: none
 # Expected: no published results; benchmarks/RESULTS.md has ours on Vid4
