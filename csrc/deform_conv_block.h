@@ -1,5 +1,5 @@
 // A block of threads as the CUDA kernels of the deformable convolution see it: phases between barriers, number types,
-// copies, sums in memory, products of small matrices.
+// copies, sums in memory.
 //
 // Under nvcc these are the GPU's own. Any other compiler gets a stand-in that runs the same phases thread by thread,
 // with shared memory as a plain array: so the kernels' indices, layouts and barriers are tested without a GPU. On
@@ -50,7 +50,8 @@ class Block {
   // Run f(thread, state of the thread) in every thread, then wait for all.
   template <typename F>
   VSR_DEVICE void phase(F f) {
-    f(int(threadIdx.x), state_);
+    __builtin_assume(threadIdx.x < kThreads);  // so loops over a tile have a known length
+    f(threadIdx.x, state_);
     __syncthreads();
   }
 
@@ -87,10 +88,10 @@ class Block {
   template <typename F>
   void phase(F f) {
     for (int n = 0; n < kThreads; ++n) {
-      const int scattered = n * 37 % kThreads;  // 37 and 128 have no common divisor
-      const int thread = thread_order == ThreadOrder::rising    ? n
-                         : thread_order == ThreadOrder::falling ? kThreads - 1 - n
-                                                                : scattered;
+      const int scattered = n * 37 % kThreads;  // 37 and 256 have no common divisor
+      const unsigned thread = thread_order == ThreadOrder::rising    ? n
+                              : thread_order == ThreadOrder::falling ? kThreads - 1 - n
+                                                                     : scattered;
       f(thread, states_[thread]);
     }
   }
@@ -100,6 +101,18 @@ class Block {
 };
 
 #endif
+
+// Before capability 8.0 a thread waits for each copy. So both reads are under way before the first write.
+VSR_DEVICE void copy_twice_16_bytes(void* to, const void* from, void* second_to, const void* second_from) {
+#if defined(__CUDACC__) && !VSR_AMPERE
+  const uint4 first = __ldg(static_cast<const uint4*>(from)), second = __ldg(static_cast<const uint4*>(second_from));
+  *static_cast<uint4*>(to) = first;
+  *static_cast<uint4*>(second_to) = second;
+#else
+  copy_16_bytes(to, from);
+  copy_16_bytes(second_to, second_from);
+#endif
+}
 
 // ---- numbers --------------------------------------------------------------------------------------------------------
 
@@ -202,226 +215,53 @@ struct alignas(sizeof(T) * N < 16 ? sizeof(T) * N : 16) Vector {
   T at[N];
 };
 
-// From global memory that no thread writes meanwhile.
+// From global memory that no thread writes meanwhile; or zeros.
 template <int N, typename T>
-VSR_DEVICE Vector<T, N> load(const T* from) {
-  Vector<T, N> v;
+VSR_DEVICE Vector<T, N> load_if(bool wanted, const T* from) {
+  Vector<T, N> v{};
 #if defined(__CUDACC__)
-  if constexpr (sizeof(v) == 16) {
-    const uint4 raw = __ldg(reinterpret_cast<const uint4*>(from));
+  if constexpr (sizeof(v) == 16) {  // as four words: nvcc would take 16-bit numbers apart, and wait for them to do so
+    using Words = std::conditional_t<sizeof(T) == 4, float4, uint4>;
+    Words raw{};
+    if (wanted) raw = __ldg(reinterpret_cast<const Words*>(from));
     memcpy(&v, &raw, 16);
     return v;
   }
 #endif
-  v = *reinterpret_cast<const Vector<T, N>*>(from);
+  if (wanted) v = *reinterpret_cast<const Vector<T, N>*>(from);
   return v;
 }
 
 template <int N, typename T>
-VSR_DEVICE Vector<T, N>& vector_at(T* shared) {
-  return *reinterpret_cast<Vector<T, N>*>(shared);
+VSR_DEVICE void store(T* shared, const Vector<T, N>& v) {
+  *reinterpret_cast<Vector<T, N>*>(shared) = v;
 }
+
 template <int N, typename T>
 VSR_DEVICE const Vector<T, N>& vector_at(const T* shared) {
   return *reinterpret_cast<const Vector<T, N>*>(shared);
 }
 
+// From capability 9.0 on, a thread can add four neighbouring numbers at once.
+#if defined(__CUDA_ARCH__) && __CUDA_ARCH__ >= 900
+constexpr int kAddedAtOnce = 4;
+#else
+constexpr int kAddedAtOnce = 1;
+#endif
+
 // Add to global memory that other blocks add to as well: the order, so the last bit, changes from run to run.
 template <int N>
 VSR_DEVICE void add(float* to, const float (&v)[N]) {
 #if defined(__CUDACC__)
-#if __CUDA_ARCH__ >= 900
-  if constexpr (N % 4 == 0) {
-    VSR_UNROLL
-    for (int i = 0; i < N; i += 4)
-      atomicAdd(reinterpret_cast<float4*>(to + i), make_float4(v[i], v[i + 1], v[i + 2], v[i + 3]));
-  } else
-#endif
-  {
-    VSR_UNROLL
-    for (int i = 0; i < N; ++i) atomicAdd(to + i, v[i]);
+  if constexpr (N == 4) {
+    atomicAdd(reinterpret_cast<float4*>(to), make_float4(v[0], v[1], v[2], v[3]));
+  } else {
+    static_assert(N == 1);
+    atomicAdd(to, v[0]);
   }
 #else
   for (int i = 0; i < N; ++i) to[i] += v[i];
 #endif
 }
-
-// ---- products -------------------------------------------------------------------------------------------------------
-
-// C (M, N) += A (M, K) B (K, N) by all threads of a block; A and B in shared memory, C in the threads' State. A lies row
-// by row, or (kColumnsOfA) column by column; B row by row; K is a multiple of 16. `store` writes C row by row, or
-// (kByColumns) column by column.
-template <typename Math, int M, int N, bool kColumnsOfA, bool = Math::kTensorCores>
-struct Product;
-
-// On the ordinary cores: each thread has kRows rows by four neighbouring columns.
-template <typename Math, int M, int N, bool kColumnsOfA>
-struct Product<Math, M, N, kColumnsOfA, false> {
-  using Element = typename Math::Element;
-  static constexpr int kAcross = N / 4, kDown = kThreads / kAcross, kRows = M / kDown;
-  static constexpr int kRun = kColumnsOfA ? (kRows < 4 ? kRows : 4) : 1;  // rows of a thread that are neighbours
-  static_assert(kDown * kAcross == kThreads && kRows * kDown == M && kRows % kRun == 0);
-
-  struct State {
-    float sum[kRows][4];
-  };
-
-  // The threads of a warp cover 4 by 8 of the grid (8 by 4 of a narrow one): so they share most of what they read.
-  static constexpr int kLane = kAcross < 8 ? kAcross : 8, kWarps = kAcross / kLane;
-  static VSR_DEVICE int across(int thread) { return thread % kLane + thread / 32 % kWarps * kLane; }
-  static VSR_DEVICE int down(int thread) { return thread % 32 / kLane + thread / 32 / kWarps * (32 / kLane); }
-  static VSR_DEVICE int row(int thread, int r) { return r / kRun * kRun * kDown + down(thread) * kRun + r % kRun; }
-
-  static VSR_DEVICE void clear(State& s) {
-    VSR_UNROLL
-    for (int r = 0; r < kRows; ++r)
-      for (int c = 0; c < 4; ++c) s.sum[r][c] = 0;
-  }
-
-  static VSR_DEVICE void multiply(int thread, State& s, const Element* a, int lda, const Element* b, int ldb, int k) {
-    const int column = across(thread) * 4;
-    if constexpr (kColumnsOfA) {
-      VSR_UNROLL_BY(4)
-      for (int i = 0; i < k; ++i) {
-        const Vector<Element, 4> from_b = vector_at<4>(b + i * ldb + column);
-        VSR_UNROLL
-        for (int r = 0; r < kRows; r += kRun) {
-          const Vector<Element, kRun> from_a = vector_at<kRun>(a + i * lda + row(thread, r));
-          VSR_UNROLL
-          for (int n = 0; n < kRun; ++n) add_row(s.sum[r + n], from_a.at[n], from_b);
-        }
-      }
-    } else {
-      VSR_UNROLL_BY(2)
-      for (int i = 0; i < k; i += 4) {
-        Vector<Element, 4> from_b[4];
-        VSR_UNROLL
-        for (int n = 0; n < 4; ++n) from_b[n] = vector_at<4>(b + (i + n) * ldb + column);
-        VSR_UNROLL
-        for (int r = 0; r < kRows; ++r) {
-          const Vector<Element, 4> from_a = vector_at<4>(a + row(thread, r) * lda + i);
-          VSR_UNROLL
-          for (int n = 0; n < 4; ++n) add_row(s.sum[r], from_a.at[n], from_b[n]);
-        }
-      }
-    }
-  }
-
-  template <bool kByColumns>
-  static VSR_DEVICE void store(int thread, const State& s, float* c, int ldc) {
-    const int column = across(thread) * 4;
-    VSR_UNROLL
-    for (int r = 0; r < kRows; ++r) {
-      const int i = row(thread, r);
-      VSR_UNROLL
-      for (int n = 0; n < 4; ++n)
-        c[kByColumns ? int64_t(column + n) * ldc + i : int64_t(i) * ldc + column + n] = s.sum[r][n];
-    }
-  }
-
- private:
-  static VSR_DEVICE void add_row(float (&sum)[4], Element a, const Vector<Element, 4>& b) {
-    VSR_UNROLL
-    for (int c = 0; c < 4; ++c) sum[c] += to_float(a) * to_float(b.at[c]);
-  }
-};
-
-// Tensor cores: each of the four warps has a rectangle of 16 x 16 tiles.
-template <typename Math, int M, int N, bool kColumnsOfA>
-struct Product<Math, M, N, kColumnsOfA, true> {
-  using Element = typename Math::Element;
-  static constexpr int kWarpsAcross = N >= 32 ? 2 : 1, kWarpsDown = 4 / kWarpsAcross;
-  static constexpr int kDown = M / 16 / kWarpsDown, kAcross = N / 16 / kWarpsAcross;  // tiles of a warp
-  static constexpr int kDepth = sizeof(Element) == 4 ? 8 : 16;
-  static_assert(kDown * kWarpsDown * 16 == M && kAcross * kWarpsAcross * 16 == N && kThreads == 128);
-
-  static VSR_DEVICE int first_row(int thread) { return thread / 32 / kWarpsAcross * kDown * 16; }
-  static VSR_DEVICE int first_column(int thread) { return thread / 32 % kWarpsAcross * kAcross * 16; }
-
-#if defined(__CUDACC__)
-  using Operand = std::conditional_t<sizeof(Element) == 4, Tf32Operand, Element>;
-  using OrderOfA = std::conditional_t<kColumnsOfA, nvcuda::wmma::col_major, nvcuda::wmma::row_major>;
-  using A = nvcuda::wmma::fragment<nvcuda::wmma::matrix_a, 16, 16, kDepth, Operand, OrderOfA>;
-  using B = nvcuda::wmma::fragment<nvcuda::wmma::matrix_b, 16, 16, kDepth, Operand, nvcuda::wmma::row_major>;
-  using C = nvcuda::wmma::fragment<nvcuda::wmma::accumulator, 16, 16, kDepth, float>;
-
-  struct State {
-    C sum[kDown][kAcross];
-  };
-
-  static VSR_DEVICE void clear(State& s) {
-    VSR_UNROLL
-    for (int y = 0; y < kDown; ++y)
-      for (int x = 0; x < kAcross; ++x) nvcuda::wmma::fill_fragment(s.sum[y][x], 0.f);
-  }
-
-  static VSR_DEVICE void multiply(int thread, State& s, const Element* a, int lda, const Element* b, int ldb, int k) {
-    __syncwarp();  // the threads come here from loops of different lengths
-    a += first_row(thread) * (kColumnsOfA ? 1 : lda);
-    b += first_column(thread);
-    VSR_UNROLL_BY(2)
-    for (int i = 0; i < k; i += kDepth) {
-      A from_a[kDown];
-      VSR_UNROLL
-      for (int y = 0; y < kDown; ++y)
-        nvcuda::wmma::load_matrix_sync(from_a[y], a + (kColumnsOfA ? i * lda + y * 16 : y * 16 * lda + i), lda);
-      VSR_UNROLL
-      for (int x = 0; x < kAcross; ++x) {
-        B from_b;
-        nvcuda::wmma::load_matrix_sync(from_b, b + i * ldb + x * 16, ldb);
-        VSR_UNROLL
-        for (int y = 0; y < kDown; ++y) nvcuda::wmma::mma_sync(s.sum[y][x], from_a[y], from_b, s.sum[y][x]);
-      }
-    }
-  }
-
-  template <bool kByColumns>
-  static VSR_DEVICE void store(int thread, const State& s, float* c, int ldc) {
-    __syncwarp();
-    constexpr auto order = kByColumns ? nvcuda::wmma::mem_col_major : nvcuda::wmma::mem_row_major;
-    VSR_UNROLL
-    for (int y = 0; y < kDown; ++y) {
-      VSR_UNROLL
-      for (int x = 0; x < kAcross; ++x) {
-        const int64_t row = first_row(thread) + y * 16, column = first_column(thread) + x * 16;
-        float* to = c + (kByColumns ? column * ldc + row : row * ldc + column);
-        nvcuda::wmma::store_matrix_sync(to, s.sum[y][x], ldc, order);
-      }
-    }
-  }
-#else
-  // Each of a warp's threads has 8 elements of a tile (which ones on a GPU, is the GPU's business).
-  struct State {
-    float sum[kDown][kAcross][8];
-  };
-
-  static void clear(State& s) { std::memset(&s, 0, sizeof(s)); }
-
-  static void multiply(int thread, State& s, const Element* a, int lda, const Element* b, int ldb, int k) {
-    each(thread, [&](int y, int x, int e, int row, int column) {
-      for (int i = 0; i < k; ++i)
-        s.sum[y][x][e] += to_float(kColumnsOfA ? a[i * lda + row] : a[row * lda + i]) * to_float(b[i * ldb + column]);
-    });
-  }
-
-  template <bool kByColumns>
-  static void store(int thread, const State& s, float* c, int ldc) {
-    each(thread, [&](int y, int x, int e, int row, int column) {
-      c[kByColumns ? int64_t(column) * ldc + row : int64_t(row) * ldc + column] = s.sum[y][x][e];
-    });
-  }
-
- private:
-  template <typename F>
-  static void each(int thread, F f) {
-    for (int y = 0; y < kDown; ++y)
-      for (int x = 0; x < kAcross; ++x)
-        for (int e = 0; e < 8; ++e) {
-          const int i = thread % 32 * 8 + e;
-          f(y, x, e, first_row(thread) + y * 16 + i / 16, first_column(thread) + x * 16 + i % 16);
-        }
-  }
-#endif
-};
 
 }  // namespace vsr::cuda

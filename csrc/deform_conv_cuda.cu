@@ -43,8 +43,16 @@ void check(cudaError_t error, const char* what) {
   STD_TORCH_CHECK(error == cudaSuccess, "vsr deformable convolution: ", what, ": ", cudaGetErrorString(error));
 }
 
+// The compiler leaves a multiprocessor the registers for so many blocks; with 0 it chooses. On capability 7.5, shared
+// memory often has room for only two.
 template <typename Kernel>
-__global__ void __launch_bounds__(kThreads) run_kernel(const __grid_constant__ typename Kernel::Params params) {
+constexpr int kResident = VSR_AMPERE ? 0 : 2;
+template <typename Math, int kWidth, int kVector>
+constexpr int kResident<DataGradient<Math, kWidth, kVector>> = VSR_AMPERE ? 3 : 2;
+
+template <typename Kernel>
+__global__ void __launch_bounds__(kThreads, kResident<Kernel>)
+    run_kernel(const __grid_constant__ typename Kernel::Params params) {
   extern __shared__ __align__(128) char shared[];
   Block<typename Kernel::State> block;
   Kernel::run(block, params, blockIdx.x, shared);
@@ -68,7 +76,7 @@ class Device {
   template <typename Kernel>
   void launch(const typename Kernel::Params& params, int64_t blocks, size_t shared) const {
     if (blocks == 0) return;
-    STD_TORCH_CHECK(blocks <= kMaxBlocks, "vsr deformable convolution: the output is too large: ", blocks, " blocks");
+    STD_TORCH_CHECK(blocks <= kMaxBlocks, "vsr deformable convolution: expected fewer than 2^31 blocks, got ", blocks);
     STD_TORCH_CHECK(shared <= size_t(shared_), "vsr deformable convolution: expected ", shared,
                     " bytes of shared memory per block, this GPU has ", shared_);
     if (shared > 48 << 10)
@@ -103,7 +111,8 @@ class Device {
     thread_order = ThreadOrder(number_from_environment("VSR_EMULATED_ORDER", 0));
     std::vector<char> memory(shared + 256);
     char* aligned = memory.data() + (128 - reinterpret_cast<uintptr_t>(memory.data()) % 128);
-    for (int64_t index = 0; index < blocks; ++index) {
+    STD_TORCH_CHECK(shared <= limits().shared, "a kernel asks for too much shared memory");
+    for (int32_t index = 0; index < blocks; ++index) {
       std::memset(memory.data(), 0xff, memory.size());  // NaN
       Block<typename Kernel::State> block;
       Kernel::run(block, params, index, aligned);
@@ -172,9 +181,13 @@ Geometry geometry_of(const Tensor& x, const Tensor& weight, const Ints& stride, 
   g.out_h = (g.height + 2 * g.padding_h - g.dilation_h * (g.kernel_h - 1) - 1) / g.stride_h + 1;
   g.out_w = (g.width + 2 * g.padding_w - g.dilation_w * (g.kernel_w - 1) - 1) / g.stride_w + 1;
   STD_TORCH_CHECK(g.out_h > 0 && g.out_w > 0, "x: expected at least one output pixel.");
-  for (const int64_t n : {g.batch, g.in_channels, g.height, g.width, g.out_channels, g.out_h, g.out_w, g.taps(),
-                          2 * g.deform_groups * g.taps()})
-    STD_TORCH_CHECK(n < int64_t(1) << 31, "vsr deformable convolution: expected no side above 2147483647, got ", n);
+  // Within one image the kernels count in 32 bits.
+  const int64_t padded_h = g.height + 2 * std::max<int64_t>(g.padding_h, 1);
+  const int64_t padded_w = g.width + 2 * std::max<int64_t>(g.padding_w, 1);
+  for (const int64_t n : {g.batch, padded_h, padded_w, padded_h * padded_w, g.out_channels,
+                          4 * g.in_channels * g.taps()})
+    STD_TORCH_CHECK(n < int64_t(1) << 31, "vsr deformable convolution: expected fewer than 2^31 images, pixels of an ",
+                    "image and bytes of a filter, got ", n);
   return g;
 }
 
@@ -238,14 +251,14 @@ Output output_of(const Tensor& t) {
 
 // x itself if its memory is channels last and aligned, else a copy that is.
 template <typename Element>
-Tensor channels_last(const Device& device, const Tensor& x, const Geometry& g) {
+Tensor channels_last(const Device& device, const Tensor& x) {
   if (is_channels_last(x) && reinterpret_cast<uintptr_t>(x.const_data_ptr()) % 16 == 0) return x;
+  const int64_t batch = x.size(0), channels = x.size(1), pixels = x.size(2) * x.size(3);
   const Tensor planes = torch::stable::contiguous(x);
-  Tensor image = torch::stable::new_empty(x, {g.batch, g.height, g.width, g.in_channels});
+  Tensor image = torch::stable::new_empty(x, {batch, pixels, channels});
   using Kernel = Transpose<Element, Element>;
-  const typename Kernel::Params params{g.in_channels, g.height * g.width, planes.const_data_ptr(),
-                                       image.mutable_data_ptr()};
-  device.launch<Kernel>(params, Kernel::blocks(params, g.batch), Kernel::shared_bytes());
+  const typename Kernel::Params params{channels, pixels, planes.const_data_ptr(), image.mutable_data_ptr()};
+  device.launch<Kernel>(params, Kernel::blocks(params, batch), Kernel::shared_bytes());
   return image;
 }
 
@@ -267,22 +280,19 @@ Tensor run_forward(const Device& device, const Call& call, const std::optional<T
   Tensor out = empty(call.x, {g.batch, g.out_channels, g.out_h, g.out_w}, call.x.scalar_type(), format_of(call.x));
   if (out.numel() == 0) return out;
   const ForwardPlan plan = plan_forward(g, kBytes, device.limits(), compact);
-  const Tensor image = channels_last<Element>(device, call.x, g);
+  const Tensor image = channels_last<Element>(device, call.x);
   const Tensor weight = pack_weight<Math, true>(device, call.weight, plan.problem, plan.packing);
   const Inputs in = call.inputs(plan.problem, plan.tiling, plan.offset_groups, image.const_data_ptr());
 
   const auto launch = [&]<typename Kernel>() {
-    device.launch<Kernel>({in, plan.packing, int32_t(plan.out_tiles), weight.const_data_ptr(),
+    device.launch<Kernel>({in, plan.packing, Divisor(plan.out_tiles), weight.const_data_ptr(),
                            bias ? bias->const_data_ptr() : nullptr, output_of(out)},
                           plan.blocks, plan.shared);
   };
   if (!plan.vectors) {
     launch.template operator()<Forward<Math, 64, 64, kNarrowChunk, 1>>();
   } else if (plan.problem.width == kNarrowChunk) {
-    if constexpr (kBytes == 4) {
-      if (plan.pixels == 64) launch.template operator()<Forward<Math, 64, 64, kNarrowChunk, kVector>>();
-      if (plan.pixels == 32) launch.template operator()<Forward<Math, 32, 64, kNarrowChunk, kVector>>();
-    }
+    if constexpr (kBytes == 4) launch.template operator()<Forward<Math, 64, 64, kNarrowChunk, kVector>>();
   } else if (plan.outputs == 128) {
     launch.template operator()<Forward<Math, 64, 128, kWideChunk, kVector>>();
   } else if (plan.pixels == 64) {
@@ -302,14 +312,14 @@ void run_gradients(const Device& device, const Call& call, const BackwardPlan& p
   constexpr int kBytes = sizeof(Element);
   const Tensor weight = pack_weight<Math, false>(device, call.weight, plan.problem, plan.packing);
   device.launch<DataGradient<Math, kWidth, kVector>>(
-      {in, plan.packing, plan.slice, plan.slices, plan.tap_shares, output_of(grad), weight.const_data_ptr(),
+      {in, plan.packing, plan.slice, plan.slices, plan.tap_shares, grad.const_data_ptr(), weight.const_data_ptr(),
        static_cast<float*>(grad_image.mutable_data_ptr()), grad_offset.mutable_data_ptr(),
        call.mask ? grad_mask.mutable_data_ptr() : nullptr},
       plan.data_blocks, data_shared<kBytes>(kWidth, plan.offset_groups, plan.slice).bytes);
 
   Tensor partial = torch::stable::new_empty(grad_image, {plan.shares * plan.partial.size(plan.problem)});
   device.launch<WeightGradient<Math, kWidth, kVector>>(
-      {in, plan.partial, int32_t(plan.out_tiles), int32_t(plan.shares), output_of(grad),
+      {in, plan.partial, int32_t(plan.out_tiles), int32_t(plan.shares), grad.const_data_ptr(),
        static_cast<float*>(partial.mutable_data_ptr())},
       plan.weight_blocks, weight_shared<kBytes>(kWidth, plan.offset_groups).bytes);
   device.launch<ReduceWeight<Element>>({plan.problem, plan.partial, int32_t(plan.shares),
@@ -336,10 +346,10 @@ Gradients run_backward(const Device& device, const Call& call, const Tensor& gra
     for (Tensor* t : {&grad_offset, &grad_mask, &grad_weight}) torch::stable::zero_(*t);
   } else {
     const BackwardPlan plan = plan_backward(g, sizeof(Element), device.limits());
-    const Tensor image = channels_last<Element>(device, call.x, g);
+    const Tensor image = channels_last<Element>(device, call.x);
     const Inputs in = call.inputs(plan.problem, plan.tiling, plan.offset_groups, image.const_data_ptr());
     const auto run = plan.vectors ? run_gradients<Math, kWideChunk, kVector> : run_gradients<Math, kNarrowChunk, 1>;
-    run(device, call, plan, grad, in, grad_image, grad_offset, grad_mask, grad_weight);
+    run(device, call, plan, channels_last<Element>(device, grad), in, grad_image, grad_offset, grad_mask, grad_weight);
   }
   if (format == MemoryFormat::ChannelsLast && sizeof(Element) == 4)
     return {grad_image, grad_offset, grad_mask, grad_weight};

@@ -13,7 +13,7 @@
 
 namespace vsr::cuda {
 
-constexpr int kThreads = 128;         // of every block
+constexpr int kThreads = 256;         // of every block: eight warps, even where shared memory admits only one block
 constexpr int kTileColumns = 16;      // 64 bytes of a float32 plane
 constexpr int kWideChunk = 32;        // channels, where 16 bytes of channels are read at once
 constexpr int kNarrowChunk = 16;      // where the channels of an offset group are not whole vectors: read one by one
@@ -21,27 +21,56 @@ constexpr int kGradientPixels = 64;   // tile of the backward kernels
 constexpr int kGradientOutputs = 64;  // output channels of a block of the weight gradient
 constexpr int kMaxSlice = 128;        // output channels that the data gradient holds at a time
 constexpr int kBlocksPerProcessor = 4;
-constexpr size_t kCompactBytes = 32 << 10;      // of shared memory of the compact tiling
 constexpr int64_t kMaxBlocks = 2147483647;      // of gridDim.x
 constexpr int64_t kMaxPartialBytes = 16 << 20;  // of the partial sums of the weight gradient
 
 VSR_HD int64_t divide_up(int64_t a, int64_t b) { return (a + b - 1) / b; }
 VSR_HD int64_t round_up(int64_t a, int64_t b) { return divide_up(a, b) * b; }
 
-// The sizes that the inner loops divide by, in 32 bits.
+// A GPU has no instruction that divides. So numbers from 0 to 2^31 - 1 are divided by a multiplication and a shift
+// (Granlund and Montgomery, 1994).
+struct Divisor {
+  int32_t value;
+  uint32_t factor, shift;
+
+  Divisor() = default;
+  explicit Divisor(int64_t n) : value(int32_t(n)), shift(0) {
+    while (int64_t(1) << shift < n) ++shift;
+    factor = uint32_t((((uint64_t(1) << shift) - n) << 32) / n + 1);
+  }
+  friend VSR_HD int32_t operator/(int32_t n, const Divisor& d) {
+    const uint32_t high = uint32_t(uint64_t(uint32_t(n)) * d.factor >> 32);
+    return int32_t((high + uint32_t(n)) >> d.shift);
+  }
+  friend VSR_HD int32_t operator%(int32_t n, const Divisor& d) { return n - n / d * d.value; }
+};
+
+// The sizes of the inner loops, in 32 bits.
 struct Problem {
   Geometry g;
-  int32_t taps;
+  Divisor taps, kernel_w, groups;
+  int32_t in_channels, mask_channels;
+  int32_t pixels;               // of a channel of the output
   int32_t group_in, group_out;  // channels of a convolution group
-  int32_t offset_in;            // input channels of a deformable group
+  Divisor offset_in;            // input channels of a deformable group
   int32_t width;                // of a chunk
-  int32_t parts;                // chunks that cover the channels of a convolution group
+  Divisor parts;                // chunks that cover the channels of a convolution group
 };
 
 inline Problem make_problem(const Geometry& g, int width) {
-  Problem p{g, int32_t(g.taps()), int32_t(g.in_channels / g.groups), int32_t(g.out_channels / g.groups),
-            int32_t(g.in_channels / g.deform_groups), width, 0};
-  p.parts = int32_t(divide_up(p.group_in, width));
+  Problem p{};
+  p.g = g;
+  p.taps = Divisor(g.taps());
+  p.kernel_w = Divisor(g.kernel_w);
+  p.groups = Divisor(g.groups);
+  p.in_channels = int32_t(g.in_channels);
+  p.mask_channels = int32_t(g.deform_groups * g.taps());
+  p.pixels = int32_t(g.pixels());
+  p.group_in = int32_t(g.in_channels / g.groups);
+  p.group_out = int32_t(g.out_channels / g.groups);
+  p.offset_in = Divisor(g.in_channels / g.deform_groups);
+  p.width = width;
+  p.parts = Divisor(divide_up(p.group_in, width));
   return p;
 }
 
@@ -55,8 +84,8 @@ struct Chunk {
 VSR_HD Chunk chunk_at(const Problem& p, int32_t tap, int32_t group, int32_t part) {
   Chunk c;
   c.tap = tap;
-  c.i = tap / int32_t(p.g.kernel_w);
-  c.j = tap - c.i * int32_t(p.g.kernel_w);
+  c.i = tap / p.kernel_w;
+  c.j = tap % p.kernel_w;
   c.group = group;
   c.part = part;
   c.first = group * p.group_in + part * p.width;
@@ -67,58 +96,82 @@ VSR_HD Chunk chunk_at(const Problem& p, int32_t tap, int32_t group, int32_t part
   return c;
 }
 
+// Chunk n of all, which are numbered by tap, then by group, then by part.
+VSR_HD Chunk chunk_at(const Problem& p, int32_t n) {
+  return chunk_at(p, n / p.parts / p.groups, n / p.parts % p.groups, n % p.parts);
+}
+
 // The most deformable groups that a chunk touches.
 inline int most_offset_groups(const Problem& p) {
   int most = 1;
   for (int32_t group = 0; group < p.g.groups; ++group)
-    for (int32_t part = 0; part < p.parts; ++part) most = std::max(most, chunk_at(p, 0, group, part).offset_groups);
+    for (int32_t part = 0; part < p.parts.value; ++part)
+      most = std::max(most, chunk_at(p, 0, group, part).offset_groups);
   return most;
 }
 
 struct Tiling {
   int32_t rows;  // of a tile
-  int64_t down, across, count;
+  Divisor down, across;
+  int64_t count;
 };
 
 inline Tiling tile_outputs(const Geometry& g, int pixels) {
   const int rows = pixels / kTileColumns;
   const int64_t down = divide_up(g.out_h, rows), across = divide_up(g.out_w, kTileColumns);
-  return {rows, down, across, g.batch * down * across};
+  return {rows, Divisor(down), Divisor(across), g.batch * down * across};
 }
 
-struct alignas(16) Pixel {
-  int32_t batch, row, column;
-  int32_t inside;  // 0: the tile hangs over the edge here
+struct Tile {
+  int32_t batch, row, column;  // of its first pixel
 };
 
-VSR_HD Pixel pixel_of(const Geometry& g, const Tiling& t, int64_t tile, int i) {
-  const int64_t line = tile / t.across;
-  const int64_t row = line % t.down * t.rows + i / kTileColumns;
-  const int64_t column = tile % t.across * kTileColumns + i % kTileColumns;
-  return {int32_t(line / t.down), int32_t(row), int32_t(column), row < g.out_h && column < g.out_w};
+VSR_HD Tile tile_at(const Tiling& t, int32_t n) {
+  const int32_t line = n / t.across;
+  return {line / t.down, line % t.down * t.rows, n % t.across * kTileColumns};
+}
+
+struct Pixel {
+  int32_t batch, row, column;
+  bool inside;  // false: the tile hangs over the edge here
+};
+
+VSR_HD Pixel pixel_of(const Geometry& g, const Tile& tile, unsigned i) {
+  const int32_t row = tile.row + i / kTileColumns, column = tile.column + i % kTileColumns;
+  return {tile.batch, row, column, row < int32_t(g.out_h) && column < int32_t(g.out_w)};
 }
 
 // Where things lie, in elements. (What comes from outside has Strides.)
 VSR_HD int64_t image_pixel(const Geometry& g, int64_t batch, int64_t y, int64_t x) {  // of a channels-last image: * c
   return (batch * g.height + y) * g.width + x;
 }
-VSR_HD int64_t offset_at(const Geometry& g, int64_t batch, int64_t channel, int64_t row, int64_t column) {
-  return ((batch * 2 * g.deform_groups * g.taps() + channel) * g.out_h + row) * g.out_w + column;
+VSR_HD int64_t output_pixel(const Geometry& g, int64_t batch, int64_t y, int64_t x) {  // of a channels-last output: * o
+  return (batch * g.out_h + y) * g.out_w + x;
 }
-VSR_HD int64_t mask_at(const Geometry& g, int64_t batch, int64_t channel, int64_t row, int64_t column) {
-  return ((batch * g.deform_groups * g.taps() + channel) * g.out_h + row) * g.out_w + column;
+
+// Of a tap, in a contiguous offset and mask.
+struct ShiftPlaces {
+  int64_t dy, dx, mask;
+};
+
+VSR_HD ShiftPlaces shift_at(const Problem& p, const Pixel& pixel, int32_t mask_channel) {
+  const int64_t plane = (int64_t(pixel.batch) * p.mask_channels + mask_channel) * p.pixels;
+  const int32_t in_plane = pixel.row * int32_t(p.g.out_w) + pixel.column;
+  return {2 * plane + in_plane, 2 * plane + p.pixels + in_plane, plane + in_plane};
 }
-VSR_HD int64_t weight_at(const Problem& p, int64_t group, int64_t out, int64_t in, int64_t tap) {
-  return ((group * p.group_out + out) * p.group_in + in) * p.taps + tap;
+
+VSR_HD int64_t weight_at(const Problem& p, int64_t matrix, int64_t out, int64_t in) {  // matrices as in Packing
+  const int64_t group = matrix / p.taps.value, tap = matrix % p.taps.value;
+  return ((group * p.group_out + out) * p.group_in + in) * p.taps.value + tap;
 }
 
 // Weights as the kernels read them: a matrix for each group and tap, padded with zeros to whole tiles.
 struct Packing {
   int64_t rows, columns;
   VSR_HD int64_t matrix(const Problem& p, int64_t group, int64_t tap) const {
-    return (group * p.taps + tap) * rows * columns;
+    return (group * p.taps.value + tap) * rows * columns;
   }
-  VSR_HD int64_t size(const Problem& p) const { return p.g.groups * p.taps * rows * columns; }
+  VSR_HD int64_t size(const Problem& p) const { return p.g.groups * p.taps.value * rows * columns; }
 };
 
 // Parts of shared memory start at multiples of 128 bytes, and a row of a matrix is 16 bytes longer than its elements:
@@ -138,62 +191,70 @@ VSR_HD constexpr int row_length(int elements) {
   return elements + 16 / kBytes;
 }
 
-// Taps lie pixel by pixel, 32 bytes each, and 16 bytes more between pixels, for the same reason.
-VSR_HD size_t tap_bytes(int pixels, int offset_groups) { return size_t(pixels) * (2 * offset_groups + 1) * 16; }
-VSR_HD size_t tap_at(int pixel, int offset_groups, int local) {
-  return (size_t(pixel) * (2 * offset_groups + 1) + 2 * local) * 16;
+// A tap has 16 bytes, and two more in an array of their own.
+struct TapsShared {
+  size_t places, corners;
+};
+
+VSR_HD TapsShared take_taps(Shared& s, int pixels, int offset_groups) {
+  const size_t count = size_t(pixels) * offset_groups;
+  const size_t places = s.take(18 * count);
+  return {places, places + 16 * count};
 }
 
 struct ForwardShared {
-  size_t pixels, taps[2], columns[2], weight[2], out, bytes;
+  size_t columns, weight;
+  TapsShared taps;
+  size_t out, bytes;
 };
 
 template <int kBytes>
 VSR_HD ForwardShared forward_shared(int pixels, int outputs, int width, int offset_groups) {
   Shared s;
   ForwardShared f;
-  f.pixels = s.take(pixels * sizeof(Pixel));
-  f.out = s.bytes;  // used when the rest no longer is
-  for (int i = 0; i < 2; ++i) {
-    f.taps[i] = s.take(tap_bytes(pixels, offset_groups));
-    f.columns[i] = s.take(size_t(pixels) * row_length<kBytes>(width) * kBytes);
-    f.weight[i] = s.take(size_t(width) * row_length<kBytes>(outputs) * kBytes);
-  }
-  const size_t out = f.out + size_t(outputs) * row_length<4>(pixels) * 4;
-  f.bytes = s.bytes < out ? out : s.bytes;
+  f.columns = s.take(size_t(pixels) * row_length<kBytes>(width) * kBytes);
+  f.weight = s.take(size_t(width) * row_length<kBytes>(outputs) * kBytes);
+  f.taps = take_taps(s, pixels, offset_groups);
+  f.out = 0;  // used when the rest no longer is
+  const size_t out_bytes = size_t(outputs) * pixels * 4;
+  f.bytes = s.bytes < out_bytes ? out_bytes : s.bytes;
   return f;
 }
 
+// Float32 of EDVR takes exactly 32 KB here, so that a multiprocessor of capability 7.5 holds two blocks.
 struct DataShared {
-  size_t pixels, taps, grad, weight, columns, carry[2], bytes;
+  size_t columns, carry[2], weight, grad;
+  TapsShared taps;
+  size_t bytes;
 };
 
 template <int kBytes>
 VSR_HD DataShared data_shared(int width, int offset_groups, int slice) {
   Shared s;
   DataShared d;
-  d.pixels = s.take(kGradientPixels * sizeof(Pixel));
-  d.taps = s.take(tap_bytes(kGradientPixels, offset_groups));
-  d.grad = s.take(size_t(slice) * row_length<kBytes>(kGradientPixels) * kBytes);
-  d.weight = s.take(size_t(slice) * row_length<kBytes>(width) * kBytes);
-  d.columns = s.take(size_t(kGradientPixels) * row_length<4>(width) * 4);
-  for (size_t& carry : d.carry) carry = s.take(kGradientPixels * 16);
+  const size_t columns = size_t(kGradientPixels) * row_length<4>(width) * 4;
+  const size_t weight = size_t(slice) * row_length<kBytes>(width) * kBytes;
+  d.columns = d.weight = s.take(columns < weight ? weight : columns);
+  for (size_t& carry : d.carry) carry = s.take(kGradientPixels * 3 * sizeof(float));
+  d.grad = s.take(size_t(kGradientPixels) * row_length<kBytes>(slice) * kBytes);
+  d.taps = take_taps(s, kGradientPixels, offset_groups);
   d.bytes = s.bytes;
   return d;
 }
 
 struct WeightShared {
-  size_t pixels, taps, grad, columns, bytes;
+  size_t grad, columns;
+  TapsShared taps;
+  size_t bytes;
 };
 
 template <int kBytes>
 VSR_HD WeightShared weight_shared(int width, int offset_groups) {
   Shared s;
   WeightShared w;
-  w.pixels = s.take(kGradientPixels * sizeof(Pixel));
-  w.taps = s.take(tap_bytes(kGradientPixels, offset_groups));
-  w.grad = s.take(size_t(kGradientOutputs) * row_length<kBytes>(kGradientPixels) * kBytes);
+  w.grad = s.take(size_t(kGradientPixels) * row_length<kBytes>(kGradientOutputs) * kBytes);
   w.columns = s.take(size_t(kGradientPixels) * row_length<kBytes>(width) * kBytes);
+  w.taps = take_taps(s, kGradientPixels, offset_groups);
   w.bytes = s.bytes;
   return w;
 }
@@ -223,36 +284,36 @@ struct ForwardPlan {
 };
 
 // Small tiles where larger ones would leave processors idle; 128 output channels, which are sampled once instead of
-// twice, where there are that many and enough blocks. `compact`: float32 in narrow chunks, which take more barriers but
-// let three blocks share a processor instead of one.
+// twice, where there are that many and enough blocks. `compact`: the tiles between these take float32 in narrow chunks,
+// which need more barriers, but less of the cache that the blocks of a processor share.
 inline ForwardPlan plan_forward(const Geometry& g, int bytes, Limits limits, bool compact) {
   ForwardPlan f{};
   f.vectors = whole_vectors(g, bytes);
-  compact = compact && bytes == 4;
-  f.problem = make_problem(g, f.vectors && !compact ? kWideChunk : kNarrowChunk);
-  f.offset_groups = most_offset_groups(f.problem);
   f.pixels = 64;
   f.outputs = 64;
+  int width = kWideChunk;
+  const int64_t group_out = g.out_channels / g.groups;
   const auto blocks = [&](int pixels, int outputs) {
-    return tile_outputs(g, pixels).count * g.groups * divide_up(f.problem.group_out, outputs);
+    return tile_outputs(g, pixels).count * g.groups * divide_up(group_out, outputs);
   };
-  const auto shared = [&](int pixels, int outputs) {
-    return (bytes == 4 ? forward_shared<4> : forward_shared<2>)(pixels, outputs, f.problem.width, f.offset_groups).bytes;
-  };
-  const auto suits = [&](int pixels, int outputs) {
-    return blocks(pixels, outputs) >= 2 * limits.processors &&
-           shared(pixels, outputs) <= (compact ? kCompactBytes : limits.shared);
-  };
-  if (f.vectors && !compact && f.problem.group_out > 64 && suits(64, 128)) {
+  const auto fills = [&](int pixels, int outputs) { return blocks(pixels, outputs) >= 2 * limits.processors; };
+  if (!f.vectors) {
+    width = kNarrowChunk;
+  } else if (group_out > 64 && fills(64, 128)) {
     f.outputs = 128;
-  } else if (f.vectors && !suits(64, 64)) {
+  } else if (!fills(64, 64)) {
     f.pixels = 32;
+  } else if (compact && bytes == 4) {
+    width = kNarrowChunk;
   }
+  f.problem = make_problem(g, width);
+  f.offset_groups = most_offset_groups(f.problem);
   f.tiling = tile_outputs(g, f.pixels);
   f.out_tiles = divide_up(f.problem.group_out, f.outputs);
-  f.packing = {int64_t(f.problem.parts) * f.problem.width, f.out_tiles * f.outputs};
+  f.packing = {int64_t(f.problem.parts.value) * f.problem.width, f.out_tiles * f.outputs};
   f.blocks = blocks(f.pixels, f.outputs);
-  f.shared = shared(f.pixels, f.outputs);
+  const auto shared = bytes == 4 ? forward_shared<4> : forward_shared<2>;
+  f.shared = shared(f.pixels, f.outputs, f.problem.width, f.offset_groups).bytes;
   return f;
 }
 
@@ -286,13 +347,13 @@ inline BackwardPlan plan_backward(const Geometry& g, int bytes, Limits limits) {
   while (b.slice > 16 && shared(p.width, b.offset_groups, b.slice).bytes > limits.shared)
     b.slice = int(round_up(b.slice / 2, 16));
   b.slices = int(divide_up(p.group_out, b.slice));
-  b.packing = {int64_t(b.slice) * b.slices, int64_t(p.parts) * p.width};
-  b.tap_shares = int(std::clamp<int64_t>(divide_up(wanted, std::max<int64_t>(1, b.tiling.count)), 1, p.taps));
+  b.packing = {int64_t(b.slice) * b.slices, int64_t(p.parts.value) * p.width};
+  b.tap_shares = int(std::clamp<int64_t>(divide_up(wanted, std::max<int64_t>(1, b.tiling.count)), 1, g.taps()));
   b.data_blocks = b.tiling.count * b.tap_shares;
 
   b.out_tiles = divide_up(p.group_out, kGradientOutputs);
-  b.partial = {int64_t(p.parts) * p.width, b.out_tiles * kGradientOutputs};
-  const int64_t chunks = g.groups * p.taps * p.parts * b.out_tiles;
+  b.partial = {int64_t(p.parts.value) * p.width, b.out_tiles * kGradientOutputs};
+  const int64_t chunks = g.groups * g.taps() * p.parts.value * b.out_tiles;
   const int64_t room = std::max<int64_t>(1, kMaxPartialBytes / (4 * b.partial.size(p)));
   b.shares = std::clamp<int64_t>(divide_up(wanted, chunks), 1, std::min(room, std::max<int64_t>(1, b.tiling.count)));
   b.weight_blocks = chunks * b.shares;
@@ -300,7 +361,7 @@ inline BackwardPlan plan_backward(const Geometry& g, int bytes, Limits limits) {
 }
 
 // Share s of n things begins here, and ends where share s + 1 begins.
-VSR_HD int64_t share_begin(int64_t n, int64_t shares, int64_t s) {
+VSR_HD int32_t share_begin(int32_t n, int32_t shares, int32_t s) {
   return n / shares * s + (s < n % shares ? s : n % shares);
 }
 

@@ -15,81 +15,122 @@ struct Inputs {
   const void* offset;
   const void* mask;  // or null
   Strides offset_strides, mask_strides;
+
+  // Offsets and mask are usually float32, also under autocast.
+  VSR_DEVICE bool is_usual() const { return mask && offset_type == Scalar::float32 && mask_type == Scalar::float32; }
 };
 
-// A tap of one deformable group at one output pixel, as it lies in shared memory.
+// Shared memory is 128-byte aligned.
+template <typename T>
+VSR_DEVICE T* part(char* shared, size_t at) {
+  return reinterpret_cast<T*>(shared + at);
+}
+
+// A tap of one deformable group at one output pixel.
 struct alignas(16) Tap {
-  int64_t base;     // number of the upper left of its four pixels; it may lie outside
-  int32_t corners;  // bit n: corner n lies in the image, in the order of Corners
-  float mask;
-  float number[4];  // weights of the corners times the mask; or the place's distances down and right
+  int32_t base;  // number of the upper left of its four pixels in their image; it may lie outside
+  float down, right, mask;
 };
-static_assert(sizeof(Pixel) == 16 && sizeof(Tap) == 32);
+static_assert(sizeof(Tap) == 16);
 
-VSR_DEVICE Tap& stored_tap(char* taps, int pixel, int offset_groups, int local) {
-  return *reinterpret_cast<Tap*>(taps + tap_at(pixel, offset_groups, local));
+// The weights of its four corners, times the mask.
+VSR_DEVICE Vector<float, 4> weights_of(const Tap& tap) {
+  const float upper = (1 - tap.down) * tap.mask, lower = tap.down * tap.mask, left = 1 - tap.right;
+  return {upper * left, upper * tap.right, lower * left, lower * tap.right};
 }
 
-template <bool kWeights>  // or down and right
-VSR_DEVICE Tap find_tap(const Inputs& in, const Pixel& pixel, const Chunk& chunk, int32_t group) {
-  Tap tap{0, 0, 0, {0, 0, 0, 0}};
-  if (!pixel.inside) return tap;
-  const Geometry& g = in.problem.g;
-  const int64_t channel = g.offset_channel(group, chunk.tap);
-  const int64_t at = in.offset_strides.at(pixel.batch, channel, pixel.row, pixel.column);
-  const float dy = read(in.offset, at, in.offset_type);
-  const float dx = read(in.offset, at + in.offset_strides.channel, in.offset_type);
-  tap.mask = 1;
-  if (in.mask) {
-    const int64_t mask_channel = g.mask_channel(group, chunk.tap);
-    tap.mask = read(in.mask, in.mask_strides.at(pixel.batch, mask_channel, pixel.row, pixel.column), in.mask_type);
-  }
-  const Place<float> place = locate(float(g.regular_y(pixel.row, chunk.i)) + dy,
-                                    float(g.regular_x(pixel.column, chunk.j)) + dx, float(g.height), float(g.width));
-  tap.base = image_pixel(g, pixel.batch, place.top, place.left);
-  if (place.inside != 0) {
-    const bool top = place.top >= 0, bottom = place.top + 1 < g.height;
-    const bool left = place.left >= 0, right = place.left + 1 < g.width;
-    tap.corners = (top && left) | (top && right) << 1 | (bottom && left) << 2 | (bottom && right) << 3;
-  }
-  if constexpr (kWeights) {
-    const Corners<float> w = bilinear(place.down, place.right);
-    tap.number[0] = w.v00 * tap.mask;
-    tap.number[1] = w.v01 * tap.mask;
-    tap.number[2] = w.v10 * tap.mask;
-    tap.number[3] = w.v11 * tap.mask;
-  } else {
-    tap.number[0] = place.down;
-    tap.number[1] = place.right;
-  }
-  return tap;
+// The taps of a chunk for a tile, in shared memory.
+struct Taps {
+  Tap* places;
+  uint16_t* corners;  // bit n: corner n lies in the image, in the order of Corners
+  int groups;         // of a pixel
+
+  VSR_DEVICE Taps(char* shared, const TapsShared& at, int offset_groups)
+      : places(part<Tap>(shared, at.places)), corners(part<uint16_t>(shared, at.corners)), groups(offset_groups) {}
+  VSR_DEVICE int index(int pixel, int local) const { return pixel * groups + local; }
+};
+
+// The deformable group of a channel of a chunk, counted from the first of the chunk.
+VSR_DEVICE int local_group(const Problem& p, const Chunk& chunk, int channel) {
+  return (chunk.first + channel) / p.offset_in - chunk.first_offset_group;
 }
 
-VSR_DEVICE void find_pixels(int thread, const Inputs& in, int64_t tile, int count, Pixel* pixels) {
-  for (int i = thread; i < count; i += kThreads) pixels[i] = pixel_of(in.problem.g, in.tiling, tile, i);
+// Offset and mask of a tap, or their gradients.
+struct Shift {
+  float dy, dx, mask;
+};
+
+VSR_DEVICE Shift read_shift(const Inputs& in, const Pixel& pixel, int32_t tap, int32_t group) {
+  const int32_t channel = group * in.problem.taps.value + tap;
+  const int64_t dy = in.offset_strides.at(pixel.batch, 2 * channel, pixel.row, pixel.column);
+  const int64_t dx = dy + in.offset_strides.channel;
+  const int64_t mask = in.mask_strides.at(pixel.batch, channel, pixel.row, pixel.column);
+  // The usual case has no branch between its three reads, so that they are under way together.
+  if (in.is_usual()) {
+    const float* offsets = static_cast<const float*>(in.offset);
+    return {offsets[dy], offsets[dx], static_cast<const float*>(in.mask)[mask]};
+  }
+  return {read(in.offset, dy, in.offset_type), read(in.offset, dx, in.offset_type),
+          in.mask ? read(in.mask, mask, in.mask_type) : 1};
 }
 
 // Once for each deformable group of the chunk, not for each of its channels. Neighbouring threads take neighbouring
 // pixels: so offsets are read.
-template <int kPixels, bool kWeights>
-VSR_DEVICE void find_taps(int thread, const Inputs& in, const Chunk& chunk, const Pixel* pixels, char* taps) {
-  for (int i = thread; i < kPixels * chunk.offset_groups; i += kThreads) {
-    const int pixel = i % kPixels, local = i / kPixels;
-    stored_tap(taps, pixel, in.offset_groups, local) =
-        find_tap<kWeights>(in, pixels[pixel], chunk, chunk.first_offset_group + local);
+template <int kPixels>
+VSR_DEVICE void find_taps(unsigned thread, const Inputs& in, const Tile& tile, const Chunk& chunk, const Taps& taps) {
+  const Geometry& g = in.problem.g;
+  const int32_t height = int32_t(g.height), width = int32_t(g.width);
+  const Pixel pixel = pixel_of(g, tile, thread % kPixels);
+  VSR_UNROLL_BY(1)
+  for (int local = thread / kPixels; local < chunk.offset_groups; local += kThreads / kPixels) {
+    Tap tap{};
+    int corners = 0;
+    if (pixel.inside) {
+      const Shift shift = read_shift(in, pixel, chunk.tap, chunk.first_offset_group + local);
+      const float y = float(int32_t(g.regular_y(pixel.row, chunk.i))) + shift.dy;
+      const float x = float(int32_t(g.regular_x(pixel.column, chunk.j))) + shift.dx;
+      const Place<float> place = locate(y, x, float(height), float(width));
+      tap = {place.top * width + place.left, place.down, place.right, shift.mask};
+      const int rows = (place.top >= 0 ? 0b0011 : 0) | (place.top + 1 < height ? 0b1100 : 0);
+      const int columns = (place.left >= 0 ? 0b0101 : 0) | (place.left + 1 < width ? 0b1010 : 0);
+      corners = place.inside != 0 ? rows & columns : 0;
+    }
+    const int at = taps.index(thread % kPixels, local);
+    taps.places[at] = tap;
+    taps.corners[at] = uint16_t(corners);
   }
 }
 
+// One image of a channels-last tensor: the input, or its gradient. It counts in bytes, which leaves one addition from
+// a corner of a tap to the next.
+template <typename T>
+class Image {
+ public:
+  VSR_DEVICE Image(const Problem& p, T* tensor, int32_t batch)
+      : first_(tensor + image_pixel(p.g, batch, 0, 0) * p.g.in_channels),
+        step_(p.in_channels * int32_t(sizeof(T))),
+        line_(p.g.width * step_) {}
+
+  VSR_DEVICE T* at(const Tap& tap, int corner, int32_t channel) const {
+    Byte* place = reinterpret_cast<Byte*>(first_ + channel) + int64_t(tap.base) * step_;
+    if (corner / 2) place += line_;
+    if (corner % 2) place += step_;
+    return reinterpret_cast<T*>(place);
+  }
+
+ private:
+  using Byte = std::conditional_t<std::is_const_v<T>, const char, char>;
+  T* first_;
+  int32_t step_;  // from a pixel to the next
+  int64_t line_;  // from a row to the next
+};
+
 // Read kVector neighbouring channels of the four pixels of a tap, zeros outside the image.
-// `step` is the distance of two pixels of a row, `line` that of two rows, in elements.
 template <int kVector, typename Element>
-VSR_DEVICE void read_corners(const Element* first, int64_t step, int64_t line, int32_t corners,
+VSR_DEVICE void read_corners(const Image<const Element>& image, const Tap& tap, int corners, int32_t channel,
                              Vector<Element, kVector> (&v)[4]) {
   VSR_UNROLL
-  for (int n = 0; n < 4; ++n) {
-    v[n] = Vector<Element, kVector>{};
-    if (corners >> n & 1) v[n] = load<kVector>(first + (n % 2) * step + (n / 2) * line);
-  }
+  for (int n = 0; n < 4; ++n) v[n] = load_if<kVector>(corners >> n & 1, image.at(tap, n, channel));
 }
 
 // The columns (kPixels, kWidth) of a chunk, kVector channels at a time. Neighbouring threads take neighbouring
@@ -98,84 +139,93 @@ VSR_DEVICE void read_corners(const Element* first, int64_t step, int64_t line, i
 // neighbouring pixels; so an image that is not channels last is copied first, which costs one pass of reading and
 // writing it against the 36 reads of each pixel that a 3 x 3 kernel makes.
 template <typename Math, int kPixels, int kWidth, int kVector>
-VSR_DEVICE void sample(int thread, const Inputs& in, const Chunk& chunk, char* taps,
+VSR_DEVICE void sample(unsigned thread, const Inputs& in, const Tile& tile, const Chunk& chunk, const Taps& taps,
                        typename Math::Element* columns) {
   using Element = typename Math::Element;
-  constexpr int kVectors = kWidth / kVector, kStep = kThreads / kVectors;
+  constexpr int kVectors = kWidth / kVector, kStep = kThreads / kVectors, kOwn = (kPixels + kStep - 1) / kStep;
   constexpr int kRow = row_length<sizeof(Element)>(kWidth);
-  static_assert(kThreads % kVectors == 0 && kPixels % kStep == 0);
-  const Problem& p = in.problem;
-  const int channel = thread % kVectors * kVector;
+  const int first_pixel = thread / kVectors, channel = thread % kVectors * kVector;
+  if (kStep > kPixels && first_pixel >= kPixels) return;
   const bool used = channel < chunk.channels;
-  const int local = used ? (chunk.first + channel) / p.offset_in - chunk.first_offset_group : 0;
-  const Element* image = static_cast<const Element*>(in.image) + chunk.first + channel;
-  const int64_t step = p.g.in_channels, line = p.g.width * step;
-  VSR_UNROLL_BY(2)  // eight reads under way
-  for (int n = 0; n < kPixels / kStep; ++n) {
-    const int pixel = thread / kVectors + n * kStep;
-    Vector<Element, kVector> out{};  // zeros where the chunk is padded: memory may hold NaN, and 0 * NaN is not 0
-    if (used) {
-      const Tap tap = stored_tap(taps, pixel, in.offset_groups, local);
-      Vector<Element, kVector> v[4];
-      read_corners(image + tap.base * step, step, line, tap.corners, v);
+  const int local = used ? local_group(in.problem, chunk, channel) : 0;
+  const Image image(in.problem, static_cast<const Element*>(in.image), tile.batch);
+
+  // All reads of the thread are under way before the first is needed.
+  Tap tap[kOwn];
+  Vector<Element, kVector> v[kOwn][4];
+  VSR_UNROLL
+  for (int n = 0; n < kOwn; ++n) {
+    const int at = taps.index(first_pixel + n * kStep, local);
+    tap[n] = taps.places[at];
+    read_corners(image, tap[n], used ? taps.corners[at] : 0, chunk.first + channel, v[n]);
+  }
+  VSR_UNROLL
+  for (int n = 0; n < kOwn; ++n) {
+    if (!used) tap[n].mask = 0;  // zeros where the chunk is padded, even if the mask is NaN
+    const Vector<float, 4> weights = weights_of(tap[n]);
+    Vector<Element, kVector> out;
+    VSR_UNROLL
+    for (int c = 0; c < kVector; ++c) {
+      float sum = 0;
       VSR_UNROLL
-      for (int c = 0; c < kVector; ++c) {
-        float sum = 0;
-        VSR_UNROLL
-        for (int corner = 0; corner < 4; ++corner) sum += to_float(v[corner].at[c]) * tap.number[corner];
-        out.at[c] = Math::make(sum);
-      }
+      for (int corner = 0; corner < 4; ++corner) sum += to_float(v[n][corner].at[c]) * weights.at[corner];
+      out.at[c] = Math::make(sum);
     }
-    vector_at<kVector>(columns + pixel * kRow + channel) = out;
+    store(columns + (first_pixel + n * kStep) * kRow + channel, out);
   }
 }
 
 // Copy a matrix (rows, columns) of whole 16 bytes from global to shared memory, behind the scenes: `finish_copies`
 // waits for it.
 template <int kColumns, typename Element>
-VSR_DEVICE void copy_matrix(int thread, const Element* from, int64_t from_row, int rows, Element* to) {
+VSR_DEVICE void copy_matrix(unsigned thread, const Element* from, int32_t from_row, int rows, Element* to) {
   constexpr int kVector = 16 / sizeof(Element), kVectors = kColumns / kVector;
-  for (int i = thread; i < rows * kVectors; i += kThreads) {
-    const int row = i / kVectors, column = i % kVectors * kVector;
-    copy_16_bytes(to + row * row_length<sizeof(Element)>(kColumns) + column, from + row * from_row + column);
-  }
-}
-
-// The output, or its gradient. Neighbouring threads take neighbouring pixels, or channels where these are neighbours in
-// memory.
-struct Output {
-  void* data;
-  Strides strides;
-  int32_t channels_last;
-};
-
-// Visit (pixel, channel) of a tile, each by one thread.
-template <int kPixels, typename F>
-VSR_DEVICE void each_output(int thread, int channels, int32_t channels_last, F f) {
-  for (int i = thread; i < channels * kPixels; i += kThreads) {
-    if (channels_last) {
-      f(i / channels, i % channels);
+  constexpr int kStep = kThreads / kVectors, kRow = row_length<sizeof(Element)>(kColumns);
+  from += thread % kVectors * kVector;
+  to += thread % kVectors * kVector;
+  VSR_UNROLL_BY(1)
+  for (int row = thread / kVectors; row < rows; row += 2 * kStep) {
+    const Element* first = from + int64_t(row) * from_row;
+    if (row + kStep < rows) {
+      copy_twice_16_bytes(to + row * kRow, first, to + (row + kStep) * kRow, first + int64_t(kStep) * from_row);
     } else {
-      f(i % kPixels, i / kPixels);
+      copy_16_bytes(to + row * kRow, first);
     }
   }
 }
 
-// The gradient of the output (outputs, kGradientPixels) from an output channel of a group on; zeros beyond the group's
-// last channel and beyond the edges.
-template <typename Math>
-VSR_DEVICE void read_gradient(int thread, const Problem& p, const Output& grad, const Pixel* pixels, int group,
+// The gradient of the output (kGradientPixels, outputs), from channel `first` of a group on; zeros beyond the group's
+// last channel and beyond the edges. `grad` is channels last, and `outputs` a multiple of 16.
+template <typename Math, int kVector = 16 / sizeof(typename Math::Element)>
+VSR_DEVICE void read_gradient(unsigned thread, const Problem& p, const void* grad, const Tile& tile, int group,
                               int first, int outputs, typename Math::Element* to) {
   using Element = typename Math::Element;
-  each_output<kGradientPixels>(thread, outputs, grad.channels_last, [&](int pixel, int out) {
-    const Pixel& at = pixels[pixel];
-    float v = 0;
-    if (at.inside && first + out < p.group_out) {
-      const int64_t channel = int64_t(group) * p.group_out + first + out;
-      v = to_float(static_cast<const Element*>(grad.data)[grad.strides.at(at.batch, channel, at.row, at.column)]);
+  if constexpr (kVector > 1) {
+    if (p.group_out % kVector != 0) return read_gradient<Math, 1>(thread, p, grad, tile, group, first, outputs, to);
+  }
+  constexpr int kShare = kThreads / kGradientPixels;  // threads of a pixel
+  constexpr int kAtOnce = kVector == 8 ? 2 : 4;       // reads under way
+  const Pixel pixel = pixel_of(p.g, tile, thread / kShare);
+  const int there = pixel.inside ? p.group_out - first : 0;
+  const Element* from = static_cast<const Element*>(grad) + group * p.group_out + first +
+                        output_pixel(p.g, pixel.batch, pixel.row, pixel.column) * p.g.out_channels;
+  to += thread / kShare * row_length<sizeof(Element)>(outputs);
+  VSR_UNROLL_BY(1)
+  for (int start = thread % kShare * kVector; start < outputs; start += kAtOnce * kShare * kVector) {
+    Vector<Element, kVector> v[kAtOnce];
+    VSR_UNROLL
+    for (int n = 0; n < kAtOnce; ++n) {
+      const int out = start + n * kShare * kVector;
+      v[n] = load_if<kVector>(out < there, from + out);
     }
-    to[out * row_length<sizeof(Element)>(kGradientPixels) + pixel] = Math::make(v);
-  });
+    VSR_UNROLL
+    for (int n = 0; n < kAtOnce; ++n) {
+      const int out = start + n * kShare * kVector;
+      if constexpr (sizeof(Element) == 4)  // tf32 rounds
+        for (float& number : v[n].at) number = Math::make(number);
+      if (out < outputs) store(to + out, v[n]);
+    }
+  }
 }
 
 }  // namespace vsr::cuda

@@ -1,19 +1,21 @@
 // The CUDA kernels of the deformable convolution, each as the phases of one block of threads.
 #pragma once
 
+#include "deform_conv_products.h"
 #include "deform_conv_taps.h"
 
 namespace vsr::cuda {
 
-// Shared memory is 128-byte aligned.
-template <typename T>
-VSR_DEVICE T* part(char* shared, size_t at) {
-  return reinterpret_cast<T*>(shared + at);
-}
+// The output, which is contiguous or channels last.
+struct Output {
+  void* data;
+  Strides strides;
+  int32_t channels_last;
+};
 
-// Output of a tile of pixels and kOutputs channels of one group. Per chunk: sampled columns times weights. While one
-// chunk is multiplied the next is sampled and the taps of the one after it are found, so one barrier a chunk suffices;
-// the columns never leave shared memory.
+// Output of a tile of pixels and kOutputs channels of one group. Per chunk: sampled columns times weights; the columns
+// never leave shared memory. A block has one buffer of each kind, so that several blocks share a multiprocessor: one
+// multiplies while another waits for memory.
 template <typename Math_, int kPixels, int kOutputs, int kWidth, int kVector>
 struct Forward {
   using Math = Math_;
@@ -22,72 +24,70 @@ struct Forward {
   using State = typename Product::State;
   static constexpr int kBytes = sizeof(Element);
   static constexpr int kColumnsRow = row_length<kBytes>(kWidth), kWeightRow = row_length<kBytes>(kOutputs);
-  static constexpr int kOutRow = row_length<4>(kPixels);
 
   struct Params {
     Inputs in;
     Packing packing;
-    int32_t out_tiles;
+    Divisor out_tiles;
     const void *weight, *bias;  // weight as `packing` says; bias or null
     Output out;
   };
 
   template <typename Block>
-  static VSR_DEVICE void run(Block& block, const Params& a, int64_t index, char* shared) {
+  static VSR_DEVICE void run(Block& block, const Params& a, int32_t index, char* shared) {
     const Problem& p = a.in.problem;
     const ForwardShared at = forward_shared<kBytes>(kPixels, kOutputs, kWidth, a.in.offset_groups);
-    Pixel* pixels = part<Pixel>(shared, at.pixels);
+    const Taps taps(shared, at.taps, a.in.offset_groups);
+    Element *columns = part<Element>(shared, at.columns), *weight = part<Element>(shared, at.weight);
     // Blocks that sample the same pixels follow each other.
-    const int out_tile = int(index % a.out_tiles);
-    const int group = int(index / a.out_tiles % p.g.groups);
-    const int64_t tile = index / a.out_tiles / p.g.groups;
-    const int chunks = p.taps * p.parts;
+    const int first_out = index % a.out_tiles * kOutputs;
+    const int group = index / a.out_tiles % p.groups;
+    const Tile tile = tile_at(a.in.tiling, index / a.out_tiles / p.groups);
 
-    const auto chunk = [&](int n) { return chunk_at(p, n / p.parts, group, n % p.parts); };
-    const auto taps = [&](int n) { return shared + (n % 2 ? at.taps[1] : at.taps[0]); };
-    const auto columns = [&](int n) { return part<Element>(shared, n % 2 ? at.columns[1] : at.columns[0]); };
-    const auto weight = [&](int n) { return part<Element>(shared, n % 2 ? at.weight[1] : at.weight[0]); };
-    const auto prepare = [&](int thread, int n) {  // chunk n; taps of n + 1
-      const Chunk c = chunk(n);
-      const int64_t row = int64_t(c.part) * kWidth;
+    block.phase([&](unsigned, State& s) { Product::clear(s); });
+    for (int n = 0; n < p.taps.value * p.parts.value; ++n) {
+      const Chunk c = chunk_at(p, n % p.taps, group, n / p.taps);  // all taps of a part in turn: they share sectors
       const Element* from = static_cast<const Element*>(a.weight) + a.packing.matrix(p, group, c.tap) +
-                            row * a.packing.columns + int64_t(out_tile) * kOutputs;
-      copy_matrix<kOutputs>(thread, from, a.packing.columns, kWidth, weight(n));
-      sample<Math, kPixels, kWidth, kVector>(thread, a.in, c, taps(n), columns(n));
-      if (n + 1 < chunks) find_taps<kPixels, true>(thread, a.in, chunk(n + 1), pixels, taps(n + 1));
-    };
-
-    block.phase([&](int thread, State& s) {
-      Product::clear(s);
-      find_pixels(thread, a.in, tile, kPixels, pixels);
-    });
-    block.phase([&](int thread, State&) { find_taps<kPixels, true>(thread, a.in, chunk(0), pixels, taps(0)); });
-    block.phase([&](int thread, State&) {
-      prepare(thread, 0);
-      finish_copies();
-    });
-    for (int n = 0; n < chunks; ++n) {
-      block.phase([&](int thread, State& s) {
-        if (n + 1 < chunks) prepare(thread, n + 1);
-        Product::multiply(thread, s, columns(n), kColumnsRow, weight(n), kWeightRow, kWidth);
+                            int64_t(c.part) * kWidth * a.packing.columns + first_out;
+      block.phase([&](unsigned thread, State& s) {  // the taps of this chunk, and the product of the one before
+        find_taps<kPixels>(thread, a.in, tile, c, taps);
+        if (n > 0) Product::multiply(thread, s, columns, kColumnsRow, weight, kWeightRow, kWidth);
+      });
+      block.phase([&](unsigned thread, State&) {
+        copy_matrix<kOutputs>(thread, from, int32_t(a.packing.columns), kWidth, weight);
+        sample<Math, kPixels, kWidth, kVector>(thread, a.in, tile, c, taps, columns);
         finish_copies();
       });
     }
-    float* out = part<float>(shared, at.out);
-    block.phase([&](int thread, State& s) { Product::template store<true>(thread, s, out, kOutRow); });
-    block.phase([&](int thread, State&) { write_out(thread, a, group, out_tile * kOutputs, pixels, out); });
+    block.phase([&](unsigned thread, State& s) {
+      Product::multiply(thread, s, columns, kColumnsRow, weight, kWeightRow, kWidth);
+    });
+    float* sums = part<float>(shared, at.out);
+    if (a.out.channels_last) {
+      write_out<true>(block, a, tile, group, first_out, sums);
+    } else {
+      write_out<false>(block, a, tile, group, first_out, sums);
+    }
   }
 
-  static VSR_DEVICE void write_out(int thread, const Params& a, int group, int first, const Pixel* pixels,
-                                   const float* out) {
+  // The sums pass through shared memory in the order of the output, so that neighbouring threads write neighbours.
+  template <bool kChannelsLast, typename Block>
+  static VSR_DEVICE void write_out(Block& block, const Params& a, const Tile& tile, int group, int first, float* sums) {
     const Problem& p = a.in.problem;
-    each_output<kPixels>(thread, kOutputs, a.out.channels_last, [&](int pixel, int i) {
-      const Pixel& at = pixels[pixel];
-      if (!at.inside || first + i >= p.group_out) return;
-      const int64_t channel = int64_t(group) * p.group_out + first + i;
-      float v = out[i * kOutRow + pixel];
-      if (a.bias) v += to_float(static_cast<const Element*>(a.bias)[channel]);
-      from_float(v, static_cast<Element*>(a.out.data)[a.out.strides.at(at.batch, channel, at.row, at.column)]);
+    constexpr int kRow = kChannelsLast ? kOutputs : kPixels, kRows = kPixels * kOutputs / kRow;
+    block.phase([&](unsigned thread, State& s) { Product::template store<!kChannelsLast>(thread, s, sums, kRow); });
+    block.phase([&](unsigned thread, State&) {
+      const int column = thread % kRow;
+      VSR_UNROLL_BY(4)
+      for (int row = thread / kRow; row < kRows; row += kThreads / kRow) {
+        const Pixel pixel = pixel_of(p.g, tile, kChannelsLast ? row : column);
+        const int out = first + (kChannelsLast ? column : row), channel = group * p.group_out + out;
+        if (!pixel.inside || out >= p.group_out) continue;
+        float v = sums[row * kRow + column];
+        if (a.bias) v += to_float(static_cast<const Element*>(a.bias)[channel]);
+        const int64_t at = a.out.strides.at(pixel.batch, channel, pixel.row, pixel.column);
+        from_float(v, static_cast<Element*>(a.out.data)[at]);
+      }
     });
   }
 };
@@ -100,141 +100,149 @@ struct DataGradient {
   using Math = Math_;
   using Element = typename Math::Element;
   static constexpr int kPixels = kGradientPixels;
-  using Product = cuda::Product<Math, kPixels, kWidth, true>;
+  using Product = cuda::Product<Math, kPixels, kWidth, false>;
   using State = typename Product::State;
   static constexpr int kBytes = sizeof(Element);
-  static constexpr int kGradRow = row_length<kBytes>(kPixels), kWeightRow = row_length<kBytes>(kWidth);
-  static constexpr int kColumnsRow = row_length<4>(kWidth);
+  static constexpr int kWeightRow = row_length<kBytes>(kWidth), kColumnsRow = row_length<4>(kWidth);
 
   struct Params {
     Inputs in;
     Packing packing;
     int32_t slice, slices, tap_shares;
-    Output grad;
+    const void* grad;    // channels last
     const void* weight;  // as `packing` says
-    float* grad_image;          // channels last, zeros at first
+    float* grad_image;   // channels last, zeros at first
     void *grad_offset, *grad_mask;
   };
 
   template <typename Block>
-  static VSR_DEVICE void run(Block& block, const Params& a, int64_t index, char* shared) {
+  static VSR_DEVICE void run(Block& block, const Params& a, int32_t index, char* shared) {
     const Problem& p = a.in.problem;
     const DataShared at = data_shared<kBytes>(kWidth, a.in.offset_groups, a.slice);
-    Pixel* pixels = part<Pixel>(shared, at.pixels);
+    const Taps taps(shared, at.taps, a.in.offset_groups);
     Element *grad = part<Element>(shared, at.grad), *weight = part<Element>(shared, at.weight);
     float* columns = part<float>(shared, at.columns);
-    const int share = int(index % a.tap_shares);
-    const int64_t tile = index / a.tap_shares;
-    const int first_tap = int(share_begin(p.taps, a.tap_shares, share));
-    const int groups = int(p.g.groups), in_tap = groups * p.parts;  // chunks of a tap
-    const int chunks = int(share_begin(p.taps, a.tap_shares, share + 1) - first_tap) * in_tap;
+    const int share = index % a.tap_shares;
+    const Tile tile = tile_at(a.in.tiling, index / a.tap_shares);
+    const int in_tap = p.groups.value * p.parts.value;  // chunks of a tap
+    const int first = share_begin(p.taps.value, a.tap_shares, share) * in_tap;
+    const int last = share_begin(p.taps.value, a.tap_shares, share + 1) * in_tap;
 
-    const auto chunk = [&](int n) {
-      return chunk_at(p, first_tap + n / in_tap, n % in_tap / p.parts, n % in_tap % p.parts);
-    };
-    const auto ask_weight = [&](int thread, int n, int slice) {
-      const Chunk c = chunk(n);
-      const Element* from = static_cast<const Element*>(a.weight) + a.packing.matrix(p, c.group, c.tap) +
-                            int64_t(slice) * a.slice * a.packing.columns + int64_t(c.part) * kWidth;
-      copy_matrix<kWidth>(thread, from, a.packing.columns, a.slice, weight);
-    };
-    const auto carry = [&](int n) { return part<Corners<float>>(shared, n % 2 ? at.carry[1] : at.carry[0]); };
-    const auto get_gradient = [&](int thread, int group, int slice) {
-      read_gradient<Math>(thread, p, a.grad, pixels, group, slice * a.slice, a.slice, grad);
-    };
+    const auto carry = [&](int n) { return part<Shift>(shared, n % 2 ? at.carry[1] : at.carry[0]); };
 
-    block.phase([&](int thread, State&) { find_pixels(thread, a.in, tile, kPixels, pixels); });
-    for (int n = 0; n < chunks; ++n) {
-      const Chunk c = chunk(n);
+    for (int n = first; n < last; ++n) {
+      const Chunk c = chunk_at(p, n);
+      // With one group and one slice, the gradient of the output stays.
+      const bool has_gradient = n > first && a.slices == 1 && (p.groups.value == 1 || c.part > 0);
       for (int slice = 0; slice < a.slices; ++slice) {
-        // With one group and one slice the gradient stays, and the weights were asked for in the last phase.
-        if (n == 0 || a.slices > 1 || (groups > 1 && c.part == 0)) {
-          block.phase([&](int thread, State&) {
-            if (n == 0 || slice > 0) ask_weight(thread, n, slice);
-            get_gradient(thread, c.group, slice);
-            finish_copies();
-          });
-        }
-        block.phase([&](int thread, State& s) {
+        const Element* from = static_cast<const Element*>(a.weight) + a.packing.matrix(p, c.group, c.tap) +
+                              slice * a.slice * a.packing.columns + c.part * kWidth;
+        block.phase([&](unsigned thread, State& s) {
+          copy_matrix<kWidth>(thread, from, int32_t(a.packing.columns), a.slice, weight);
+          if (!has_gradient) read_gradient<Math>(thread, p, a.grad, tile, c.group, slice * a.slice, a.slice, grad);
           if (slice == 0) {
+            find_taps<kPixels>(thread, a.in, tile, c, taps);
             Product::clear(s);
-            find_taps<kPixels, false>(thread, a.in, c, pixels, shared + at.taps);
           }
-          Product::multiply(thread, s, grad, kGradRow, weight, kWeightRow, a.slice);
-          if (slice + 1 == a.slices) Product::template store<false>(thread, s, columns, kColumnsRow);
+          finish_copies();
+        });
+        block.phase([&](unsigned thread, State& s) {
+          Product::multiply(thread, s, grad, row_length<kBytes>(a.slice), weight, kWeightRow, a.slice);
         });
       }
-      block.phase([&](int thread, State&) {
-        if (n + 1 < chunks) ask_weight(thread, n + 1, 0);
-        spread(thread, a, c, pixels, shared + at.taps, columns, carry(n), carry(n + 1));
-        finish_copies();
+      // A phase of its own, since the columns take the place of the weights.
+      block.phase([&](unsigned thread, State& s) { Product::template store<false>(thread, s, columns, kColumnsRow); });
+      block.phase([&](unsigned thread, State&) {
+        to_shifts(thread, a, tile, c, taps, columns, carry(n), carry(n + 1));
+        to_image(thread, a, tile, c, taps, columns);
       });
     }
   }
 
-  // From the gradient of the columns of a chunk to those of input, offset and mask. One thread has all channels of a
-  // deformable group that are in the chunk; if more follow in the next chunk it carries the sums over.
-  static VSR_DEVICE void spread(int thread, const Params& a, const Chunk& chunk, const Pixel* pixels, char* taps,
-                                const float* columns, const Corners<float>* carried, Corners<float>* carry) {
-    const Problem& p = a.in.problem;
-    const int64_t step = p.g.in_channels, line = p.g.width * step;
-    for (int i = thread; i < kPixels * chunk.offset_groups; i += kThreads) {
-      const int pixel = i / chunk.offset_groups, local = i % chunk.offset_groups;
-      if (!pixels[pixel].inside) continue;
-      const Tap tap = stored_tap(taps, pixel, a.in.offset_groups, local);
-      const float down = tap.number[0], right = tap.number[1];
-      const Corners<float> weights = bilinear(down, right);
-      const int group_first = (chunk.first_offset_group + local) * p.offset_in, group_last = group_first + p.offset_in;
-      const int chunk_last = chunk.first + chunk.channels;
-      const int first = group_first > chunk.first ? group_first : chunk.first;
-      const int last = group_last < chunk_last ? group_last : chunk_last;
-      // Sums over the channels of the columns' gradient times each of the four pixels: all else is linear in them.
-      Corners<float> sums = first > group_first ? carried[pixel] : Corners<float>{0, 0, 0, 0};
-      for (int channel = first; channel < last; channel += kVector) {
-        const int64_t from = tap.base * step + channel;
-        const auto grad = vector_at<kVector>(columns + pixel * kColumnsRow + channel - chunk.first);
-        Vector<Element, kVector> v[4];
-        read_corners(static_cast<const Element*>(a.in.image) + from, step, line, tap.corners, v);
-        sums.v00 += dot(grad, v[0]);
-        sums.v01 += dot(grad, v[1]);
-        sums.v10 += dot(grad, v[2]);
-        sums.v11 += dot(grad, v[3]);
-        const float shares[4] = {weights.v00, weights.v01, weights.v10, weights.v11};
+  // From the gradient of the columns of a chunk to that of the input. Neighbouring threads take neighbouring channels,
+  // since the additions of a warp to one sector of memory travel as one request.
+  static VSR_DEVICE void to_image(unsigned thread, const Params& a, const Tile& tile, const Chunk& chunk,
+                                  const Taps& taps, const float* columns) {
+    constexpr int kOwn = kVector < kAddedAtOnce ? 1 : kAddedAtOnce, kShare = kWidth / kOwn;  // channels, threads
+    const int channel = thread % kShare * kOwn;
+    if (channel >= chunk.channels) return;
+    const int local = local_group(a.in.problem, chunk, channel);
+    const Image image(a.in.problem, a.grad_image, tile.batch);
+    VSR_UNROLL
+    for (int first = 0; first < kPixels; first += kThreads / kShare) {
+      const int pixel = first + thread / kShare;
+      const Tap tap = taps.places[taps.index(pixel, local)];
+      const int corners = taps.corners[taps.index(pixel, local)];
+      const auto grad = vector_at<kOwn>(columns + pixel * kColumnsRow + channel);
+      const Vector<float, 4> weights = weights_of(tap);
+      VSR_UNROLL
+      for (int n = 0; n < 4; ++n) {
+        float given[kOwn];
         VSR_UNROLL
-        for (int n = 0; n < 4; ++n) {
-          if (!(tap.corners >> n & 1)) continue;
-          float given[kVector];
-          VSR_UNROLL
-          for (int k = 0; k < kVector; ++k) given[k] = grad.at[k] * tap.mask * shares[n];
-          add(a.grad_image + from + (n % 2) * step + (n / 2) * line, given);
-        }
+        for (int k = 0; k < kOwn; ++k) given[k] = grad.at[k] * weights.at[n];
+        if (corners >> n & 1) add(image.at(tap, n, chunk.first + channel), given);
       }
+    }
+  }
+
+  // From the gradient of the columns of a chunk to those of offset and mask. One thread has all channels of a
+  // deformable group that are in the chunk; if more follow in the next chunk it carries the sums over.
+  static VSR_DEVICE void to_shifts(unsigned thread, const Params& a, const Tile& tile, const Chunk& chunk,
+                                   const Taps& taps, const float* columns, const Shift* carried, Shift* carry) {
+    const Problem& p = a.in.problem;
+    const Image image(p, static_cast<const Element*>(a.in.image), tile.batch);
+    VSR_UNROLL_BY(1)
+    for (unsigned n = thread; n < kPixels * unsigned(chunk.offset_groups); n += kThreads) {
+      const int i = n / chunk.offset_groups, local = n % chunk.offset_groups;
+      const Pixel pixel = pixel_of(p.g, tile, i);
+      if (!pixel.inside) continue;
+      const int group = chunk.first_offset_group + local;
+      const int group_first = group * p.offset_in.value, group_last = group_first + p.offset_in.value;
+      const int first = std::max(group_first, chunk.first), last = std::min(group_last, chunk.first + chunk.channels);
+      const Tap tap = taps.places[taps.index(i, local)];
+      const int corners = taps.corners[taps.index(i, local)];
+      // Sums over the channels of the columns' gradient times each of the four pixels: all else is linear in them.
+      Corners<float> sums{};
+      VSR_UNROLL_BY(1)
+      for (int channel = first; channel < last; channel += kVector) {
+        Vector<Element, kVector> v[4];
+        read_corners(image, tap, corners, channel, v);
+        const auto grad = vector_at<kVector>(columns + i * kColumnsRow + channel - chunk.first);
+        add_dot(grad, v[0], sums.v00);
+        add_dot(grad, v[1], sums.v01);
+        add_dot(grad, v[2], sums.v10);
+        add_dot(grad, v[3], sums.v11);
+      }
+      const Corners<float> w = bilinear(tap.down, tap.right);
+      Shift found = first > group_first ? carried[i] : Shift{};
+      found.dy += tap.mask * along_y(sums, tap.right);
+      found.dx += tap.mask * along_x(sums, tap.down);
+      found.mask += w.v00 * sums.v00 + w.v01 * sums.v01 + w.v10 * sums.v10 + w.v11 * sums.v11;
       if (last < group_last) {
-        carry[pixel] = sums;
+        carry[i] = found;
       } else {
-        finish(a, pixels[pixel], chunk, chunk.first_offset_group + local, tap, weights, sums);
+        write_shift(a, pixel, group * p.taps.value + chunk.tap, found);
       }
     }
   }
 
-  static VSR_DEVICE void finish(const Params& a, const Pixel& at, const Chunk& chunk, int group, const Tap& tap,
-                                const Corners<float>& weights, const Corners<float>& sums) {
-    const Geometry& g = a.in.problem.g;
-    const int64_t channel = g.offset_channel(group, chunk.tap);
-    const float dy = tap.mask * along_y(sums, tap.number[1]), dx = tap.mask * along_x(sums, tap.number[0]);
-    write(a.grad_offset, offset_at(g, at.batch, channel, at.row, at.column), a.in.offset_type, dy);
-    write(a.grad_offset, offset_at(g, at.batch, channel + 1, at.row, at.column), a.in.offset_type, dx);
-    if (a.in.mask) {
-      const float v = weights.v00 * sums.v00 + weights.v01 * sums.v01 + weights.v10 * sums.v10 + weights.v11 * sums.v11;
-      write(a.grad_mask, mask_at(g, at.batch, g.mask_channel(group, chunk.tap), at.row, at.column), a.in.mask_type, v);
+  // Both gradients are contiguous. `channel` is that of the mask.
+  static VSR_DEVICE void write_shift(const Params& a, const Pixel& pixel, int32_t channel, const Shift& grad) {
+    const ShiftPlaces at = shift_at(a.in.problem, pixel, channel);
+    if (a.in.is_usual()) {
+      static_cast<float*>(a.grad_offset)[at.dy] = grad.dy;
+      static_cast<float*>(a.grad_offset)[at.dx] = grad.dx;
+      static_cast<float*>(a.grad_mask)[at.mask] = grad.mask;
+      return;
     }
+    write(a.grad_offset, at.dy, a.in.offset_type, grad.dy);
+    write(a.grad_offset, at.dx, a.in.offset_type, grad.dx);
+    if (a.in.mask) write(a.grad_mask, at.mask, a.in.mask_type, grad.mask);
   }
 
-  static VSR_DEVICE float dot(const Vector<float, kVector>& grad, const Vector<Element, kVector>& v) {
-    float sum = 0;
+  static VSR_DEVICE void add_dot(const Vector<float, kVector>& grad, const Vector<Element, kVector>& v, float& sum) {
     VSR_UNROLL
     for (int k = 0; k < kVector; ++k) sum += grad.at[k] * to_float(v.at[k]);
-    return sum;
   }
 };
 
@@ -246,54 +254,48 @@ struct WeightGradient {
   using Math = Math_;
   using Element = typename Math::Element;
   static constexpr int kPixels = kGradientPixels;
-  using Product = cuda::Product<Math, kGradientOutputs, kWidth, false>;
+  using Product = cuda::Product<Math, kGradientOutputs, kWidth, true>;
   using State = typename Product::State;
   static constexpr int kBytes = sizeof(Element);
-  static constexpr int kGradRow = row_length<kBytes>(kPixels), kColumnsRow = row_length<kBytes>(kWidth);
+  static constexpr int kGradRow = row_length<kBytes>(kGradientOutputs), kColumnsRow = row_length<kBytes>(kWidth);
 
   struct Params {
     Inputs in;
     Packing packing;
     int32_t out_tiles, shares;
-    Output grad;
-    float* partial;  // (shares, size of `packing`)
+    const void* grad;  // channels last
+    float* partial;    // (shares, size of `packing`)
   };
 
   template <typename Block>
-  static VSR_DEVICE void run(Block& block, const Params& a, int64_t index, char* shared) {
+  static VSR_DEVICE void run(Block& block, const Params& a, int32_t index, char* shared) {
     const Problem& p = a.in.problem;
     const WeightShared at = weight_shared<kBytes>(kWidth, a.in.offset_groups);
-    Pixel* pixels = part<Pixel>(shared, at.pixels);
+    const Taps taps(shared, at.taps, a.in.offset_groups);
     Element *grad = part<Element>(shared, at.grad), *columns = part<Element>(shared, at.columns);
-    const int out_tile = int(index % a.out_tiles);
-    index /= a.out_tiles;
-    const int in_tap = int(p.g.groups) * p.parts;
-    const int n = int(index % (int64_t(in_tap) * p.taps));
-    const int64_t share = index / (int64_t(in_tap) * p.taps);
-    const Chunk c = chunk_at(p, n / in_tap, n % in_tap / p.parts, n % in_tap % p.parts);
-    const int64_t first = share_begin(a.in.tiling.count, a.shares, share);
-    const int64_t last = share_begin(a.in.tiling.count, a.shares, share + 1);
+    const int first_out = index % a.out_tiles * kGradientOutputs;
+    const int chunks = p.taps.value * p.groups.value * p.parts.value;
+    const Chunk c = chunk_at(p, index / a.out_tiles % chunks);
+    const int share = index / a.out_tiles / chunks;
+    const int first = share_begin(int32_t(a.in.tiling.count), a.shares, share);
+    const int last = share_begin(int32_t(a.in.tiling.count), a.shares, share + 1);
 
-    block.phase([&](int thread, State& s) {
-      Product::clear(s);
-      find_pixels(thread, a.in, first, kPixels, pixels);  // a share has a tile at least
-    });
-    for (int64_t tile = first; tile < last; ++tile) {
-      block.phase([&](int thread, State&) {
-        find_taps<kPixels, true>(thread, a.in, c, pixels, shared + at.taps);
-        read_gradient<Math>(thread, p, a.grad, pixels, c.group, out_tile * kGradientOutputs, kGradientOutputs, grad);
+    block.phase([&](unsigned, State& s) { Product::clear(s); });
+    for (int n = first; n < last; ++n) {
+      const Tile tile = tile_at(a.in.tiling, n);
+      block.phase([&](unsigned thread, State& s) {  // the taps of this tile, and the product of the one before
+        find_taps<kPixels>(thread, a.in, tile, c, taps);
+        if (n > first) Product::multiply(thread, s, grad, kGradRow, columns, kColumnsRow, kPixels);
       });
-      block.phase([&](int thread, State&) {
-        sample<Math, kPixels, kWidth, kVector>(thread, a.in, c, shared + at.taps, columns);
-      });
-      block.phase([&](int thread, State& s) {
-        Product::multiply(thread, s, grad, kGradRow, columns, kColumnsRow, kPixels);
-        if (tile + 1 < last) find_pixels(thread, a.in, tile + 1, kPixels, pixels);
+      block.phase([&](unsigned thread, State&) {
+        read_gradient<Math>(thread, p, a.grad, tile, c.group, first_out, kGradientOutputs, grad);
+        sample<Math, kPixels, kWidth, kVector>(thread, a.in, tile, c, taps, columns);
       });
     }
-    block.phase([&](int thread, State& s) {
+    block.phase([&](unsigned thread, State& s) {  // a share has a tile at least
+      Product::multiply(thread, s, grad, kGradRow, columns, kColumnsRow, kPixels);
       float* to = a.partial + share * a.packing.size(p) + a.packing.matrix(p, c.group, c.tap) +
-                  int64_t(c.part) * kWidth * a.packing.columns + int64_t(out_tile) * kGradientOutputs;
+                  int64_t(c.part) * kWidth * a.packing.columns + first_out;
       Product::template store<true>(thread, s, to, int(a.packing.columns));
     });
   }
@@ -314,17 +316,17 @@ struct ReduceWeight {
   };
 
   template <typename Block>
-  static VSR_DEVICE void run(Block& block, const Params& a, int64_t index, char*) {
-    block.phase([&](int thread, State&) {
+  static VSR_DEVICE void run(Block& block, const Params& a, int32_t index, char*) {
+    block.phase([&](unsigned thread, State&) {
       const Problem& p = a.problem;
-      const int64_t size = a.packing.size(p), at = index * kThreads + thread;
+      const int64_t size = a.packing.size(p), at = int64_t(index) * kThreads + thread;
       if (at >= size) return;
       const int64_t out = at % a.packing.columns, in = at / a.packing.columns % a.packing.rows;
       const int64_t matrix = at / a.packing.columns / a.packing.rows;
       if (out >= p.group_out || in >= p.group_in) return;
       float sum = 0;
       for (int64_t share = 0; share < a.shares; ++share) sum += a.partial[share * size + at];
-      from_float(sum, static_cast<Element*>(a.grad_weight)[weight_at(p, matrix / p.taps, out, in, matrix % p.taps)]);
+      from_float(sum, static_cast<Element*>(a.grad_weight)[weight_at(p, matrix, out, in)]);
     });
   }
 };
@@ -342,17 +344,17 @@ struct PackWeight {
   };
 
   template <typename Block>
-  static VSR_DEVICE void run(Block& block, const Params& a, int64_t index, char*) {
-    block.phase([&](int thread, State&) {
+  static VSR_DEVICE void run(Block& block, const Params& a, int32_t index, char*) {
+    block.phase([&](unsigned thread, State&) {
       const Problem& p = a.problem;
-      const int64_t at = index * kThreads + thread;
+      const int64_t at = int64_t(index) * kThreads + thread;
       if (at >= a.packing.size(p)) return;
       const int64_t column = at % a.packing.columns, row = at / a.packing.columns % a.packing.rows;
       const int64_t matrix = at / a.packing.columns / a.packing.rows;
       const int64_t in = kInputRows ? row : column, out = kInputRows ? column : row;
       float v = 0;
       if (in < p.group_in && out < p.group_out)
-        v = to_float(static_cast<const Element*>(a.weight)[weight_at(p, matrix / p.taps, out, in, matrix % p.taps)]);
+        v = to_float(static_cast<const Element*>(a.weight)[weight_at(p, matrix, out, in)]);
       static_cast<Element*>(a.packed)[at] = Math::make(v);
     });
   }
@@ -376,12 +378,12 @@ struct Transpose {
   }
 
   template <typename Block>
-  static VSR_DEVICE void run(Block& block, const Params& a, int64_t index, char* shared) {
+  static VSR_DEVICE void run(Block& block, const Params& a, int32_t index, char* shared) {
     const int64_t across = divide_up(a.columns, kSide), down = divide_up(a.rows, kSide);
     const int64_t first_column = index % across * kSide, first_row = index / across % down * kSide;
     const int64_t matrix = index / across / down * a.rows * a.columns;
     From* square = part<From>(shared, 0);
-    block.phase([&](int thread, State&) {
+    block.phase([&](unsigned thread, State&) {
       for (int y = thread / kSide; y < kSide; y += kThreads / kSide) {
         const int64_t row = first_row + y, column = first_column + thread % kSide;
         if (row < a.rows && column < a.columns)
@@ -389,7 +391,7 @@ struct Transpose {
               static_cast<const From*>(a.from)[matrix + row * a.columns + column];
       }
     });
-    block.phase([&](int thread, State&) {
+    block.phase([&](unsigned thread, State&) {
       for (int x = thread / kSide; x < kSide; x += kThreads / kSide) {
         const int64_t row = first_row + thread % kSide, column = first_column + x;
         if (row < a.rows && column < a.columns)

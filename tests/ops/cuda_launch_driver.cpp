@@ -19,24 +19,30 @@ int64_t tiles(const int64_t* g, int pixels) { return tile_outputs(geometry(g), p
 
 // batch, row, column, inside
 void pixel(const int64_t* g, int pixels, int64_t tile, int i, int64_t* out) {
-  const Pixel p = pixel_of(geometry(g), tile_outputs(geometry(g), pixels), tile, i);
+  const Pixel p = pixel_of(geometry(g), tile_at(tile_outputs(geometry(g), pixels), int32_t(tile)), i);
   out[0] = p.batch, out[1] = p.row, out[2] = p.column, out[3] = p.inside;
 }
 
 int64_t at_image(const int64_t* g, int64_t b, int64_t y, int64_t x) { return image_pixel(geometry(g), b, y, x); }
-int64_t at_offset(const int64_t* g, int64_t b, int64_t c, int64_t y, int64_t x) {
-  return offset_at(geometry(g), b, c, y, x);
+int64_t at_output(const int64_t* g, int64_t b, int64_t y, int64_t x) { return output_pixel(geometry(g), b, y, x); }
+// dy, dx, mask
+void at_shift(const int64_t* g, int b, int mask_channel, int y, int x, int64_t* out) {
+  const ShiftPlaces at = shift_at(make_problem(geometry(g), 32), {b, y, x, true}, mask_channel);
+  out[0] = at.dy, out[1] = at.dx, out[2] = at.mask;
 }
-int64_t at_mask(const int64_t* g, int64_t b, int64_t c, int64_t y, int64_t x) { return mask_at(geometry(g), b, c, y, x); }
-int64_t at_weight(const int64_t* g, int64_t group, int64_t out, int64_t in, int64_t tap) {
-  return weight_at(make_problem(geometry(g), 32), group, out, in, tap);
+int64_t at_weight(const int64_t* g, int64_t matrix, int64_t out, int64_t in) {
+  return weight_at(make_problem(geometry(g), 32), matrix, out, in);
 }
 int64_t at_strides(const int64_t* strides, int64_t b, int64_t c, int64_t y, int64_t x) {
   return vsr::Strides{strides[0], strides[1], strides[2], strides[3]}.at(b, c, y, x);
 }
-int64_t share(int64_t n, int64_t shares, int64_t s) { return share_begin(n, shares, s); }
+int64_t share(int n, int shares, int s) { return share_begin(n, shares, s); }
+int64_t threads() { return kThreads; }
 
-int64_t parts(const int64_t* g, int width) { return make_problem(geometry(g), width).parts; }
+// quotient, remainder
+void divide(int n, int by, int64_t* out) { out[0] = n / Divisor(by), out[1] = n % Divisor(by); }
+
+int64_t parts(const int64_t* g, int width) { return make_problem(geometry(g), width).parts.value; }
 
 // i, j, first, channels, first_offset_group, offset_groups
 void chunk(const int64_t* g, int width, int tap, int group, int part, int64_t* out) {

@@ -17,7 +17,7 @@ import torch
 from vsr.ops import build, deform_choice, library
 
 TESTS = Path(__file__).parents[1]
-SHARED_BYTES = 99 << 10  # that a block may have on every GPU from compute capability 8.0 on
+SHARED_BYTES = 64 << 10  # that a block may have on every GPU from compute capability 7.5 on
 MOST_BLOCKS = 2**31 - 1
 
 
@@ -87,6 +87,15 @@ def driver(tmp_path_factory: pytest.TempPathFactory) -> Driver:
     return Driver(ctypes.CDLL(str(library)))
 
 
+def test_a_divisor_gives_the_results_of_a_division(driver: Driver) -> None:
+    rng, most = random.Random(0), 2**31 - 1
+    edges = [2**power + step for power in range(1, 31) for step in (-1, 0, 1)]
+    for by in [*edges, most, *(rng.randint(1, 5000) for _ in range(100))]:
+        last = most // by * by
+        for n in (0, by - 1, by, last - 1, last, most, rng.randint(0, most)):
+            assert tuple(driver.many("divide", n, by)[:2]) == divmod(n, by), (n, by)
+
+
 @pytest.mark.parametrize("pixels", [32, 64])
 @pytest.mark.parametrize("size", [(1, 1, 1), (2, 4, 16), (3, 5, 17), (2, 9, 40), (1, 33, 15)])
 def test_tiles_cover_every_pixel_once(driver: Driver, size: tuple[int, int, int], pixels: int) -> None:
@@ -114,12 +123,13 @@ def test_indices_do_not_overflow_at_2_to_the_31(driver: Driver) -> None:
     g = Geometry(batch=300, in_channels=256, height=3000, width=4000, out_channels=512, out_h=3000, out_w=4000)
     b, y, x = 299, 2999, 3999
     assert driver.one("at_image", g.c, b, y, x) == (b * 3000 + y) * 4000 + x > 2**31
-    assert driver.one("at_offset", g.c, b, 143, y, x) == ((b * 144 + 143) * 3000 + y) * 4000 + x
-    assert driver.one("at_mask", g.c, b, 71, y, x) == ((b * 72 + 71) * 3000 + y) * 4000 + x
+    assert driver.one("at_output", g.c, b, y, x) == (b * 3000 + y) * 4000 + x
+    planes = [b * 144 + 142, b * 144 + 143, b * 72 + 71]
+    assert driver.many("at_shift", g.c, b, 71, y, x)[:3] == [(plane * 3000 + y) * 4000 + x for plane in planes]
     strides = (ctypes.c_int64 * 4)(256 * 12_000_000, 12_000_000, 4000, 1)
     assert driver.one("at_strides", strides, b, 255, y, x) == ((b * 256 + 255) * 3000 + y) * 4000 + x > 2**39
     wide = Geometry(in_channels=2**17, out_channels=2**18, kernel_h=7, kernel_w=7, groups=2)
-    assert driver.one("at_weight", wide.c, 1, 2**17 - 1, 2**16 - 1, 48) == 2**18 * 2**16 * 49 - 1 > 2**31
+    assert driver.one("at_weight", wide.c, 49 + 48, 2**17 - 1, 2**16 - 1) == 2**18 * 2**16 * 49 - 1 > 2**31
 
 
 @pytest.mark.parametrize("width", [16, 32])
@@ -142,7 +152,7 @@ def test_chunks_cover_every_channel_once_and_name_their_deformable_groups(
     assert seen == list(range(channels))
 
 
-@pytest.mark.parametrize(("n", "shares"), [(9, 9), (9, 4), (1, 1), (900, 29), (2**40, 7)])
+@pytest.mark.parametrize(("n", "shares"), [(9, 9), (9, 4), (1, 1), (900, 29), (2**31 - 1, 7)])
 def test_shares_cover_everything_and_none_is_empty(driver: Driver, n: int, shares: int) -> None:
     begins = [driver.one("share", n, shares, s) for s in range(shares + 1)]
     assert (begins[0], begins[-1]) == (0, n)
@@ -207,18 +217,29 @@ def test_vectors_are_read_where_channels_allow_and_small_outputs_get_small_tiles
     assert tile(batch=8, in_channels=60, deform_groups=6) == [64, 64, 16]
 
 
+def test_the_compact_tiling_narrows_only_the_middle_tiles_of_float32(driver: Driver) -> None:
+    def width(itemsize: int = 4, **other: int) -> int:
+        return driver.many("forward", Geometry(**other).c, itemsize, 132, SHARED_BYTES, 1)[2]
+
+    assert width(batch=8) == 16
+    assert width(batch=8, itemsize=2) == width(batch=8, out_channels=128) == width(batch=1) == 32
+
+
 @pytest.mark.parametrize(
-    ("channels", "outputs", "deform_groups"), [(64, 64, 8), (128, 128, 8), (128, 64, 16), (32, 32, 8)]
+    ("channels", "outputs", "deform_groups", "warps"),
+    [(64, 64, 8, 16), (128, 64, 16, 16), (128, 128, 8, 8), (32, 32, 8, 8)],
+    ids=["EDVR-M", "BasicVSR++", "EDVR-L", "narrow"],
 )
 @pytest.mark.parametrize("batch", [1, 20])
-def test_the_layers_of_networks_fit_capability_7_5_and_the_compact_tiling_32_kb(
-    driver: Driver, batch: int, channels: int, outputs: int, deform_groups: int
+def test_shared_memory_leaves_a_multiprocessor_of_a_t4_enough_warps_in_each_pass(
+    driver: Driver, batch: int, channels: int, outputs: int, deform_groups: int, warps: int
 ) -> None:
     g = Geometry(batch=batch, in_channels=channels, out_channels=outputs, deform_groups=deform_groups).c
     for itemsize in (4, 2):
-        assert driver.many("forward", g, itemsize, 40, 64 << 10, 0)[5] <= 64 << 10
-        assert max(driver.many("backward", g, itemsize, 40, 64 << 10)[1:4:2]) <= 64 << 10
-    assert driver.many("forward", g, 4, 40, SHARED_BYTES, 1)[5] <= 32 << 10
+        forward = [driver.many("forward", g, itemsize, 40, SHARED_BYTES, compact)[5] for compact in (0, 1)]
+        backward = driver.many("backward", g, itemsize, 40, SHARED_BYTES)[1:4:2]
+        blocks = SHARED_BYTES // max(*forward, *backward)
+        assert blocks * driver.one("threads") // 32 >= warps
 
 
 def test_the_gradient_of_the_weights_uses_all_multiprocessors(driver: Driver) -> None:
@@ -326,6 +347,7 @@ def test_nvcc_compiles_it_without_warnings_and_with_few_register_spills(
     kernels = re.findall(r"Compiling entry function '\S+' for '(sm_\d+)'", printed)
     assert kernels.count("sm_75") == kernels.count("sm_80") == kernels.count("sm_90") > 20
     assert max(map(int, re.findall(r"(\d+) bytes spill loads", printed))) <= 32
+    assert max(map(int, re.findall(r"Used (\d+) registers", printed))) <= 128  # two blocks fit a multiprocessor
     if torch.version.cuda is not None:
         return
     # A torch without CUDA lacks one function that the library needs: with that in place, everything else is found.

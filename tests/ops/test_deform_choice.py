@@ -128,9 +128,9 @@ def test_ranks_follow_the_first_one_but_not_to_what_is_wrong_on_their_gpu(monkey
     assert best == ["kernel", "kernel", "definition", "kernel"] * 2
 
 
-def test_a_layer_that_the_kernel_has_no_room_for_takes_the_next_implementation(monkeypatch):
+def test_a_layer_that_is_too_large_for_the_kernel_takes_the_next_implementation(monkeypatch):
     def refuse(*_):
-        raise RuntimeError("vsr deformable convolution: expected 87040 bytes of shared memory per block")
+        raise RuntimeError("vsr deformable convolution: expected fewer than 2^31 blocks, got 2147483648")
 
     monkeypatch.setitem(deform_trial.IMPLEMENTATIONS, "kernel", deform_trial.Implementation(refuse, refuse))
     monkeypatch.setattr(deform_choice, "_trial", lambda *_: TIMES | {"compact kernel": {}})

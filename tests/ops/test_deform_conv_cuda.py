@@ -14,6 +14,7 @@ import torch
 import torch.nn.functional as F
 from golden.verify import deform_conv_cases
 from ops.test_deform_conv import INPUTS, Definition, random_inputs, random_shape
+from ops.test_dynamic_filter import peak
 from torch import Tensor
 from torch.library import opcheck
 
@@ -273,6 +274,13 @@ def test_compiles_without_a_graph_break_and_with_its_gradients(device: torch.dev
         torch.testing.assert_close(got, want)
 
 
+def test_an_image_of_2_to_the_31_pixels_is_refused_so_that_another_implementation_runs(device: torch.device) -> None:
+    one = torch.zeros(1, 1, 1, 1, device=device)
+    x, offset = one.expand(1, 1, 2**16, 2**15), one.expand(1, 2, 2**16, 2**15)
+    with pytest.raises(RuntimeError, match=deform_choice.BEYOND_LIMITS):
+        deform_trial.IMPLEMENTATIONS["kernel"].forward(x, offset, None, one, None, [1, 1], [0, 0], [1, 1], 1, 1)
+
+
 def test_invalid_arguments_are_reported_by_name(device: torch.device) -> None:
     x, offset, mask, weight, _ = (t.detach().to(device) for t in random_inputs(dtype=torch.float32))
     settings = ([1, 1], [1, 1], [1, 1], 1, 2)
@@ -376,32 +384,32 @@ def test_a_gpu_other_than_the_current_one_works(gpu: torch.device) -> None:
     torch.testing.assert_close(got.cpu(), here.cpu())
 
 
-def peak_of(function: Any) -> int:
+def peak_of(function: Any, device: torch.device) -> int:
     """Bytes that a call needs beyond what is there before it."""
+    if device.type == "cpu":
+        return peak(function)
     torch.cuda.synchronize()
     torch.cuda.reset_peak_memory_stats()
     before = torch.cuda.memory_allocated()
-    kept = function()
+    function()
     torch.cuda.synchronize()
-    del kept
     return torch.cuda.max_memory_allocated() - before
 
 
-@pytest.mark.parametrize("last", [False, True], ids=["contiguous", "channels_last"])
-def test_no_im2col_buffer_is_allocated(gpu: torch.device, last: bool) -> None:
-    x, *rest = edvr_inputs(gpu, torch.float32)
-    if last:
-        x = x.contiguous(memory_format=torch.channels_last)
-    settings = ([1, 1], [1, 1], [1, 1], 1, 8)
-    image = x.numel() * 4  # also of the output
-    spare = 2**20  # weights, rounding of the allocator
-    forward = peak_of(lambda: torch.ops.vsr.modulated_deform_conv2d(x, *rest, *settings))
-    assert forward <= (1 if last else 2) * image + spare
-    grad = torch.randn_like(x)
-    backward = peak_of(lambda: torch.ops.vsr.modulated_deform_conv2d_backward(grad, x, *rest[:3], *settings))
-    results = (rest[0].numel() + rest[1].numel()) * 4
-    partial = 2**24  # sums of the weight's gradient
-    assert backward <= results + (1 if last else 3) * image + partial + spare
+@pytest.mark.parametrize("layout", [torch.contiguous_format, torch.channels_last], ids=str)
+def test_no_im2col_buffer_is_allocated(device: torch.device, layout: torch.memory_format) -> None:
+    x, *rest = edvr_inputs(device, torch.float32, *((1, 32) if EMULATED else ()))
+    x = x.contiguous(memory_format=layout)
+    grad, settings = torch.randn_like(x), ([1, 1], [1, 1], [1, 1], 1, 8)
+    image, weight = x.nbytes, rest[2].nbytes  # columns would take nine images
+    copied = layout == torch.contiguous_format
+    spare = 0 if EMULATED else 2**20  # rounding of the allocator
+    forward = peak_of(lambda: torch.ops.vsr.modulated_deform_conv2d(x, *rest, *settings), device)
+    assert image <= forward <= (2 if copied else 1) * image + weight + spare
+    backward = peak_of(lambda: torch.ops.vsr.modulated_deform_conv2d_backward(grad, x, *rest[:3], *settings), device)
+    results = image + rest[0].nbytes + rest[1].nbytes + weight
+    partial = weight if EMULATED else 2**24  # sums of the weight's gradient
+    assert results <= backward <= results + (2 * image if copied else 0) + weight + partial + spare
 
 
 @pytest.mark.slow

@@ -40,6 +40,7 @@ SECONDS = 150.0  # after which a trial counts as hung; a driver may need a minut
 HANG_SECONDS = 24 * 3600.0  # for which a hang is remembered: a suspended or overloaded machine looks the same
 INTERRUPTED = "it was interrupted"
 HUNG = "it did not finish"
+BEYOND_LIMITS = "vsr deformable convolution: expected"  # the kernel refuses a layer that is valid, but too large
 # With these signals a program ends itself. All others come from a user, a scheduler or the system.
 CRASHES = ("SIGABRT", "SIGBUS", "SIGFPE", "SIGILL", "SIGSEGV", "SIGTRAP")
 WINDOWS_CTRL_C = 0xC000013A  # an exit status
@@ -64,8 +65,8 @@ def _run(direction: str, x: Tensor, *arguments: Any) -> Any:
     for name in names:
         try:
             return IMPLEMENTATIONS[name]._asdict()[direction](x, *arguments)
-        except RuntimeError as error:  # some layers with one or two channels in an offset group, on capability 7.5
-            if "bytes of shared memory per block" not in str(error):
+        except RuntimeError as error:
+            if BEYOND_LIMITS not in str(error):
                 raise
     raise AssertionError("the definition takes every shape")
 
