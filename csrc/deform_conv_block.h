@@ -42,6 +42,8 @@ namespace vsr::cuda {
 
 // ---- phases ---------------------------------------------------------------------------------------------------------
 
+struct NoState {};  // of a thread that keeps nothing from phase to phase
+
 #if defined(__CUDACC__)
 
 template <typename State>
@@ -233,13 +235,26 @@ VSR_DEVICE Vector<T, N> load_if(bool wanted, const T* from) {
 }
 
 template <int N, typename T>
-VSR_DEVICE void store(T* shared, const Vector<T, N>& v) {
-  *reinterpret_cast<Vector<T, N>*>(shared) = v;
+VSR_DEVICE void store(T* to, const Vector<T, N>& v) {
+  *reinterpret_cast<Vector<T, N>*>(to) = v;
+}
+
+// To global memory, where nvcc would write number by number.
+template <int N, typename T>
+VSR_DEVICE void store_at_once(T* to, const Vector<T, N>& v) {
+#if defined(__CUDACC__)
+  if constexpr (sizeof(v) == 16) {
+    uint4 raw;
+    memcpy(&raw, &v, 16);
+    return __stwb(reinterpret_cast<uint4*>(to), raw);
+  }
+#endif
+  store(to, v);
 }
 
 template <int N, typename T>
-VSR_DEVICE const Vector<T, N>& vector_at(const T* shared) {
-  return *reinterpret_cast<const Vector<T, N>*>(shared);
+VSR_DEVICE const Vector<T, N>& vector_at(const T* from) {
+  return *reinterpret_cast<const Vector<T, N>*>(from);
 }
 
 // From capability 9.0 on, a thread can add four neighbouring numbers at once.

@@ -1,6 +1,7 @@
-// The deformable convolution on CUDA GPUs: torch.ops.vsr.modulated_deform_conv2d_cuda and its backward. Checks, memory
-// and launches are here; the kernels are in deform_conv_tiles.h. vsr/ops/deform_conv.py is the definition, and
-// vsr/ops/deform_choice.py decides whether these operators run.
+// The deformable convolution on CUDA GPUs: the fused torch.ops.vsr.modulated_deform_conv2d_cuda and its backward, and
+// the two operators of vsr/ops/deform_columns.py. Checks, memory and launches are here; the kernels are in
+// deform_conv_tiles.h and deform_conv_columns.h. vsr/ops/deform_conv.py is the definition, and vsr/ops/deform_choice.py
+// decides whether these operators run.
 //
 // Types: float32, bfloat16, float16; sums are float32. offset and mask: any floating type, any strides. With
 // VSR_CUDA_TF32=1 in the environment float32 is multiplied by the tensor cores as tf32, with 10 bits of fraction; with 0,
@@ -20,6 +21,7 @@
 #include <tuple>
 #include <vector>
 
+#include "deform_conv_columns.h"
 #include "deform_conv_tiles.h"
 
 #if defined(__CUDACC__)
@@ -49,6 +51,8 @@ template <typename Kernel>
 constexpr int kResident = VSR_AMPERE ? 0 : 2;
 template <typename Math, int kWidth, int kVector>
 constexpr int kResident<DataGradient<Math, kWidth, kVector>> = VSR_AMPERE ? 3 : 2;
+template <typename Math, int kWidth, int kVector>
+constexpr int kResident<Scatter<Math, kWidth, kVector>> = VSR_AMPERE ? 3 : 2;
 
 template <typename Kernel>
 __global__ void __launch_bounds__(kThreads, kResident<Kernel>)
@@ -191,7 +195,7 @@ Geometry geometry_of(const Tensor& x, const Tensor& weight, const Ints& stride, 
   return g;
 }
 
-// One call of either op.
+// One call of any op.
 struct Call {
   Tensor x, offset;
   std::optional<Tensor> mask;
@@ -200,7 +204,7 @@ struct Call {
 
   Call(const Tensor& x_, const Tensor& offset_, const std::optional<Tensor>& mask_, const Tensor& weight_,
        const Geometry& g_)
-      : x(x_), offset(offset_), mask(mask_), weight(torch::stable::contiguous(weight_)), g(g_) {
+      : x(x_), offset(offset_), mask(mask_), weight(weight_), g(g_) {
     const int64_t taps = g.deform_groups * g.taps();
     expect("offset", offset, x, {g.batch, 2 * taps, g.out_h, g.out_w});
     if (mask) expect("mask", *mask, x, {g.batch, taps, g.out_h, g.out_w});
@@ -235,6 +239,8 @@ bool is_channels_last(const Tensor& t) {
   return true;
 }
 
+bool is_aligned(const Tensor& t) { return reinterpret_cast<uintptr_t>(t.const_data_ptr()) % 16 == 0; }
+
 // The memory format of what is computed from x: channels_last if x is so, and not contiguous too.
 MemoryFormat format_of(const Tensor& x) {
   return is_channels_last(x) && !x.is_contiguous() ? MemoryFormat::ChannelsLast : MemoryFormat::Contiguous;
@@ -252,7 +258,7 @@ Output output_of(const Tensor& t) {
 // x itself if its memory is channels last and aligned, else a copy that is.
 template <typename Element>
 Tensor channels_last(const Device& device, const Tensor& x) {
-  if (is_channels_last(x) && reinterpret_cast<uintptr_t>(x.const_data_ptr()) % 16 == 0) return x;
+  if (is_channels_last(x) && is_aligned(x)) return x;
   const int64_t batch = x.size(0), channels = x.size(1), pixels = x.size(2) * x.size(3);
   const Tensor planes = torch::stable::contiguous(x);
   Tensor image = torch::stable::new_empty(x, {batch, pixels, channels});
@@ -264,8 +270,9 @@ Tensor channels_last(const Device& device, const Tensor& x) {
 
 template <typename Math, bool kInputRows>
 Tensor pack_weight(const Device& device, const Tensor& weight, const Problem& problem, const Packing& packing) {
+  const Tensor dense = torch::stable::contiguous(weight);
   Tensor packed = torch::stable::new_empty(weight, {packing.size(problem)});
-  device.launch<PackWeight<Math, kInputRows>>({problem, packing, weight.const_data_ptr(), packed.mutable_data_ptr()},
+  device.launch<PackWeight<Math, kInputRows>>({problem, packing, dense.const_data_ptr(), packed.mutable_data_ptr()},
                                               divide_up(packing.size(problem), kThreads), 0);
   return packed;
 }
@@ -305,6 +312,11 @@ Tensor run_forward(const Device& device, const Call& call, const std::optional<T
 
 using Gradients = std::tuple<Tensor, Tensor, Tensor, Tensor>;
 
+Targets targets_of(const Call& call, const Tensor& image, const Tensor& offset, const Tensor& mask) {
+  return {static_cast<float*>(image.mutable_data_ptr()), offset.mutable_data_ptr(),
+          call.mask ? mask.mutable_data_ptr() : nullptr};
+}
+
 template <typename Math, int kWidth, int kVector>
 void run_gradients(const Device& device, const Call& call, const BackwardPlan& plan, const Tensor& grad,
                    const Inputs& in, Tensor& grad_image, Tensor& grad_offset, Tensor& grad_mask, Tensor& grad_weight) {
@@ -313,8 +325,7 @@ void run_gradients(const Device& device, const Call& call, const BackwardPlan& p
   const Tensor weight = pack_weight<Math, false>(device, call.weight, plan.problem, plan.packing);
   device.launch<DataGradient<Math, kWidth, kVector>>(
       {in, plan.packing, plan.slice, plan.slices, plan.tap_shares, grad.const_data_ptr(), weight.const_data_ptr(),
-       static_cast<float*>(grad_image.mutable_data_ptr()), grad_offset.mutable_data_ptr(),
-       call.mask ? grad_mask.mutable_data_ptr() : nullptr},
+       targets_of(call, grad_image, grad_offset, grad_mask)},
       plan.data_blocks, data_shared<kBytes>(kWidth, plan.offset_groups, plan.slice).bytes);
 
   Tensor partial = torch::stable::new_empty(grad_image, {plan.shares * plan.partial.size(plan.problem)});
@@ -404,6 +415,78 @@ Gradients backward(const Tensor& grad, const Tensor& x, const Tensor& offset, co
   return dispatch(x, [&]<typename Math>() { return run_backward<Math>(device, call, grad); });
 }
 
+// ---- the ops on columns ---------------------------------------------------------------------------------------------
+
+// Run Gather, or with `to` Scatter, on the slice that begins at row `first_row` of all output images.
+template <typename Math>
+void run_columns(const Device& device, const Call& call, int64_t first_row, const Tensor& columns, const Targets* to) {
+  using Element = typename Math::Element;
+  const Geometry& g = call.g;
+  const bool vectors = whole_vectors(g, sizeof(Element));
+  const Problem problem = make_problem(g, vectors ? kWideChunk : kNarrowChunk);
+  const Tiling tiling = tile_outputs(g, kGradientPixels);
+  STD_TORCH_CHECK(tiling.count <= kMaxBlocks, "vsr deformable convolution: expected fewer than 2^31 tiles");
+  const auto tile_of = [&](int64_t row) {
+    STD_TORCH_CHECK(row >= 0 && row <= g.batch * g.out_h && row % g.out_h % tiling.rows == 0,
+                    "first_row, columns: expected whole tiles of the output.");
+    return (row / g.out_h * tiling.down.value + row % g.out_h / tiling.rows) * tiling.across.value;
+  };
+  const int64_t rows = columns.size(0) / g.out_w;
+  const int64_t first_tile = tile_of(first_row), tiles = tile_of(first_row + rows) - first_tile;
+  expect("columns", columns, call.x, {rows * g.out_w, g.in_channels * g.taps()});
+  STD_TORCH_CHECK(columns.is_contiguous() && is_aligned(columns) && columns.scalar_type() == call.x.scalar_type(),
+                  "columns: expected a contiguous and aligned tensor of the type of x.");
+
+  const Tensor image = channels_last<Element>(device, call.x);
+  const Inputs in = call.inputs(problem, tiling, most_offset_groups(problem), image.const_data_ptr());
+  const Slice slice{int32_t(first_tile), share_taps(g, tiles, device.limits()), first_row * g.out_w,
+                    columns.mutable_data_ptr()};
+  const ColumnsShared shared = columns_shared(problem.width, in.offset_groups);
+  const auto launch = [&]<int kWidth, int kVector>() {
+    if (to) {
+      device.launch<Scatter<Math, kWidth, kVector>>({in, slice, *to}, tiles * slice.tap_shares, shared.scatter_bytes);
+    } else {
+      device.launch<Gather<Math, kWidth, kVector>>({in, slice}, tiles * slice.tap_shares, shared.gather_bytes);
+    }
+  };
+  if (vectors) {
+    launch.template operator()<kWideChunk, 16 / sizeof(Element)>();
+  } else {
+    launch.template operator()<kNarrowChunk, 1>();
+  }
+}
+
+void dispatch_columns(const Call& call, int64_t first_row, const Tensor& columns, const Targets* to) {
+  const Device device(call.x);
+  dispatch(call.x, [&]<typename Math>() {
+    using Exact = std::conditional_t<std::is_same_v<Math, Tf32>, Fp32, Math>;  // cuBLAS rounds to tf32 itself
+    run_columns<Exact>(device, call, first_row, columns, to);
+  });
+}
+
+void gather(const Tensor& x, const Tensor& offset, const std::optional<Tensor>& mask, const Tensor& weight,
+            const Ints& stride, const Ints& padding, const Ints& dilation, int64_t groups, int64_t deform_groups,
+            int64_t first_row, const Tensor& columns) {
+  const Call call(x, offset, mask, weight, geometry_of(x, weight, stride, padding, dilation, groups, deform_groups));
+  dispatch_columns(call, first_row, columns, nullptr);
+}
+
+void scatter(const Tensor& x, const Tensor& offset, const std::optional<Tensor>& mask, const Tensor& weight,
+             const Ints& stride, const Ints& padding, const Ints& dilation, int64_t groups, int64_t deform_groups,
+             int64_t first_row, const Tensor& columns, const Tensor& grad_x, const Tensor& grad_offset,
+             const Tensor& grad_mask) {
+  const Call call(x, offset, mask, weight, geometry_of(x, weight, stride, padding, dilation, groups, deform_groups));
+  const auto expect_like = [&](const char* name, const Tensor& grad, const Tensor& like, ScalarType type, bool dense) {
+    expect(name, grad, x, {like.size(0), like.size(1), like.size(2), like.size(3)});
+    STD_TORCH_CHECK(dense && grad.scalar_type() == type, name, ": expected another type or memory format.");
+  };
+  expect_like("grad_x", grad_x, x, ScalarType::Float, is_channels_last(grad_x) && is_aligned(grad_x));
+  expect_like("grad_offset", grad_offset, offset, offset.scalar_type(), grad_offset.is_contiguous());
+  if (mask) expect_like("grad_mask", grad_mask, *mask, mask->scalar_type(), grad_mask.is_contiguous());
+  const Targets to = targets_of(call, grad_x, grad_offset, grad_mask);
+  dispatch_columns(call, first_row, columns, &to);
+}
+
 }  // namespace
 }  // namespace vsr::cuda
 
@@ -414,4 +497,6 @@ STABLE_TORCH_LIBRARY_IMPL(vsr, CPU, m) {
 #endif
   m.impl("modulated_deform_conv2d_cuda", TORCH_BOX(&vsr::cuda::forward));
   m.impl("modulated_deform_conv2d_backward_cuda", TORCH_BOX(&vsr::cuda::backward));
+  m.impl("deform_gather_cuda", TORCH_BOX(&vsr::cuda::gather));
+  m.impl("deform_scatter_cuda", TORCH_BOX(&vsr::cuda::scatter));
 }

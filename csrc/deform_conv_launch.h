@@ -17,7 +17,7 @@ constexpr int kThreads = 256;         // of every block: eight warps, even where
 constexpr int kTileColumns = 16;      // 64 bytes of a float32 plane
 constexpr int kWideChunk = 32;        // channels, where 16 bytes of channels are read at once
 constexpr int kNarrowChunk = 16;      // where the channels of an offset group are not whole vectors: read one by one
-constexpr int kGradientPixels = 64;   // tile of the backward kernels
+constexpr int kGradientPixels = 64;   // tile of all kernels but the fused forward one
 constexpr int kGradientOutputs = 64;  // output channels of a block of the weight gradient
 constexpr int kMaxSlice = 128;        // output channels that the data gradient holds at a time
 constexpr int kBlocksPerProcessor = 4;
@@ -259,6 +259,22 @@ VSR_HD WeightShared weight_shared(int width, int offset_groups) {
   return w;
 }
 
+struct ColumnsShared {  // of the kernels that do not multiply
+  TapsShared taps;
+  size_t gather_bytes, columns, carry[2], scatter_bytes;
+};
+
+VSR_HD ColumnsShared columns_shared(int width, int offset_groups) {
+  Shared s;
+  ColumnsShared c;
+  c.taps = take_taps(s, kGradientPixels, offset_groups);
+  c.gather_bytes = s.bytes;
+  c.columns = s.take(size_t(kGradientPixels) * row_length<4>(width) * 4);
+  for (size_t& carry : c.carry) carry = s.take(kGradientPixels * 3 * sizeof(float));
+  c.scatter_bytes = s.bytes;
+  return c;
+}
+
 // Whether 16 bytes of channels always belong to one group of each kind.
 inline bool whole_vectors(const Geometry& g, int bytes) {
   const int64_t vector = 16 / bytes;
@@ -317,6 +333,12 @@ inline ForwardPlan plan_forward(const Geometry& g, int bytes, Limits limits, boo
   return f;
 }
 
+// Where tiles alone would leave processors idle, several blocks share the taps of a tile.
+inline int share_taps(const Geometry& g, int64_t tiles, Limits limits) {
+  const int64_t wanted = int64_t(kBlocksPerProcessor) * limits.processors;
+  return int(std::clamp<int64_t>(divide_up(wanted, std::max<int64_t>(1, tiles)), 1, g.taps()));
+}
+
 struct BackwardPlan {
   bool vectors;
   int offset_groups;
@@ -348,7 +370,7 @@ inline BackwardPlan plan_backward(const Geometry& g, int bytes, Limits limits) {
     b.slice = int(round_up(b.slice / 2, 16));
   b.slices = int(divide_up(p.group_out, b.slice));
   b.packing = {int64_t(b.slice) * b.slices, int64_t(p.parts.value) * p.width};
-  b.tap_shares = int(std::clamp<int64_t>(divide_up(wanted, std::max<int64_t>(1, b.tiling.count)), 1, g.taps()));
+  b.tap_shares = share_taps(g, b.tiling.count, limits);
   b.data_blocks = b.tiling.count * b.tap_shares;
 
   b.out_tiles = divide_up(p.group_out, kGradientOutputs);

@@ -133,17 +133,31 @@ VSR_DEVICE void read_corners(const Image<const Element>& image, const Tap& tap, 
   for (int n = 0; n < 4; ++n) v[n] = load_if<kVector>(corners >> n & 1, image.at(tap, n, channel));
 }
 
-// The columns (kPixels, kWidth) of a chunk, kVector channels at a time. Neighbouring threads take neighbouring
-// channels of a pixel: eight of float32 are one sector of memory, and the chunk is one cache line. In an image with
-// its channels apart each of them would need a separate sector, unless neighbouring outputs happen to read
-// neighbouring pixels; so an image that is not channels last is copied first, which costs one pass of reading and
-// writing it against the 36 reads of each pixel that a 3 x 3 kernel makes.
-template <typename Math, int kPixels, int kWidth, int kVector>
-VSR_DEVICE void sample(unsigned thread, const Inputs& in, const Tile& tile, const Chunk& chunk, const Taps& taps,
-                       typename Math::Element* columns) {
+// The values of a tap, from those of its four pixels.
+template <typename Math, int kVector, typename Element>
+VSR_DEVICE Vector<Element, kVector> blend(const Tap& tap, const Vector<Element, kVector> (&v)[4]) {
+  const Vector<float, 4> weights = weights_of(tap);
+  Vector<Element, kVector> out;
+  VSR_UNROLL
+  for (int c = 0; c < kVector; ++c) {
+    float sum = 0;
+    VSR_UNROLL
+    for (int corner = 0; corner < 4; ++corner) sum += to_float(v[corner].at[c]) * weights.at[corner];
+    out.at[c] = Math::make(sum);
+  }
+  return out;
+}
+
+// Call put(pixel, channel, values) for the columns (kPixels, kWidth) of a chunk, kVector channels at a time.
+// Neighbouring threads take neighbouring channels of a pixel: eight of float32 are one sector of memory, and the chunk
+// is one cache line. In an image with its channels apart each of them would need a separate sector, unless neighbouring
+// outputs happen to read neighbouring pixels; so an image that is not channels last is copied first, which costs one
+// pass of reading and writing it against the 36 reads of each pixel that a 3 x 3 kernel makes.
+template <typename Math, int kPixels, int kWidth, int kVector, typename Put>
+VSR_DEVICE void each_sample(unsigned thread, const Inputs& in, const Tile& tile, const Chunk& chunk, const Taps& taps,
+                            Put put) {
   using Element = typename Math::Element;
   constexpr int kVectors = kWidth / kVector, kStep = kThreads / kVectors, kOwn = (kPixels + kStep - 1) / kStep;
-  constexpr int kRow = row_length<sizeof(Element)>(kWidth);
   const int first_pixel = thread / kVectors, channel = thread % kVectors * kVector;
   if (kStep > kPixels && first_pixel >= kPixels) return;
   const bool used = channel < chunk.channels;
@@ -162,17 +176,18 @@ VSR_DEVICE void sample(unsigned thread, const Inputs& in, const Tile& tile, cons
   VSR_UNROLL
   for (int n = 0; n < kOwn; ++n) {
     if (!used) tap[n].mask = 0;  // zeros where the chunk is padded, even if the mask is NaN
-    const Vector<float, 4> weights = weights_of(tap[n]);
-    Vector<Element, kVector> out;
-    VSR_UNROLL
-    for (int c = 0; c < kVector; ++c) {
-      float sum = 0;
-      VSR_UNROLL
-      for (int corner = 0; corner < 4; ++corner) sum += to_float(v[n][corner].at[c]) * weights.at[corner];
-      out.at[c] = Math::make(sum);
-    }
-    store(columns + (first_pixel + n * kStep) * kRow + channel, out);
+    put(first_pixel + n * kStep, channel, blend<Math>(tap[n], v[n]));
   }
+}
+
+// The same, into shared memory.
+template <typename Math, int kPixels, int kWidth, int kVector, typename Element>
+VSR_DEVICE void sample(unsigned thread, const Inputs& in, const Tile& tile, const Chunk& chunk, const Taps& taps,
+                       Element* columns) {
+  const auto put = [&](int pixel, int channel, const Vector<Element, kVector>& values) {
+    store(columns + pixel * row_length<sizeof(Element)>(kWidth) + channel, values);
+  };
+  each_sample<Math, kPixels, kWidth, kVector>(thread, in, tile, chunk, taps, put);
 }
 
 // Copy a matrix (rows, columns) of whole 16 bytes from global to shared memory, behind the scenes: `finish_copies`

@@ -1,8 +1,8 @@
-// The CUDA kernels of the deformable convolution, each as the phases of one block of threads.
+// The fused CUDA kernels of the deformable convolution, each as the phases of one block of threads.
 #pragma once
 
 #include "deform_conv_products.h"
-#include "deform_conv_taps.h"
+#include "deform_conv_spread.h"
 
 namespace vsr::cuda {
 
@@ -93,8 +93,7 @@ struct Forward {
 };
 
 // Gradients of input, offset and mask for a tile of pixels and a share of the taps. Per chunk: the gradient of the
-// columns, then all that follows from it. Each element of the gradients of offset and mask is written once; that of
-// the input is a sum over blocks.
+// columns, then all that follows from it.
 template <typename Math_, int kWidth, int kVector>
 struct DataGradient {
   using Math = Math_;
@@ -111,8 +110,7 @@ struct DataGradient {
     int32_t slice, slices, tap_shares;
     const void* grad;    // channels last
     const void* weight;  // as `packing` says
-    float* grad_image;   // channels last, zeros at first
-    void *grad_offset, *grad_mask;
+    Targets to;
   };
 
   template <typename Block>
@@ -127,7 +125,6 @@ struct DataGradient {
     const int in_tap = p.groups.value * p.parts.value;  // chunks of a tap
     const int first = share_begin(p.taps.value, a.tap_shares, share) * in_tap;
     const int last = share_begin(p.taps.value, a.tap_shares, share + 1) * in_tap;
-
     const auto carry = [&](int n) { return part<Shift>(shared, n % 2 ? at.carry[1] : at.carry[0]); };
 
     for (int n = first; n < last; ++n) {
@@ -153,96 +150,11 @@ struct DataGradient {
       // A phase of its own, since the columns take the place of the weights.
       block.phase([&](unsigned thread, State& s) { Product::template store<false>(thread, s, columns, kColumnsRow); });
       block.phase([&](unsigned thread, State&) {
-        to_shifts(thread, a, tile, c, taps, columns, carry(n), carry(n + 1));
-        to_image(thread, a, tile, c, taps, columns);
+        const Spread<Element, kWidth, kVector> spread{a.in, a.to, tile, c, taps, columns};
+        spread.to_shifts(thread, carry(n), carry(n + 1), [](auto&&...) {});
+        spread.to_image(thread);
       });
     }
-  }
-
-  // From the gradient of the columns of a chunk to that of the input. Neighbouring threads take neighbouring channels,
-  // since the additions of a warp to one sector of memory travel as one request.
-  static VSR_DEVICE void to_image(unsigned thread, const Params& a, const Tile& tile, const Chunk& chunk,
-                                  const Taps& taps, const float* columns) {
-    constexpr int kOwn = kVector < kAddedAtOnce ? 1 : kAddedAtOnce, kShare = kWidth / kOwn;  // channels, threads
-    const int channel = thread % kShare * kOwn;
-    if (channel >= chunk.channels) return;
-    const int local = local_group(a.in.problem, chunk, channel);
-    const Image image(a.in.problem, a.grad_image, tile.batch);
-    VSR_UNROLL
-    for (int first = 0; first < kPixels; first += kThreads / kShare) {
-      const int pixel = first + thread / kShare;
-      const Tap tap = taps.places[taps.index(pixel, local)];
-      const int corners = taps.corners[taps.index(pixel, local)];
-      const auto grad = vector_at<kOwn>(columns + pixel * kColumnsRow + channel);
-      const Vector<float, 4> weights = weights_of(tap);
-      VSR_UNROLL
-      for (int n = 0; n < 4; ++n) {
-        float given[kOwn];
-        VSR_UNROLL
-        for (int k = 0; k < kOwn; ++k) given[k] = grad.at[k] * weights.at[n];
-        if (corners >> n & 1) add(image.at(tap, n, chunk.first + channel), given);
-      }
-    }
-  }
-
-  // From the gradient of the columns of a chunk to those of offset and mask. One thread has all channels of a
-  // deformable group that are in the chunk; if more follow in the next chunk it carries the sums over.
-  static VSR_DEVICE void to_shifts(unsigned thread, const Params& a, const Tile& tile, const Chunk& chunk,
-                                   const Taps& taps, const float* columns, const Shift* carried, Shift* carry) {
-    const Problem& p = a.in.problem;
-    const Image image(p, static_cast<const Element*>(a.in.image), tile.batch);
-    VSR_UNROLL_BY(1)
-    for (unsigned n = thread; n < kPixels * unsigned(chunk.offset_groups); n += kThreads) {
-      const int i = n / chunk.offset_groups, local = n % chunk.offset_groups;
-      const Pixel pixel = pixel_of(p.g, tile, i);
-      if (!pixel.inside) continue;
-      const int group = chunk.first_offset_group + local;
-      const int group_first = group * p.offset_in.value, group_last = group_first + p.offset_in.value;
-      const int first = std::max(group_first, chunk.first), last = std::min(group_last, chunk.first + chunk.channels);
-      const Tap tap = taps.places[taps.index(i, local)];
-      const int corners = taps.corners[taps.index(i, local)];
-      // Sums over the channels of the columns' gradient times each of the four pixels: all else is linear in them.
-      Corners<float> sums{};
-      VSR_UNROLL_BY(1)
-      for (int channel = first; channel < last; channel += kVector) {
-        Vector<Element, kVector> v[4];
-        read_corners(image, tap, corners, channel, v);
-        const auto grad = vector_at<kVector>(columns + i * kColumnsRow + channel - chunk.first);
-        add_dot(grad, v[0], sums.v00);
-        add_dot(grad, v[1], sums.v01);
-        add_dot(grad, v[2], sums.v10);
-        add_dot(grad, v[3], sums.v11);
-      }
-      const Corners<float> w = bilinear(tap.down, tap.right);
-      Shift found = first > group_first ? carried[i] : Shift{};
-      found.dy += tap.mask * along_y(sums, tap.right);
-      found.dx += tap.mask * along_x(sums, tap.down);
-      found.mask += w.v00 * sums.v00 + w.v01 * sums.v01 + w.v10 * sums.v10 + w.v11 * sums.v11;
-      if (last < group_last) {
-        carry[i] = found;
-      } else {
-        write_shift(a, pixel, group * p.taps.value + chunk.tap, found);
-      }
-    }
-  }
-
-  // Both gradients are contiguous. `channel` is that of the mask.
-  static VSR_DEVICE void write_shift(const Params& a, const Pixel& pixel, int32_t channel, const Shift& grad) {
-    const ShiftPlaces at = shift_at(a.in.problem, pixel, channel);
-    if (a.in.is_usual()) {
-      static_cast<float*>(a.grad_offset)[at.dy] = grad.dy;
-      static_cast<float*>(a.grad_offset)[at.dx] = grad.dx;
-      static_cast<float*>(a.grad_mask)[at.mask] = grad.mask;
-      return;
-    }
-    write(a.grad_offset, at.dy, a.in.offset_type, grad.dy);
-    write(a.grad_offset, at.dx, a.in.offset_type, grad.dx);
-    if (a.in.mask) write(a.grad_mask, at.mask, a.in.mask_type, grad.mask);
-  }
-
-  static VSR_DEVICE void add_dot(const Vector<float, kVector>& grad, const Vector<Element, kVector>& v, float& sum) {
-    VSR_UNROLL
-    for (int k = 0; k < kVector; ++k) sum += grad.at[k] * to_float(v.at[k]);
   }
 };
 
@@ -300,8 +212,6 @@ struct WeightGradient {
     });
   }
 };
-
-struct NoState {};
 
 // Sum of the shares; a block has kThreads elements of the packed matrices.
 template <typename Element>

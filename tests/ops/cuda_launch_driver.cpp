@@ -58,6 +58,12 @@ void forward(const int64_t* g, int bytes, int processors, size_t room, int compa
   out[5] = int64_t(p.shared);
 }
 
+// bytes of shared memory of the kernels on columns
+int64_t columns(const int64_t* g, int bytes) {
+  const Problem p = make_problem(geometry(g), whole_vectors(geometry(g), bytes) ? kWideChunk : kNarrowChunk);
+  return int64_t(columns_shared(p.width, most_offset_groups(p)).scatter_bytes);
+}
+
 // blocks and bytes of shared memory of the data gradient, then of the weight gradient; bytes of partial sums; shares of
 // the taps, shares of the pixels, tiles
 void backward(const int64_t* g, int bytes, int processors, size_t room, int64_t* out) {

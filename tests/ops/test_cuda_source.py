@@ -196,7 +196,7 @@ def test_shared_memory_and_grids_stay_within_the_limits_for_every_shape(
         data_blocks, data, weight_blocks, weight, partial, taps, shares, tiles = driver.many(
             "backward", g.c, itemsize, processors, SHARED_BYTES
         )
-        assert max(data, weight) <= SHARED_BYTES, g
+        assert max(data, weight, driver.one("columns", g.c, itemsize)) <= SHARED_BYTES, g
         assert data_blocks == tiles * taps <= MOST_BLOCKS
         assert weight_blocks <= MOST_BLOCKS
         assert 1 <= taps <= g.kernel_h * g.kernel_w
@@ -238,7 +238,7 @@ def test_shared_memory_leaves_a_multiprocessor_of_a_t4_enough_warps_in_each_pass
     for itemsize in (4, 2):
         forward = [driver.many("forward", g, itemsize, 40, SHARED_BYTES, compact)[5] for compact in (0, 1)]
         backward = driver.many("backward", g, itemsize, 40, SHARED_BYTES)[1:4:2]
-        blocks = SHARED_BYTES // max(*forward, *backward)
+        blocks = SHARED_BYTES // max(*forward, *backward, driver.one("columns", g, itemsize))
         assert blocks * driver.one("threads") // 32 >= warps
 
 
@@ -302,20 +302,25 @@ def test_the_slow_tests_pass_too(run_emulated: Callable[..., str]) -> None:
 
 @pytest.mark.slow
 def test_tf32_is_an_option(run_emulated: Callable[..., str]) -> None:
-    arguments = ("-m", "cuda and not slow", "-k", "shapes_that_networks_use and many or any_shape or rounds")
+    arguments = (
+        "-m",
+        "cuda and not slow",
+        "-k",
+        "(shapes_that_networks_use and many or any_shape or rounds) and not column",
+    )
     assert passed(run_emulated(*arguments, VSR_CUDA_TF32="1")) == 14
 
 
 def trial_of(emulated: Path, monkeypatch: pytest.MonkeyPatch) -> deform_choice.Verdict:
     monkeypatch.setattr(library, "find", lambda _: library.State(emulated))
-    return deform_choice._trial(torch.device("cpu"), ["kernel", "compact kernel"])
+    return deform_choice._trial(torch.device("cpu"), ["kernel", "compact kernel", "column kernel"])
 
 
 @pytest.mark.slow
 def test_the_trial_accepts_the_kernels(emulated: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     verdict = trial_of(emulated, monkeypatch)
     assert not deform_choice.faults(verdict)
-    assert [len(results) for results in verdict.values()] == [4, 2]
+    assert [len(results) for results in verdict.values()] == [4, 2, 4]
 
 
 @pytest.mark.slow

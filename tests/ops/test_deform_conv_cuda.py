@@ -18,7 +18,7 @@ from ops.test_dynamic_filter import peak
 from torch import Tensor
 from torch.library import opcheck
 
-from vsr.ops import deform_choice, deform_conv, deform_trial, library, modulated_deform_conv2d
+from vsr.ops import deform_choice, deform_columns, deform_conv, deform_trial, library, modulated_deform_conv2d
 
 pytestmark = pytest.mark.cuda
 EMULATED = os.environ.get("VSR_EMULATED_CUDA")
@@ -31,10 +31,19 @@ HALF = pytest.param(torch.float16, marks=SLOW_IF_EMULATED)
 DTYPES = [torch.float32] if TF32 else [torch.float32, torch.bfloat16, HALF]
 
 
+def send_to_cuda(name: str) -> None:
+    """Let the CPU's tensors reach an operator that is registered for CUDA alone, as in an interpreter of PTX."""
+    if not torch._C._dispatch_has_kernel_for_dispatch_key(f"vsr::{name}", "CPU"):
+        op, cuda = getattr(torch.ops.vsr, name).default, torch._C.DispatchKeySet(torch._C.DispatchKey.CUDA)
+        torch.library.impl(f"vsr::{name}", "cpu")(lambda *arguments: op.redispatch(cuda, *arguments))
+
+
 @pytest.fixture(scope="module")
 def device() -> torch.device:
     if EMULATED:
         torch.ops.load_library(EMULATED)
+        for name in ("deform_gather_cuda", "deform_scatter_cuda"):
+            send_to_cuda(name)
         deform_conv.modulated_deform_conv2d_op.register_kernel("cpu", deform_choice.forward)
         deform_conv.modulated_deform_conv2d_backward_op.register_kernel("cpu", deform_choice.backward)
         return torch.device("cpu")
@@ -50,9 +59,14 @@ def choose(monkeypatch: pytest.MonkeyPatch, name: str) -> None:
     monkeypatch.setattr(deform_choice, "rankings", lambda _: defaultdict(lambda: [name]))
 
 
-@pytest.fixture(autouse=True)
-def _the_kernel_runs(monkeypatch: pytest.MonkeyPatch) -> None:
-    choose(monkeypatch, "kernel")
+@pytest.fixture(autouse=True, params=["kernel", "column kernel"])
+def design(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> str:
+    choose(monkeypatch, request.param)
+    return request.param
+
+
+FUSED = pytest.mark.parametrize("design", ["kernel"], indirect=True)
+COLUMNS = pytest.mark.parametrize("design", ["column kernel"], indirect=True)
 
 
 @pytest.fixture(params=[1, 40], ids=["few processors", "many processors"])
@@ -103,6 +117,7 @@ def test_outputs_and_gradients_are_the_official_ones(
 
 
 @pytest.mark.usefixtures("processors")
+@FUSED
 def test_the_compact_tiling_gives_the_outputs_of_the_definition(device: torch.device) -> None:
     for sample in deform_trial.samples(device):
         arguments = (*sample.tensors, sample.bias, *sample.settings)
@@ -213,6 +228,7 @@ def test_at_an_integer_offset_one_pixel_is_read_and_the_derivative_is_the_forwar
     torch.testing.assert_close(offset.grad[:, 1:], ahead[..., :-1, 1:] - x)
 
 
+@FUSED
 def test_float32_rounds_to_tf32_on_request_only(device: torch.device) -> None:
     number = torch.full((1, 1, 1, 1), 1 + 2**-11, device=device)  # a tie: tf32 rounds it away from zero
     got = modulated_deform_conv2d(number, torch.zeros(1, 2, 1, 1, device=device), None, torch.ones_like(number))
@@ -274,6 +290,7 @@ def test_compiles_without_a_graph_break_and_with_its_gradients(device: torch.dev
         torch.testing.assert_close(got, want)
 
 
+@FUSED
 def test_an_image_of_2_to_the_31_pixels_is_refused_so_that_another_implementation_runs(device: torch.device) -> None:
     one = torch.zeros(1, 1, 1, 1, device=device)
     x, offset = one.expand(1, 1, 2**16, 2**15), one.expand(1, 2, 2**16, 2**15)
@@ -397,6 +414,7 @@ def peak_of(function: Any, device: torch.device) -> int:
 
 
 @pytest.mark.parametrize("layout", [torch.contiguous_format, torch.channels_last], ids=str)
+@FUSED
 def test_no_im2col_buffer_is_allocated(device: torch.device, layout: torch.memory_format) -> None:
     x, *rest = edvr_inputs(device, torch.float32, *((1, 32) if EMULATED else ()))
     x = x.contiguous(memory_format=layout)
@@ -410,6 +428,45 @@ def test_no_im2col_buffer_is_allocated(device: torch.device, layout: torch.memor
     results = image + rest[0].nbytes + rest[1].nbytes + weight
     partial = weight if EMULATED else 2**24  # sums of the weight's gradient
     assert results <= backward <= results + (2 * image if copied else 0) + weight + partial + spare
+
+
+@COLUMNS
+@pytest.mark.parametrize("dtype", DTYPES)
+def test_the_column_kernel_needs_less_memory_than_all_columns(device: torch.device, dtype: torch.dtype) -> None:
+    x, *rest = edvr_inputs(device, dtype, *((2, 32) if EMULATED else (20, 64)))
+    grad, settings = torch.randn_like(x), ([1, 1], [1, 1], [1, 1], 1, 8)
+    columns = 9 * x.numel() * 4  # torchvision holds them in float32
+    forward = peak_of(lambda: torch.ops.vsr.modulated_deform_conv2d(x, *rest, *settings), device)
+    backward = peak_of(lambda: torch.ops.vsr.modulated_deform_conv2d_backward(grad, x, *rest[:3], *settings), device)
+    assert forward - x.nbytes < columns
+    assert backward - sum(tensor.nbytes for tensor in (x, *rest[:3])) < columns
+
+
+@COLUMNS
+@pytest.mark.parametrize("slice_bytes", [1, 40_000, 90_000])
+def test_slices_may_end_within_an_image_and_hold_parts_of_several(
+    device: torch.device, slice_bytes: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(deform_columns, "SLICE_BYTES", slice_bytes)
+    torch.manual_seed(0)
+    shapes = [(3, 8, 9, 18), (3, 36, 9, 18), (3, 18, 9, 18), (6, 4, 3, 3), (6,)]
+    inputs, grad = [torch.randn(shape) for shape in shapes], torch.randn(3, 6, 9, 18)
+    assert len(list(deform_columns.slices(inputs[0], inputs[3], 9, 18))) > 2
+    settings = {"padding": 1, "groups": 2, "deform_groups": 2}
+    wanted = gradients(to(inputs, torch.float64), settings, grad.double(), defined=True)
+    compare(gradients(to(inputs, device), settings, grad.to(device)), wanted, LIMITS[torch.float32])
+
+
+@COLUMNS
+def test_the_operators_on_columns_refuse_what_they_would_write_beyond(device: torch.device) -> None:
+    x, offset, mask, weight, _ = (t.detach().to(device) for t in random_inputs(dtype=torch.float32))
+    inputs, columns = (x, offset, mask, weight, [1, 1], [1, 1], [1, 1], 1, 2), x.new_empty(5 * 6, 36)
+    for first_row, given in ((1, columns), (10, columns), (0, columns[:, 1:]), (0, columns.half())):
+        with pytest.raises(RuntimeError, match="columns: expected"):
+            torch.ops.vsr.deform_gather_cuda(*inputs, first_row, given)
+    of_x = torch.zeros_like(x, memory_format=torch.channels_last)
+    with pytest.raises(RuntimeError, match="grad_mask: expected"):
+        torch.ops.vsr.deform_scatter_cuda(*inputs, 0, columns, of_x, offset.clone(), mask[:1].clone())
 
 
 @pytest.mark.slow

@@ -22,7 +22,8 @@ import torch
 from torch import Tensor
 
 from vsr.ops import library
-from vsr.ops.deform_trial import IMPLEMENTATIONS, PASSES, PRECISIONS, Gradients, Result
+from vsr.ops.deform_definition import Gradients
+from vsr.ops.deform_trial import IMPLEMENTATIONS, PASSES, PRECISIONS, Result
 from vsr.processes import dist
 from vsr.utils.files import atomic_write, cache_root, sha256
 from vsr.utils.locks import lock_file
@@ -197,7 +198,7 @@ def _kernels(device: torch.device) -> list[str]:
     """Return the names of the compiled implementations, if there are any for this GPU."""
     if device.type != "cuda" or not library.find("cuda").library:
         return []
-    return ["kernel", "compact kernel"]
+    return ["kernel", "compact kernel", "column kernel"]
 
 
 def _name(device: torch.device) -> str:
@@ -207,6 +208,7 @@ def _name(device: torch.device) -> str:
 def _key(device: torch.device, names: list[str]) -> str:
     """Return a hash of all that a verdict depends on. With the trial's code in it, no older cache is used."""
     path = library.find(device.type).library if "kernel" in names else None
-    code = [sha256(Path(file)) for file in (path, Path(__file__).with_name("deform_trial.py")) if file]
+    sources = [Path(__file__).with_name(name) for name in ("deform_trial.py", "deform_columns.py")]
+    code = [sha256(Path(file)) for file in (path, *sources) if file]
     parts = [_name(device), torch.__version__, installed_version("torchvision"), names, code]
     return hashlib.sha256(json.dumps(parts).encode()).hexdigest()[:16]

@@ -17,6 +17,8 @@ ARGUMENTS = "int[] stride, int[] padding, int[] dilation, int groups, int deform
 FORWARD = f"Tensor x, Tensor offset, Tensor? mask, Tensor weight, Tensor? bias, {ARGUMENTS}"
 BACKWARD = f"Tensor grad, Tensor x, Tensor offset, Tensor? mask, Tensor weight, {ARGUMENTS}"
 
+Gradients = tuple[Tensor, Tensor, Tensor, Tensor]  # of x, offset, mask and weight
+
 
 class Settings(NamedTuple):
     """The operator's arguments that are not tensors, in their order."""

@@ -15,10 +15,9 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor
 
-from vsr.ops.deform_definition import BACKWARD, FORWARD, Settings, definition, definition_backward, format_of
+from vsr.ops import deform_columns
+from vsr.ops.deform_definition import BACKWARD, FORWARD, Gradients, Settings, definition, definition_backward, format_of
 from vsr.utils.precision import set_tf32
-
-Gradients = tuple[Tensor, Tensor, Tensor, Tensor]
 
 # The type of x, and the accepted error as a share of the largest value.
 PRECISIONS = {
@@ -94,6 +93,7 @@ IMPLEMENTATIONS = {
     "torchvision": Implementation(_torchvision, _torchvision_backward),
     "kernel": Implementation(functools.partial(_KERNEL, compact=False), _KERNEL_BACKWARD),
     "compact kernel": Implementation(functools.partial(_KERNEL, compact=True), _KERNEL_BACKWARD),  # for float32
+    "column kernel": Implementation(deform_columns.forward, deform_columns.backward),
 }
 
 
