@@ -456,8 +456,8 @@ void run_columns(const Device& device, const Call& call, int64_t first_row, cons
   }
 }
 
-void dispatch_columns(const Call& call, int64_t first_row, const Tensor& columns, const Targets* to) {
-  const Device device(call.x);
+void dispatch_columns(const Device& device, const Call& call, int64_t first_row, const Tensor& columns,
+                      const Targets* to) {
   dispatch(call.x, [&]<typename Math>() {
     using Exact = std::conditional_t<std::is_same_v<Math, Tf32>, Fp32, Math>;  // cuBLAS rounds to tf32 itself
     run_columns<Exact>(device, call, first_row, columns, to);
@@ -467,14 +467,16 @@ void dispatch_columns(const Call& call, int64_t first_row, const Tensor& columns
 void gather(const Tensor& x, const Tensor& offset, const std::optional<Tensor>& mask, const Tensor& weight,
             const Ints& stride, const Ints& padding, const Ints& dilation, int64_t groups, int64_t deform_groups,
             int64_t first_row, const Tensor& columns) {
+  const Device device(x);
   const Call call(x, offset, mask, weight, geometry_of(x, weight, stride, padding, dilation, groups, deform_groups));
-  dispatch_columns(call, first_row, columns, nullptr);
+  dispatch_columns(device, call, first_row, columns, nullptr);
 }
 
 void scatter(const Tensor& x, const Tensor& offset, const std::optional<Tensor>& mask, const Tensor& weight,
              const Ints& stride, const Ints& padding, const Ints& dilation, int64_t groups, int64_t deform_groups,
              int64_t first_row, const Tensor& columns, const Tensor& grad_x, const Tensor& grad_offset,
              const Tensor& grad_mask) {
+  const Device device(x);
   const Call call(x, offset, mask, weight, geometry_of(x, weight, stride, padding, dilation, groups, deform_groups));
   const auto expect_like = [&](const char* name, const Tensor& grad, const Tensor& like, ScalarType type, bool dense) {
     expect(name, grad, x, {like.size(0), like.size(1), like.size(2), like.size(3)});
@@ -484,7 +486,7 @@ void scatter(const Tensor& x, const Tensor& offset, const std::optional<Tensor>&
   expect_like("grad_offset", grad_offset, offset, offset.scalar_type(), grad_offset.is_contiguous());
   if (mask) expect_like("grad_mask", grad_mask, *mask, mask->scalar_type(), grad_mask.is_contiguous());
   const Targets to = targets_of(call, grad_x, grad_offset, grad_mask);
-  dispatch_columns(call, first_row, columns, &to);
+  dispatch_columns(device, call, first_row, columns, &to);
 }
 
 }  // namespace
