@@ -49,6 +49,8 @@ void check(cudaError_t error, const char* what) {
 // memory often has room for only two.
 template <typename Kernel>
 constexpr int kResident = VSR_AMPERE ? 0 : 2;
+template <typename Math, int kOutputs, int kWidth, int kVector>  // small tiles are for few blocks
+constexpr int kResident<Forward<Math, 32, kOutputs, kWidth, kVector>> = 2;
 template <typename Math, int kWidth, int kVector>
 constexpr int kResident<DataGradient<Math, kWidth, kVector>> = VSR_AMPERE ? 3 : 2;
 template <typename Math, int kWidth, int kVector>
