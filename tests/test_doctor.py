@@ -46,7 +46,9 @@ def run(capsys: pytest.CaptureFixture[str]) -> tuple[int, dict[str, Any], dict[s
 
 def test_every_op_with_a_compiled_kernel_has_a_case() -> None:
     compiled = re.findall(r'm\.impl\("(\w+)"', "".join(path.read_text() for path in (ROOT / "csrc").glob("*.c*")))
-    assert {case.op for case in doctor.cases(torch.device("cpu"))} == {op.removesuffix("_cuda") for op in compiled}
+    in_the_trial = {"deform_gather", "deform_scatter"}  # the parts of the column kernel, which only GPUs have
+    with_a_case = {case.op for case in doctor.cases(torch.device("cpu"))}
+    assert with_a_case | in_the_trial == {op.removesuffix("_cuda") for op in compiled}
 
 
 @pytest.mark.parametrize("number", range(len(doctor.cases(torch.device("cpu")))))
