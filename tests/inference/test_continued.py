@@ -17,6 +17,8 @@ NETWORKS = {
     "BasicVSRPlusPlus": {"mid_channels": 8, "num_blocks": 1},
     "IART": SWIN,
     "MIAVSR": SWIN,
+    "RecurrentLKVSR": {"num_feat": 16, "num_block": 1},
+    "GatedLKVSR": {"num_feat": 16, "num_block": 1},
 }
 
 

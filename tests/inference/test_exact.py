@@ -25,6 +25,8 @@ NETWORKS: list[dict[str, Any]] = [
     {"type": "IART", **TRANSFORMER},
     {"type": "MIAVSR", **TRANSFORMER},
     {"type": "RealViformer", **VIFORMER},
+    {"type": "RecurrentLKVSR", "num_feat": 16, "num_block": 1},
+    {"type": "GatedLKVSR", "num_feat": 16, "num_block": 1},
 ]
 
 

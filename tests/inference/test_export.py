@@ -28,7 +28,7 @@ VIEWS = "splits its batch into views, whose number torch.export cannot derive fr
 NO_DYNAMIC_SIZE = {"SpyNet": PYRAMID, "NAFSSR": LOCAL, "GuidedNAFSSR": LOCAL, "TOFlow": FLOW}
 NO_DYNAMIC_BATCH = {
     **dict.fromkeys(("BasicVSR", "BasicVSRPlusPlus", "IconVSR", "RealBasicVSRNet", "IART", "MIAVSR"), PAIRS),
-    "RecurrentLKVSR": PAIRS,
+    **dict.fromkeys(("RecurrentLKVSR", "GatedLKVSR"), PAIRS),
     **dict.fromkeys(("NAFNetSR", "NAFSSR", "GuidedNAFSSR"), VIEWS),
 }
 EXPORTED = [name for name in NAMES if not name.startswith("EDVR_")]  # those are MemoryEDVR with other arguments

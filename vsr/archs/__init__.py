@@ -20,6 +20,7 @@ if TYPE_CHECKING:  # for type checkers and editors; a test compares them with th
     from vsr.archs.fastdvdnet import FastDVDnet as FastDVDnet
     from vsr.archs.fmanet import FMANet as FMANet
     from vsr.archs.fsrcnn import FSRCNN as FSRCNN
+    from vsr.archs.gated_lkvsr import GatedLKVSR as GatedLKVSR
     from vsr.archs.guided_nafssr import GuidedNAFSSR as GuidedNAFSSR
     from vsr.archs.hat import HAT as HAT
     from vsr.archs.iart import IART as IART

@@ -15,6 +15,7 @@ from torch import Tensor
 from vsr.weights.detect_basicsr import duf, ecbsr, ridnet, toflow
 from vsr.weights.detect_clips import (
     fastdvdnet,
+    gated_lkvsr,
     iart,
     lkvsr,
     miavsr,
@@ -303,6 +304,7 @@ _FAMILIES: tuple[tuple[tuple[str, ...], Callable[[Shapes, Assumed], dict[str, An
     ((r"implicit_warp\.", r"swin_backbone\."), iart),
     ((r"patch_align\.",), miavsr),
     ((r"fusion\.weight", r"subpixels\."), lkvsr),
+    ((r"backward_gate\.", r"subpixels\."), gated_lkvsr),
     ((r"backward_trunk\.0\.", r"subpixels\."), recurrent_lkvsr),
     ((r"temp1\.inc\.convblock\.", r"temp2\.outc\."), fastdvdnet),
     ((r"feat_extract\.rbr_", r"forward_net\."), nanovsr),

@@ -92,6 +92,11 @@ def recurrent_lkvsr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
     }
 
 
+def gated_lkvsr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
+    num_decoder_block = count(shapes, r"decoder\.(\d+)\.") - 1  # its first layer is a convolution
+    return recurrent_lkvsr(shapes, assume) | {"type": "GatedLKVSR", "num_decoder_block": num_decoder_block}
+
+
 def nanovsr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
     del assume  # its tensors determine everything
     last_step = root(shapes["upsample2.conv.weight"][0] // 32, "upsample2.conv.weight: channels / 32")

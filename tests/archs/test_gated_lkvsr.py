@@ -1,0 +1,68 @@
+"""GatedLKVSR: it starts at bicubic enlargement and at the plain flow, and its gates and its correction take effect."""
+
+import pytest
+import skimage.data
+import torch
+import torch.nn.functional as F
+
+import vsr
+from vsr.archs.gated_lkvsr import CorrectedFlow
+from vsr.archs.recurrent_lkvsr import pyramid_flow
+
+
+def small(**arguments):
+    torch.manual_seed(0)
+    return vsr.build_network({"type": "GatedLKVSR", "num_feat": 16, "num_block": 1, **arguments}).eval()
+
+
+def frames_that_reach(network, frame):
+    clip = torch.rand(1, 4, 3, 12, 12, requires_grad=True)
+    (slope,) = torch.autograd.grad(network(clip)[:, frame].square().sum(), clip)
+    return [number for number, of_frame in enumerate(slope[0]) if of_frame.any()]
+
+
+@pytest.mark.parametrize("size", [(1, 3, 1, 1), (2, 3, 2, 9), (3, 3, 13, 7)])
+def test_without_its_last_layer_it_is_bicubic_enlargement_at_any_size_and_length(size):
+    network, clip = small(scale=3), torch.rand(size)
+    for parameter in network.subpixels.parameters():
+        parameter.data.zero_()
+    torch.testing.assert_close(network(clip[None])[0], F.interpolate(clip, scale_factor=3, mode="bicubic"))
+
+
+@pytest.mark.parametrize("frame", [0, 3])
+def test_the_first_and_the_last_output_depend_on_all_frames(frame):
+    assert frames_that_reach(small(), frame) == [0, 1, 2, 3]
+
+
+@pytest.mark.parametrize(("gate", "frame", "reached_by"), [("backward_gate", 0, [0, 1]), ("forward_gate", 3, [2, 3])])
+def test_a_closed_gate_leaves_only_the_picture_of_the_next_frame(gate, frame, reached_by):
+    network = small()
+    getattr(network, gate).conv2.bias.data.fill_(-1000)
+    assert frames_that_reach(network, frame) == reached_by
+
+
+def test_the_flow_starts_at_that_of_lucas_and_kanade_and_adds_its_correction():
+    photo = torch.from_numpy(skimage.data.chelsea()).float().mean(2)[None, None] / 255
+    reference, other = (F.avg_pool2d(photo[..., :128, left : left + 128], 4) for left in (105, 100))
+    torch.manual_seed(0)
+    corrected, plain = CorrectedFlow(), pyramid_flow(reference, other)
+    torch.testing.assert_close(corrected(reference, other), plain, atol=0.01, rtol=0)
+    corrected.correction.bias.data[0] += 0.5
+    plain[:, 0] += 0.5
+    torch.testing.assert_close(corrected(reference, other), plain, atol=0.01, rtol=0)
+
+
+def test_half_precision_survives_the_strongest_edges_and_black_frames():
+    network, clips = small(), torch.zeros(2, 3, 3, 32, 32)
+    clips[0] = torch.rand(3, 1, 16, 16).round().repeat_interleave(2, -1).repeat_interleave(2, -2)
+    expected = network(clips)
+    torch.testing.assert_close(network.half()(clips.half()).float(), expected, atol=0.01, rtol=0)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [({"num_feat": 24}, "num_feat: expected a multiple of 16"), ({"num_decoder_block": -1}, "num_decoder_block: ")],
+)
+def test_impossible_sizes_are_refused(arguments, message):
+    with pytest.raises(ValueError, match=message):
+        small(**arguments)
