@@ -15,9 +15,8 @@ struct Slice {
   VSR_DEVICE Tile tile(const Tiling& tiling, int32_t block) const {
     return tile_at(tiling, first_tile + block / tap_shares);
   }
-  // The block's chunks begin here with `share` 0, and end here with 1.
-  VSR_DEVICE int32_t chunks(const Problem& p, int32_t block, int share) const {
-    return share_begin(p.taps.value, tap_shares, block % tap_shares + share) * p.groups.value * p.parts.value;
+  VSR_DEVICE ChunkRange chunks(const Problem& p, int32_t block) const {
+    return chunks_of_share(p, tap_shares, block % tap_shares);
   }
   template <typename Element>
   VSR_DEVICE Element* at(const Problem& p, const Pixel& pixel, const Chunk& chunk) const {
@@ -44,8 +43,8 @@ struct Gather {
     const Problem& p = a.in.problem;
     const Taps taps(shared, columns_shared(kWidth, a.in.offset_groups).taps, a.in.offset_groups);
     const Tile tile = a.slice.tile(a.in.tiling, index);
-    const int last = a.slice.chunks(p, index, 1);
-    for (int n = a.slice.chunks(p, index, 0); n < last; ++n) {
+    const auto [first, last] = a.slice.chunks(p, index);
+    for (int n = first; n < last; ++n) {
       const Chunk c = chunk_at(p, n);
       const auto put = [&](int i, int channel, const Vector<Element, kVector>& values) {
         const Pixel pixel = pixel_of(p.g, tile, i);
@@ -82,8 +81,8 @@ struct Scatter {
     float* columns = part<float>(shared, at.columns);
     const auto carry = [&](int n) { return part<Shift>(shared, n % 2 ? at.carry[1] : at.carry[0]); };
     const Tile tile = a.slice.tile(a.in.tiling, index);
-    const int last = a.slice.chunks(p, index, 1);
-    for (int n = a.slice.chunks(p, index, 0); n < last; ++n) {
+    const auto [first, last] = a.slice.chunks(p, index);
+    for (int n = first; n < last; ++n) {
       const Chunk c = chunk_at(p, n);
       const auto put = [&](const Pixel& pixel, int channel, const Tap& tap, const Vector<Element, kVector>(&v)[4]) {
         store_at_once(a.slice.template at<Element>(p, pixel, c) + channel, blend<Math>(tap, v));

@@ -387,4 +387,16 @@ VSR_HD int32_t share_begin(int32_t n, int32_t shares, int32_t s) {
   return n / shares * s + (s < n % shares ? s : n % shares);
 }
 
+struct ChunkRange {
+  int32_t first, last;  // `last` is the first of the next share
+};
+
+// The chunks of one share of the taps.
+VSR_HD ChunkRange chunks_of_share(const Problem& p, int32_t tap_shares, int32_t share) {
+  const int32_t in_tap = p.groups.value * p.parts.value;
+  const int32_t first_tap = share_begin(p.taps.value, tap_shares, share);
+  const int32_t last_tap = share_begin(p.taps.value, tap_shares, share + 1);
+  return {first_tap * in_tap, last_tap * in_tap};
+}
+
 }  // namespace vsr::cuda

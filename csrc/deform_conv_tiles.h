@@ -122,9 +122,7 @@ struct DataGradient {
     float* columns = part<float>(shared, at.columns);
     const int share = index % a.tap_shares;
     const Tile tile = tile_at(a.in.tiling, index / a.tap_shares);
-    const int in_tap = p.groups.value * p.parts.value;  // chunks of a tap
-    const int first = share_begin(p.taps.value, a.tap_shares, share) * in_tap;
-    const int last = share_begin(p.taps.value, a.tap_shares, share + 1) * in_tap;
+    const auto [first, last] = chunks_of_share(p, a.tap_shares, share);
     const auto carry = [&](int n) { return part<Shift>(shared, n % 2 ? at.carry[1] : at.carry[0]); };
 
     for (int n = first; n < last; ++n) {
