@@ -1,4 +1,6 @@
-"""GatedLKVSR: it starts at bicubic enlargement and at the plain flow, and its gates and its correction take effect."""
+"""GatedLKVSR: it starts at bicubic enlargement and at the plain flow, and its gates and its symmetry take effect."""
+
+import copy
 
 import pytest
 import skimage.data
@@ -8,6 +10,8 @@ import torch.nn.functional as F
 import vsr
 from vsr.archs.gated_lkvsr import CorrectedFlow
 from vsr.archs.recurrent_lkvsr import pyramid_flow
+from vsr.ops import accelerated
+from vsr.optim.muon import Muon
 
 
 def small(**arguments):
@@ -50,6 +54,25 @@ def test_the_flow_starts_at_that_of_lucas_and_kanade_and_adds_its_correction():
     corrected.correction.bias.data[0] += 0.5
     plain[:, 0] += 0.5
     torch.testing.assert_close(corrected(reference, other), plain, atol=0.01, rtol=0)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "turns_along"), [({}, True), ({"scale": 3, "num_in_ch": 1}, True), ({"symmetric": False}, False)]
+)
+def test_after_training_a_turned_clip_gives_the_turned_result(arguments, turns_along):
+    network = copy.deepcopy(small(**arguments)).train()  # a copy must get its hooks anew
+    photo = torch.from_numpy(skimage.data.chelsea()).permute(2, 0, 1)[: network.num_in_ch] / 255
+    clip = torch.stack([F.avg_pool2d(photo[:, 3 * i :, 5 * i :][:, 100:164, 100:228], 4) for i in range(3)])[None]
+    trained = accelerated(network)
+    optimizer = Muon(params=[{"params": list(network.named_parameters())}], lr=0.02)
+    for _ in range(3):
+        optimizer.zero_grad()
+        restored = trained(clip)
+        F.mse_loss(restored, torch.rand_like(restored)).backward()
+        optimizer.step()
+
+    for turn in (lambda x: x.flip(-1), lambda x: x.mT):  # they combine to all flips and rotations
+        assert torch.allclose(network(turn(clip)), turn(network(clip)), atol=1e-4) == turns_along
 
 
 def test_half_precision_survives_the_strongest_edges_and_black_frames():
