@@ -55,6 +55,7 @@ FAMILIES = {
     "train/MIAVSR/miavsr_reds": r"(train|test)/MIAVSR/miavsr_(nomask_reds|reds4)",  # with a loss of its masks
     "train/NanoVSR/nanovsr_vimeo90k": r"(train|test)/NanoVSR/\w+",  # batch norms
     "train/RecurrentLKVSR/recurrent_lkvsr_x4": "",  # a mixture of sets, and phases
+    "train/GatedLKVSR/gated_lkvsr_x4": "",  # hooks on the gradients
     "train/RecurrentLKVSR/recurrent_lkvsr_x4_one_frame": "",  # a clip network on windows of one frame
     "train/FastDVDnet/fastdvdnet_davis": r"test/FastDVDnet/\w+|demo/fastdvdnet_bunny",  # an extra input
     "train/TSPANv2/tspanv2_x1_reds": r"train/TSPANv2/\w+",
@@ -110,6 +111,7 @@ SLOW_RUNS = {  # seconds each
     "options/train/GuidedNAFSSR/guided_nafssr_x4.yml",
     "options/train/HAT/hat_x4_df2k.yml",
     "options/train/IART/iart_n16_reds.yml",
+    "options/train/GatedLKVSR/gated_lkvsr_x4.yml",
     "options/train/MIAVSR/miavsr_reds.yml",
     "options/train/MemoryEDVR/train1/pixwise.yml",
     "options/train/MemoryPrediction/resnet_pixsim_1by1_flat2d_stride2_humaneva.yml",
@@ -200,6 +202,7 @@ def test_the_parameter_counts_equal_those_of_the_official_classes() -> None:
         "ConvLSTM",
         "SimVP",
         "RecurrentLKVSR",
+        "GatedLKVSR",
         "GuidedNAFSSR",
         *(name for name in COUNTS if COUNTS[name] is memory_edvr),
     }
@@ -322,10 +325,12 @@ def reduced(options: Options) -> list[str]:
         overrides.append("network_g.window_size=[3, 4, 4]")
     if options.network_g.type == "RealViformer":
         overrides += ["network_g.num_feat=16", "network_g.num_blocks=[1, 1, 1, 1]", "network_g.squeeze_factor=[4]"]
-    if options.network_g.type == "RecurrentLKVSR":
+    if options.network_g.type in ("RecurrentLKVSR", "GatedLKVSR"):
         frames = min(2, options.datasets["train"].schedule["long"].num_frame)
         phase = {"from_step": 2, "num_frame": frames, "gt_size": 16, "batch_size_per_gpu": 1}
         overrides += ["network_g.num_feat=16", f"datasets.train.schedule.long={phase}"]
+    if options.network_g.type == "GatedLKVSR":
+        overrides.append("datasets.train.schedule.longer=null")
     if options.network_g.type.endswith("Local"):
         overrides.append("network_g.train_size=[1, 3, 32, 32]")
     overrides += [f"datasets.{key}.num_worker_per_gpu=0" for key in options.datasets]

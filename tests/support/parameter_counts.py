@@ -132,6 +132,14 @@ def recurrent_lkvsr(a: Arguments) -> int:
     return conv(6 + c, c) + conv(6 + 2 * c, c) + 4 * a["num_block"] * conv(c, c) + conv(c, 3 * a.get("scale", 4) ** 2)
 
 
+def gated_lkvsr(a: Arguments) -> int:
+    c = a["num_feat"]
+    flow = trunk(9, 32, 1) + conv(32, 2)
+    gates = 2 * (conv(6, 16) + conv(16, c))
+    branches = trunk(6 + c, c, a["num_block"]) + trunk(6 + 2 * c, c, a["num_block"])
+    return flow + gates + branches + trunk(2 * c, c, a["num_decoder_block"]) + conv(c, 3 * a.get("scale", 4) ** 2)
+
+
 def naf_block(c: int) -> int:
     depthwise = 2 * c * 9 + 2 * c
     attention = conv(c, c, 1)
@@ -472,6 +480,7 @@ COUNTS: dict[str, Callable[[Arguments], int]] = {
     "NAFSSR": nafssr,
     "NanoVSR": nanovsr,
     "RecurrentLKVSR": recurrent_lkvsr,
+    "GatedLKVSR": gated_lkvsr,
     "RCAN": rcan,
     "RRDBNet": rrdbnet,
     "RealBasicVSRNet": realbasicvsr,
