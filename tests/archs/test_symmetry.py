@@ -111,3 +111,9 @@ def test_a_frozen_copy_gets_its_hooks_when_it_trains_again():
     keep_symmetric(layer.requires_grad_())
     train(layer, 1)
     torch.testing.assert_close(layer.weight, layer.weight.mT.flip(-1))
+
+
+@pytest.mark.parametrize("layer", [nn.Conv2d(5, 4, 3), nn.Conv2d(4, 8, 3), nn.Conv2d(4, 4, 3, groups=2)])
+def test_a_layer_with_other_channels_is_refused(layer):
+    with pytest.raises(ValueError, match="expected a convolution from 4 to 4 channels without groups, got Conv2d"):
+        make_symmetric(layer, [Places(2), Vectors(2)], [Places(4, 2)])

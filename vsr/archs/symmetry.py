@@ -80,6 +80,15 @@ def symmetric_part(x: Tensor, inputs: Layout, outputs: Layout) -> Tensor:
     return x
 
 
+def check_layouts(layer: nn.Conv2d, inputs: Layout, outputs: Layout) -> None:
+    channels_in, channels_out = (sum(part.channels for part in layout) for layout in (inputs, outputs))
+    if layer.weight.shape[:2] != (channels_out, channels_in):
+        raise ValueError(
+            f"make_symmetric: expected a convolution from {channels_in} to {channels_out} channels without groups, "
+            f"got {layer}. Pass layouts that describe its channels."
+        )
+
+
 def make_symmetric(layers: nn.Module, inputs: Layout, outputs: Layout) -> None:
     """Give new convolutions symmetric weights and symmetric gradients.
 
@@ -87,9 +96,13 @@ def make_symmetric(layers: nn.Module, inputs: Layout, outputs: Layout) -> None:
         layers: A convolution, or a module that runs several one after another.
         inputs: The channels that the first convolution gets.
         outputs: The channels that each convolution returns.
+
+    Raises:
+        ValueError: A convolution has other channels.
     """
     for layer in layers.modules():
         if isinstance(layer, nn.Conv2d):
+            check_layouts(layer, inputs, outputs)
             vars(layer)["layouts"] = inputs, outputs
             for parameter in layer.parameters():
                 # The mean of eight random values is smaller than they are, by this factor.
@@ -107,7 +120,9 @@ def keep_symmetric(network: nn.Module) -> None:
         return
     for layer in network.modules():
         if layouts := vars(layer).get("layouts"):
-            hook = unserializable_hook(partial(symmetric_part, inputs=layouts[0], outputs=layouts[1]))
+            inputs, outputs = layouts
+            hook = partial(symmetric_part, inputs=inputs, outputs=outputs)
+            unserializable_hook(hook)  # or torch.save would warn that it drops the hook
             for parameter in layer.parameters():
                 if parameter.requires_grad and parameter not in _HOOKED:
                     _HOOKED[parameter] = parameter.register_hook(hook)
