@@ -33,7 +33,7 @@ def mirrored_square(x: Tensor, mirror: Mirror, rows: int, columns: int) -> Tenso
 
 @dataclass(frozen=True)
 class Places:
-    """Channels that stand for squares of side x side places within a pixel, in the order of ``F.pixel_shuffle``.
+    """Channels that represent squares of side x side places within a pixel, in the order of ``F.pixel_shuffle``.
 
     With a side of 1 they are plain values, such as colours.
     """
