@@ -1,5 +1,5 @@
-# GatedLKVSR, x4, from scratch on DAVIS and on pans over photos; for eight hours of one CPU core.
-# Batch: 10, 1 process x 10
+# GatedLKVSR, x4, from scratch on DAVIS and on pans over photos; for four hours of two slow CPU cores.
+# Batch: 12, 2 processes x 6
 # Before: none
 # Expected: no published results
 # Loss: logarithm of the MSE of each clip
@@ -36,11 +36,11 @@ datasets:
         num_frame: 5
         gt_size: 96
         cache_data: true
-    batch_size_per_gpu: 10
+    batch_size_per_gpu: 6
     num_worker_per_gpu: 0
     schedule: # many short clips teach most; only long ones teach the network to collect detail over many frames
-      long: {from_step: 9001, num_frame: 12, gt_size: 112, batch_size_per_gpu: 4}
-      longer: {from_step: 13701, num_frame: 20, gt_size: 112, batch_size_per_gpu: 3}
+      long: {from_step: 2801, num_frame: 12, gt_size: 112, batch_size_per_gpu: 2}
+      longer: {from_step: 4801, num_frame: 20, gt_size: 112, batch_size_per_gpu: 2}
   val:
     name: DAVIS_aside
     type: VideoRecurrentTestDataset
@@ -62,13 +62,13 @@ network_g:
   num_decoder_block: 3
 
 train:
-  total_iter: 15000
-  warmup_iter: 200
-  reference_batch: 10
+  total_iter: 5200
+  warmup_iter: 100
+  reference_batch: 12
   losses:
     pixel: {type: PSNRLoss, eps: 1e-4}
-  optim_g: {type: Muon, lr: 2e-3, weight_decay: 0.2}
-  scheduler: {type: LinearLR, total_iter: 15000}
+  optim_g: {type: Muon, lr: 2.5e-3, weight_decay: 0.35}
+  scheduler: {type: LinearLR, total_iter: 5200}
 
 val: # only after the last step, so the best weights are the last ones
   compare_bicubic: true
@@ -78,4 +78,4 @@ val: # only after the last step, so the best weights are the last ones
 
 logger:
   print_freq: 50
-  save_checkpoint_freq: 250
+  save_checkpoint_freq: 200
