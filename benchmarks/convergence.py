@@ -30,21 +30,16 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
-from unittest import mock
 
 import av
 import cv2
 import numpy as np
 import skimage.data
 import torch
-import yaml
 from matplotlib.figure import Figure
 from matplotlib.ticker import LogLocator
+from processor_time import timed_training
 
-import vsr
-from vsr.engine.train import train
-from vsr.models.restoration import RestorationModel
-from vsr.runs.folder import read_log
 from vsr.utils.files import atomic_write
 from vsr.weights.find import find_weights
 
@@ -209,7 +204,7 @@ class Run:
         return f"{self.network}|{self.method}|{self.steps}|{self.rate:.3g}|{self.seed}|{self.measured_on}"
 
 
-def option_file(run: Run, material: Path, folder: Path, flow_weights: str) -> dict[str, Any]:
+def option_file(run: Run, material: Path, flow_weights: str) -> dict[str, Any]:
     task = TASKS[run.network]
     method = METHODS[run.method]
     kind = "photos" if task.options["model_type"] == "ImageModel" else "clips"
@@ -223,10 +218,8 @@ def option_file(run: Run, material: Path, folder: Path, flow_weights: str) -> di
         datasets["val"] = {**task.measured_set, **loading, "dataroot_gt": str(material / run.measured_on / kind)}
     options = {
         **task.options,
-        "name": "run",
         "manual_seed": run.seed,
         "datasets": datasets,
-        "path": {"experiments_root": str(folder)},
         "train": {
             "total_iter": RECIPE_STEPS,
             "fraction": run.steps / RECIPE_STEPS,
@@ -246,36 +239,8 @@ def option_file(run: Run, material: Path, folder: Path, flow_weights: str) -> di
 
 def carry_out(run: Run, material: Path, flow_weights: str) -> dict[str, float | None]:
     """Train, and return the processor seconds of the steps and the PSNR; that is None if the run has diverged."""
-    seconds = 0.0
-    last_end = None
-    last_shape = None
-    train_step = RestorationModel.train_step
-
-    def timed_step(model: RestorationModel, batches: list[Any], step: int) -> Any:
-        nonlocal seconds, last_end, last_shape
-        began = time.process_time()
-        terms = train_step(model, batches, step)
-        if batches[0]["lq"].shape == last_shape:
-            began = last_end  # count the reading of the samples, but not the building of a stage's data set
-        last_end = time.process_time()
-        last_shape = batches[0]["lq"].shape
-        seconds += last_end - began
-        return terms
-
-    with tempfile.TemporaryDirectory() as folder:
-        file = Path(folder) / "options.yml"
-        file.write_text(yaml.safe_dump(option_file(run, material, Path(folder), flow_weights)), encoding="utf-8")
-        with (
-            mock.patch.object(RestorationModel, "train_step", timed_step),
-            mock.patch("vsr.engine.building.try_largest"),  # its steps are no training
-        ):
-            try:
-                train(vsr.load_options(file))
-            except RuntimeError as error:
-                if "not finite" not in str(error):
-                    raise
-        values = [entry["psnr"] for entry in read_log(Path(folder) / "run" / "log.jsonl") if "val" in entry]
-    return {"seconds": seconds, "psnr": values[-1] if values else None}
+    trained = timed_training(option_file(run, material, flow_weights))
+    return {"seconds": trained.seconds, "psnr": trained.validation.get("psnr")}
 
 
 # ---------------------------------------------------------------- the study

@@ -83,7 +83,7 @@ def rows(folder: Path) -> list[Row]:
     import yaml
 
     from vsr import load_options
-    from vsr.prepare.recipe.option_file import _stages
+    from vsr.prepare.recipe.option_file import degradations_for
 
     def pairs(kind: str) -> dict[str, Any]:
         return {"dataroot_gt": str(folder / kind / "gt"), "dataroot_lq": str(folder / kind / "lq"), "gt_size": 256}
@@ -108,7 +108,7 @@ def rows(folder: Path) -> list[Row]:
             "frames": [0, 29],
             "num_frame": frames,
             "gt_size": 256,
-            "degradations": [yaml.safe_load(stage) for stage in _stages(task, video=True)],
+            "degradations": [yaml.safe_load(stage) for stage in degradations_for(task, video=True)],
         }
         found.append(Row(f"new, {task}, {frames} frames", section, scale, 90 // frames))
     return found

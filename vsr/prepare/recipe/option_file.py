@@ -326,7 +326,7 @@ def _datasets(split: Split, types: _Types, sizes: Sizes, task: str, device: torc
     yield from _entries(train, _NOTES)
     if split.train.scale is None:
         yield "    degradations: &damage # make LQ from GT; adapt them to the material that you want to restore"
-        yield from (f"      - {stage}" for stage in _stages(task, video=has_frames))
+        yield from (f"      - {stage}" for stage in degradations_for(task, video=has_frames))
     yield "  val:"
     yield from _entries(val, {})
     if split.val.scale is None:
@@ -340,8 +340,8 @@ def _entries(section: Mapping[str, Any], notes: Mapping[str, str]) -> Iterator[s
             yield f"    {name}: {_flow(value)}{note}"
 
 
-def _stages(task: str, *, video: bool) -> list[str]:
-    """Return the degradations of a task."""
+def degradations_for(task: str, *, video: bool) -> list[str]:
+    """Return the degradations of a task, each stage as a line of YAML."""
     if task == "denoise":
         return ["{type: Noise, noise_range: [2, 30], poisson_scale_range: [0.05, 2]}"]
     if task == "deblur":
