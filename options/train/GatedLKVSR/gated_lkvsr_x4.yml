@@ -1,5 +1,5 @@
 # GatedLKVSR, x4, from scratch on DAVIS and on pans over photos; for four hours of two slow CPU cores.
-# Batch: 12, 2 processes x 6
+# Batch: 12, 2 processes x 6: torchrun --standalone --nproc_per_node=2 train.py -opt THIS
 # Before: none
 # Expected: no published results
 # Loss: logarithm of the MSE of each clip
