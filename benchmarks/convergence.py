@@ -39,6 +39,7 @@ import torch
 from matplotlib.figure import Figure
 from matplotlib.ticker import LogLocator
 from processor_time import timed_training
+from rate_search import best_exponent, next_exponent
 
 from vsr.utils.files import atomic_write
 from vsr.weights.find import find_weights
@@ -316,20 +317,6 @@ class Study:
         runs = [self.result(Run(self.network, method, steps, rate, seed, "test"), seconds) for seed in seeds]
         rows[str(multiple)] = {"steps": steps, "rate": rate, "enclosed": enclosed, "runs": runs}
         self.save()
-
-
-def best_exponent(scores: dict[int, float]) -> int:
-    return max(scores, key=lambda exponent: (scores[exponent], -exponent))  # if all have diverged, the lowest
-
-
-def next_exponent(scores: dict[int, float]) -> int:
-    """Return the next rate to try: beside those so far, on the side that is nearer to the best one."""
-    if not scores:
-        return 0
-    best = best_exponent(scores)
-    if max(scores) - best < best - min(scores):
-        return max(scores) + 1
-    return min(scores) - 1
 
 
 # ---------------------------------------------------------------- table and plot

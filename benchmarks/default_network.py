@@ -10,7 +10,6 @@ loss, optimiser and schedule are those that the command writes, and so is EDVR.
 """
 
 import argparse
-import hashlib
 import itertools
 import json
 import logging
@@ -27,11 +26,13 @@ import av
 import torch
 import yaml
 from processor_time import timed_training
+from rate_search import best_exponent, next_exponent
 
 from vsr.interfaces import spec_of
 from vsr.media.images import Frame, read_image, write_image
 from vsr.prepare.recipe.network import Sizes
 from vsr.prepare.recipe.option_file import SCALES, degradations_for
+from vsr.runs.origin import digest_of
 from vsr.utils.files import atomic_write
 from vsr.utils.resize import imresize
 from vsr.weights.load import build_network
@@ -189,7 +190,7 @@ def option_file(run: Run, output: Path) -> dict[str, Any]:
 def result_of(run: Run, output: Path) -> Result:
     """Train, unless an earlier call has stored the result of the same options."""
     options = option_file(run, output)
-    file = output / "runs" / f"{hashlib.sha256(repr(options).encode()).hexdigest()[:16]}.json"
+    file = output / "runs" / f"{digest_of(options)}.json"
     if not file.exists():
         seconds, validation = timed_training(options)
         result = Result(seconds, validation.get("psnr"))
@@ -198,11 +199,11 @@ def result_of(run: Run, output: Path) -> Result:
             json.dump({**vars(run), **result._asdict()}, stored)
         print(run, result, flush=True)
     values = json.loads(file.read_text(encoding="utf-8"))
-    return Result(values["seconds"], values.get("psnr"))
+    return Result(values["seconds"], values["psnr"])
 
 
 def step_seconds(network: str, given: argparse.Namespace) -> float:
-    """Return the processor time of a step. A first, very short run pays for the imports, and sizes the second."""
+    """Return the processor time of a step. The first run pays for the imports, and the second sizes the third."""
     timed = partial(Run, task=given.task, network=network, rate=FIRST_RATE / 10)
     result_of(timed(steps=2), given.output)
     rough = result_of(timed(steps=4), given.output).seconds / 4
@@ -213,21 +214,23 @@ def step_seconds(network: str, given: argparse.Namespace) -> float:
 # ---------------------------------------------------------------- tuning and race
 
 
+def rate_at(exponent: int) -> float:
+    return FIRST_RATE * RATE_FACTOR**exponent
+
+
 def tuned(network: str, given: argparse.Namespace) -> str:
     """Try rates until the best one has a worse one on either side; return a row of the table."""
     steps = max(1, round(60 * given.minutes * TUNING_SHARE / step_seconds(network, given)))
-    scores: dict[float, float] = {}
-    rate = FIRST_RATE
+    scores: dict[int, float] = {}  # by the exponent of RATE_FACTOR
     for _ in range(MOST_RATES):
-        run = Run(task=given.task, network=network, steps=steps, rate=rate, measured_on="tune")
+        exponent = next_exponent(scores)
+        run = Run(task=given.task, network=network, steps=steps, rate=rate_at(exponent), measured_on="tune")
         psnr = result_of(run, given.output).psnr
-        scores[rate] = -float("inf") if psnr is None else psnr
-        best = max(sorted(scores), key=scores.__getitem__)
-        if min(scores) < best < max(scores):
+        scores[exponent] = -float("inf") if psnr is None else psnr
+        if min(scores) < best_exponent(scores) < max(scores):
             break
-        rate = best / RATE_FACTOR if best == min(scores) else best * RATE_FACTOR
-    chosen = min(rate for rate, score in scores.items() if score >= scores[best] - TIE)
-    tried = "; ".join(f"{rate:.2g}: {scores[rate]:.2f}" for rate in sorted(scores))
+    chosen = rate_at(min(exponent for exponent, score in scores.items() if score >= max(scores.values()) - TIE))
+    tried = "; ".join(f"{rate_at(exponent):.2g}: {scores[exponent]:.2f}" for exponent in sorted(scores))
     return row(network, steps, f"{chosen:.2g}", tried)
 
 
