@@ -96,7 +96,7 @@ CATALOG["clean video, x4"] = [
     Entry("RecurrentLKVSR: [trains on a CPU](vid4.md)", "train/RecurrentLKVSR/recurrent_lkvsr_x4",
         checked="trained from scratch, and measured on Vid4"),
     Entry("GatedLKVSR: [its successor](vid4.md#4-try-the-successor)", "train/GatedLKVSR/gated_lkvsr_x4",
-        checked="beats RecurrentLKVSR in a training of ten minutes; not measured on Vid4"),
+        checked="trained from scratch, and measured on Vid4"),
     Entry("EDVR-M [with a memory](memory-edvr.md)", "train/MemoryEDVR/pixpatch_pcd",
         checked="in a small network, the memory gains less than a flow does, and adds nothing to it"),
     Entry("DUF, 52 layers: for blurred and subsampled frames", weights="duf_x4_52l", network={"type": "DUF"}),

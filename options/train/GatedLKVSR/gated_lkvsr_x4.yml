@@ -1,7 +1,7 @@
-# GatedLKVSR, x4, from scratch on DAVIS and on pans over photos; for four hours of two slow CPU cores.
+# GatedLKVSR, x4, from scratch on DAVIS and on pans over photos; for three hours of two slow CPU cores.
 # Batch: 12, 2 processes x 6: torchrun --standalone --nproc_per_node=2 train.py -opt THIS
 # Before: none
-# Expected: no published results
+# Expected: no published results; benchmarks/RESULTS.md has ours on Vid4
 # Loss: logarithm of the MSE of each clip
 # GPU-hours: not published
 # Data: DAVIS, Urban100, BSD100 and Vid4: docs/vid4.md
