@@ -4,11 +4,13 @@ golden/openstl.json has the tensors of its classes, and openstl.npz their output
 four frames after three, and ConvLSTM's training loss if it reads the true frames that READS_TRUTH marks.
 """
 
+import copy
 import json
 
 import numpy as np
 import pytest
 import torch
+import torch.nn.functional as F
 from golden import recipe
 from kit import ROOT
 
@@ -70,3 +72,28 @@ def test_the_loss_of_convlstms_recipe_is_that_of_openstl(tmp_path):
 def test_an_argument_that_cannot_work_is_named(name, argument, value):
     with pytest.raises(ValueError, match=f"{argument}: expected"):
         vsr.build_network({"type": name, argument: value})
+
+
+@pytest.mark.parametrize(
+    ("arguments", "turns_along"),
+    [({"symmetric": True}, True), ({"symmetric": True, "patch_size": 1}, True), ({}, False)],
+)
+def test_a_trained_symmetric_convlstm_predicts_the_turned_frames_of_a_turned_sequence(arguments, turns_along):
+    torch.manual_seed(0)
+    network = vsr.build_network({**CONVLSTM, "num_hidden": [16, 32], **arguments})
+    network = copy.deepcopy(network)  # a copy must get its hooks anew
+    given, following = FRAMES[:, :3], FRAMES[:, 3:5]
+    optimizer = torch.optim.SGD(network.parameters(), lr=1)
+    for _ in range(3):
+        optimizer.zero_grad()
+        F.mse_loss(network(given, frames_ahead=2), following).backward()
+        optimizer.step()
+
+    predicted = network(given, frames_ahead=2)
+    for turn in (lambda x: x.flip(-1), lambda x: x.mT):  # they combine to all flips and rotations
+        assert torch.allclose(network(turn(given), frames_ahead=2), turn(predicted), atol=1e-5) == turns_along
+
+
+def test_a_symmetric_convlstm_refuses_cells_whose_channels_form_no_squares():
+    with pytest.raises(ValueError, match="num_hidden: expected multiples of 16"):
+        vsr.build_network({**CONVLSTM, "symmetric": True})

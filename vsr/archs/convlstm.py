@@ -14,10 +14,12 @@ from torch import Tensor, nn
 
 from vsr.archs.blocks import check_positive
 from vsr.archs.prediction_input import check_sequences
+from vsr.archs.symmetry import Layout, Patch, Places, keep_symmetric, make_symmetric
 from vsr.interfaces import Network
 from vsr.registry import NETWORKS
 
 State = tuple[Tensor, Tensor]  # the hidden state and the cell state, each (b, num_hidden, h, w)
+STATE_SIDE = 4  # in a symmetric cell, each STATE_SIDE^2 channels form a square, which a flip or rotation reorders
 
 
 class ConvLSTMCell(nn.Module):
@@ -25,6 +27,7 @@ class ConvLSTMCell(nn.Module):
 
     def __init__(self, into: int, num_hidden: int, filter_size: int) -> None:
         super().__init__()
+        self.num_hidden = num_hidden
         self.conv_x, self.conv_h = (
             nn.Sequential(nn.Conv2d(channels, 4 * num_hidden, filter_size, padding="same", bias=False))
             for channels in (into, num_hidden)
@@ -39,6 +42,18 @@ class ConvLSTMCell(nn.Module):
         return output_gate.sigmoid() * cell.tanh(), cell
 
 
+def tie_weights(cells: Sequence[ConvLSTMCell], conv_last: nn.Conv2d, patch: Patch) -> None:
+    """Make each convolution symmetric. The four gates of a cell are mirrored as its hidden state is."""
+    inputs: Layout = [patch]
+    for cell in cells:
+        hidden = [Places(cell.num_hidden, STATE_SIDE)]
+        gates = [Places(4 * cell.num_hidden, STATE_SIDE)]
+        make_symmetric(cell.conv_x, inputs, gates)
+        make_symmetric(cell.conv_h, hidden, gates)
+        inputs = hidden
+    make_symmetric(conv_last, inputs, [patch])
+
+
 @NETWORKS.register
 class ConvLSTM(Network):
     """Frame prediction by a stack of convolutional LSTM cells, which keep their states from frame to frame.
@@ -49,6 +64,8 @@ class ConvLSTM(Network):
         num_hidden: Channels of each cell.
         filter_size: Side of the kernels of the cells; odd.
         patch_size: Squares of this side become the channels of one position.
+        symmetric: Whether the network learns all flips and rotations of a sequence at once. It suits motion that
+            prefers no direction, and needs multiples of 16 in ``num_hidden``.
     """
 
     kind, temporal, scale = "prediction", "window", 1
@@ -62,19 +79,27 @@ class ConvLSTM(Network):
         num_hidden: Sequence[int] = (128, 128, 128, 128),
         filter_size: int = 5,
         patch_size: int = 4,
+        symmetric: bool = False,
     ) -> None:
         super().__init__()
         check_positive(num_in_ch=num_in_ch, input_size=input_size, filter_size=filter_size, patch_size=patch_size)
         check_positive(num_hidden=min(num_hidden, default=0))
         if filter_size % 2 == 0:
             raise ValueError(f"filter_size: expected an odd number, got {filter_size}.")
+        if symmetric and any(width % STATE_SIDE**2 for width in num_hidden):
+            raise ValueError(
+                f"num_hidden: expected multiples of {STATE_SIDE**2} for a symmetric network, got {list(num_hidden)}."
+            )
         self.num_in_ch = self.num_out_ch = num_in_ch
         self.num_frame = input_size
         self.size_multiple = self.min_size = self.patch_size = patch_size
         of_patch = patch_size**2 * num_in_ch
         widths = itertools.pairwise((of_patch, *num_hidden))
-        self.cell_list = nn.ModuleList(ConvLSTMCell(into, out, filter_size) for into, out in widths)
+        cells = [ConvLSTMCell(into, out, filter_size) for into, out in widths]
+        self.cell_list = nn.ModuleList(cells)
         self.conv_last = nn.Conv2d(num_hidden[-1], of_patch, 1, bias=False)
+        if symmetric:
+            tie_weights(cells, self.conv_last, Patch(of_patch, patch_size))
 
     def forward(
         self,
@@ -95,6 +120,7 @@ class ConvLSTM(Network):
             with_inputs: The result begins with the predictions of x[:, 1:].
         """
         check_sequences(self, x)
+        keep_symmetric(self)
         states: list[State | None] = [None] * len(self.cell_list)
         predicted: list[Tensor] = []
         for time in range(self.num_frame + frames_ahead - 1):
