@@ -3,10 +3,10 @@
 python benchmarks/default_network.py footage --davis DAVIS/JPEGImages/480p --film battle.webm     once; see RESULTS.md
 python benchmarks/default_network.py tune x4                     rates, in a quarter of the time; enter them in RATES
 python benchmarks/default_network.py race x4 --networks EDVR GatedLKVSR          two seeds on both kinds of footage
-python benchmarks/default_network.py race x4 --networks EDVR GatedLKVSR --minutes 40 --footage film --seeds 1
+python benchmarks/default_network.py race x4 --networks EDVR GatedLKVSR --minutes 40 --rate 1e-3 --seeds 1
 
 Each run takes one core. Its result is stored at once in the folder -o, and the same command continues. Degradations,
-loss, optimiser and schedule are those that the command writes, and so is EDVR.
+loss, optimiser and schedule are those that the command writes. So are the sizes of GatedLKVSR on a CPU.
 """
 
 import argparse
@@ -245,7 +245,7 @@ def race(given: argparse.Namespace, pool: ProcessPoolExecutor) -> list[str]:
     steps = {name: max(1, round(60 * given.minutes / time)) for name, time in zip(given.networks, times, strict=True)}
     started = {}
     for footage, network in itertools.product(given.footage, given.networks):
-        rate = RATES[given.task][network]
+        rate = given.rate or RATES[given.task][network]
         run = partial(Run, task=given.task, network=network, footage=footage, steps=steps[network], rate=rate)
         runs = [run(seed=seed, measured_on="test") for seed in range(given.seeds)]
         started[footage, network] = [pool.submit(result_of, each, given.output) for each in runs]
@@ -288,6 +288,7 @@ def parsed_arguments() -> argparse.Namespace:
         command.add_argument("--jobs", type=int, default=2, help="runs side by side")
     racing.add_argument("--footage", nargs="+", choices=("davis", "film"), default=["davis", "film"])
     racing.add_argument("--seeds", type=int, default=2)
+    racing.add_argument("--rate", type=float, help="for all networks, as longer runs want lower ones; default: RATES")
     given = parser.parse_args()
     if given.command != "footage":
         known = list(CANDIDATES[given.task])
@@ -295,7 +296,7 @@ def parsed_arguments() -> argparse.Namespace:
         if unknown := [name for name in given.networks if name not in known]:
             parser.error(f"--networks: expected some of {', '.join(known)}, got {', '.join(unknown)}.")
         untuned = [name for name in given.networks if name not in RATES.get(given.task, ())]
-        if given.command == "race" and untuned:
+        if given.command == "race" and untuned and not given.rate:
             parser.error(f"RATES: expected a rate for {', '.join(untuned)}. Enter what the command `tune` finds.")
         if not (given.output / "film").is_dir():
             parser.error(f"{given.output}: expected the clips, found none. Run the command `footage` first.")
