@@ -1,13 +1,14 @@
-"""train.fit_batch on simulated cards of different sizes, and Muon without a wait."""
+"""train.fit_batch and `vsr recipes new` on simulated cards of different sizes, and Muon without a wait."""
 
 import pytest
 import torch
-from kit import history
+from kit import history, write_frames
 from test_runs_on_gpu import waits_in_steps  # noqa: F401  (fixture)
 from tiny_networks import WindowNet
 
 from vsr import load_options
 from vsr.engine.train import train
+from vsr.prepare.recipe.option_file import write_recipe
 
 pytestmark = pytest.mark.cuda
 GIB = 2**30
@@ -44,6 +45,20 @@ def test_cards_of_4_and_24_gib_get_the_recipes_weights(gpu, tiny, tmp_path, monk
         weights = torch.load(runs / name / "models/net_g_2.pth", weights_only=True)
         torch.testing.assert_close(weights, expected, atol=1e-6, rtol=0)
         assert history(runs / name)[2]["grad_norm"] == pytest.approx(history(runs / "recipe")[2]["grad_norm"], 1e-4)
+
+
+def test_a_new_recipe_for_video_fits_its_batch_to_the_card(gpu, tmp_path, monkeypatch):
+    for seed in range(2):
+        write_frames(tmp_path / f"data/{seed}", 15, (256, 256), seed=seed)
+    file = tmp_path / "mine.yml"
+    batches = {}
+    for size in (2, 24):
+        monkeypatch.setattr(gpu, "capacity", size * GIB)
+        write_recipe(file, data=str(tmp_path / "data"), task="x4", device=torch.device("cuda", 0), force=True)
+        options = load_options(file)
+        assert (options.network_g.type, options.datasets["train"].dataset.args["num_frame"]) == ("GatedLKVSR", 15)
+        batches[size] = options.datasets["train"].batch_size_per_gpu
+    assert batches[2] < batches[24] == 4
 
 
 def test_muon_trains_and_resumes_without_waiting(tiny, tmp_path, waits_in_steps):  # noqa: F811

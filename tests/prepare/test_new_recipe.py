@@ -10,7 +10,7 @@ import numpy as np
 import pytest
 import torch
 from edited_film import BAR, HEIGHT, WIDTH, pan, with_bars
-from kit import validations
+from kit import ROOT, validations
 from videos import write_video
 
 from vsr import build_network
@@ -32,6 +32,7 @@ CPU = torch.device("cpu")
 IMAGE = {"type": "SRVGGNetCompact", "num_feat": 4, "num_conv": 1, "upscale": 2}
 WINDOW = {"type": "EDVR", "num_feat": 8, "num_frame": 3, "deformable_groups": 2, "scale": 2, "with_tsa": False}
 WINDOW |= {"num_extract_block": 1, "num_reconstruct_block": 1}
+CLIP = {"type": "RecurrentLKVSR", "num_feat": 16, "num_block": 1, "scale": 2}
 
 
 @pytest.fixture(autouse=True)
@@ -285,7 +286,27 @@ def test_each_task_has_a_network_and_degradations(task: str, kind: str) -> None:
     assert options.model_type == ("ImageModel" if kind == "photos" else "VideoModel")
     assert options.datasets["train"].degradations == options.datasets["val"].degradations != []
     assert not torch.equal(train[0]["lq"], train[0]["gt"])
-    assert options.network_g.args.get("flow_guided", False) == (kind == "frames")
+    for_photos, for_frames = ("MSRResNet", "GatedLKVSR") if task == "x3" else ("NAFNet", "EDVR")
+    assert options.network_g.type == (for_photos if kind == "photos" else for_frames)
+
+
+def test_a_gpu_gets_the_network_of_the_long_recipe_and_a_cpu_a_smaller_one() -> None:
+    on_cpu, on_gpu = (choosing.choose_network(4, photos=False, weights=None, on_cpu=cpu) for cpu in (True, False))
+    recipe = load_options(ROOT / "options/train/GatedLKVSR/gated_lkvsr_x4.yml").network_g
+    assert str(on_gpu.network) == str(build_network(recipe.as_option()))
+    assert on_cpu.network.num_feat < on_gpu.network.num_feat
+
+
+@pytest.mark.parametrize(
+    ("lengths", "start", "num_frame", "clips"),
+    [([4] * 5, None, 4, 4), ([4] * 5, CLIP, 2, 4), ([14], None, 4, 1), ([24, 3, 3], None, 5, 1)],
+    ids=["short clips", "fine-tuning", "one clip", "one clip and scraps"],
+)
+def test_a_sample_is_as_long_as_most_of_the_material_allows(lengths, start, num_frame, clips) -> None:
+    for seed, length in enumerate(lengths):
+        images(f"data/{seed}", pan(seed, length))
+    _, train, _ = new("data", start)
+    assert (len(train[0]["lq"]), len(train.clip_names)) == (num_frame, clips)
 
 
 @pytest.mark.slow

@@ -6,7 +6,7 @@
 # Loss: Charbonnier, summed over one process's batch. This factor has no effect on Muon.
 # GPU-hours: not measured
 # Data: vsr data prepare reds --root datasets/REDS
-# Network, optimiser and steps are those that `vsr recipes new` writes for clips. The rate is not tuned for this size.
+# Optimiser and steps are those that `vsr recipes new` writes for a GPU. The rate is not tuned for this size.
 base: edvr_m_x4_reds_wotsa.yml
 name: EDVR_M_x4_REDS_guided
 

@@ -27,18 +27,6 @@ WORKER_MEMORY = 2**30  # bytes that a worker may take
 SHARED_MEMORY = "/dev/shm"  # through which workers hand over their batches
 
 
-class Chosen(NamedTuple):
-    """A network with its option, and its checkpoint for path.pretrain_network_g, if any."""
-
-    network: nn.Module
-    option: dict[str, Any]
-    weights: str | None
-
-    @property
-    def spec(self) -> NetworkSpec:
-        return spec_of(self.network)
-
-
 class Sizes(NamedTuple):
     """The samples of a step, their frames, and their side in LQ pixels."""
 
@@ -47,22 +35,34 @@ class Sizes(NamedTuple):
     crop: int
 
 
-def choose_network(scale: int, *, photos: bool, weights: str | None) -> Chosen:
-    """Return the network of a checkpoint, or else one that trains well without any download.
+class Chosen(NamedTuple):
+    """A network with its option, and its checkpoint for path.pretrain_network_g, if any."""
+
+    network: nn.Module
+    option: dict[str, Any]
+    weights: str | None
+    sizes: Sizes | None = None  # None: the usual ones for its kind of network
+
+    @property
+    def spec(self) -> NetworkSpec:
+        return spec_of(self.network)
+
+
+def choose_network(scale: int, *, photos: bool, weights: str | None, on_cpu: bool = False) -> Chosen:
+    """Return the network of a checkpoint, or else one that trains well without any download; smaller ``on_cpu``.
 
     Raises:
         FileNotFoundError, ValueError: See ``load_network``; or it does not restore single videos or images.
     """
     option: dict[str, Any]
+    sizes = None
     if weights is not None:
         file = find_weights(weights)
         option = find_option(file)
         if weights not in TABLE:
             weights = file.as_posix()
     elif not photos:
-        # This variant of EDVR won examples/studies/alignment. Without the flow, PCD does not align in a short run.
-        option = {"type": "EDVR", "num_feat": 64, "num_frame": 5, "flow_guided": True, "with_tsa": False}
-        option |= {"hr_in": True, "with_predeblur": True} if scale == 1 else {"scale": scale}
+        option, sizes = _for_video(scale, on_cpu=on_cpu)
     elif scale > 1:
         option = {"type": "MSRResNet", "num_feat": 64, "num_block": 16, "upscale": scale}
     else:
@@ -82,20 +82,36 @@ def choose_network(scale: int, *, photos: bool, weights: str | None) -> Chosen:
         )
     if spec.scale not in (None, scale):
         raise ValueError(f"--from: expected scale {scale} for this --task, got weights of scale {spec.scale}.")
-    return Chosen(network, option, weights)
+    return Chosen(network, option, weights, sizes)
 
 
-def fitting_sizes(network: nn.Module, device: torch.device, *, side: int, frames: int) -> Sizes:
+def _for_video(scale: int, *, on_cpu: bool) -> tuple[dict[str, Any], Sizes | None]:
+    """Return the option of a network, and its sizes unless they are the usual ones."""
+    if scale == 1:
+        # This variant of EDVR won examples/studies/alignment. Without the flow, PCD does not align in a short run.
+        edvr = {"type": "EDVR", "num_feat": 64, "num_frame": 5, "flow_guided": True, "with_tsa": False}
+        return edvr | {"hr_in": True, "with_predeblur": True}, None
+    if on_cpu:  # this network won benchmarks/default_network.py at x4, with these sizes
+        small = {"type": "GatedLKVSR", "num_feat": 48, "num_block": 2, "num_decoder_block": 2, "scale": scale}
+        return small, Sizes(batch=2, frames=5, crop=32)
+    # The network of the recipe gated_lkvsr_x4: the largest that we have trained.
+    return {"type": "GatedLKVSR", "num_feat": 64, "num_block": 3, "num_decoder_block": 3, "scale": scale}, None
+
+
+def fitting_sizes(
+    network: nn.Module, device: torch.device, *, side: int, frames: int, usual: Sizes | None = None
+) -> Sizes:
     """Return the usual sizes for a network, reduced to fit the data and the device; small ones for a CPU.
 
     Args:
         side, frames: The largest LQ crop and the longest sample that the data allow.
+        usual: The sizes to start from; None: by the kind of the network.
 
     Raises:
         ValueError: Not even one small sample fits into the memory.
     """
     spec = spec_of(network)
-    usual = _usual_sizes(spec, on_cpu=device.type == "cpu")
+    usual = usual or _usual_sizes(spec, on_cpu=device.type == "cpu")
     length = usual.frames
     measured_frames = 1  # a window is measured as a whole
     if spec.temporal == "clip":

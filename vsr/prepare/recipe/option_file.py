@@ -1,6 +1,7 @@
 """Write the option file for a task and the data in a folder."""
 
 import contextlib
+import itertools
 import math
 import re
 import shlex
@@ -44,6 +45,7 @@ from vsr.utils.text import amount
 
 SCALES = {"x2": 2, "x3": 3, "x4": 4, "denoise": 1, "deblur": 1, "decompress": 1}  # by task
 LARGE = 800  # side in pixels from which GT is halved, if LQ is made from it
+KEPT_SHARE = 0.75  # of the frames: at least these lie in clips that are long enough for a sample
 MUON_ON_CPU = 10_000_000  # most parameters: for NAFNet's 29 million, its update takes seconds in each step
 _GRAIN = "{type: Noise, prob: 0.5, noise_range: [1, 5], poisson_scale_range: [0.05, 0.5]}"
 _FMANET_WEIGHTS = {"output": 1.0, "lr_warp": 0.1, "R_TA": 0.1, "recon": 0.1, "hr_warp": 0.01, "D_TA": 0.01}
@@ -100,7 +102,7 @@ def write_recipe(
     left_out = LeftOut()
     found = find_material(data, lq, left_out, kind=kind)
     _check_pairs(found, task)
-    chosen = choose_network(scale, photos=found[0].kind == "photos", weights=weights)
+    chosen = choose_network(scale, photos=found[0].kind == "photos", weights=weights, on_cpu=device.type == "cpu")
     types = _types(chosen, found[0])
     found = _halved_if_large(found, chosen)
     whole = found[0]
@@ -209,10 +211,21 @@ def _sizes(whole: Material, chosen: Chosen, file_scale: int, device: torch.devic
     side = _usual_side(whole) // file_scale
     if whole.has_shots:
         side -= 1  # bars end within a pixel of LQ
-    frames = sys.maxsize
-    if whole.kind != "photos":
-        frames = max(item.frames for item in whole.items) // 3  # a single clip must also hold a sample for validation
-    return fitting_sizes(chosen.network, device, side=side, frames=frames)
+    frames = sys.maxsize if whole.kind == "photos" else _longest_sample(whole, fine_tuning=chosen.weights is not None)
+    return fitting_sizes(chosen.network, device, side=side, frames=frames, usual=chosen.sizes)
+
+
+def _longest_sample(material: Material, *, fine_tuning: bool) -> int:
+    """Return the most frames that a sample of a network for clips may have.
+
+    A new network must learn to gather detail over many frames, so it takes several short clips whole.
+    """
+    lengths = sorted((item.frames for item in material.items), reverse=True)
+    wanted = KEPT_SHARE * sum(lengths)
+    kept = next(count for count, frames in enumerate(itertools.accumulate(lengths), 1) if frames >= wanted)
+    if fine_tuning or kept == 1:
+        return lengths[0] // 3  # a single clip must also hold a sample for validation
+    return lengths[kept - 1]
 
 
 def _usual_steps(device: torch.device, *, fine_tuning: bool) -> int:
