@@ -91,7 +91,7 @@ def _for_video(scale: int, *, on_cpu: bool) -> tuple[dict[str, Any], Sizes | Non
         # This variant of EDVR won examples/studies/alignment. Without the flow, PCD does not align in a short run.
         edvr = {"type": "EDVR", "num_feat": 64, "num_frame": 5, "flow_guided": True, "with_tsa": False}
         return edvr | {"hr_in": True, "with_predeblur": True}, None
-    if on_cpu:  # this network won benchmarks/default_network.py at x4, with these sizes
+    if on_cpu:  # the network and the sizes that led benchmarks/default_network.py at x4
         small = {"type": "GatedLKVSR", "num_feat": 48, "num_block": 2, "num_decoder_block": 2, "scale": scale}
         return small, Sizes(batch=2, frames=5, crop=32)
     # The network of the recipe gated_lkvsr_x4: the largest that we have trained.
