@@ -288,7 +288,7 @@ def parsed_arguments() -> argparse.Namespace:
         command.add_argument("--jobs", type=int, default=2, help="runs side by side")
     racing.add_argument("--footage", nargs="+", choices=("davis", "film"), default=["davis", "film"])
     racing.add_argument("--seeds", type=int, default=2)
-    racing.add_argument("--rate", type=float, help="for all networks, as longer runs want lower ones; default: RATES")
+    racing.add_argument("--rate", type=float, help="one learning rate for all networks; default: RATES")
     given = parser.parse_args()
     if given.command != "footage":
         known = list(CANDIDATES[given.task])

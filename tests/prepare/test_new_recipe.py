@@ -288,6 +288,7 @@ def test_each_task_has_a_network_and_degradations(task: str, kind: str) -> None:
     assert not torch.equal(train[0]["lq"], train[0]["gt"])
     for_photos, for_frames = ("MSRResNet", "GatedLKVSR") if task == "x3" else ("NAFNet", "EDVR")
     assert options.network_g.type == (for_photos if kind == "photos" else for_frames)
+    assert options.network_g.args.get("flow_guided", False) == (options.network_g.type == "EDVR")
 
 
 def test_a_gpu_gets_the_network_of_the_long_recipe_and_a_cpu_a_smaller_one() -> None:
