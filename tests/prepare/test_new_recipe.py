@@ -281,7 +281,7 @@ def test_what_cannot_train_is_refused_and_no_file_is_replaced() -> None:
 @pytest.mark.parametrize("task", ["x3", "deblur", "decompress"])
 @pytest.mark.parametrize("kind", ["photos", "frames"])
 def test_each_task_has_a_network_and_degradations(task: str, kind: str) -> None:
-    images("data", photos(4) if kind == "photos" else pan(0, 18))
+    images("data", photos(4) if kind == "photos" else pan(0, 45))
     options, train, _ = new("data", None, task)
     assert options.model_type == ("ImageModel" if kind == "photos" else "VideoModel")
     assert options.datasets["train"].degradations == options.datasets["val"].degradations != []
@@ -299,15 +299,39 @@ def test_a_gpu_gets_the_network_of_the_long_recipe_and_a_cpu_a_smaller_one() -> 
 
 
 @pytest.mark.parametrize(
-    ("lengths", "start", "num_frame", "clips"),
-    [([4] * 5, None, 4, 4), ([4] * 5, CLIP, 2, 4), ([14], None, 4, 1), ([24, 3, 3], None, 5, 1)],
-    ids=["short clips", "fine-tuning", "one clip", "one clip and scraps"],
+    ("lengths", "start", "network", "frames", "clips"),
+    [
+        ([15] * 3, None, "GatedLKVSR", [5, 15], 2),
+        ([45, 7, 7], None, "GatedLKVSR", [5, 15], 1),
+        ([7] * 5, None, "EDVR", [5], 4),
+        ([44], None, "EDVR", [5], 1),
+        ([4] * 5, CLIP, "RecurrentLKVSR", [2], 4),
+    ],
+    ids=["long clips", "one clip and scraps", "septuplets", "one short clip", "fine-tuning"],
 )
-def test_a_sample_is_as_long_as_most_of_the_material_allows(lengths, start, num_frame, clips) -> None:
+def test_a_new_recurrent_network_ends_on_long_samples_or_is_not_chosen(lengths, start, network, frames, clips) -> None:
     for seed, length in enumerate(lengths):
         images(f"data/{seed}", pan(seed, length))
-    _, train, _ = new("data", start)
-    assert (len(train[0]["lq"]), len(train.clip_names)) == (num_frame, clips)
+    options, train, _ = new("data", start)
+    later = [phase.num_frame for phase in options.datasets["train"].schedule.values()]
+    assert options.network_g.type == network
+    assert [len(train[0]["lq"]), *later] == frames
+    assert len(train.clip_names) == clips
+
+
+def test_short_clips_for_validation_do_not_stop_the_command() -> None:
+    images("data/train/a", pan(0, 45))
+    images("data/val/b", pan(1, 7))
+    options, _, val = new("data", None)
+    assert (options.network_g.type, val.clip_names) == ("EDVR", ["b"])
+
+
+@pytest.mark.slow
+def test_the_default_for_video_trains_through_both_phases() -> None:
+    images("data", pan(0, 45))
+    new("data", None, steps=3)
+    assert main(["train", "-opt", "mine.yml", "--set", "datasets.val=null"]) == 0
+    assert "steps 2 to 3: batches of lq 1x15x3x" in Path("experiments/mine/train.log").read_text(encoding="utf-8")
 
 
 @pytest.mark.slow

@@ -22,6 +22,9 @@ from vsr.weights.published import TABLE
 USED = 0.6  # share of the free memory to plan for; the rest is for losses, workspaces and fragmentation
 COPIES = 4  # of the parameters: gradients, two moments of Adam, and the moving average
 TRIED_FRAMES = 3  # of a clip
+# Frames of the samples on which a new recurrent network must end its training. With 5, its errors grew from frame to
+# frame, until stripes filled a clip of 20: see "The default on a film" in benchmarks/RESULTS.md.
+LONG_CLIP = 15
 MOST_WORKERS = 16  # they feed any GPU
 WORKER_MEMORY = 2**30  # bytes that a worker may take
 SHARED_MEMORY = "/dev/shm"  # through which workers hand over their batches
@@ -36,33 +39,47 @@ class Sizes(NamedTuple):
 
 
 class Chosen(NamedTuple):
-    """A network with its option, and its checkpoint for path.pretrain_network_g, if any."""
+    """A network with its option, and its checkpoint for path.pretrain_network_g, if any.
+
+    Attributes:
+        sizes: None: the usual ones for its kind of network.
+        last_sizes: Those of a last phase with longer samples; None: the run has one phase.
+    """
 
     network: nn.Module
     option: dict[str, Any]
     weights: str | None
-    sizes: Sizes | None = None  # None: the usual ones for its kind of network
+    sizes: Sizes | None = None
+    last_sizes: Sizes | None = None
 
     @property
     def spec(self) -> NetworkSpec:
         return spec_of(self.network)
 
 
-def choose_network(scale: int, *, photos: bool, weights: str | None, on_cpu: bool = False) -> Chosen:
+def choose_network(
+    scale: int, *, photos: bool, weights: str | None, on_cpu: bool = False, frames: int = LONG_CLIP
+) -> Chosen:
     """Return the network of a checkpoint, or else one that trains well without any download; smaller ``on_cpu``.
+
+    Args:
+        frames: The longest sample that the clips allow.
 
     Raises:
         FileNotFoundError, ValueError: See ``load_network``; or it does not restore single videos or images.
     """
     option: dict[str, Any]
-    sizes = None
     if weights is not None:
         file = find_weights(weights)
         option = find_option(file)
         if weights not in TABLE:
             weights = file.as_posix()
+    elif not photos and scale > 1 and frames >= LONG_CLIP:
+        return _recurrent(scale, on_cpu=on_cpu)
     elif not photos:
-        option, sizes = _for_video(scale, on_cpu=on_cpu)
+        # This variant of EDVR won examples/studies/alignment. Without the flow, PCD does not align in a short run.
+        option = {"type": "EDVR", "num_feat": 64, "num_frame": 5, "flow_guided": True, "with_tsa": False}
+        option |= {"hr_in": True, "with_predeblur": True} if scale == 1 else {"scale": scale}
     elif scale > 1:
         option = {"type": "MSRResNet", "num_feat": 64, "num_block": 16, "upscale": scale}
     else:
@@ -82,20 +99,19 @@ def choose_network(scale: int, *, photos: bool, weights: str | None, on_cpu: boo
         )
     if spec.scale not in (None, scale):
         raise ValueError(f"--from: expected scale {scale} for this --task, got weights of scale {spec.scale}.")
-    return Chosen(network, option, weights, sizes)
+    return Chosen(network, option, weights)
 
 
-def _for_video(scale: int, *, on_cpu: bool) -> tuple[dict[str, Any], Sizes | None]:
-    """Return the option of a network, and its sizes unless they are the usual ones."""
-    if scale == 1:
-        # This variant of EDVR won examples/studies/alignment. Without the flow, PCD does not align in a short run.
-        edvr = {"type": "EDVR", "num_feat": 64, "num_frame": 5, "flow_guided": True, "with_tsa": False}
-        return edvr | {"hr_in": True, "with_predeblur": True}, None
-    if on_cpu:  # the network and the sizes that led benchmarks/default_network.py at x4
-        small = {"type": "GatedLKVSR", "num_feat": 48, "num_block": 2, "num_decoder_block": 2, "scale": scale}
-        return small, Sizes(batch=2, frames=5, crop=32)
-    # The network of the recipe gated_lkvsr_x4: the largest that we have trained.
-    return {"type": "GatedLKVSR", "num_feat": 64, "num_block": 3, "num_decoder_block": 3, "scale": scale}, None
+def _recurrent(scale: int, *, on_cpu: bool) -> Chosen:
+    """Return a new GatedLKVSR: for a CPU that of benchmarks/default_network.py, else that of its recipe."""
+    num_feat, blocks = (48, 2) if on_cpu else (64, 3)
+    option = {"type": "GatedLKVSR", "num_feat": num_feat, "num_block": blocks, "num_decoder_block": blocks}
+    option["scale"] = scale
+    chosen = Chosen(build_network(option), option, weights=None)
+    if not on_cpu:
+        return chosen
+    short = Sizes(batch=2, frames=5, crop=32)  # these teach more in a minute
+    return chosen._replace(sizes=short, last_sizes=Sizes(batch=1, frames=LONG_CLIP, crop=32))
 
 
 def fitting_sizes(
@@ -133,7 +149,7 @@ def _usual_sizes(spec: NetworkSpec, *, on_cpu: bool) -> Sizes:
     elif spec.temporal == "window":
         sizes = Sizes(batch=8, frames=spec.num_frame or 1, crop=crop)
     else:
-        sizes = Sizes(batch=4, frames=5 if on_cpu else 15, crop=crop)
+        sizes = Sizes(batch=4, frames=5 if on_cpu else LONG_CLIP, crop=crop)
     return Sizes(sizes.batch // 4, sizes.frames, sizes.crop // 2) if on_cpu else sizes
 
 

@@ -46,6 +46,7 @@ from vsr.utils.text import amount
 SCALES = {"x2": 2, "x3": 3, "x4": 4, "denoise": 1, "deblur": 1, "decompress": 1}  # by task
 LARGE = 800  # side in pixels from which GT is halved, if LQ is made from it
 KEPT_SHARE = 0.75  # of the frames: at least these lie in clips that are long enough for a sample
+FIRST_PHASE = 0.6  # share of the steps before the phase with long samples, if there is one
 MUON_ON_CPU = 10_000_000  # most parameters: for NAFNet's 29 million, its update takes seconds in each step
 _GRAIN = "{type: Noise, prob: 0.5, noise_range: [1, 5], poisson_scale_range: [0.05, 0.5]}"
 _FMANET_WEIGHTS = {"output": 1.0, "lr_warp": 0.1, "R_TA": 0.1, "recon": 0.1, "hr_warp": 0.01, "D_TA": 0.01}
@@ -56,6 +57,7 @@ _NOTES = {
     "exclude_clips": "for validation, or not usable",
     "frames": "first and last frame of each clip; -1 is its last",
     "num_frame": "frames of a sample",
+    "schedule": "without long samples at the end, stripes grow in long videos",
     "gt_size": "side of the crops; with the batch it determines the memory",
     "num_worker_per_gpu": "processes that make samples; chosen by the cores of this machine",
 }
@@ -67,6 +69,13 @@ class _Types(NamedTuple):
     train: str
     val: str
     model: str
+
+
+class _Phases(NamedTuple):
+    """The sizes at the start and at the end of a run. They have the same crop, and the last has the most frames."""
+
+    first: Sizes
+    last: Sizes
 
 
 def write_recipe(
@@ -102,28 +111,31 @@ def write_recipe(
     left_out = LeftOut()
     found = find_material(data, lq, left_out, kind=kind)
     _check_pairs(found, task)
-    chosen = choose_network(scale, photos=found[0].kind == "photos", weights=weights, on_cpu=device.type == "cpu")
+    longest = _longest_sample(found, fine_tuning=weights is not None)
+    photos = found[0].kind == "photos"
+    chosen = choose_network(scale, photos=photos, weights=weights, on_cpu=device.type == "cpu", frames=longest)
     types = _types(chosen, found[0])
     found = _halved_if_large(found, chosen)
     whole = found[0]
     given_val = found[1] if len(found) > 1 else None
     file_scale = scale * whole.arguments.get("gt_downscale", 1)  # pixels of the GT files in one of LQ
-    sizes = _sizes(whole, chosen, file_scale, device)
-    side = sizes.crop * file_scale
+    phases = _phases(whole, chosen, file_scale, longest, device)
+    side = phases.last.crop * file_scale
+    frames = phases.last.frames
 
     texts: dict[Path, list[str]] = {}  # the lines of each file
     notes: list[str] = []
-    usable = usable_items(whole, side, sizes.frames, LeftOut())
+    usable = usable_items(whole, side, frames, LeftOut())
     if whole.kind == "videos" and (needed := decoded_bytes(usable)) > (room := room_for_frames()):
         listing = file.with_name(f"{file.stem}_excerpts.txt")
-        parts = excerpts(usable_items(whole, side, sizes.frames, left_out), room, sizes.frames)
+        parts = excerpts(usable_items(whole, side, frames, left_out), room, frames)
         texts[listing] = list(_excerpt_lines(parts, listing))
         whole = replace(whole.using(parts, meta_info_file=listing.as_posix()), unusable=())
         notes.append(
             f"all frames would take about {size_text(int(needed))}, so {listing} names {amount(len(parts), 'excerpt')} "
             "from all over the videos. For more, set $VSR_CACHE_GB to twice their size"
         )
-    split = divided(whole, given_val, side, sizes.frames, left_out)
+    split = divided(whole, given_val, side, frames, left_out)
     if whole.kind == "photos":
         for name, part in (("train", split.train), ("val", split.val)):
             listing = file.with_name(f"{file.stem}_{name}.txt")
@@ -142,7 +154,7 @@ def write_recipe(
     texts[file] = [
         f"# Written by vsr recipes new: {task}, sized for {device_name(device)}. `vsr options KEY` explains each key.",
         *_top(_run_name(file), chosen, types, scale),
-        *_datasets(split, types, sizes, task, device),
+        *_datasets(split, types, phases, steps, task, device),
         *_training(chosen, steps, device),
     ]
     _write_all(texts, force=force)
@@ -150,7 +162,7 @@ def write_recipe(
         _found_line(split, guessed=kind is None and not Path(data).is_file()),
         *left_out.lines(),
         *notes,
-        f"{chosen.option['type']}, {steps} steps, batch {sizes.batch}, for {device_name(device)}",
+        f"{chosen.option['type']}, {steps} steps, batch {phases.first.batch}, for {device_name(device)}",
     ]
 
 
@@ -206,26 +218,34 @@ def _halved_if_large(found: list[Material], chosen: Chosen) -> list[Material]:
     return [part.using(part.items, gt_downscale=2) if part.scale is None else part for part in found]
 
 
-def _sizes(whole: Material, chosen: Chosen, file_scale: int, device: torch.device) -> Sizes:
-    """Return sizes of samples that suit the data and the device."""
+def _phases(whole: Material, chosen: Chosen, file_scale: int, frames: int, device: torch.device) -> _Phases:
+    """Return sizes of samples that suit the data and the device, with at most ``frames`` frames."""
     side = _usual_side(whole) // file_scale
     if whole.has_shots:
         side -= 1  # bars end within a pixel of LQ
-    frames = sys.maxsize if whole.kind == "photos" else _longest_sample(whole, fine_tuning=chosen.weights is not None)
-    return fitting_sizes(chosen.network, device, side=side, frames=frames, usual=chosen.sizes)
+    first = fitting_sizes(chosen.network, device, side=side, frames=frames, usual=chosen.sizes)
+    if chosen.last_sizes is None:
+        return _Phases(first, first)
+    last = fitting_sizes(chosen.network, device, side=first.crop, frames=frames, usual=chosen.last_sizes)
+    return _Phases(first._replace(crop=last.crop), last)
 
 
-def _longest_sample(material: Material, *, fine_tuning: bool) -> int:
+def _longest_sample(found: Sequence[Material], *, fine_tuning: bool) -> int:
     """Return the most frames that a sample of a network for clips may have.
 
-    A new network must learn to gather detail over many frames, so it takes several short clips whole.
+    A new network needs long samples, so it takes several short clips whole.
     """
-    lengths = sorted((item.frames for item in material.items), reverse=True)
+    train, *given_val = found
+    if train.kind == "photos":
+        return sys.maxsize
+    lengths = sorted((item.frames for item in train.items), reverse=True)
+    third = lengths[0] // 3  # a single clip must also hold a sample for validation
+    if fine_tuning:
+        return third
     wanted = KEPT_SHARE * sum(lengths)
     kept = next(count for count, frames in enumerate(itertools.accumulate(lengths), 1) if frames >= wanted)
-    if fine_tuning or kept == 1:
-        return lengths[0] // 3  # a single clip must also hold a sample for validation
-    return lengths[kept - 1]
+    longest = third if kept == 1 else lengths[kept - 1]
+    return min([longest, *(max(item.frames for item in val.items) for val in given_val)])
 
 
 def _usual_steps(device: torch.device, *, fine_tuning: bool) -> int:
@@ -312,18 +332,22 @@ def _top(name: str, chosen: Chosen, types: _Types, scale: int) -> Iterator[str]:
         yield f"path: {{pretrain_network_g: {_flow(chosen.weights)}}} # the weights to fine-tune"
 
 
-def _datasets(split: Split, types: _Types, sizes: Sizes, task: str, device: torch.device) -> Iterator[str]:
+def _datasets(
+    split: Split, types: _Types, phases: _Phases, steps: int, task: str, device: torch.device
+) -> Iterator[str]:
     scale = SCALES[task]
+    sizes = phases.first
     has_frames = types.model != "ImageModel"
     num_frame = sizes.frames if has_frames else None
     gt_size = sizes.crop * scale
-    batch_bytes = sizes.batch * sizes.frames * 3 * (sizes.crop**2 + gt_size**2)
+    batch_bytes = max(phase.batch * phase.frames for phase in phases) * 3 * (sizes.crop**2 + gt_size**2)
     train = {
         "type": types.train,
         **split.train.arguments,
         "num_frame": num_frame,
         "gt_size": gt_size,
         "batch_size_per_gpu": sizes.batch,
+        "schedule": _schedule(phases, steps),
         "num_worker_per_gpu": fitting_workers(device, batch_bytes),
     }
     val = {"type": types.val, **split.val.arguments}
@@ -344,6 +368,13 @@ def _datasets(split: Split, types: _Types, sizes: Sizes, task: str, device: torc
     yield from _entries(val, {})
     if split.val.scale is None:
         yield "    degradations: *damage"
+
+
+def _schedule(phases: _Phases, steps: int) -> dict[str, Any] | None:
+    if phases.last == phases.first:
+        return None
+    start = int(FIRST_PHASE * steps) + 1
+    return {"long": {"from_step": start, "num_frame": phases.last.frames, "batch_size_per_gpu": phases.last.batch}}
 
 
 def _entries(section: Mapping[str, Any], notes: Mapping[str, str]) -> Iterator[str]:
