@@ -43,14 +43,14 @@ class Chosen(NamedTuple):
 
     Attributes:
         sizes: None: the usual ones for its kind of network.
-        last_sizes: Those of a last phase with longer samples; None: the run has one phase.
+        first_sizes: Those of a first phase with fewer frames in a step; None: the run has one phase.
     """
 
     network: nn.Module
     option: dict[str, Any]
     weights: str | None
     sizes: Sizes | None = None
-    last_sizes: Sizes | None = None
+    first_sizes: Sizes | None = None
 
     @property
     def spec(self) -> NetworkSpec:
@@ -111,7 +111,7 @@ def _recurrent(scale: int, *, on_cpu: bool) -> Chosen:
     if not on_cpu:
         return chosen
     short = Sizes(batch=2, frames=5, crop=32)  # these teach more in a minute
-    return chosen._replace(sizes=short, last_sizes=Sizes(batch=1, frames=LONG_CLIP, crop=32))
+    return chosen._replace(sizes=Sizes(batch=1, frames=LONG_CLIP, crop=32), first_sizes=short)
 
 
 def fitting_sizes(

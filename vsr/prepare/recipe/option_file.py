@@ -223,10 +223,9 @@ def _phases(whole: Material, chosen: Chosen, file_scale: int, frames: int, devic
     side = _usual_side(whole) // file_scale
     if whole.has_shots:
         side -= 1  # bars end within a pixel of LQ
-    first = fitting_sizes(chosen.network, device, side=side, frames=frames, usual=chosen.sizes)
-    if chosen.last_sizes is None:
-        return _Phases(first, first)
-    last = fitting_sizes(chosen.network, device, side=first.crop, frames=frames, usual=chosen.last_sizes)
+    # The last phase needs the most memory and the longest clips, so what fits it also fits the first.
+    last = fitting_sizes(chosen.network, device, side=side, frames=frames, usual=chosen.sizes)
+    first = chosen.first_sizes or last
     return _Phases(first._replace(crop=last.crop), last)
 
 
