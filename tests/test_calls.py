@@ -117,7 +117,6 @@ def test_an_error_that_names_a_flag_names_its_argument(tiny):
 def test_a_signal_raises_an_error_and_the_same_call_resumes(tiny, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(VideoModel, "check_step", lambda *_: signal.raise_signal(signal.SIGTERM))
-        patch.setattr("vsr.processes.dist.sigterm_received", False)
         with pytest.raises(InterruptedError, match="The same call resumes it"):
             vsr.train(tiny, SHORT)
     assert vsr.train(tiny, SHORT).step == 2

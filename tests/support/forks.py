@@ -16,6 +16,8 @@ from typing import Any
 
 import cv2
 
+from vsr.processes import dist
+
 _torchrun = False  # whether this process is torchrun
 
 
@@ -72,6 +74,7 @@ def _become(cwd: Any, env: Any, files: tuple[int, int, int]) -> None:
     for number in (signal.SIGTERM, signal.SIGUSR1, signal.SIGHUP):
         signal.signal(number, signal.SIG_DFL)
     signal.signal(signal.SIGINT, signal.default_int_handler)
+    dist.sigterm_received = False  # an earlier test may have signalled the parent
 
 
 def _run(words: list[str]) -> int:
