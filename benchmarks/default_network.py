@@ -6,7 +6,7 @@ python benchmarks/default_network.py race x4 --networks EDVR GatedLKVSR         
 python benchmarks/default_network.py race x4 --networks EDVR GatedLKVSR --minutes 40 --rate 1e-3 --seeds 1
 
 Each run takes one core. Its result is stored at once in the folder -o, and the same command continues. Degradations,
-loss, optimiser and schedule are those that the command writes. So are the sizes of GatedLKVSR on a CPU.
+loss, optimiser and schedule are those that the command writes. So are the sizes of the winners on a CPU.
 """
 
 import argparse

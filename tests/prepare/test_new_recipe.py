@@ -291,6 +291,17 @@ def test_each_task_has_a_network_and_degradations(task: str, kind: str) -> None:
     assert options.network_g.args.get("flow_guided", False) == (options.network_g.type == "EDVR")
 
 
+@pytest.mark.parametrize("pairs", [False, True])
+def test_clips_are_denoised_by_lkvsr_and_pairs_are_told_its_limit(pairs: bool, capsys) -> None:
+    for folder in ("data/gt", "data/lq") if pairs else ("data",):
+        for seed in range(2):
+            images(f"{folder}/{seed}", pan(seed, 7))
+    options, train, _ = new("data", None, "denoise")
+    assert options.network_g.type == "LKVSR"
+    assert train[0]["lq"].shape == (5, 3, 48, 48)
+    assert ("LKVSR keeps flat colours" in capsys.readouterr().out) == pairs
+
+
 def test_a_gpu_gets_the_network_of_the_long_recipe_and_a_cpu_a_smaller_one() -> None:
     on_cpu, on_gpu = (choosing.choose_network(4, photos=False, weights=None, on_cpu=cpu) for cpu in (True, False))
     recipe = load_options(ROOT / "options/train/GatedLKVSR/gated_lkvsr_x4.yml").network_g

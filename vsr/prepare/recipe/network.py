@@ -58,12 +58,19 @@ class Chosen(NamedTuple):
 
 
 def choose_network(
-    scale: int, *, photos: bool, weights: str | None, on_cpu: bool = False, frames: int = LONG_CLIP
+    scale: int,
+    *,
+    photos: bool,
+    weights: str | None,
+    on_cpu: bool = False,
+    frames: int = LONG_CLIP,
+    task: str | None = None,
 ) -> Chosen:
     """Return the network of a checkpoint, or else one that trains well without any download; smaller ``on_cpu``.
 
     Args:
         frames: The longest sample that the clips allow.
+        task: That of `vsr recipes new`; it tells the tasks of scale 1 apart.
 
     Raises:
         FileNotFoundError, ValueError: See ``load_network``; or it does not restore single videos or images.
@@ -76,6 +83,8 @@ def choose_network(
             weights = file.as_posix()
     elif not photos and scale > 1 and frames >= LONG_CLIP:
         return _recurrent(scale, on_cpu=on_cpu)
+    elif not photos and task == "denoise":
+        return _window(on_cpu=on_cpu)
     elif not photos:
         # This variant of EDVR won examples/studies/alignment. Without the flow, PCD does not align in a short run.
         option = {"type": "EDVR", "num_feat": 64, "num_frame": 5, "flow_guided": True, "with_tsa": False}
@@ -112,6 +121,14 @@ def _recurrent(scale: int, *, on_cpu: bool) -> Chosen:
         return chosen
     short = Sizes(batch=2, frames=5, crop=32)  # these teach more in a minute
     return chosen._replace(sizes=Sizes(batch=1, frames=LONG_CLIP, crop=32), first_sizes=short)
+
+
+def _window(*, on_cpu: bool) -> Chosen:
+    """Return a new LKVSR of scale 1: for a CPU that of benchmarks/default_network.py, else a larger one."""
+    num_feat, num_block = (32, 8) if on_cpu else (64, 12)
+    option = {"type": "LKVSR", "num_feat": num_feat, "num_block": num_block, "num_frame": 5, "scale": 1}
+    sizes = Sizes(batch=4, frames=5, crop=48) if on_cpu else None
+    return Chosen(build_network(option), option, weights=None, sizes=sizes)
 
 
 def fitting_sizes(

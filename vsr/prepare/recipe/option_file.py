@@ -113,7 +113,8 @@ def write_recipe(
     _check_pairs(found, task)
     longest = _longest_sample(found, fine_tuning=weights is not None)
     photos = found[0].kind == "photos"
-    chosen = choose_network(scale, photos=photos, weights=weights, on_cpu=device.type == "cpu", frames=longest)
+    on_cpu = device.type == "cpu"
+    chosen = choose_network(scale, photos=photos, weights=weights, on_cpu=on_cpu, frames=longest, task=task)
     types = _types(chosen, found[0])
     found = _halved_if_large(found, chosen)
     whole = found[0]
@@ -148,6 +149,8 @@ def write_recipe(
         notes.append(f"if the clips have cuts or bars, run `vsr data scan {root}`, and this command again with --force")
     if task == "denoise" and whole.scale is None and (text := noise_warning(sample_pictures(whole))):
         notes.append(f"warning: {text}")
+    if chosen.option["type"] == "LKVSR" and whole.scale is not None and weights is None:
+        notes.append("LKVSR keeps flat colours. If GT is brighter than LQ or has other colours, choose another network")
 
     if steps is None:
         steps = _usual_steps(device, fine_tuning=weights is not None)
