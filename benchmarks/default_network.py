@@ -67,7 +67,7 @@ CANDIDATES = {
 RATES = {  # what `tune` has found
     "x4": {"EDVR": 3e-3, "GatedLKVSR": 3e-3, "RecurrentLKVSR": 3e-3, "LKVSR": 1e-3},
     "denoise": {"EDVR": 1e-3, "GatedLKVSR": 3e-3, "RecurrentLKVSR": 3e-3, "LKVSR": 3e-3},
-    "deblur": {"EDVR": 1.1e-4, "GatedLKVSR": 3e-3, "RecurrentLKVSR": 3e-3, "LKVSR": 3e-3, "NAFNet": 9e-3},
+    "deblur": {"EDVR": 1e-3, "GatedLKVSR": 3e-3, "RecurrentLKVSR": 3e-3, "LKVSR": 3e-3, "NAFNet": 9e-3},
 }
 
 FIRST_RATE = 3e-3
