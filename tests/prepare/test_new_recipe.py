@@ -292,7 +292,7 @@ def test_each_task_has_a_network_and_degradations(task: str, kind: str) -> None:
 
 
 @pytest.mark.parametrize("pairs", [False, True])
-def test_clips_are_denoised_by_lkvsr_and_pairs_are_told_its_limit(pairs: bool, capsys) -> None:
+def test_clips_are_denoised_by_lkvsr_and_pairs_get_a_note_on_colours(pairs: bool, capsys) -> None:
     for folder in ("data/gt", "data/lq") if pairs else ("data",):
         for seed in range(2):
             images(f"{folder}/{seed}", pan(seed, 7))

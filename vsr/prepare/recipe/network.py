@@ -70,7 +70,7 @@ def choose_network(
 
     Args:
         frames: The longest sample that the clips allow.
-        task: That of `vsr recipes new`; it tells the tasks of scale 1 apart.
+        task: The --task of `vsr recipes new`. At scale 1, the network for video depends on it.
 
     Raises:
         FileNotFoundError, ValueError: See ``load_network``; or it does not restore single videos or images.
