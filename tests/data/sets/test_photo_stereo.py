@@ -51,6 +51,21 @@ def test_slants_and_layers_give_a_pair_several_disparities_within_the_range(phot
     assert np.median(ends[:, 1] - ends[:, 0]) > 2
 
 
+def rows_apart(gt):
+    """Return the vertical shift of less than a pixel between two views of a wall, by least squares."""
+    left, right = gt.float().chunk(2)
+    slope = torch.gradient((left + right) / 2, dim=1)[0]
+    return float(((left - right) * slope).sum() / slope.square().sum())
+
+
+@pytest.mark.parametrize("row_offset", [0, 0.4])
+def test_row_offset_is_the_standard_deviation_of_the_vertical_shift(photos, row_offset):
+    dataset = pairs(photos, disparity_range=[0, 0], row_offset=row_offset, **ONE_WALL)
+    shifts = np.array([rows_apart(dataset[0, draw]["gt"]) for draw in range(60)])
+    assert shifts.mean() == pytest.approx(0, abs=0.15)
+    assert shifts.std() == pytest.approx(row_offset, rel=0.3)
+
+
 def test_each_view_gets_its_own_noise(photos):
     noise = [{"type": "Noise", "noise_range": [10, 10], "gaussian_noise_prob": 1}]
     sample = pairs(photos, scale=1, degradations=noise, disparity_range=[0, 0], **ONE_WALL)[1, 0]
@@ -74,6 +89,8 @@ def test_a_photo_of_16_bits_that_is_as_small_as_the_crop_works(tmp_path):
         ({"gt_size": 400}, r"cat\.png: expected an image of gt_size"),
         ({"disparity_range": [0, 160]}, "disparity_range: expected disparities below the width of the views, 160"),
         ({"gain_range": [0, 1]}, "gain_range: expected"),
+        ({"row_offset": -0.1}, "row_offset: expected 0 to 4 pixels"),
+        ({"row_offset": 5}, "row_offset: expected 0 to 4 pixels"),
         ({"downscale_range": [0.5, 1]}, "downscale_range: expected"),
         ({"scale": 1}, "degradations: expected at least one"),
     ],

@@ -22,6 +22,15 @@ Size = tuple[int, int]  # height and width
 LEFT, RIGHT = 0.5, -0.5  # the share of its disparity by which a view shows a point further right than the scene does
 STEEPEST = (0.25, 0.5)  # change of a plane's disparity from one column to the next, and from one row to the next
 MARGIN = 3  # columns at each side of a picture that interpolation needs
+LARGEST_ROW_OFFSET = 4  # GT pixels; the views of a rectified pair agree far better
+
+
+class Camera(NamedTuple):
+    """The LEFT or the RIGHT camera. It looks ``down`` by some pixels, and ``gains`` (3,) multiply its colours."""
+
+    side: float
+    down: float
+    gains: Picture
 
 
 class Plane(NamedTuple):
@@ -45,15 +54,16 @@ class Plane(NamedTuple):
         largest = abs(self.centre) + abs(self.slope_y) * size[0] / 2
         return math.ceil((size[1] + largest) / (1 - abs(self.slope_x) / 2)) + 2 * MARGIN
 
-    def view(self, picture: Picture, size: Size, side: float, phase: float) -> Picture:
-        """Return the LEFT or the RIGHT view of a picture on the plane, whose middle is ``phase`` pixels off centre."""
+    def view(self, picture: Picture, size: Size, camera: Camera, phase: float) -> Picture:
+        """Return a camera's view of a picture on the plane, whose middle is ``phase`` pixels off centre."""
         height, width = size
+        side = camera.side
         stretch = 1 / (1 + side * self.slope_x)
         shear = -side * self.slope_y * stretch
         middle = (picture.shape[1] - 1) / 2 + phase - side * self.centre * stretch  # the column at the view's centre
         left = middle - stretch * (width - 1) / 2 - shear * (height - 1) / 2
-        top = (len(picture) - height) // 2  # a whole number, so that only columns are interpolated
-        matrix = np.array([[stretch, shear, left], [0, 1, top]])
+        top = (len(picture) - height) // 2  # a whole number, so that a level camera interpolates only columns
+        matrix = np.array([[stretch, shear, left], [0, 1, top + camera.down]])
         flags = cv2.INTER_CUBIC | cv2.WARP_INVERSE_MAP
         return cv2.warpAffine(picture, matrix, (width, height), flags=flags, borderMode=cv2.BORDER_REFLECT)
 
@@ -67,15 +77,15 @@ class Layer(NamedTuple):
     phase: float
 
 
-def render(layers: Sequence[Layer], size: Size, side: float, gains: Picture) -> Planes:
-    """Return a view (3, h, w) of layers, which are ordered from far to near; ``gains`` multiply its colours."""
+def render(layers: Sequence[Layer], size: Size, camera: Camera) -> Planes:
+    """Return a camera's view (3, h, w) of layers, which are ordered from far to near."""
     background, *front = layers
-    frame = background.plane.view(background.picture, size, side, background.phase).astype(np.float32)
+    frame = background.plane.view(background.picture, size, camera, background.phase).astype(np.float32)
     for picture, mask, plane, phase in front:
         assert mask is not None
-        near = plane.view(picture, size, side, phase).astype(np.float32)
-        frame = blend(near, frame, plane.view(mask, size, side, phase).clip(0, 1))
-    planes: Planes = np.stack(cv2.split(frame)) * gains.reshape(3, 1, 1)
+        near = plane.view(picture, size, camera, phase).astype(np.float32)
+        frame = blend(near, frame, plane.view(mask, size, camera, phase).clip(0, 1))
+    planes: Planes = np.stack(cv2.split(frame)) * camera.gains.reshape(3, 1, 1)
     depth = background.picture.dtype
     if depth.kind == "f":
         return planes.clip(0, 1)
@@ -98,6 +108,8 @@ class PhotoStereoDataset(MadeOfPhotos):
         layer_range: [min, max] number of layers in front of the background.
         slant_prob: Probability that a plane is slanted, as a road or a wall is; else it has one disparity.
         gain_range: [min, max] factor on each colour of each view, as two cameras differ a little.
+        row_offset: Standard deviation of the vertical offset between the views, in GT pixels, as no rectification is
+            exact; at most 4.
         downscale_range: [min, max] factor by which the photo is reduced, which hides its noise and compression. Small
             photos are reduced less.
         use_hflip: Random horizontal flips of the photo.
@@ -127,6 +139,7 @@ class PhotoStereoDataset(MadeOfPhotos):
         layer_range: Sequence[int] = (0, 2),
         slant_prob: float = 0.7,
         gain_range: Sequence[float] = (0.98, 1.02),
+        row_offset: float = 0.0,
         downscale_range: Sequence[float] = (1.0, 2.0),
         use_hflip: bool = True,
         use_rot: bool = True,
@@ -143,6 +156,9 @@ class PhotoStereoDataset(MadeOfPhotos):
         self.gains = check_range("gain_range", gain_range, above=0)
         self.factors = check_range("downscale_range", downscale_range, least=1)
         self.slant_prob = check_prob(slant_prob, "slant_prob")
+        if not 0 <= row_offset <= LARGEST_ROW_OFFSET:
+            raise ValueError(f"row_offset: expected 0 to {LARGEST_ROW_OFFSET} pixels of GT, got {row_offset}.")
+        self.row_offset = row_offset
         super().__init__(
             dataroot_gt=dataroot_gt, scale=scale, is_degraded=bool(degradations), seed=seed, gt_size=gt_size,
             meta_info_file=meta_info_file, cache_data=cache_data, io_backend=io_backend,
@@ -171,7 +187,9 @@ class PhotoStereoDataset(MadeOfPhotos):
             layers = self._layers(index, size, rng)
             gains = rng.uniform(*self.gains, (2, 3)).astype(np.float32)
             order = rng.permutation(3)
-            views = [render(layers, size, side, of_view) for side, of_view in zip((LEFT, RIGHT), gains, strict=True)]
+            offset = rng.normal(0, self.row_offset) if self.row_offset else 0.0  # a draw would change later ones
+            cameras = Camera(LEFT, offset / 2, gains[0]), Camera(RIGHT, -offset / 2, gains[1])
+            views = [render(layers, size, camera) for camera in cameras]
             if self.flip_RGB:
                 views = [view[order] for view in views]
             degraded, gt = self.degradations.degrade_crop(partial(self._part, views), [[0], [1]], lq_size, region, rng)
