@@ -9,6 +9,9 @@ import pytest
 from kit import ROOT, write_frames
 
 from vsr.models.restoration import RestorationModel
+from vsr.prepare.recipe.network import choose_network
+from vsr.prepare.recipe.option_file import SCALES
+from vsr.weights.load import build_network
 
 
 @pytest.fixture
@@ -37,6 +40,15 @@ def test_the_search_ends_with_a_worse_rate_on_either_side(benchmark, monkeypatch
     row = benchmark.tuned("LKVSR", Namespace(task="x4", minutes=10, output=None))
     assert row.startswith(f"| LKVSR | 300 | {best:.2g} |")
     assert len(rates) == tried
+
+
+@pytest.mark.parametrize("task", ["x4", "denoise"])
+def test_the_command_writes_for_a_cpu_what_has_raced(benchmark, task) -> None:
+    chosen = choose_network(SCALES[task], photos=False, weights=None, on_cpu=True, task=task)
+    name = chosen.option["type"]
+    arguments, sizes = benchmark.CANDIDATES[task][name]
+    assert str(chosen.network) == str(build_network({"type": name, **arguments}))
+    assert (chosen.first_sizes or chosen.sizes) == sizes
 
 
 @pytest.mark.slow
