@@ -187,7 +187,8 @@ class PhotoStereoDataset(MadeOfPhotos):
             layers = self._layers(index, size, rng)
             gains = rng.uniform(*self.gains, (2, 3)).astype(np.float32)
             order = rng.permutation(3)
-            offset = rng.normal(0, self.row_offset) if self.row_offset else 0.0  # a draw would change later ones
+            # Without row_offset nothing is drawn, so the degradations of existing runs keep their random numbers.
+            offset = rng.normal(0, self.row_offset) if self.row_offset else 0.0
             cameras = Camera(LEFT, offset / 2, gains[0]), Camera(RIGHT, -offset / 2, gains[1])
             views = [render(layers, size, camera) for camera in cameras]
             if self.flip_RGB:
