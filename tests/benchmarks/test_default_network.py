@@ -42,7 +42,7 @@ def test_the_search_ends_with_a_worse_rate_on_either_side(benchmark, monkeypatch
     assert len(rates) == tried
 
 
-@pytest.mark.parametrize("task", ["x4", "denoise"])
+@pytest.mark.parametrize("task", ["x4", "denoise", "deblur"])
 def test_the_command_writes_for_a_cpu_what_has_raced(benchmark, task) -> None:
     chosen = choose_network(SCALES[task], photos=False, weights=None, on_cpu=True, task=task)
     name = chosen.option["type"]

@@ -286,7 +286,8 @@ def test_each_task_has_a_network_and_degradations(task: str, kind: str) -> None:
     assert options.model_type == ("ImageModel" if kind == "photos" else "VideoModel")
     assert options.datasets["train"].degradations == options.datasets["val"].degradations != []
     assert not torch.equal(train[0]["lq"], train[0]["gt"])
-    for_photos, for_frames = ("MSRResNet", "GatedLKVSR") if task == "x3" else ("NAFNet", "EDVR")
+    for_photos = "MSRResNet" if task == "x3" else "NAFNet"
+    for_frames = {"x3": "GatedLKVSR", "deblur": "NAFNet", "decompress": "EDVR"}[task]
     assert options.network_g.type == (for_photos if kind == "photos" else for_frames)
     assert options.network_g.args.get("flow_guided", False) == (options.network_g.type == "EDVR")
 
@@ -300,6 +301,16 @@ def test_clips_are_denoised_by_lkvsr_and_pairs_get_a_note_on_colours(pairs: bool
     assert options.network_g.type == "LKVSR"
     assert train[0]["lq"].shape == (5, 3, 48, 48)
     assert ("LKVSR keeps flat colours" in capsys.readouterr().out) == pairs
+
+
+@pytest.mark.parametrize("pairs", [False, True])
+def test_clips_are_deblurred_frame_by_frame_at_the_tuned_rate(pairs: bool) -> None:
+    for folder in ("data/gt", "data/lq") if pairs else ("data",):
+        for seed in range(2):
+            images(f"{folder}/{seed}", pan(seed, 7))
+    options, train, _ = new("data", None, "deblur")
+    assert (options.network_g.type, options.train.optim_g.args["lr"]) == ("NAFNet", 9e-3)
+    assert len(train[0]["lq"]) == 1
 
 
 def test_a_gpu_gets_the_network_of_the_long_recipe_and_a_cpu_a_smaller_one() -> None:

@@ -44,6 +44,7 @@ class Chosen(NamedTuple):
     Attributes:
         sizes: None: the usual ones for its kind of network.
         first_sizes: Those of a first phase with fewer frames in a step; None: the run has one phase.
+        rate: Muon's learning rate, if the network is new.
     """
 
     network: nn.Module
@@ -51,6 +52,7 @@ class Chosen(NamedTuple):
     weights: str | None
     sizes: Sizes | None = None
     first_sizes: Sizes | None = None
+    rate: float = 1e-3
 
     @property
     def spec(self) -> NetworkSpec:
@@ -85,6 +87,8 @@ def choose_network(
         return _recurrent(scale, on_cpu=on_cpu)
     elif not photos and task == "denoise":
         return _window(on_cpu=on_cpu)
+    elif not photos and task == "deblur":
+        return _single_frames(on_cpu=on_cpu)
     elif not photos:
         # This variant of EDVR won examples/studies/alignment. Without the flow, PCD does not align in a short run.
         option = {"type": "EDVR", "num_feat": 64, "num_frame": 5, "flow_guided": True, "with_tsa": False}
@@ -92,8 +96,7 @@ def choose_network(
     elif scale > 1:
         option = {"type": "MSRResNet", "num_feat": 64, "num_block": 16, "upscale": scale}
     else:
-        option = {"type": "NAFNet", "width": 32, "enc_blk_nums": [2, 2, 4, 8], "middle_blk_num": 12}
-        option |= {"dec_blk_nums": [2, 2, 2, 2]}
+        option = _large_nafnet()
     network = build_network(option)
     spec = spec_of(network)
     if spec.kind != "restoration" or spec.input_channels not in (1, 3):
@@ -129,6 +132,21 @@ def _window(*, on_cpu: bool) -> Chosen:
     option = {"type": "LKVSR", "num_feat": num_feat, "num_block": num_block, "num_frame": 5, "scale": 1}
     sizes = Sizes(batch=4, frames=5, crop=48) if on_cpu else None
     return Chosen(build_network(option), option, weights=None, sizes=sizes)
+
+
+def _large_nafnet() -> dict[str, Any]:
+    """Return the option of NAFNet's published network of width 32 for SIDD."""
+    blocks = {"enc_blk_nums": [2, 2, 4, 8], "middle_blk_num": 12, "dec_blk_nums": [2, 2, 2, 2]}
+    return {"type": "NAFNet", "width": 32, **blocks}
+
+
+def _single_frames(*, on_cpu: bool) -> Chosen:
+    """Return a new NAFNet: for a CPU that of benchmarks/default_network.py with its rate, else that for photos."""
+    if not on_cpu:
+        option = _large_nafnet()
+        return Chosen(build_network(option), option, weights=None)
+    option = {"type": "NAFNet", "width": 16, "enc_blk_nums": [1, 1, 2], "middle_blk_num": 2, "dec_blk_nums": [1, 1, 1]}
+    return Chosen(build_network(option), option, weights=None, sizes=Sizes(batch=4, frames=1, crop=64), rate=9e-3)
 
 
 def fitting_sizes(

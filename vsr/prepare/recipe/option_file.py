@@ -412,7 +412,8 @@ def _optimisation(chosen: Chosen, steps: int, device: torch.device) -> Iterator[
     if device.type == "cpu" and parameters > MUON_ON_CPU:
         yield "  optim_g: {type: Adam, lr: 2e-4, betas: [0.9, 0.99]}"
     else:
-        yield "  optim_g: {type: Muon, lr: 1e-3, weight_decay: 0.01} # if it diverges: {type: Adam, lr: 2e-4}"
+        muon = {"type": "Muon", "lr": chosen.rate, "weight_decay": 0.01}
+        yield f"  optim_g: {_flow(muon)} # if it diverges: {{type: Adam, lr: 2e-4}}"
     yield "  scheduler: {type: LinearLR, total_iter: *steps}"
     yield f"  warmup_iter: {warmup or -1}"
 
