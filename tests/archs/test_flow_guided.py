@@ -10,7 +10,7 @@ import torch.nn.functional as F
 
 import vsr
 from vsr.archs.edvr import EDVR, GuidedPCDAlignment
-from vsr.archs.matching_flow import matching_flow
+from vsr.archs.matching_flow import matching_flow, shifted_copies
 from vsr.archs.memory_edvr import MemoryEDVR
 from vsr.config import OffsetWatchOptions
 from vsr.inference.export import export_onnx
@@ -190,6 +190,18 @@ def test_lkvsr_takes_any_number_of_channels_and_is_detected(channels, frames, sc
     x = torch.rand(1, frames, channels, 9, 7)
     assert network(x).shape == (1, channels, 9 * scale, 7 * scale)
     assert torch.equal(vsr.load_network(tmp_path / "a.pth")(x), network(x))
+
+
+@pytest.mark.slow
+def test_shifted_copies_can_be_traced_for_any_size():
+    class Shifts(torch.nn.Module):
+        def forward(self, image):
+            return shifted_copies(image, 1, 2)
+
+    any_size = {2: torch.export.Dim.DYNAMIC, 3: torch.export.Dim.DYNAMIC}
+    program = torch.export.export(Shifts(), (torch.rand(1, 1, 8, 10),), dynamic_shapes=[any_size])
+    image = torch.rand(1, 1, 12, 9)
+    assert torch.equal(program.module()(image), Shifts()(image))
 
 
 @pytest.mark.slow

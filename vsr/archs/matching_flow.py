@@ -83,9 +83,10 @@ def shifted_copies(image: Tensor, rows: int, columns: int) -> Tensor:
 
     ``F.unfold`` gives the same, but on a GPU it launches a kernel for each sample.
     """
-    h, w = image.shape[2:]
     padded = F.pad(image, (columns, columns, rows, rows))
-    return padded.unfold(2, h, 1).unfold(3, w, 1).flatten(1, 3).contiguous()
+    # Windows as large as the image would need no permutation, but an export would fix their size.
+    windows = padded.unfold(2, 2 * rows + 1, 1).unfold(3, 2 * columns + 1, 1)  # (b, 1, h, w, shifts of y, of x)
+    return windows.permute(0, 1, 4, 5, 2, 3).flatten(1, 3).contiguous()
 
 
 def _halved(image: Tensor) -> Tensor:
