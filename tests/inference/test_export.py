@@ -21,11 +21,10 @@ onnxruntime = pytest.importorskip("onnxruntime")
 
 PYRAMID = "SpyNet resizes images to multiples of 32, which torch.export cannot follow for a size that it does not know"
 PAIRS = "how many pairs of frames the flow takes at once depends on their size and on the batch"
-FLOW = "its network for flow resizes images to multiples of 16"
 LOCAL = "pools over a window that is smaller than large images only: other computations for other sizes"
 VIEWS = "splits its batch into views, whose number torch.export cannot derive from an unknown batch"
 # Known failures with their reasons; docs/export.md lists them, too. An entry that is no longer true fails its test.
-NO_DYNAMIC_SIZE = {"SpyNet": PYRAMID, "NAFSSR": LOCAL, "GuidedNAFSSR": LOCAL, "TOFlow": FLOW}
+NO_DYNAMIC_SIZE = {"SpyNet": PYRAMID, "NAFSSR": LOCAL, "GuidedNAFSSR": LOCAL}
 NO_DYNAMIC_BATCH = {
     **dict.fromkeys(("BasicVSR", "BasicVSRPlusPlus", "IconVSR", "RealBasicVSRNet", "IART", "MIAVSR"), PAIRS),
     **dict.fromkeys(("RecurrentLKVSR", "GatedLKVSR"), PAIRS),
@@ -93,8 +92,11 @@ def test_every_network_becomes_an_onnx_model_of_any_size_but_those_listed(name: 
     other = torch.rand(1, *((arguments.get("num_frame") or network.num_frame,) if network.temporal != "image" else ()),
                        6 if network.kind == "stereo" else 3, least + 3 * report.step, least + report.step)  # fmt: skip
     inputs = (other, other.flip(-1)) if network.kind == "flow" else (other,)
+    extras = {"noise_map": torch.full_like(other[:, :, :1], 0.1)} if name == "FastDVDnet" else {}
     with torch.no_grad():
-        torch.testing.assert_close(run_onnx(tmp_path / "a.onnx", *inputs), network(*inputs), rtol=1e-4, atol=1e-4)
+        expected = network(*inputs, **extras)
+    found = run_onnx(tmp_path / "a.onnx", *inputs, *extras.values())
+    torch.testing.assert_close(found, expected, rtol=1e-4, atol=1e-4)
 
 
 @pytest.mark.slow

@@ -175,9 +175,18 @@ def export_onnx(
         RuntimeError: The model's output differs from the network's.
     """
     network = frames_first(folded(network))
-    kind = FreeForm if "size" in dynamic and spec_of(network).temporal == "clip" else Form
-    form = kind(network, size, batch, num_frame, channels, dynamic)
-    return write_onnx(form, path, opset=opset, precision=precision, deform=deform, tolerance=tolerance)
+    temporal = spec_of(network).temporal
+
+    def write(kind: type[Form]) -> Exported:
+        form = kind(network, size, batch, num_frame, channels, dynamic)
+        return write_onnx(form, path, opset=opset, precision=precision, deform=deform, tolerance=tolerance)
+
+    if "size" not in dynamic or temporal == "image":
+        return write(Form)
+    if temporal == "window":  # a Form holds for all sizes, so it comes first; a pyramid for the flow often rules it out
+        with contextlib.suppress(UntraceableError):
+            return write(Form)
+    return write(FreeForm)
 
 
 def write_onnx(form: Form, path: str | Path, *, opset: int, precision: str, deform: str, tolerance: float) -> Exported:
