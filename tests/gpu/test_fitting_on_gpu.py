@@ -48,21 +48,23 @@ def test_cards_of_4_and_24_gib_get_the_recipes_weights(gpu, tiny, tmp_path, monk
 
 
 @pytest.mark.parametrize(
-    ("task", "network", "frames", "batch"),
-    [("x4", "GatedLKVSR", 15, 4), ("denoise", "LKVSR", 5, 8), ("deblur", "NAFNet", 1, 16)],
+    ("task", "network", "frames", "batch", "gib"),
+    [("x4", "GatedLKVSR", 15, 4, 24), ("denoise", "LKVSR", 5, 8, 24), ("deblur", "NAFNet", 1, 16, 48)],
 )
-def test_a_new_recipe_for_video_fits_its_batch_to_the_card(gpu, tmp_path, monkeypatch, task, network, frames, batch):
+def test_a_new_recipe_for_video_fits_its_batch_to_the_card(
+    gpu, tmp_path, monkeypatch, task, network, frames, batch, gib
+):
     for seed in range(2):
         write_frames(tmp_path / f"data/{seed}", 15, (256, 256), seed=seed)
     file = tmp_path / "mine.yml"
     batches = {}
-    for size in (2, 48):
+    for size in (2, gib):
         monkeypatch.setattr(gpu, "capacity", size * GIB)
         write_recipe(file, data=str(tmp_path / "data"), task=task, device=torch.device("cuda", 0), force=True)
         options = load_options(file)
         assert (options.network_g.type, options.datasets["train"].dataset.args["num_frame"]) == (network, frames)
         batches[size] = options.datasets["train"].batch_size_per_gpu
-    assert batches[2] < batches[48] == batch
+    assert batches[2] < batches[gib] == batch
 
 
 def test_muon_trains_and_resumes_without_waiting(tiny, tmp_path, waits_in_steps):  # noqa: F811

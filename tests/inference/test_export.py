@@ -61,7 +61,7 @@ def run_onnx(path: Path, *inputs: Tensor) -> Tensor:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", sorted({*ONE_SIZE, *LIKE_ANOTHER, "BasicVSR", "RealViformer"}))
+@pytest.mark.parametrize("name", sorted({*ONE_SIZE, *LIKE_ANOTHER, "BasicVSR", "RealViformer", "TOFlow"}))
 @pytest.mark.long
 def test_a_network_of_one_size_becomes_an_onnx_model(name: str, tmp_path: Path) -> None:
     network = randomised(name)
