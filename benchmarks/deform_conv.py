@@ -279,11 +279,11 @@ def times_table(arguments: argparse.Namespace, forms: dict[str, Form], *, grad: 
                 works["vsr bf16"] = work(ours, inputs(SHAPES[label], device, torch.bfloat16, grad=False), grad=False)
             found = fastest(works, arguments.seconds, device)
             ratios = [found[p] / found["vsr"] if p in found else None for p in PEERS]
-            figures = [found.get(name) for name in (*columns, *extra)]
+            numbers = [found.get(name) for name in (*columns, *extra)]
             row(
                 label,
                 str(kind).removeprefix("torch."),
-                *map(cell, [*figures, *ratios, found["vsr"] / found["conv3x3"]]),
+                *map(cell, [*numbers, *ratios, found["vsr"] / found["conv3x3"]]),
             )
 
 
@@ -303,14 +303,14 @@ def memory_table(arguments: argparse.Namespace, forms: dict[str, Form]) -> None:
     for label in QUICK if arguments.quick else SHAPES:
         cells = []
         for name in names:
-            figures = []
+            numbers = []
             for grad in (False, True):
                 if arguments.cuda:
                     given = inputs(SHAPES[label], "cuda", torch.float32, grad=grad)
-                    figures.append(cuda_memory(work(forms[name], given, grad=grad)))
+                    numbers.append(cuda_memory(work(forms[name], given, grad=grad)))
                 else:
-                    figures.append(memory(name, label, grad=grad, shim=arguments.torchvision_shim))
-            cells.append(" / ".join(map(cell, figures)))
+                    numbers.append(memory(name, label, grad=grad, shim=arguments.torchvision_shim))
+            cells.append(" / ".join(map(cell, numbers)))
         row(label, *cells)
 
 
@@ -365,8 +365,8 @@ def network_table(arguments: argparse.Namespace, forms: dict[str, Form]) -> None
 
             found = fastest({name: with_form(forms[name]) for name in names}, arguments.seconds, device)
             ratios = [found[name] / found["vsr"] for name in (*names[2:],)]
-            figures = [found[name] for name in names]
-            row(label, str(threads), *map(cell, [*figures, *ratios, found["vsr"] / found["conv3x3"]]))
+            numbers = [found[name] for name in names]
+            row(label, str(threads), *map(cell, [*numbers, *ratios, found["vsr"] / found["conv3x3"]]))
 
 
 def main() -> None:

@@ -145,7 +145,7 @@ def machine(*, reduced: bool) -> dict[str, str]:
     device = device_here()
     gpu = torch.cuda.get_device_name(device) if device.type == "cuda" else f"no GPU: CPU ({platform.machine()})"
     cuda = f", CUDA {torch.version.cuda}" if torch.version.cuda else ""
-    sizes = "reduced: these figures say only that all parts run" if reduced else "full"
+    sizes = "reduced: these numbers show only that all parts run" if reduced else "full"
     return {"date": date.today().isoformat(), "device": gpu, "torch": f"{torch.__version__}{cuda}", "sizes": sizes}
 
 

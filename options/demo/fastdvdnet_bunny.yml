@@ -1,4 +1,4 @@
-# A small FastDVDnet that is told the noise level, in minutes: a network with an extra input and no model class.
+# A small FastDVDnet that takes the noise level, in minutes: a network with an extra input and no model class.
 #   python train.py -opt options/demo/fastdvdnet_bunny.yml
 name: fastdvdnet_bunny
 model_type: VideoModel

@@ -75,7 +75,7 @@ class DenoisingBlock(nn.Module):
 
 @NETWORKS.register
 class FastDVDnet(Network):
-    """Video denoising of the centre of five frames, in two steps of three frames; it is told the noise level.
+    """Video denoising of the centre of five frames, in two steps of three frames; it takes the noise level.
 
     Args:
         num_in_ch: Channels of a frame, and of the output.

@@ -92,7 +92,7 @@ def _is_built_in(scheduler: Component) -> bool:
 
 
 def _ends_with_run(scheduler: Component) -> bool:
-    """Return whether a schedule is vsr's WarmupStableDecayLR, which is told the last step of the run."""
+    """Return whether a schedule is vsr's WarmupStableDecayLR, which takes the last step of the run."""
     return scheduler.type == "WarmupStableDecayLR" and _is_built_in(scheduler)
 
 

@@ -109,7 +109,7 @@ CATALOG["compressed video"] = [
 CATALOG["noisy video"] = [
     Entry("BasicVSR++", "train/BasicVSR/basicvsrpp_denoise_davis",
         "test/BasicVSR/basicvsrpp_denoise_set8_davis", "basicvsrpp_denoise"),
-    Entry("FastDVDnet: [is told the noise level](#small-networks-for-video)", "train/FastDVDnet/fastdvdnet_davis",
+    Entry("FastDVDnet: [takes the noise level](#small-networks-for-video)", "train/FastDVDnet/fastdvdnet_davis",
         "test/FastDVDnet/fastdvdnet_set8_davis", File("fastdvdnet_model.pth", "MIT")),
 ]
 CATALOG["blurred video"] = [

@@ -1,4 +1,4 @@
-# FastDVDnet, denoising, on Set8 and DAVIS's test clips with Gaussian noise of sigma 30; the network is told sigma.
+# FastDVDnet, denoising, on Set8 and DAVIS's test clips with Gaussian noise of sigma 30; the network takes sigma.
 # Weights: model.pth of github.com/m-tassano/fastdvdnet, renamed to fastdvdnet_model.pth
 name: FastDVDnet_Set8_DAVIS
 model_type: VideoModel

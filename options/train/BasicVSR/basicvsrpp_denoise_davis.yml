@@ -1,4 +1,4 @@
-# BasicVSR++, denoising, DAVIS with Gaussian noise of sigma 0 to 50; the network is not told sigma.
+# BasicVSR++, denoising, DAVIS with Gaussian noise of sigma 0 to 50; the network does not take sigma.
 # Batch: 8, 8 processes x 1: torchrun --standalone --nproc_per_node=8 train.py -opt THIS
 # Before: pretrained SpyNet: vsr weights get spynet_sintel_final (or spynet_basicvsr, from a package)
 # Expected: no results in the authors' repository; their report is arXiv:2204.05308

@@ -1,4 +1,4 @@
-# FastDVDnet, denoising, DAVIS with Gaussian noise of sigma 5 to 55; the network is told sigma.
+# FastDVDnet, denoising, DAVIS with Gaussian noise of sigma 5 to 55; the network takes sigma.
 # Batch: 64, 1 process x 64
 # Before: none
 # Expected: no results in the authors' repository; their paper is arXiv:1907.01361
