@@ -55,6 +55,14 @@ def test_a_key_that_a_state_lacks_counts_as_its_default():
     assert str(change) == "train.accumulate was 1 and is 4 now"
 
 
+def test_unrelated_runs_are_compared_without_a_walk_through_all_options_for_each_argument(monkeypatch):
+    """A sweep compares each new run with every run in experiments/."""
+    monkeypatch.setattr("vsr.config.effects.chosen_values", lambda *_: pytest.fail("walked through all options"))
+    before = Identity(options={"network_g": {"type": "EDVR", "with_tsa": False}}, code={"a.B": "1"})
+    now = Identity(options={"network_g": {"type": "LKVSR", "num_block": 2}}, code={"a.C": "2"})
+    assert {"network_g.type", "network_g.num_block"} <= set(found(before, now))
+
+
 def test_starting_weights_differ_as_the_runs_that_trained_them():
     def second_stage(folder, digest, **first):
         options = {"path": {"pretrain_network_g": f"{folder}/models/net_g_best.pth"}}

@@ -107,13 +107,15 @@ def _is_spelling(option: Difference, before: Identity, now: Identity) -> bool:
         return True
     if section == "datasets" and len(path) > 1 and _is_moved(option, path[0], before, now):
         return True
-    is_class = option.key in ("model_type", "basicsr") or option.key.endswith(".type")
-    if not (is_class or _is_renamed_argument(option, before, now)) or before.code == now.code:
+    if before.code == now.code:
         return False
     if option.affects == "measurement":
         return False  # measuring again costs little
     topic = next((each for each in _DEPENDS_ON if option.key.startswith(f"{each}.")), probe.STEP)
-    return _agree(before.probe, now.probe, topic)
+    if not _agree(before.probe, now.probe, topic):
+        return False
+    is_class = option.key in ("model_type", "basicsr") or option.key.endswith(".type")
+    return is_class or _is_renamed_argument(option, before, now)  # last, because it walks through all options
 
 
 def _is_moved(option: Difference, key: str, before: Identity, now: Identity) -> bool:
