@@ -55,6 +55,7 @@ def test_both_networks_of_the_gan_learn_and_are_saved(monkeypatch: pytest.Monkey
         assert any(not torch.equal(four[name], six[name]) for name in four)
 
 
+@pytest.mark.long
 def test_restoration_is_measured_beside_bicubic_on_frames_that_are_degraded_alike_each_time() -> None:
     photographs = {"mu_pris_param": np.linspace(0.5, 2, 36)[None], "cov_pris_param": np.diag(np.linspace(0.1, 1, 36))}
     np.savez("photographs.npz", **photographs)  # the published model would be fetched

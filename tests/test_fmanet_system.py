@@ -65,7 +65,8 @@ def write_reds(root: Path, layout: str) -> None:
 
 
 @pytest.mark.parametrize("layout", LAYOUTS)
-def test_reds_becomes_figures_of_reds4_in_five_steps(
+@pytest.mark.long_cases("flat")
+def test_reds_becomes_results_of_reds4_in_five_steps(
     layout: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     monkeypatch.chdir(tmp_path)

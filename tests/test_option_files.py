@@ -414,6 +414,7 @@ def test_the_data_sets_of_all_recipes_find_the_prepared_data(place: Path) -> Non
     "file", [pytest.param(file, marks=pytest.mark.slow if file in SLOW_RUNS else (), id=file) for file in RUNS]
 )
 @pytest.mark.long_cases("*/IART/*", "*/MIAVSR/*", "*/RealViformer/*", "*/iconvsr_*", "*_one_frame.yml")
+@pytest.mark.long_cases("*/GatedLKVSR/*", "*/GuidedNAFSSR/*")  # CI trains them as a new recipe and in a study
 def test_a_reduced_copy_trains_validates_resumes_and_tests(file: str, place: Path) -> None:
     complete = load_options(file)
     (place / "copy.yml").write_text(dump_options(complete), encoding="utf-8")

@@ -19,7 +19,7 @@ from vsr.data.sets.prediction_lists import hash_partition
 from vsr.media.images import read_image, write_image
 from vsr.utils.resize import imresize
 
-pytestmark = [pytest.mark.slow, pytest.mark.posix]
+pytestmark = [pytest.mark.slow, pytest.mark.long, pytest.mark.posix]
 
 SHORT = {
     "train.total_iter": 2, "datasets.train.batch_size_per_gpu": 1, "datasets.train.num_worker_per_gpu": 0,

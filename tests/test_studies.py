@@ -114,6 +114,7 @@ def test_the_quick_stereo_study_trains_on_the_material(clone, monkeypatch) -> No
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_every_variant_on_moving_mnist_trains_and_is_measured_on_the_same_sequences(clone, monkeypatch) -> None:
     monkeypatch.chdir(clone)
     write_mnist(clone / "datasets/moving_mnist")

@@ -77,6 +77,7 @@ def test_doctor_asks_for_a_checkout(
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_part_that_fails_or_hangs_costs_only_itself(
     gpu: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -79,6 +79,7 @@ def test_resuming_across_a_boundary_is_exact(
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_two_processes_with_workers_resume_across_a_boundary_and_stop_early_together(
     tiny: Path, tmp_path: Path
 ) -> None:

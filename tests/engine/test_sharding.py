@@ -108,6 +108,7 @@ def alone(files: list[str]) -> dict[str, list[list[object]]]:
 
 @pytest.mark.fault
 @pytest.mark.parametrize("world", [2, 3])
+@pytest.mark.long_cases("2")
 def test_the_records_are_those_of_one_process_whatever_the_shares(kinds: list[str], tmp_path: Path, world: int) -> None:
     expected = alone(kinds)
     assert [len(records) for records in expected.values()] == [5, 2, 7, 7, 4]

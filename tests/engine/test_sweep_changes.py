@@ -166,6 +166,7 @@ def test_new_validation_data_are_measured_once(done):
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_each_width_gets_a_first_stage_that_its_rates_share(done, capsys):
     grid = "{network_g.width: [2, 3], train.optim_g.lr: [1e-3, 2e-3]}"
     write("s.yml", f"opt: two.yml\ngrid: {grid}\nseeds: [7]\n")
@@ -280,7 +281,7 @@ def table(capsys):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [*range(3), *(pytest.param(seed, marks=pytest.mark.long) for seed in range(3, 22))])
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(1, 22))])
 def test_after_random_changes_the_table_is_that_of_a_fresh_sweep_or_says_what_differs(done, capsys, seed):
     chance = random.Random(seed)
     write("s.yml", "opt: x.yml\ngrid: {network_g.gain: [1.0, 0.5], network_g.width: [4]}\nseeds: [0, 1]\n")

@@ -100,6 +100,7 @@ def test_a_second_ctrl_c_while_a_state_is_written_leaves_the_one_before(
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_run_stopped_at_random_moments_equals_an_uninterrupted_one(tiny: Path, tmp_path: Path) -> None:
     long = ["train.total_iter=200", "train.scheduler.periods=[200]", "val.val_freq=10"]
     root = tmp_path / "experiments" / "tiny"

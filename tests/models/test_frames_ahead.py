@@ -191,6 +191,7 @@ def test_options_that_do_not_fit_several_frames_are_refused(digits, overrides, m
 
 @pytest.mark.slow
 @pytest.mark.fault
+@pytest.mark.long
 def test_a_run_of_ten_frames_ahead_killed_and_resumed_in_two_processes_ends_with_the_same_weights(digits, tmp_path):
     given = ["-opt", str(digits), "--set", "prediction.scheduled_sampling=20"]
     whole, parts = (tmp_path / "experiments" / name for name in ("whole", "parts"))

@@ -34,6 +34,7 @@ def write_clips(root: Path, **counts: int) -> Path:
 
 @pytest.mark.slow
 @pytest.mark.fault
+@pytest.mark.long
 def test_a_run_that_was_killed_resumes_to_the_same_files(tmp_path: Path) -> None:
     root = write_clips(tmp_path / "train_sharp/X4", a=5, b=40)
     generate_flow(str(root), tmp_path / "whole" / "X4")

@@ -77,6 +77,7 @@ def test_one_view_and_both_have_the_same_budget(scale: int) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_reduced_demo_beats_bicubic_interpolation_on_rows_that_it_was_not_trained_on(
     tmp_path: Path, run_script: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -33,7 +33,7 @@ def root(tmp_path: Path) -> Path:
     ("after", "workers"),
     [(100, 0), (30, 0), (100, 2)],
 )
-@pytest.mark.long_cases("100-0")
+@pytest.mark.long_cases("100-*")
 def test_a_resumed_preparation_gives_the_files_of_an_uninterrupted_one(root: Path, after: int, workers: int) -> None:
     command = [sys.executable, SCRIPT, "--root", str(root), "--lr", "bicubic", "--workers", str(workers), "--output"]
     again = kill_and_repeat([*command, str(root / "killed")], root / "killed", after=after)
