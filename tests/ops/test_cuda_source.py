@@ -301,7 +301,6 @@ def test_the_slow_tests_pass_too(run_emulated: Callable[..., str]) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.long
 def test_tf32_is_an_option(run_emulated: Callable[..., str]) -> None:
     arguments = (
         "-m",

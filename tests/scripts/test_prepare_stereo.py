@@ -217,7 +217,6 @@ def test_a_dry_run_prints_its_plan_and_writes_nothing(tmp_path: Path, script: An
 @pytest.mark.slow
 @pytest.mark.fault
 @pytest.mark.parametrize("lmdb", [[], ["--lmdb", "png"]], ids=["files", "lmdb"])
-@pytest.mark.long_cases("files")
 @pytest.mark.long
 def test_killed_in_the_middle_the_same_command_gives_the_same_tree(tmp_path: Path, lmdb: list[str]) -> None:
     write_flickr(tmp_path / "raw", {"Train": 6}, (280, 520))  # 54 patches each, 216 files
