@@ -7,6 +7,19 @@ log = logging.getLogger(__name__)
 
 SECONDS_BETWEEN_LINES = 5.0
 
+_noted = 0
+
+
+def note_progress() -> None:
+    """Record that this process has completed a piece of work, so that it does not count as hung. Thread-safe."""
+    global _noted
+    _noted += 1
+
+
+def noted_progress() -> int:
+    """Return a number that ``note_progress`` changes."""
+    return _noted
+
 
 class Progress:
     """Counts steps, and logs them every few seconds.
@@ -29,6 +42,7 @@ class Progress:
 
     def step(self, count: int = 1, more: str = "") -> None:
         """Count steps; ``more`` is appended to the rate, such as ', 3.1 GB'."""
+        note_progress()
         self._new += count
         now = time.monotonic()
         if now - self._logged_at > SECONDS_BETWEEN_LINES:
