@@ -2,7 +2,7 @@
 
 import pytest
 
-from vsr.data.pairing.scenes import scene_ranges
+from vsr.data.files.scenes import scene_ranges
 
 
 def named(pattern, scenes, frames):

@@ -24,6 +24,7 @@ from vsr.data.files.reading import Reading, reading_as
 from vsr.data.files.roots import holds_lmdb
 from vsr.data.fingerprint import Image, differs, fingerprint, images_of, spread
 from vsr.data.known_files import known_files, parts_of
+from vsr.data.pairing.misnamed import misnamed_truth
 from vsr.data.pairing.noisy_truth import noisy_truth
 from vsr.data.pairing.report import compare_pairs, compare_rows, describe
 from vsr.data.sets.train_clips import TrainClips
@@ -162,6 +163,8 @@ def _check_set(
         _check_pairs(dataset, result, full=full)
         if text := noisy_truth(options, key, dataset):
             result.notes.append(text)
+        if key == "train":
+            result.notes += [f"warning: {text}" for text in misnamed_truth(options, dataset)]
     return result, dataset, digests
 
 

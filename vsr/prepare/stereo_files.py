@@ -11,6 +11,7 @@ from vsr.data.files.name_lists import read_image_list
 from vsr.data.files.names import pick
 from vsr.data.files.roots import existing, in_order, stem
 from vsr.data.files.stereo_layouts import MARKS, in_two_folders
+from vsr.data.pairing.roles import GT, LQ, role_of
 from vsr.media.image_headers import PNG
 from vsr.media.images import image_size
 from vsr.prepare.jobs import images_in
@@ -43,7 +44,7 @@ def find_marked(root: str | Path, argument: str = "root") -> list[StereoFiles]:
     Or in one folder per view, such as left and right: see ``vsr.data.files.stereo_layouts``. In a folder per scene,
     other images are ignored, and the first existing one of disp0.pfm, .npy and .png is its disparity, unless it is a
     PNG with 8 bits or colours, which only visualises it. If no name in the folder itself shows the view, consecutive
-    files in order of their names are pairs, as in iPASSR.
+    files in order of their names are pairs, as in iPASSR. Folders that are named like LQ are skipped.
 
     Raises:
         FileNotFoundError: The folder does not exist.
@@ -67,7 +68,9 @@ def find_marked(root: str | Path, argument: str = "root") -> list[StereoFiles]:
         return _with_sizes(_complete(folder, flat, strict=True))
     pairs: dict[str, tuple[Path, Path]] = {}
     truths: dict[str, list[Path]] = {}  # possible locations
-    scenes = subfolders(folder)
+    scenes = _without_lq(folder, subfolders(folder), argument)
+    if len(scenes) == 1 and (role := role_of(scenes[0])).side == GT and role.is_only_a_role:  # NTIRE's HR beside LR_x4
+        return find_marked(folder / scenes[0], argument)
     images = {scene: inside for scene in scenes if (inside := _images(folder / scene))}
     if two := in_two_folders(images, str(folder)):
         return _with_sizes({name: (folder / two[name][0], folder / two[name][1]) for name in in_order(list(two))})
@@ -87,6 +90,26 @@ def find_marked(root: str | Path, argument: str = "root") -> list[StereoFiles]:
     if others := [scene for scene in scenes if scene not in used]:
         log.warning("%s: skipped %d folders without a pair: %s", folder, len(others), _some(others))
     return _with_sizes(pairs, truths)
+
+
+def holds_only_lq(folder: Path) -> bool:
+    """Return whether all that a folder has lies in folders that are named like LQ, as in the test set of a contest."""
+    inside = subfolders(folder)
+    return bool(inside) and not _images(folder) and all(map(_is_lq, inside))
+
+
+def _is_lq(name: str) -> bool:
+    return role_of(name).side == LQ
+
+
+def _without_lq(folder: Path, names: Sequence[str], argument: str) -> list[str]:
+    """Return the subfolders that are not named like LQ: all pairs that are found become GT."""
+    lq = list(filter(_is_lq, names))
+    if holds_only_lq(folder):
+        raise ValueError(f"{argument}: expected GT in '{folder}', got only {some(lq)}, named like LQ. Name the GT.")
+    if lq:
+        log.warning("%s: skipped %s, named like LQ: vsr makes LQ from GT", folder, some(lq))
+    return [name for name in names if name not in lq]
 
 
 def find_kitti(root: str | Path, which: str, names_file: str | None = None) -> list[StereoFiles]:

@@ -12,7 +12,9 @@ from vsr.data.files.folders import is_litter
 from vsr.data.files.name_lists import read_image_list
 from vsr.data.files.names import pick
 from vsr.data.files.roots import absolute, existing
-from vsr.prepare.stereo_files import KITTI, find_kitti, find_marked, subfolders, without_wrapping
+from vsr.data.pairing.misnamed import warn_of_misnamed_sources
+from vsr.data.pairing.roles import LQ, role_of
+from vsr.prepare.stereo_files import KITTI, find_kitti, find_marked, holds_only_lq, subfolders, without_wrapping
 from vsr.prepare.stereo_patches import PairSet, make_patches, make_test_set
 from vsr.utils.archives import safe_unpack
 
@@ -65,6 +67,9 @@ def prepare_flickr1024(
     for part in chosen:
         name, published = FLICKR[part]
         folder = there[name.lower()]
+        if not parts and len(chosen) > 1 and holds_only_lq(folder):
+            log.warning("%s: skipped, as it has only folders that are named like LQ", folder)
+            continue
         sets[part] = PairSet(folder, find_marked(folder))
         if len(sets[part].pairs) != published:
             log.warning("%s: has %d pairs, but %d were published", folder, len(sets[part].pairs), published)
@@ -77,7 +82,7 @@ def prepare_flickr1024(
         lines.append(make_patches(train, Path(output) / f"patches_x{scale}", scale=scale, **how))
         if middlebury is not None and scale in PUBLISHED:
             lines[-1] += f" (published: {PUBLISHED[scale]})"
-    for part in [part for part in chosen if part != "train"]:
+    for part in [part for part in sets if part != "train"]:
         lines.append(make_test_set(sets[part], Path(output) / part / "Flickr1024", **how))
     return lines
 
@@ -131,9 +136,12 @@ def prepare_stereo(
     pairs = PairSet(folder, found, halved=train and kind == "middlebury", multiple=multiple)
     how: dict[str, Any] = {"lmdb": lmdb, "workers": workers, "dry_run": dry_run}
     if train:
+        warn_of_misnamed_sources(folder, [files.left.relative_to(folder).as_posix() for files in found])
         return [
             make_patches([pairs], Path(output) / f"patches_x{scale}", scale=scale, **how) for scale in scales or (4,)
         ]
+    if role_of(folder.name).side == LQ:
+        log.warning("%s: becomes the GT of a test set, but is named like LQ", folder)
     name = name or TEST_NAMES.get(kind) or _without_suffix(absolute(root))
     return [make_test_set(pairs, Path(output) / "test" / name, **how)]
 

@@ -10,8 +10,11 @@ from pathlib import Path
 from vsr.data.files.folders import noted, walk
 from vsr.data.files.images import Storage
 from vsr.data.files.roots import absolute, holds_lmdb, in_order
+from vsr.data.files.scenes import scene_ranges
 from vsr.data.fingerprint import spread
+from vsr.data.pairing.roles import pairs_among
 from vsr.media.reader import estimated_frames
+from vsr.prepare.recipe.layout import Part
 from vsr.prepare.scan.cuts import UNLIKE, difference, thumbnail
 from vsr.utils.parallel_map import map_files
 
@@ -28,21 +31,29 @@ class Guess:
     Attributes:
         photo_folders: Among clips, the folders whose images are unrelated.
         videos: All video files.
+        has_named_pairs: GT and LQ share their folders, as 01_GT_SRGB.png and 01_NOISY_SRGB.png do in SIDD.
     """
 
     kind: str
     photo_folders: frozenset[Path]
     videos: Sequence[Path]
+    has_named_pairs: bool = False
 
 
-def guess_kind(root: str, storage: Storage, kind: str | None = None) -> Guess:
+def guess_kind(part: Part, storage: Storage, kind: str | None = None) -> Guess:
     """Decide between clips and photos by how much there is of each.
 
     Args:
         kind: The user's choice: 'photos'; 'videos', with the folders that look like frames; or 'frames', with all.
     """
-    path = absolute(root)
-    folders, videos = ({}, [path]) if path.is_file() else _content(path, storage)
+    folders: dict[Path, Sequence[str]] = {}
+    videos: list[Path] = []
+    for root in map(absolute, part.gt):
+        images, in_root = ({}, [root]) if root.is_file() else _content(root, storage)
+        folders |= {folder: names for folder, names in images.items() if not part.skips(folder)}
+        videos += [video for video in in_root if not part.skips(video)]
+    if not part.lq and _has_named_pairs(folders):  # only a list of photos can pair them
+        return Guess("photos", frozenset(), videos, has_named_pairs=True)
     if kind == "photos":
         return Guess("photos", frozenset(), videos)
     if kind == "frames":
@@ -77,6 +88,12 @@ def _content(path: Path, storage: Storage) -> tuple[dict[Path, Sequence[str]], l
     return {folder: in_order(names) for folder, names in sorted(images.items()) if names}, videos
 
 
+def _has_named_pairs(folders: Mapping[Path, Sequence[str]]) -> bool:
+    """Return whether most images of a sample of the folders pair up by their names."""
+    files = [str(folder / name) for folder in spread(list(folders), SAMPLED_FOLDERS) for name in folders[folder]]
+    return 2 * sum(1 + len(lq) for lq in pairs_among(files).values()) > len(files)
+
+
 def _video_frames(video: Path) -> int:
     try:
         return estimated_frames(video) or FRAMES_PER_PHOTO
@@ -92,7 +109,8 @@ def _photo_folders(storage: Storage, images: Mapping[Path, Sequence[str]], folde
 def _are_frames(storage: Storage, folder: Path, names: Sequence[str]) -> bool:
     """Return whether most images have the size of the next one and show the same scene."""
     changes = []
-    for at in spread(range(len(names) - 1), COMPARED_PAIRS):
+    last_of_scenes = {scene[-1] for scene in scene_ranges(names)}
+    for at in spread([at for at in range(len(names) - 1) if at not in last_of_scenes], COMPARED_PAIRS):
         one, other = (str(folder / name) for name in names[at : at + 2])
         try:
             if storage.size(one) == storage.size(other):

@@ -3,7 +3,7 @@
 import contextlib
 import os
 import re
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -11,28 +11,28 @@ from typing import Any
 
 from vsr.data.augment import Region
 from vsr.data.files.affixes import several_lq
-from vsr.data.files.folders import is_litter, kind_of
-from vsr.data.files.images import RootStorage, Storage
+from vsr.data.files.clip_selection import FoundClips
+from vsr.data.files.images import Roots, RootStorage, Storage, pair_roots
 from vsr.data.files.name_lists import check_list_names, list_lines
 from vsr.data.files.names import first_duplicate, gaps, paired_names
-from vsr.data.files.roots import Clip, existing, holds_lmdb, stem
+from vsr.data.files.roots import Clip, absolute, existing, holds_lmdb, stem
+from vsr.data.files.scenes import scene_ranges
 from vsr.data.files.shots import Shot, check_unchanged, read_shots
 from vsr.data.files.spelling import keyed_as, spelled_as
 from vsr.data.files.video_cache import BYTES_A_DEEP_PIXEL, BYTES_A_PIXEL, video_length, video_pictures
 from vsr.data.fingerprint import spread
 from vsr.data.pairing.noisy_truth import SAMPLED, reduced
+from vsr.data.pairing.roles import pairs_among
 from vsr.media.images import Frame
 from vsr.media.reader import is_deep
 from vsr.prepare.recipe.kinds import Guess, guess_kind
+from vsr.prepare.recipe.layout import Part, find_parts
+from vsr.prepare.recipe.left_out import LeftOut
 from vsr.prepare.scan.folder import DEINTERLACE, LIST, scan_folder
 from vsr.utils.parallel_map import map_files
 from vsr.utils.provenance import FolderRecord
-from vsr.utils.text import amount, some
+from vsr.utils.text import some
 
-TRAIN_WORDS = ("train", "training")  # names of folders, in any case
-VAL_WORDS = ("val", "valid", "validation")
-GT_WORDS = ("gt", "hr", "hq", "sharp", "clean", "target")
-LQ_WORDS = ("lq", "lr", "blur", "blurred", "noisy", "input")
 OF_ARRAYS = (
     "Arrays, such as files with further bands, need an option file with color: bands or the section arrays: "
     "write it as docs/bands.md shows"
@@ -62,21 +62,6 @@ class Item:
     frame_bytes: float = 0
 
 
-@dataclass
-class LeftOut:
-    """The names of what is not used, by the noun for them and the reason."""
-
-    names: dict[tuple[str, str], list[str]] = field(default_factory=lambda: defaultdict(list))
-
-    def add(self, noun: str, reason: str, names: Iterable[str]) -> None:
-        self.names[noun, reason] += names
-
-    def lines(self) -> Iterator[str]:
-        for (noun, reason), names in self.names.items():
-            if names:
-                yield f"left out {amount(len(names), noun)} ({some(names, 5)}): {reason}"
-
-
 @dataclass(frozen=True)
 class Material:
     """The clips or photos of a data set.
@@ -87,6 +72,7 @@ class Material:
         scale: GT size / LQ size of pairs; None: there is no LQ.
         unusable: Clips of GT that the data set must not open.
         has_unpaired_lq: LQ has clips that GT has not.
+        has_scenes: Some items are scenes that share a folder. Only a list can select them.
     """
 
     kind: str
@@ -96,6 +82,7 @@ class Material:
     storage: Storage
     unusable: Sequence[str] = ()
     has_unpaired_lq: bool = False
+    has_scenes: bool = False
 
     @property
     def has_shots(self) -> bool:
@@ -112,63 +99,67 @@ class Material:
         return replace(self, items=items, arguments={**self.arguments, **arguments})
 
 
-def find_material(data: str, lq: str | None, left_out: LeftOut, *, kind: str | None = None) -> list[Material]:
+def find_material(
+    data: str, lq: str | None, left_out: LeftOut, *, kind: str | None = None, scale: int | None = None
+) -> list[Material]:
     """Return what a video, a folder or an LMDB holds; or what its folders for training and validation hold.
 
     Args:
         left_out: Collects what cannot be used.
         kind: See ``guess_kind``; None: guess.
+        scale: That of the task, which chooses among several folders of LQ.
 
     Raises:
         FileNotFoundError: It does not exist.
-        ValueError: It has no usable videos or images, or its scan is outdated.
+        ValueError: It has no usable videos or images, its layout is ambiguous, or its scan is outdated.
     """
     existing(data, "--data")
-    data = os.path.expanduser(data)
     if lq is not None:
-        return [_material(data, lq, kind, left_out)]
+        existing(lq, "--lq")
+        lq = os.path.expanduser(lq)
+
+    def has_scale(gt_root: Path, lq_root: Path) -> bool:
+        return scale is None or _usual_scale([(_first_size(gt_root), _first_size(lq_root))]) == scale
+
     found = []
-    for part in _named(data, TRAIN_WORDS, VAL_WORDS, left_out) or [data]:
-        gt_root, lq_root = _named(part, GT_WORDS, LQ_WORDS, left_out) or (part, None)
-        found.append(_material(gt_root, lq_root, kind, left_out))
+    for part in find_parts(os.path.expanduser(data), lq, has_scale, left_out):
+        found.append(_material(part, kind, left_out))
         kind = found[0].kind  # validation is of the kind of training
     return found
 
 
-def _named(folder: str, words: Sequence[str], other_words: Sequence[str], left_out: LeftOut) -> tuple[str, str] | None:
-    """Return the two subfolders or videos that are named by one of the words and of the other words, if both exist."""
-    if not os.path.isdir(folder):
-        return None
-    there = [path for path in sorted(Path(folder).iterdir()) if kind_of(path) == "video" or os.path.isdir(path)]
-    by_word = {path.stem.lower(): path for path in there}
-    one, other = (next((by_word[word] for word in group if word in by_word), None) for group in (words, other_words))
-    if one is None or other is None:
-        return None
-    besides = [path.name for path in there if path not in (one, other) and _may_be_data(path)]
-    left_out.add("folder", f"only {one.as_posix()} and {other.as_posix()} are used", besides)
-    return one.as_posix(), other.as_posix()
+def _first_size(root: Path) -> Size:
+    storage = RootStorage()
+    clip = next(iter(storage.clips(str(root), "--data").values()))
+    height, width = picture_at(storage, clip, 0, None).shape[:2]
+    return height, width
 
 
-def _may_be_data(path: Path) -> bool:
-    is_by_product = path.name == "rejected" or path.name.endswith("_scan")  # of vsr data align and vsr data scan
-    return not (path.name.startswith(".") or is_litter(path.name) or is_by_product)
+def _option(roots: Sequence[Path]) -> Roots | None:
+    """Return roots as the value of dataroot_gt or dataroot_lq."""
+    paths = [root.as_posix() for root in roots]
+    return paths if len(paths) > 1 else next(iter(paths), None)
 
 
-def _material(gt: str, lq: str | None, kind: str | None, left_out: LeftOut) -> Material:
+def _shown(roots: Sequence[Path]) -> str:
+    return some([root.as_posix() for root in roots])
+
+
+def _material(part: Part, kind: str | None, left_out: LeftOut) -> Material:
     storage = RootStorage()  # finds no arrays, as the recipes are made for pictures
-    guess = guess_kind(gt, storage, kind)
+    guess = guess_kind(part, storage, kind)
     if guess.kind == "photos":
         left_out.add(
             "video", "--kind videos trains on them instead of the photos", (video.name for video in guess.videos)
         )
-        material = _photos(storage, gt, lq, left_out)
+        material = _photos(storage, part, guess, left_out)
     else:
-        material = _clips(storage, gt, lq, guess, left_out)
+        material = _clips(storage, part, guess, left_out)
     if not material.items:
         reasons = "; ".join(left_out.lines())
         if _OF_AN_ARRAY.search(reasons):
             reasons = f"{reasons.replace('. Convert it first', '')}. {OF_ARRAYS}"
-        raise ValueError(f"--data: expected usable {guess.kind} in {gt}, got none: {reasons}.")
+        raise ValueError(f"--data: expected usable {guess.kind} in {_shown(part.gt)}, got none: {reasons}.")
     return material
 
 
@@ -191,16 +182,24 @@ def _other_size(scale: float | None) -> str:
 # --- photos --------------------------------------------------------------------------------------
 
 
-def _photos(storage: Storage, gt: str, lq: str | None, left_out: LeftOut) -> Material:
-    arguments = {"dataroot_gt": gt, "dataroot_lq": lq}
-    sizes = _photo_sizes(storage, gt, "--data", left_out)
-    if lq is None:
-        return Material("photos", [Item(name, 1, size) for name, size in sizes.items()], arguments, None, storage)
-    lq_sizes = _photo_sizes(storage, lq, "--lq", left_out)
-    partners = _partners(list(sizes), list(lq_sizes))
-    paired_lq = {partner for names in partners.values() for partner in names}
-    left_out.add("photo", f"no name in {lq} matches", (name for name in sizes if name not in partners))
-    left_out.add("photo", f"no name in {gt} matches", (name for name in lq_sizes if name not in paired_lq))
+def _photos(storage: Storage, part: Part, guess: Guess, left_out: LeftOut) -> Material:
+    """Return photos by their paths in the folder that holds all roots: a list names them."""
+    gt = _common_folder(part.gt)
+    sizes = _photo_sizes(storage, part.gt, "--data", part, left_out)
+    if part.lq:
+        lq = _common_folder(part.lq)
+        lq_sizes = _photo_sizes(storage, part.lq, "--lq", Part(part.lq), left_out)
+        partners = _partners_by_root(part, sizes, lq_sizes)
+    elif guess.has_named_pairs:
+        lq, lq_sizes, partners = gt, sizes, pairs_among(sizes)
+    else:
+        items = [Item(name, 1, size) for name, size in sizes.items()]
+        return Material("photos", items, {"dataroot_gt": gt.as_posix(), "dataroot_lq": None}, None, storage)
+    arguments = {"dataroot_gt": gt.as_posix(), "dataroot_lq": lq.as_posix()}
+    paired = {*partners, *(partner for names in partners.values() for partner in names)}
+    left_out.add("photo", f"no name in {arguments['dataroot_lq']} matches", (n for n in sizes if n not in paired))
+    if part.lq:
+        left_out.add("photo", f"no name in {gt.as_posix()} matches", (name for name in lq_sizes if name not in paired))
     scale = _usual_scale((sizes[name], lq_sizes[names[0]]) for name, names in partners.items())
     items = []
     for name, names in partners.items():
@@ -209,6 +208,30 @@ def _photos(storage: Storage, gt: str, lq: str | None, left_out: LeftOut) -> Mat
         else:
             left_out.add("photo", _other_size(scale), [name])
     return Material("photos", items, arguments, scale, storage)
+
+
+def _common_folder(roots: Sequence[Path]) -> Path:
+    return Path(os.path.commonpath(roots))
+
+
+def _partners_by_root(part: Part, gt: Iterable[str], lq: Iterable[str]) -> dict[str, list[str]]:
+    """Return ``_partners`` within each pair of roots, for names that begin in the common folders."""
+    partners = {}
+    for (gt_start, gt_names), (lq_start, lq_names) in zip(_by_root(part.gt, gt), _by_root(part.lq, lq), strict=True):
+        for name, found in _partners(gt_names, lq_names).items() if gt_names else ():
+            partners[gt_start + name] = [lq_start + partner for partner in found]
+    return partners
+
+
+def _by_root(roots: Sequence[Path], names: Iterable[str]) -> Iterator[tuple[str, list[str]]]:
+    """Yield for each root its path in the common folder, and the names that begin with it, without it."""
+    for start in _starts(roots):
+        yield start, [name.removeprefix(start) for name in names if name.startswith(start)]
+
+
+def _starts(roots: Sequence[Path]) -> list[str]:
+    common = _common_folder(roots)
+    return [f"{root.relative_to(common).as_posix()}/".removeprefix("./") for root in roots]
 
 
 def _partners(gt: Sequence[str], lq: Sequence[str]) -> dict[str, list[str]]:
@@ -221,13 +244,17 @@ def _partners(gt: Sequence[str], lq: Sequence[str]) -> dict[str, list[str]]:
     return {name: [lq_files[one]] for name, one in zip(gt_files.values(), wanted, strict=True) if one in lq_files}
 
 
-def _photo_sizes(storage: Storage, root: str, argument: str, left_out: LeftOut) -> dict[str, Size]:
-    """Return the size of each image of a root whose header can be read."""
-    names = storage.images(root, argument)
-    check_list_names(names, root)
+def _photo_sizes(
+    storage: Storage, roots: Sequence[Path], argument: str, part: Part, left_out: LeftOut
+) -> dict[str, Size]:
+    """Return the size of each image whose header can be read, by its path in the common folder of the roots."""
+    path = existing(str(_common_folder(roots)), argument)
+    starts = zip(_starts(roots), roots, strict=True)
+    names = [start + name for start, root in starts for name in storage.images(str(root), argument)]
+    names = [name for name in names if not part.skips(path / name)]
+    check_list_names(names, _shown(roots))
     if twice := first_duplicate(names):
-        raise ValueError(f"{root}: expected one image for each name, got {twice}. Remove one of them.")
-    path = existing(root, argument)
+        raise ValueError(f"{_shown(roots)}: expected one image for each name, got {twice}. Remove one of them.")
 
     def size_or_error(name: str) -> Size | ValueError:
         try:
@@ -258,30 +285,33 @@ class _Scan:
 
 @dataclass(frozen=True)
 class _Version:
-    """The GT or the LQ of a clip; ``frame_bytes`` as in ``Item``."""
+    """The GT or the LQ of a clip; ``frame_bytes`` as in ``Item``. ``scenes`` has their sizes, if it has several."""
 
     clip: Clip
     frames: int
     size: Size
     frame_bytes: float
+    scenes: Mapping[range, Size] = field(default_factory=dict)
 
 
-def _clips(storage: Storage, gt: str, lq: str | None, guess: Guess, left_out: LeftOut) -> Material:
-    if existing(gt, "--data") in guess.photo_folders and guess.videos:
+def _clips(storage: Storage, part: Part, guess: Guess, left_out: LeftOut) -> Material:
+    gt, lq = _shown(part.gt), _shown(part.lq)
+    if guess.videos and not guess.photo_folders.isdisjoint(map(absolute, part.gt)):
         raise ValueError(
             f"--data: expected videos or photos in {gt}, got both. Add --kind photos; or move the photos into a folder "
             "of their own, to train on the videos."
         )
-    clips = storage.clips(gt, "--data")
-    lq_clips = _lq_clips(storage, lq, gt, clips) if lq else {}
-    arguments: dict[str, Any] = {"dataroot_gt": gt, "dataroot_lq": lq}
-    scan = _read_scan(gt, clips, left_out)
+    arguments: dict[str, Any] = {"dataroot_gt": _option(part.gt), "dataroot_lq": _option(part.lq)}
+    clips, lq_clips = _found_clips(storage, arguments["dataroot_gt"], arguments["dataroot_lq"])
+    scan = _read_scan(gt, clips, left_out) if len(part.gt) == 1 else None
     if scan is not None:
         shown = scan.file if os.path.isabs(gt) else Path(os.path.relpath(scan.file))
         arguments |= {"meta_info_file": shown.as_posix(), "deinterlace": scan.deinterlace}
 
     versions: dict[str, list[_Version]] = {}  # GT, and LQ if there is one
     for name, clip in clips.items():
+        if part.skips(clip.folder):  # the search for the layout has reported it
+            continue
         if clip.folder in guess.photo_folders:
             reason = (
                 "the images are unrelated photos. --kind photos trains on photos, --kind frames takes them as frames"
@@ -309,20 +339,17 @@ def _clips(storage: Storage, gt: str, lq: str | None, guess: Guess, left_out: Le
     used = {item.clip.name for item in items if item.clip}
     unusable = [name for name in (scan.shots if scan else clips) if name not in used]
     kind = "videos" if any(clips[name].is_video for name in used) else "frames"
-    return Material(kind, items, arguments, scale, storage, unusable, bool(unpaired_lq))
+    has_scenes = scan is None and any(item.clip and item.name != item.clip.name for item in items)
+    return Material(kind, items, arguments, scale, storage, unusable, bool(unpaired_lq), has_scenes)
 
 
-def _lq_clips(storage: Storage, lq: str, gt: str, gt_clips: Mapping[str, Clip]) -> dict[str, Clip]:
-    """Return the clips of LQ by the names under which a data set looks for them."""
-    clips = storage.clips(lq, "--lq")
-    roots = [existing(gt, "--data"), existing(lq, "--lq")]
-    if [clip.folder for clip in (*gt_clips.values(), *clips.values())] == roots:  # sharp.mp4 and blurred.mp4
-        return dict(zip(gt_clips, clips.values(), strict=True))
-    clips = keyed_as(clips, gt_clips)
-    if clips.keys().isdisjoint(gt_clips):  # a_sharp and a_blur
-        gt_names = dict(zip(paired_names(list(gt_clips), clips), gt_clips, strict=True))
-        return {gt_names.get(name, name): clip for name, clip in clips.items()}
-    return clips
+def _found_clips(storage: Storage, gt: Roots, lq: Roots | None) -> tuple[dict[str, Clip], dict[str, Clip]]:
+    """Return the clips of GT and of LQ, with the names that a data set gives them."""
+    try:
+        found = FoundClips(pair_roots(gt, lq), storage, depth=None)
+    except ValueError as error:
+        raise ValueError(str(error).replace("dataroot_gt", "--data", 1).replace("dataroot_lq", "--lq", 1)) from error
+    return {name: replace(clip, name=name) for name, clip in found.gt.items()}, found.lq
 
 
 def _read_scan(root: str, clips: Mapping[str, Clip], left_out: LeftOut) -> _Scan | None:
@@ -368,10 +395,11 @@ def _version(storage: Storage, clip: Clip, scan: _Scan | None) -> _Version:
         raise ValueError(f"two images have one name: {twice}")
     if scan is None and gaps(clip.files):
         raise ValueError("frames are missing. `vsr data scan` divides clips at their gaps")
-    sizes = set(map_files(storage.size, map(clip.path, range(len(clip.files)))))
-    if len(sizes) > 1:
+    sizes = list(map_files(storage.size, map(clip.path, range(len(clip.files)))))
+    scenes = [] if scan else scene_ranges(clip.files)
+    if any(len(set(sizes[scene.start : scene.stop])) > 1 for scene in scenes or [range(len(sizes))]):
         raise ValueError("the frames have different sizes")
-    return _Version(clip, len(clip.files), sizes.pop(), 0)
+    return _Version(clip, len(clip.files), sizes[0], 0, {scene: sizes[scene.start] for scene in scenes})
 
 
 def picture_at(storage: Storage, clip: Clip, position: int, deinterlace: str | None) -> Frame:
@@ -397,9 +425,12 @@ def sample_pictures(material: Material) -> Iterator[Frame]:
 
 
 def _items(name: str, versions: Sequence[_Version], scan: _Scan | None) -> list[Item]:
-    """Return a clip as one item, or the shots that a scan has found in it."""
+    """Return a clip as one item, or the shots that a scan or the names of its frames show."""
     gt = versions[0]
     frame_bytes = sum(version.frame_bytes for version in versions)
+    if gt.scenes:
+        shots = [Shot(gt.frames, size, scene, Region(0, 0, *size)) for scene, size in gt.scenes.items()]
+        return [Item(shot.name(name), len(shot.frames), shot.size, gt.clip, shot) for shot in shots]
     if scan is None:
         whole = Shot(gt.frames, gt.size, range(gt.frames), Region(0, 0, *gt.size))
         return [Item(name, gt.frames, gt.size, gt.clip, whole, frame_bytes=frame_bytes)]

@@ -17,10 +17,13 @@ import yaml
 
 from vsr.config.dump import TextDumper
 from vsr.config.rules import plain_name
+from vsr.data.files.images import list_roots
 from vsr.data.files.shots import scanned_line
 from vsr.data.pairing.noisy_truth import noise_warning
-from vsr.prepare.recipe.material import Item, LeftOut, Material, find_material, sample_pictures
+from vsr.prepare.recipe.left_out import LeftOut
+from vsr.prepare.recipe.material import Item, Material, find_material, sample_pictures
 from vsr.prepare.recipe.network import (
+    LONG_CLIP,
     Chosen,
     Sizes,
     choose_network,
@@ -41,7 +44,7 @@ from vsr.registry import NETWORKS
 from vsr.utils.devices import device_name
 from vsr.utils.files import atomic_write
 from vsr.utils.progress import size_text
-from vsr.utils.text import amount
+from vsr.utils.text import amount, some
 
 SCALES = {"x2": 2, "x3": 3, "x4": 4, "denoise": 1, "deblur": 1, "decompress": 1}  # by task
 LARGE = 800  # side in pixels from which GT is halved, if LQ is made from it
@@ -109,8 +112,10 @@ def write_recipe(
     _check_free(file, None, force=force)
     scale = SCALES[task]
     left_out = LeftOut()
-    found = find_material(data, lq, left_out, kind=kind)
+    found = find_material(data, lq, left_out, kind=kind, scale=scale)
     _check_pairs(found, task)
+    texts: dict[Path, list[str]] = {}  # the lines of each file
+    found = _with_lists_of_scenes(found, file, texts)
     longest = _longest_sample(found, fine_tuning=weights is not None)
     photos = found[0].kind == "photos"
     on_cpu = device.type == "cpu"
@@ -124,13 +129,12 @@ def write_recipe(
     side = phases.last.crop * file_scale
     frames = phases.last.frames
 
-    texts: dict[Path, list[str]] = {}  # the lines of each file
-    notes: list[str] = []
+    notes = left_out.remarks
     usable = usable_items(whole, side, frames, LeftOut())
     if whole.kind == "videos" and (needed := decoded_bytes(usable)) > (room := room_for_frames()):
         listing = file.with_name(f"{file.stem}_excerpts.txt")
         parts = excerpts(usable_items(whole, side, frames, left_out), room, frames)
-        texts[listing] = list(_excerpt_lines(parts, listing))
+        texts[listing] = list(_shot_lines(parts, listing))
         whole = replace(whole.using(parts, meta_info_file=listing.as_posix()), unusable=())
         notes.append(
             f"all frames would take about {size_text(int(needed))}, so {listing} names {amount(len(parts), 'excerpt')} "
@@ -144,13 +148,7 @@ def write_recipe(
             texts[listing] = [line for photo in part.items for line in _photo_lines(photo)]
     if size := split.decoded_bytes():
         notes.append(f"training first decodes about {size_text(int(size))} of frames into {frames_cache()}")
-    if whole.kind != "photos" and not found[0].has_shots:
-        root = shlex.quote(whole.arguments["dataroot_gt"].removesuffix(".lmdb"))
-        notes.append(f"if the clips have cuts or bars, run `vsr data scan {root}`, and this command again with --force")
-    if task == "denoise" and whole.scale is None and (text := noise_warning(sample_pictures(whole))):
-        notes.append(f"warning: {text}")
-    if chosen.option["type"] == "LKVSR" and whole.scale is not None and weights is None:
-        notes.append("LKVSR keeps flat colours. If GT is brighter than LQ or has other colours, choose another network")
+    notes += _advice(found[0], chosen, task, longest)
 
     if steps is None:
         steps = _usual_steps(device, fine_tuning=weights is not None)
@@ -163,10 +161,42 @@ def write_recipe(
     _write_all(texts, force=force)
     return [
         _found_line(split, guessed=kind is None and not Path(data).is_file()),
+        *_roots_lines(split, data),
         *left_out.lines(),
         *notes,
         f"{chosen.option['type']}, {steps} steps, batch {phases.first.batch}, for {device_name(device)}",
     ]
+
+
+def _with_lists_of_scenes(found: Sequence[Material], file: Path, texts: dict[Path, list[str]]) -> list[Material]:
+    """Return the parts with a list where scenes share a folder, so that options can name them; add it to ``texts``."""
+    parts = []
+    for name, part in zip(("scenes", "val_scenes"), found, strict=False):
+        if part.has_scenes:
+            listing = file.with_name(f"{file.stem}_{name}.txt")
+            texts[listing] = list(_shot_lines(part.items, listing))
+            part = replace(part.using(part.items, meta_info_file=listing.as_posix()), unusable=())
+        parts.append(part)
+    return parts
+
+
+def _advice(whole: Material, chosen: Chosen, task: str, longest: int) -> Iterator[str]:
+    """Yield what a user should know about the data for training, and about the network that was chosen for them."""
+    root = whole.arguments["dataroot_gt"]
+    if whole.kind != "photos" and not whole.has_shots and isinstance(root, str):
+        scan = f"vsr data scan {shlex.quote(root.removesuffix('.lmdb'))}"
+        yield f"if the clips have cuts or bars, run `{scan}`, and this command again with --force"
+    if task == "denoise" and whole.scale is None and (text := noise_warning(sample_pictures(whole))):
+        yield f"warning: {text}"
+    if chosen.weights is not None:
+        return
+    if chosen.option["type"] == "LKVSR" and whole.scale is not None:
+        yield "LKVSR keeps flat colours. If GT is brighter than LQ or has other colours, choose another network"
+    if chosen.option["type"] == "EDVR" and SCALES[task] > 1:
+        yield (
+            f"the network is EDVR, as the clips allow samples of only {amount(longest, 'frame')}. The default, "
+            f"GatedLKVSR, needs several clips of {LONG_CLIP} frames, or one of {3 * LONG_CLIP}"
+        )
 
 
 def _check_free(path: Path, content: bytes | None, *, force: bool) -> None:
@@ -269,8 +299,8 @@ def _photo_lines(photo: Item) -> list[str]:
     return [f"{photo.name} ({photo.size[0]},{photo.size[1]},3)"]
 
 
-def _excerpt_lines(parts: Sequence[Item], listing: Path) -> Iterator[str]:
-    yield "# Excerpts for meta_info_file, chosen by vsr recipes new."
+def _shot_lines(parts: Sequence[Item], listing: Path) -> Iterator[str]:
+    yield "# Shots for meta_info_file, chosen by vsr recipes new."
     clips = {}
     for part in parts:
         assert part.clip is not None
@@ -290,6 +320,14 @@ def _found_line(split: Split, *, guessed: bool) -> str:
         found += " (if they are frames, add --kind frames)"
     val = f"the ends of {len(split.val.items)}" if split.shares_clips else len(split.val.items)
     return f"found {found}; {train.noun}s for training: {len(train.items)}, for validation: {val}"
+
+
+def _roots_lines(split: Split, data: str) -> Iterator[str]:
+    """Yield the folders that were taken for GT and LQ, unless that is just --data."""
+    for name, part in (("training", split.train), ("validation", split.val)):
+        gt, lq = (part.arguments[key] for key in ("dataroot_gt", "dataroot_lq"))
+        if lq is not None or gt != Path(data).expanduser().as_posix():
+            yield f"{name}: GT {some(list_roots(gt), 2)}; LQ {some(list_roots(lq), 2) if lq else 'made from it'}"
 
 
 def _flow(value: Any) -> str:

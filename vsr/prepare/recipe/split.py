@@ -8,7 +8,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from vsr.data.files.cache_leases import size_limit
-from vsr.prepare.recipe.material import Item, LeftOut, Material, picture_at
+from vsr.prepare.recipe.left_out import LeftOut
+from vsr.prepare.recipe.material import Item, Material, picture_at
 from vsr.prepare.scan.cuts import CUT, difference, thumbnail
 from vsr.utils.files import cache_root
 

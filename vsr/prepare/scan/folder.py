@@ -11,6 +11,7 @@ from vsr.data.files.images import DiskStorage
 from vsr.data.files.name_lists import check_list_names
 from vsr.data.files.names import gaps
 from vsr.data.files.roots import absolute, existing, holds_lmdb
+from vsr.data.files.scenes import scene_ranges
 from vsr.data.files.shots import scanned_line
 from vsr.prepare.jobs import run_jobs, target_folder
 from vsr.prepare.outputs import write_lines
@@ -107,10 +108,11 @@ def _measure(jobs: Sequence[Measured], workers: int) -> list[Measured]:
 
 
 def _frames(job: Measured) -> Frames:
-    """Return the measures of a clip, with cuts also where frames are missing or change their size."""
+    """Return the measures of a clip, with cuts also where frames are missing, or their size or scene name changes."""
     frames = job.frames()
     resumed = {after for _, after, _ in gaps(job.clip.files)}
     frames["cut"][[at for at, file in enumerate(job.clip.files) if file in resumed]] = True
+    frames["cut"][[scene.start for scene in scene_ranges(job.clip.files)[1:]]] = True
     frames["cut"][1:] |= (frames["size"][1:] != frames["size"][:-1]).any(1)
     return frames
 

@@ -1,7 +1,7 @@
 """Find scenes that share a folder and differ by their names: scene1_Frame200.png, scene2_Frame200.png ..."""
 
 import itertools
-import os
+import posixpath
 import re
 import statistics
 from collections.abc import Sequence
@@ -36,7 +36,7 @@ def scene_ranges(files: Sequence[str]) -> list[range]:
 def _suffix(files: Sequence[str]) -> str:
     """Return what follows the counter in all names, such as _4k or x2."""
     ends = [stem(file)[::-1] for file in (*files[:SHORTEST], files[-1])]
-    return os.path.commonprefix(ends)[::-1].lstrip("0123456789")
+    return posixpath.commonprefix(ends)[::-1].lstrip("0123456789")
 
 
 def _scene(file: str, suffix: str) -> str:
