@@ -16,6 +16,7 @@ import pytest
 import second_device
 import torch
 from clip_fixtures import photos, textured, write_clip  # noqa: F401  (fixtures)
+from forks import Fork
 from hypothesis import settings
 from kit import write_frames
 
@@ -99,11 +100,11 @@ def _log_files_are_closed() -> Iterator[None]:
 
 
 @pytest.fixture(autouse=True)
-def _without_probes(request: pytest.FixtureRequest) -> Iterator[None]:
-    """Skip the probe that ends a run: it adds a quarter to a tiny training, and tests that count calls would see it."""
+def _probes_in_forks() -> Iterator[None]:
+    """Spare the process of a sweep's probes the seconds that importing torch takes."""
     with pytest.MonkeyPatch.context() as patch:
-        if not request.node.get_closest_marker("probes"):
-            patch.setattr("vsr.engine.probing.recording.RunRecorder.end", lambda *_, **__: None)
+        if sys.platform == "linux":
+            patch.setattr("vsr.engine.probing.child.Popen", Fork)
         yield
 
 

@@ -45,7 +45,7 @@ LAYERS = {
     "optim": 4,
     "inference": 4,
     "runs": 4,  # low enough for vsr.weights, which finds checkpoints in run folders
-    "_legacy.code_digests": 4.5,  # judges the runs that have no probe
+    "_legacy.code_digests": 4.5,  # judges the runs from before 0.2.0
     "weights": 5,
     "models": 6,
     "reports": 7,
@@ -98,6 +98,8 @@ def layer_name(module: str) -> str:
     """Return the key of LAYERS for a name below vsr: 'ops' for 'ops.warp.warp'."""
     parts = module.split(".")
     with_own_layer = ".".join(parts[:2])
+    if with_own_layer == "_legacy.first_frame":  # it validates with the engine, for the engine's sweeps and tests
+        return "engine"
     return with_own_layer if with_own_layer in LAYERS else parts[0]
 
 

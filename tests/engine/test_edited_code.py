@@ -5,6 +5,7 @@ import json
 import os
 import random
 import shutil
+import subprocess
 import sys
 from pathlib import Path
 
@@ -19,12 +20,12 @@ import vsr
 from vsr._legacy.code_digests import code_of
 from vsr.cli.main import main, run_command
 from vsr.config import load_options
-from vsr.engine.probing import prober, recording, training
+from vsr.engine.probing import child, prober, recording
 from vsr.engine.sweeps import sweep
 from vsr.engine.train import train
 from vsr.runs.identity import read_identity
 
-pytestmark = [pytest.mark.slow, pytest.mark.probes]
+pytestmark = pytest.mark.slow
 
 ROOT = Path("experiments/plain_seed=0")
 TEST_SET = "  test: {name: T, type: OwnArrays, folder: test, test_only: true, num_worker_per_gpu: 0}\nnetwork_g:"
@@ -138,7 +139,7 @@ def test_all_harmless_edits_cost_nothing_and_a_message_shows_only_the_edit_after
     edit("own_net.py", "self.first", "self.head")
     assert one_run.sweep() == []
     one_run.table()
-    assert "own_helpers.py and 2 more changed after the training, without an effect" in one_run.text
+    assert "and 2 more changed after the training; a short trial found no effect, and cannot" in one_run.text
     edit("own_criteria.py", "restored - target", "restored + target")
     one_run.table()
     assert "unchecked since the edit of own_criteria.py" in one_run.text
@@ -151,14 +152,105 @@ def test_all_harmless_edits_cost_nothing_and_a_message_shows_only_the_edit_after
     assert (ROOT / "source_code/own_loss.py").read_text() == researcher.FILES["own_loss.py"]
 
 
-def test_the_probe_is_repeated_only_after_a_change_and_once_for_all_seeds(lab, monkeypatch):
-    lab.sweep()
-    calls = []
-    monkeypatch.setattr(prober, "probe_training", lambda *given: calls.append(1) or training.probe_training(*given))
-    lab.sweep()
-    assert not calls
+def note_calls():
+    """Let the data set and the model class write a line for each call; return a function that takes these lines."""
+    note = "        print({}, file=open('calls.txt', 'a', buffering=1))\n"
+    edit("own_data.py", "        self.files =", note.format("'built', folder") + "        self.files =")
+    edit("own_data.py", "        gt =", note.format("'read', self.files[0].parent") + "        gt =")
+    edit("own_model.py", "        terms =", note.format("self.options.name, step") + "        terms =")
+    constructor = "    def __init__(self, *args, **kwargs):\n        super().__init__(*args, **kwargs)\n"
+    edit("own_model.py", "    def losses", constructor + note.format("'model'") + "\n    def losses")
+
+    def take():
+        lines = Path("calls.txt").read_text().splitlines()
+        Path("calls.txt").write_text("")
+        return lines
+
+    return take
+
+
+def stop_in_step(step):
+    stop = f"        if step == {step} and os.environ.pop('OWN_STOP', None):\n            signal.raise_signal(15)\n"
+    edit("own_model.py", "        return {name", f"        import os, signal\n{stop}        return {{name")
+    os.environ["OWN_STOP"] = "1"
+
+
+def test_a_run_that_is_stopped_resumed_and_finished_calls_the_users_code_only_to_train(lab, monkeypatch):
+    monkeypatch.setattr("vsr.processes.dist.sigterm_received", False)
+    edit("x.yml", "total_iter: 2", "total_iter: 4")
+    take_calls = note_calls()
+    stop_in_step(2)
+    lab.run("train", "-opt", "x.yml")
+    stopped = take_calls()
+    HARMFUL["loss"][0]()
+    assert lab.run("train", "-opt", "x.yml") == 0
+    finished = take_calls()
+    for calls, steps in ((stopped, ["run 1", "run 2"]), (finished, ["run 3", "run 4"])):
+        assert [calls.count(each) for each in ("model", "built train", "built val")] == [1, 1, 1]
+        assert [call for call in calls if call.startswith("run")] == steps
+    assert stopped[-1] == "run 2"
+    assert set(finished[finished.index("run 4") + 1 :]) == {"read val"}
+
+    assert lab.run("test", "-opt", "x.yml") == 0
+    assert [call for call in take_calls() if call != "read val"] == ["model", "built val"]
+
+
+@pytest.mark.parametrize("commands", [[[]], [["--only", "1"], ["--only", "2"]]], ids=["whole", "only"])
+def test_a_sweep_probes_before_it_trains_under_another_name_and_once_for_all_seeds(lab, monkeypatch, commands):
+    def names():
+        return list(dict.fromkeys(call.split()[0] for call in take_calls() if call.startswith("plain")))
+
+    take_calls = note_calls()
+    for flags in commands:
+        lab.sweep(*flags)
+    assert names() == ["plain_seed=0_probe", "plain_seed=0", "plain_seed=1"]
+    assert sorted(path.name for path in Path("experiments").iterdir()) == ["plain_seed=0", "plain_seed=1"]
+    assert [lab.sweep(), names()] == [[], []]
     monkeypatch.setattr(prober, "vsr_digest", lambda: "an update")
-    assert [lab.sweep(), lab.sweep(), len(calls)] == [[], [], 1]
+    assert [lab.sweep(), names()] == [[], ["plain_seed=0_probe"]]
+    assert [lab.sweep(), names()] == [[], []]
+
+
+def test_a_probe_whose_process_dies_costs_no_run_and_is_taken_later(one_run):
+    crash = "        if 'probe' in self.options.name and Path('crash').exists():\n            os._exit(9)\n"
+    edit(
+        "own_model.py",
+        "        terms =",
+        f"        import os\n        from pathlib import Path\n{crash}        terms =",
+    )
+    Path("crash").touch()
+    assert one_run.sweep() == ["plain_seed=0"]
+    assert "could not probe its code: its process has ended with status 9" in one_run.text
+    assert [one_run.sweep(), list(one_run.table())] == [[], ["plain_seed=0"]]
+    Path("crash").unlink()
+    one_run.sweep()
+    HARMLESS["new switch"]()
+    assert one_run.sweep() == []
+
+
+def test_each_run_has_the_probe_of_the_files_that_it_was_trained_with(lab, monkeypatch):
+    def execute(job):
+        status = lab.execute(job)
+        if job.run.root == ROOT:
+            HARMFUL["loss"][0]()
+        return status
+
+    monkeypatch.setattr(sweep, "_execute", execute)
+    lab.sweep()
+    assert "plain_seed=0: not counted, as the code of train.losses.pixel computes something else" in lab.text
+    assert "got 1 that were trained in another way" in lab.refusal()
+
+
+def test_a_set_in_the_order_of_its_hashes_is_the_same_in_each_process(one_run, monkeypatch):
+    monkeypatch.setattr(child, "Popen", subprocess.Popen)
+    edit("own_data.py", 'sorted(Path(folder).glob("*.npy"))', 'list(set(map(str, Path(folder).glob("*.npy"))))')
+    for number in range(2, 8):
+        np.save(f"train/{number}.npy", np.load("train/0.npy") / number)
+    monkeypatch.setenv("PYTHONHASHSEED", "1")
+    one_run.sweep("--only", "1")
+    monkeypatch.setenv("PYTHONHASHSEED", "2")
+    HARMLESS["new switch"]()
+    assert one_run.sweep() == []
 
 
 def test_the_user_has_the_last_word_and_the_caption_says_so(lab):
@@ -209,7 +301,7 @@ def test_old_weights_in_an_edited_network_get_a_warning_and_no_place_in_a_table(
     assert "+         return x - self.last(features)" in one_run.text
     assert one_run.table(str(ROOT)) == true
     assert one_run.table("results/plain_seed=0") != true
-    assert "not the results of the run" in one_run.text
+    assert "edited: not the results of the run" in one_run.text
 
 
 def test_old_weights_in_a_model_class_that_restores_in_another_way_get_a_warning(one_run):
@@ -219,11 +311,35 @@ def test_old_weights_in_a_model_class_that_restores_in_another_way_get_a_warning
     true = one_run.table()
     edit("own_model.py", "1.0 * super", "0.5 * super")
     assert one_run.run("test", "-opt", f"{ROOT}/options.yml") == 0
-    assert "OwnModel restores in another way now" in one_run.text
-    assert one_run.table(str(ROOT)) == true
+    assert "OwnModel, which restores in its own way, was edited" in one_run.text
+    edit("own_model.py", "0.5 * super", "1.0 * super")
+    one_run.table(str(ROOT))
+    assert "unchecked: measured after an edit of own_model.py" in one_run.text
+    assert one_run.sweep("--test") == ["test plain_seed=0"]
+    assert one_run.table() == true
+    edit("own_model.py", "1.0 * super", "0.5 * super")
     assert one_run.sweep("--test") == ["plain_seed=0", "test plain_seed=0"]  # it is another way to measure
     assert one_run.table() != true
     assert "ignored" not in one_run.text
+    assert "unchecked" not in one_run.text
+
+
+def test_tests_of_the_user_keep_their_verdict_after_an_edit_that_their_metrics_do_not_read(lab):
+    def test(variant):
+        for seed in (0, 1):
+            assert lab.run("test", "-opt", f"experiments/{variant}_seed={seed}/options.yml") == 0
+
+    lab.sweep()
+    test("plain")
+    HARMLESS["new switch"]()
+    add_variant("{name: gated, network_g.gated: true}")
+    lab.sweep()
+    test("gated")
+    assert lab.table()["gated"]["V psnr verdict"]
+    MEASURED["metric"]()
+    test("gated")
+    assert not lab.table()["gated"]["V error verdict"]
+    assert "the code of own_metric.OwnError" in lab.text
 
 
 def test_single_runs_of_a_sweep_leave_a_table_that_knows_the_others(one_run):
@@ -243,35 +359,39 @@ def test_published_weights_come_without_the_source(one_run):
     assert not [path for path in Path("shared").rglob("*") if b"activate" in path.read_bytes()]
 
 
-def test_plain_folders_compare_by_their_probes_or_else_by_their_source(lab):
+def test_plain_folders_compare_by_their_text_and_a_caption_has_no_line_of_it(lab):
     def trained(name, *overrides):
         assert lab.run("train", "-opt", "x.yml", "--set", f"name={name}", *overrides) == 0
         return f"experiments/{name}"
 
     first = trained("a")
-    HARMLESS["renamed variable"]()
+    edit("own_net.py", "# which hides", "# it hides")
     lab.table(first, trained("b", "manual_seed=1"))
     assert "not comparable" not in lab.text
     HARMFUL["helper"][0]()
     lab.table("experiments/b", trained("c", "network_g.width=6"))
-    assert (
-        "own_helpers.activate (b: own_helpers.py has return F.relu(x); c: own_helpers.py has return F.gelu" in lab.text
-    )
+    assert "the code of own_helpers.activate, in own_helpers.py (b: one version; c: another)" in lab.text
+    assert "gelu" not in lab.text
 
 
-def test_a_run_continues_after_an_edit_and_records_only_one_that_matters(lab):
+def test_a_run_continues_after_an_edit_and_records_it(lab):
     def train_until(step):
         assert lab.run("train", "-opt", "x.yml", "--set", f"train.total_iter={step}") == 0
         return [edit.step for edit in read_identity(Path("experiments/run")).edits]
 
     train_until(1)
-    HARMLESS["renamed class"]()
+    edit("own_net.py", "# which hides", "# it hides")
     assert train_until(2) == []
     HARMFUL["loss"][0]()
     assert train_until(3) == [2]
+    assert "own_loss.OwnLoss was edited" in lab.text
     assert "+         return (error.square() + 1e-4)" in lab.text
+    assert "no longer count" not in lab.text
     assert "1e-6" in Path("experiments/run/source_code_until_2/own_loss.py").read_text()
     assert "1e-4" in Path("experiments/run/source_code/own_loss.py").read_text()
+    MEASURED["metric"]()
+    train_until(4)
+    assert "validations no longer count: the code of own_metric.OwnError was edited" in lab.text
 
 
 def forget_probe(root):
@@ -304,7 +424,7 @@ def test_a_run_of_an_earlier_version_is_checked_by_one_frame(one_run):
     def as_earlier_version():
         network = vsr.build_network(load_options("x.yml").network_g)
         identity = json.loads((ROOT / "identity.json").read_text())
-        identity = {key: value for key, value in identity.items() if key not in ("definitions", "probe")}
+        identity = {key: value for key, value in identity.items() if key not in ("definitions", "probe", "network")}
         (ROOT / "identity.json").write_text(json.dumps({**identity, "code": code_of(network)}))
         for name in ("checks.json", "validation/probe.json"):
             (ROOT / name).unlink(missing_ok=True)
@@ -358,32 +478,34 @@ def test_recompressed_pictures_are_the_same_data_but_one_other_picture_among_man
     assert one_run.sweep() == []
 
 
-def test_the_probe_changes_no_bit_of_a_training_and_its_failure_costs_none(lab, monkeypatch):
+def test_the_output_of_the_network_changes_no_bit_of_a_training_and_its_failure_costs_none(lab, monkeypatch):
     edit("own_net.py", "self.last(features)", "self.last(nn.functional.dropout(features, 0.5, self.training))")
 
     def weights_after(name, *lengths):
         for steps in lengths:
             train(load_options("x.yml", [f"name={name}", f"train.total_iter={steps}"]))
-            edit("own_config.py", "NOISE =", f"{name}_{steps} = NOISE =")  # so that the next start probes first
+            edit("own_config.py", "NOISE =", f"{name}_{steps} = NOISE =")  # so that the next start checks the network
         return torch.load(f"experiments/{name}/models/net_g_3.pth", weights_only=True)["params"]
 
     probed = weights_after("probed", 2, 3)
-    monkeypatch.setattr(recording.Prober, "training", lambda *_: 1 / 0)
+    monkeypatch.setattr(recording, "network_readings", lambda *_: 1 / 0)
     torch.testing.assert_close(weights_after("failed", 3), probed, rtol=0, atol=0)
 
 
-def test_a_run_that_was_stopped_has_a_probe_and_continues_after_a_harmless_edit(one_run):
-    stop = "        if os.environ.pop('OWN_STOP', None):\n            signal.raise_signal(signal.SIGINT)\n"
-    edit("own_model.py", "        terms = super", f"        import os, signal\n{stop}        terms = super")
-    os.environ["OWN_STOP"] = "1"
+def test_a_run_that_was_stopped_has_a_probe_and_continues_after_a_harmless_edit(one_run, monkeypatch):
+    monkeypatch.setattr("vsr.processes.dist.sigterm_received", False)
+    stop_in_step(1)
+    edit("own_model.py", "step == 1 and", "step == 1 and 'probe' not in self.options.name and")
     one_run.run("sweep", "s.yml")
     assert not (ROOT / "models/net_g_2.pth").exists()
     HARMLESS["new switch"]()
     assert one_run.sweep() == ["plain_seed=0"]
     assert read_identity(ROOT).edits == ()
+    one_run.table()
+    assert "own_net.py changed after the training" in one_run.text
 
 
-def test_a_class_of_a_notebook_is_probed_at_each_start(lab):
+def test_the_network_of_a_notebook_is_checked_at_each_start(lab):
     def cell(text):  # as a notebook runs it: in a module without a file
         namespace = vars(sys.modules.setdefault("own_cell", type(sys)("own_cell")))
         exec(compile(text, "<cell>", "exec"), namespace)

@@ -14,7 +14,8 @@ TRAININGS = [file for file in RUNS if "/test/" not in file]
 
 def probes(options):
     prober = Prober()
-    return prober.training(options, 2), prober.measuring(options, validation_keys(options.datasets))
+    wanted = probe.Basis(code="", steps=2)
+    return prober.training(options, wanted), prober.measuring(options, validation_keys(options.datasets), wanted)
 
 
 @pytest.mark.slow

@@ -87,7 +87,6 @@ def test_mistakes_in_the_stage_are_reported_like_others(tiny: Path) -> None:
         load_options(tiny, ["path.pretrain_network_g=3"])
 
 
-@pytest.mark.probes
 def test_a_stage_that_was_not_trained_as_its_file_says_is_reported(tiny, tmp_path, caplog, monkeypatch):
     tiny.write_text(tiny.read_text().replace("total_iter: 8", "total_iter: 1"))
     train(load_options(tiny))

@@ -20,8 +20,6 @@ from vsr.engine.sweeps.sweep_run import numbered
 from vsr.registry import NETWORKS
 from vsr.runs.budget import Budget, read_budget, write_budget
 
-pytestmark = pytest.mark.probes
-
 LAB = """
 from torch import nn
 from vsr.registry import NETWORKS

@@ -88,7 +88,6 @@ def test_seeds_that_differ_in_their_workers_form_one_variant_and_so_do_their_tes
 
 
 @pytest.mark.slow
-@pytest.mark.probes
 def test_an_edit_counts_from_the_first_step_that_is_trained_with_it(tiny, monkeypatch, caplog):
     root = trained(tiny)
     first = read_identity(root)

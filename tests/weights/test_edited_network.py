@@ -11,7 +11,6 @@ from vsr.cli.main import main
 
 
 @pytest.mark.slow
-@pytest.mark.probes
 def test_restore_warns_of_an_edit_that_matters_and_needs_no_data_for_it(tmp_path, monkeypatch, capsys):
     def restore(name):
         capsys.readouterr()

@@ -1,4 +1,4 @@
-"""The digests of a network's source that runs without a probe have recorded. Start at ``edited_since``.
+"""The digests of a network's source that runs before 0.2.0 have recorded. Start at ``old_edits``.
 
 What counts: the classes of the network and of its layers, their bases, and the functions, classes and constants that
 these name, as far as they stand in a file that one of the classes comes from. Comments, docstrings, annotations, layout
@@ -9,17 +9,23 @@ import ast
 import contextlib
 import importlib.util
 import inspect
+import logging
 import sys
 import textwrap
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from types import FunctionType, ModuleType
 from typing import Any
 
 from torch import nn
 
+from vsr.config import Options
+from vsr.runs.code import present_code
+from vsr.runs.identity import Identity
 from vsr.runs.origin import digest_of
+
+log = logging.getLogger(__name__)
 
 Code = Mapping[str, str]  # the digest of each definition, by 'FILE.NAME' such as 'edvr.PCDAlignment'
 
@@ -27,6 +33,26 @@ _LIBRARIES = frozenset({"torch", "torchvision", *sys.stdlib_module_names}) - {"_
 _FAST_PATHS = ("vsr.ops.", "vsr.archs.fast.")  # which of these a network has depends on the device
 _WITHOUT_EFFECT = frozenset({"ctx", "kind", "annotation", "returns", "type_comment", "type_params"})  # fields of nodes
 _FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.Lambda)
+
+
+def old_edits(trained: Identity, options: Options, build: Callable[[Mapping[str, Any]], nn.Module]) -> list[str]:
+    """Return the user's definitions of network_g that differ from the digests of such a run."""
+    if not trained.old_code or not present_code(options):
+        return []
+    try:
+        return edited_since(trained.old_code, build(options.network_g.as_option()))
+    except Exception as error:  # the user's code may raise anything
+        log.debug("could not build network_g: %r", error)
+        return []
+
+
+def remark_on(identity: Identity, *, is_checked: bool) -> str:
+    """Return what a caption says of the user's code in such a run; ``is_checked``: a sweep has counted it."""
+    if is_checked:
+        return "of an earlier version, so earlier edits of the losses and the training set are unchecked"
+    return (
+        "of an earlier version, so its code is unchecked; a sweep of these runs checks it" if identity.old_code else ""
+    )
 
 
 def edited_since(before: Code, network: nn.Module) -> list[str]:

@@ -47,6 +47,7 @@ _ROOMS = {  # new package: {old name: new name in that package}
         "vsr.models.weights": "weights",
     },
     "vsr._legacy": {
+        "vsr.engine.probing.earlier_runs": "first_frame",
         "vsr._moved": "finder",
         "vsr._old_functions": "functions",
         "vsr.inference.old_methods": "chunk_methods",

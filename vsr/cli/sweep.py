@@ -36,6 +36,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:  # these import PyTorch
+    from vsr.engine.sweeps.flags import Flags
     from vsr.engine.sweeps.sweep_run import SweepRun
 
 log = logging.getLogger(__name__)
@@ -86,21 +87,34 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(given: argparse.Namespace) -> int:
     from vsr.cli.train import overrides_of_flags
-    from vsr.engine.sweeps.checking import check_names, check_runs
-    from vsr.engine.sweeps.flags import Flags, store_flags, stored_flags
-    from vsr.engine.sweeps.sweep import read_sweep, submit, train_all
-    from vsr.engine.sweeps.sweep_run import numbered
+    from vsr.engine.sweeps.flags import Flags, stored_flags
+    from vsr.engine.sweeps.sweep import read_sweep
     from vsr.processes import logs
-    from vsr.reports.pages.figure_files import figure_files
-    from vsr.reports.pages.page import earlier_page
 
     logs.setup()
     file = Path(given.file)
-    page = Path(given.output or file.with_suffix(".html"))
     flags = Flags(overrides=(*given.overrides, *overrides_of_flags(given)), all_stages=given.all_stages)
     if (before := stored_flags(file).arguments()) and before != flags.arguments():
         log.warning("%s: was last started with other flags: %s", file, shlex.join(before))
     runs = read_sweep(file, flags, probes=not given.list)
+    try:
+        return _sweep(given, runs, flags)
+    finally:
+        for each in runs:
+            each.present.release()
+
+
+def _sweep(given: argparse.Namespace, runs: "list[SweepRun]", flags: "Flags") -> int:
+    """Check, list, submit or train the runs, as the flags say; return the exit status."""
+    from vsr.engine.sweeps.checking import check_names, check_runs
+    from vsr.engine.sweeps.flags import store_flags
+    from vsr.engine.sweeps.sweep import submit, train_all
+    from vsr.engine.sweeps.sweep_run import numbered
+    from vsr.reports.pages.figure_files import figure_files
+    from vsr.reports.pages.page import earlier_page
+
+    file = Path(given.file)
+    page = Path(given.output or file.with_suffix(".html"))
     check_names(runs, "--keep", given.keep)
     check_names(runs, "--retrain", given.retrain)
     check = partial(check_runs, fresh=given.fresh, keep=given.keep, retrain=given.retrain)
@@ -146,10 +160,14 @@ def _train_here(chosen: "SweepRun") -> int:
     if not jobs:
         log.info("%s is finished", chosen.root)
     for job in jobs:
+        job.probe()
+    chosen.present.release()
+    for job in jobs:
         share_steps(job.run)
         status = run_command("test" if job.is_test else "train", job.arguments)
         if status or not job.run.finished():
             return status
+        job.record()
     return 0
 
 

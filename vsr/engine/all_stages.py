@@ -253,6 +253,8 @@ def _started_from(identity: Identity) -> Identity | None:
 
 def _may_be_meant(change: Difference, stage: RecipeStage, changes: Sequence[Difference]) -> bool:
     """Return whether a change of a finished stage deserves only a warning."""
+    if change.is_unchecked:  # only the text shows it
+        return True
     if change.part == "edits":  # the user was warned when the stage was resumed with them
         return True
     if change.key in BUDGET_KEYS:  # a short run may build on the whole recipe

@@ -15,10 +15,12 @@ from vsr.optim.schedules import WarmupStableDecayLR
 from vsr.processes import logs
 from vsr.runs.code import present_code
 from vsr.runs.data_record import DataRecord
-from vsr.runs.differences import Difference, differences
+from vsr.runs.differences import Difference, changed_code, differences, unchecked_edit
 from vsr.runs.identity import Edit, Identity, Start, start_of
 from vsr.runs.origin import digest_of
-from vsr.weights.load import fits_as_stage, read_weights
+from vsr.runs.probe import NETWORK
+from vsr.weights.load import build_network, fits_as_stage, read_weights
+from vsr.weights.network_probe import is_kept_for, network_agrees, unseen_edits
 
 
 def training_identity(model: RestorationModel, options: Options, data: Mapping[str, Inventory]) -> Identity:
@@ -59,6 +61,14 @@ def identity_of_test(model: RestorationModel, weights: Path | None) -> Identity:
     if weights is None:
         return Identity(options=options)
     return Identity(options=options, code=present_code(model.options), start=start_of(weights))
+
+
+def code_changes(root: Path, trained: Identity, options: Options) -> list[Difference]:
+    """Return how the code differs from that of the run in a folder, as far as its network and the text show it."""
+    if network_agrees(root, trained, options, build_network) is False and not is_kept_for(root, options):
+        return [changed_code(NETWORK)]
+    edited = unseen_edits(root, trained, options, build_network, same_options=True)
+    return [unchecked_edit(edited, "vsr cannot check whether that matters")] if edited else []
 
 
 def continued(before: Identity, now: Identity, step: int, of_code: Sequence[Difference] = ()) -> Identity:

@@ -20,7 +20,7 @@ from vsr.engine.identities import identity_of_test
 from vsr.engine.machines.checks import check_data, check_model, check_restored, check_start
 from vsr.engine.machines.folders import check_results_folder, collect_pictures, pictures_folder
 from vsr.engine.machines.run_files import for_test
-from vsr.engine.probing.recording import is_edited_network, record_test
+from vsr.engine.probing.recording import edits_since_training, record_test
 from vsr.engine.run_folder import ResultsFolder
 from vsr.engine.stages import run_options
 from vsr.engine.validating.checks import check_val_options
@@ -32,6 +32,7 @@ from vsr.models.build import build_model
 from vsr.models.restoration import RestorationModel
 from vsr.models.restorer import OnFrame
 from vsr.processes import dist, logs
+from vsr.reports.checks import remark_on_edits
 from vsr.reports.costs import Cost, cost_to_store
 from vsr.reports.ema_lag import decay_of_run, warn_of_lagging_average
 from vsr.reports.measured import write_about
@@ -46,6 +47,7 @@ from vsr.runs.folder import is_of_run, root_of
 from vsr.runs.identity import write_identity
 from vsr.runs.names import BEST_WEIGHTS, PICTURES, REPORT, TEST_LOG, TOTALS, values_name
 from vsr.runs.origin import weights_digest
+from vsr.runs.probe import CodeEdits
 from vsr.utils.devices import device_name
 from vsr.utils.records import Record
 from vsr.weights.find import find_checkpoint
@@ -65,7 +67,7 @@ class Subject:
         budget: How their training was shortened or stretched.
         frames: The other program's, by the key of each set.
         restored_by: The place of the other program's frames, and whether they are shifted in time; for captions.
-        edited_network: The weights are a run's, and the network no longer computes what it did in that run.
+        edits: What was edited since the training, if the weights are a run's.
     """
 
     digest: str
@@ -75,7 +77,7 @@ class Subject:
     budget: str = ""
     frames: Mapping[str, RestoredFrames] = field(default_factory=dict)
     restored_by: str = ""
-    edited_network: bool = False
+    edits: CodeEdits = field(default_factory=CodeEdits)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -120,12 +122,12 @@ def run_test(options: Options, *, named: bool | None = None) -> Tested:
         model = build_model(options, device, train=False)
         model.load_pretrained(str(weights))
         warn_of_other_pooling(options.network_g.type, Path(weights))
-        is_edited = dist.is_main() and is_edited_network(Path(weights), options)
+        edits = edits_since_training(Path(weights), options) if dist.is_main() else CodeEdits()
         dist.wait_for_all()
         test_sets = [Evaluator(key, options) for key in keys]
         for test_set in test_sets:
             model.check_sample(test_set.first_sample(model), f"datasets.{test_set.key}", train=False)
-        subject = replace(_of_weights(model, Path(weights)), edited_network=is_edited)
+        subject = replace(_of_weights(model, Path(weights)), edits=edits)
         measured = _test(model, test_sets, subject, folder)
         _warn_of_lag(options, Path(weights), subject.step)
         return Tested(folder=folder.root, weights=weights, sets=measured)
@@ -223,7 +225,7 @@ def _test(
         write_identity(root, identity_of_test(model, subject.weights))
         if subject.weights and is_of_run(subject.weights):  # before any result, which it may have to disown
             keys = [part.key for part in test_sets]
-            record_test(root, options, keys, subject.weights, edited_network=subject.edited_network)
+            record_test(root, options, keys, subject.edits)
     dist.wait_for_all()
     warn_of_faulty_pairs({part.key: part.dataset for part in test_sets})
     if subject.budget:
@@ -402,7 +404,7 @@ def _facts(
             "Parameters": f"{subject.cost.parameters:,}",
             "Checkpoint": f"{subject.weights}{chosen}",
             "Training": subject.budget,
-            "Code": "edited since the training: these are not the run's results" if subject.edited_network else "",
+            "Code": remark_on_edits(subject.edits),
             "Digest of the weights": subject.digest,
             "Inference": sets[0].origin.inference if sets[0].origin else "",
             "Alone": "; ".join(_alone_fact(results) for results in sets if results.alone is not None),

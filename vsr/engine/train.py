@@ -79,17 +79,14 @@ def train(
             return Outcome.FINISHED
         while True:
             recorder = RunRecorder(options, folder)
-            outcome, step = _train(start_run(options, folder, launch), folder, recorder)
-            if outcome is Outcome.FINISHED:
-                recorder.end(step, is_finished=True)  # only now: the run's model and data have freed their memory
-                dist.wait_for_all()
+            outcome = _train(start_run(options, folder, launch), folder, recorder)
             if outcome is not Outcome.RESTART:
                 return outcome
             gc.collect()  # free the model before the next one is built
 
 
-def _train(run: StartedRun, folder: RunFolder, recorder: RunRecorder) -> tuple[Outcome, int]:
-    """Take steps until something ends the loop: train, log, check, save, validate. Return how, and after which step."""
+def _train(run: StartedRun, folder: RunFolder, recorder: RunRecorder) -> Outcome:
+    """Take steps until something ends the loop: train, log, check, save, validate. Return how it has ended."""
     plan, model, data = run.plan, run.model, run.data
     options = plan.options
     step = plan.start
@@ -133,15 +130,13 @@ def _train(run: StartedRun, folder: RunFolder, recorder: RunRecorder) -> tuple[O
 
         steps.close()  # the workers free their memory
         if outcome is Outcome.STOPPED:
-            try:
-                stop.leave(folder.root, step)
-            finally:  # last, as a scheduler may not wait for it
-                recorder.end(step, is_finished=False)
+            stop.leave(folder.root, step)
         if outcome is Outcome.FINISHED:
             validation.conclude(data.dataset)
+            recorder.finish(step, data.left[-1][1], model.device)
     if outcome is Outcome.FINISHED:  # after the log has closed its progress bar
         _finish(run, folder, step)
-    return outcome, step
+    return outcome
 
 
 def _finish(run: StartedRun, folder: RunFolder, step: int) -> None:

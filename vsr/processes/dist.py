@@ -218,11 +218,6 @@ def hidden() -> Iterator[None]:
         members.WORLD = group
 
 
-def is_one_of_several() -> bool:
-    """Return whether a launcher has started this process beside others, also within ``alone`` and ``hidden``."""
-    return int(os.environ.get("WORLD_SIZE", "1")) > 1
-
-
 def _together() -> bool:
     return torch_dist.is_initialized() and not _alone
 

@@ -1,21 +1,27 @@
 """Check that stored results belong to the weights that they are shown for, and that those of several runs compare."""
 
+import itertools
 import logging
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path, PureWindowsPath
 
+from vsr._legacy.code_digests import remark_on
 from vsr.reports.comparable import all_pairs, of_measurement, of_training
 from vsr.reports.measured import Measured
 from vsr.reports.runs import Run, bests_of, read_run, test_folder
+from vsr.reports.trainings import Training
 from vsr.runs.checkpoints import checkpoint_digests
-from vsr.runs.code import read_sources
+from vsr.runs.code import edited_files, read_sources
 from vsr.runs.folder import best_weights, newest_weights
-from vsr.runs.names import ACCEPTED_SOURCE, BEST_WEIGHTS, MODELS, SOURCE
+from vsr.runs.names import ACCEPTED_SOURCE, BEST_WEIGHTS, EARLIER_SOURCE, MODELS, SOURCE
+from vsr.runs.probe import CodeEdits
 from vsr.utils.text import and_more
 from vsr.weights.of_run import trades_metric_for_texture
 
 log = logging.getLogger(__name__)
+
+SHORT_TRIAL = "a short trial found no effect, and cannot rule one out"
 
 
 def differences(runs: Sequence[Run], set_name: str, metric: str) -> list[str]:
@@ -62,42 +68,60 @@ def caveats(runs: Sequence[Run], metrics: Iterable[tuple[str, str]], *, compare:
 
 def _of_code(runs: Sequence[Run]) -> list[str]:
     """Return a line for each edit since the training, and for each decision of the user's about one."""
-    has_own_code = any(run.trained.identity.code for run in runs)
+    has_own_code = any(each.code for run in runs for each in run.trained.versions)
     names: dict[str, list[str]] = {}
     for run in runs:
         trained = run.trained
         checks = trained.checks
-        remarks = []
-        if run.is_of_edited_network:
-            remarks.append("not the results of the run, as the code of its network was edited after its training")
+        remarks = [remark_on_edits(run.identity.measuring.edits)] if run.identity.measuring else []
         if checks.overruled:
             remarks.append(f"counted by --keep, although {and_more(checks.overruled, 3)}")
-        elif trained.root and checks.accepted and checks.accepted[0].code != trained.identity.code:
-            remarks += _harmless_edits(trained.root, is_probed=trained.identity.code is not None)
-        elif trained.identity.old_code and not checks.accepted and has_own_code:
-            remarks.append("of an earlier version, so its code is unchecked; a sweep of these runs checks it")
+        elif trained.identity.code is None:
+            remarks.append(remark_on(trained.identity, is_checked=bool(checks.accepted)) if has_own_code else "")
+        elif files := _accepted_edits(trained):
+            remarks.append(remark_on_edits(CodeEdits(files=files)))
         if checks.retrained:
             remarks.append("trained again by --retrain, in place of an earlier run")
-        for remark in remarks:
+        for remark in dict.fromkeys(filter(None, remarks)):
             names.setdefault(remark, []).append(run.name)
-    lines = [f"{and_more(each, 3)}: {remark}" for remark, each in names.items()]
-
-    versions = [{each.probe.basis.vsr for each in run.trained.versions if each.probe} for run in runs]
-    if any(versions) and not set.intersection(*filter(None, versions)):
-        lines.append("the code of vsr or PyTorch has changed between these runs; a sweep of them checks the effect")
-    return lines
+    return [*(f"{and_more(each, 3)}: {remark}" for remark, each in names.items()), *_of_vsr(runs)]
 
 
-def _harmless_edits(root: Path, *, is_probed: bool) -> list[str]:
-    """Name the files whose edits a sweep has accepted: a probe sees a few samples, and can miss a rare branch."""
-    accepted = read_sources(root / ACCEPTED_SOURCE)
-    if not is_probed:
-        has_own_code = any(not name.startswith("vsr/") for name in accepted)
-        remark = "of an earlier version, so earlier edits of the losses and the training set are unchecked"
-        return [remark] if has_own_code else []
-    trained = read_sources(root / SOURCE)
-    files = [name for name, text in accepted.items() if trained.get(name) != text and not name.startswith("vsr/")]
-    return [f"{and_more(files, 4)} changed after the training, without an effect on the probe"] if files else []
+def remark_on_edits(edits: CodeEdits) -> str:
+    """Return what is known of the edits since a training; '' if there were none."""
+    files = and_more(edits.files, 4) or "the code"
+    if edits.changed:
+        return f"edited: not the results of the run, as its network computed something else after a change of {files}"
+    if edits.unchecked:
+        return f"unchecked: measured after an edit of {files}, whose effect is unknown"
+    return f"{files} changed after the training; {SHORT_TRIAL}" if edits.files else ""
+
+
+def _accepted_edits(trained: Training) -> list[str]:
+    """Return the files that were edited after a training or during it, and for which a sweep has counted the run."""
+    if trained.root is None:
+        return []
+    copy = read_sources(trained.root / SOURCE)
+    accepted = read_sources(trained.root / ACCEPTED_SOURCE)
+    files = edited_files(copy, accepted)
+    files += [name for name in accepted if name not in copy and not name.startswith("vsr/")]
+    for earlier in sorted(trained.root.glob(f"{EARLIER_SOURCE}*")) if not trained.identity.edits else ():
+        files += edited_files(read_sources(earlier), copy)
+    is_other_code = trained.checks.accepted and trained.checks.accepted[0].code != trained.identity.code
+    return list(dict.fromkeys(files)) or (["the code"] if is_other_code and not copy else [])  # the copy may be private
+
+
+def _of_vsr(runs: Sequence[Run]) -> list[str]:
+    """Return a line if no sweep has checked all runs with one version of vsr."""
+    probes = [[each.probe or each.network for each in run.trained.versions] for run in runs]
+    versions = [{probe.basis.vsr for probe in of_run if probe} for of_run in probes]
+    if not any(versions) or set.intersection(*filter(None, versions)):
+        return []
+    copies = [read_sources(run.trained.root / SOURCE) for run in runs if run.trained.root]
+    files = {name for pair in itertools.combinations(copies, 2) for name in edited_files(*pair)}
+    named = and_more(sorted(name for name in files if name.startswith("vsr/")), 4)
+    what = f"{named} changed" if named else "the code of vsr or PyTorch has changed"
+    return [f"{what} between these runs; a sweep of them checks the effect"]
 
 
 def _budgets(runs: Sequence[Run]) -> list[str]:

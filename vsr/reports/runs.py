@@ -126,7 +126,7 @@ class Run:
     @property
     def is_of_edited_network(self) -> bool:
         """Whether its newest results are those of a network that computes something else than in the training."""
-        return self.identity.measuring is not None and self.identity.measuring.edited_network
+        return self.identity.measuring is not None and self.identity.measuring.edits.changed
 
     @property
     def weights(self) -> Path | None:

@@ -6,9 +6,11 @@ from typing import Any
 
 from vsr.config.effects import differences as option_differences
 from vsr.config.traits import trait_at
+from vsr.registry import DATASETS, METRICS, MODELS
 from vsr.reports.measured import Measured
 from vsr.reports.runs import Run
 from vsr.reports.same_training import Obstacle
+from vsr.runs.differences import unprobed_edits
 from vsr.runs.names import BEST_WEIGHTS
 from vsr.runs.origin import Origin, listed
 from vsr.runs.probe import changed_topics
@@ -44,7 +46,17 @@ def _of_code(one: Run, other: Run, set_name: str, metric: str) -> list[Obstacle]
     if section == _section(other, set_name)[1]:
         topics.append(f"datasets.{key}")
     changed = [topic for topic in changed_topics(ours.readings, theirs.readings) if topic in topics]
+    if ours.basis.device != theirs.basis.device:
+        changed = []
+    if not changed and _has_own_code(one, section, metric):
+        changed = unprobed_edits(ours, theirs, same_options=False)
     return [Obstacle(f"the code of {topic}", "one version", "another") for topic in changed]
+
+
+def _has_own_code(run: Run, section: Mapping[str, Any], metric: str) -> bool:
+    """Return whether the user's code has a part in the values of a metric on a set."""
+    is_built_in = run.option(f"val.metrics.{metric}.type") in METRICS.table and section.get("type") in DATASETS.table
+    return not (is_built_in and run.option("model_type") in MODELS.table)
 
 
 def method_obstacles(one: Run, other: Run, set_name: str, metric: str) -> list[Obstacle]:

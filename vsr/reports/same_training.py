@@ -10,11 +10,12 @@ from typing import Any, NamedTuple
 from vsr.config import DatasetOptions
 from vsr.reports.runs import Run, overlaps
 from vsr.reports.trainings import Training
-from vsr.runs.code import edits_between, read_sources
+from vsr.runs.code import edited_files, read_sources
 from vsr.runs.differences import STARTING_WEIGHTS, Difference, differences
 from vsr.runs.identity import NO_WEIGHTS, TRAINING, Identity, Start
 from vsr.runs.names import BEST_WEIGHTS, SOURCE
 from vsr.runs.origin import listed
+from vsr.utils.text import and_more
 
 STEPS = "the steps of training"
 EARLY_STOP = "val.early_stop"
@@ -109,20 +110,15 @@ def _of_trainings(one: Training, other: Training, same_row: bool) -> Sequence[Ob
             found = of_pair
         if not found:
             break
-    return [*_of_progress(one, other), *(_with_lines(each, one, other) for each in found or ())]
+    return [*_of_progress(one, other), *(_with_files(each, one, other) for each in found or ())]
 
 
-def _with_lines(obstacle: Obstacle, one: Training, other: Training) -> Obstacle:
-    """Give an obstacle in the code the first line in which the stored sources differ as its values."""
+def _with_files(obstacle: Obstacle, one: Training, other: Training) -> Obstacle:
+    """Name the files in which the stored sources differ. Their lines stay out: tables and pages are passed on."""
     if not obstacle.key.startswith("the code of") or one.root is None or other.root is None:
         return obstacle
-    edits = list(edits_between(read_sources(one.root / SOURCE), read_sources(other.root / SOURCE)))
-    if not edits:
-        return obstacle
-    place, *lines = next((edit for edit in edits if edit[1] and edit[2]), edits[0])
-    file = place.rpartition(",")[0]
-    ours, theirs = (f"{file} has {each[0].strip()[:80]}" if each else f"{file} lacks that line" for each in lines)
-    return obstacle._replace(one=ours, other=theirs)
+    files = edited_files(read_sources(one.root / SOURCE), read_sources(other.root / SOURCE))
+    return obstacle._replace(key=f"{obstacle.key}, in {and_more(files, 4)}") if files else obstacle
 
 
 def _intent(one: Training, other: Training, *, same_row: bool) -> _Intent:

@@ -12,7 +12,9 @@ import importlib.machinery
 import importlib.util
 import inspect
 import logging
+import re
 import shutil
+import stat
 import sys
 import textwrap
 from collections import defaultdict
@@ -41,6 +43,7 @@ NO_FILE = "# vsr found no file for this module. These are the methods of its cla
 
 _PACKAGE = Path(__file__).parents[1]
 _NOT_THE_USERS = frozenset({"vsr", "torch", *sys.stdlib_module_names}) - {"__main__"}
+_READ_BY_OTHERS = stat.S_IRGRP | stat.S_IROTH
 _DEFINITIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
 
 # By the name of a loaded module: its __spec__, which a reload replaces, and its text.
@@ -52,7 +55,7 @@ def user_sources(options: Options) -> dict[str, str]:
 
     The text of a loaded module is that of the first call: the user may edit it for the next run while this one trains.
     """
-    entries = _named_entries(options)
+    entries = named_entries(options)
     waiting = [*options.imports, *(kind.__module__ for kind in entries), *_modules_of_fork(options.basicsr)]
     packages = {name.partition(".")[0] for name in waiting}  # these count even if they are installed
     sources = {}
@@ -76,9 +79,15 @@ def user_sources(options: Options) -> dict[str, str]:
 
 def network_sources(options: Options) -> dict[str, str]:
     """Return vsr's own files that define the network, if it is built on them. Users edit those, too."""
-    modules = {kind.__module__ for kind in _named_entries(options) if kind.__module__.startswith("vsr.archs.")}
-    files = {name: _file_of(name) for name in sorted(modules)}
-    return {f"{name.replace('.', '/')}.py": _text_of(name, path) for name, path in files.items() if path}
+    waiting = [kind.__module__ for kind in named_entries(options)]
+    sources: dict[str, str] = {}
+    while waiting:
+        name = waiting.pop()
+        file = f"{name.replace('.', '/')}.py"
+        if name.startswith("vsr.archs.") and file not in sources and (path := _file_of(name)):
+            sources[file] = _text_of(name, path)
+            waiting += _imports_in(sources[file], name.rpartition(".")[0])
+    return dict(sorted(sources.items()))
 
 
 def all_sources(options: Options) -> dict[str, str]:
@@ -90,9 +99,37 @@ def present_code(options: Options) -> dict[str, str]:
     """Return the digests of the user's definitions. Comments, docstrings and layout do not count."""
     code: dict[str, str] = {}
     for file, text in user_sources(options).items():
-        module = file.removesuffix(".py").replace("/", ".")
+        module = _module_of(file)
         code |= {f"{module}.{name}": digest for name, digest in _definitions(text, module == "__main__").items()}
     return code
+
+
+def reached_code(options: Options, part: Any) -> dict[str, str]:
+    """Return those entries of ``present_code`` that the classes which a part of the options names may read.
+
+    It follows names alone, through all files, so it finds too many definitions rather than too few.
+    """
+    modules = {_module_of(file): text for file, text in user_sources(options).items()}
+    statements = {module: _statements(text, module == "__main__") for module, text in modules.items()}
+    words = {kind.__qualname__.partition(".")[0] for kind in named_entries(part) if kind.__module__ in modules}
+    labels: set[str] = set()
+    while True:
+        found = {
+            f"{module}.{name}": texts
+            for module, defined in statements.items()
+            if not words.isdisjoint(defined)
+            for name, texts in defined.items()
+            if name in words or name == "other statements"
+        }
+        if labels == set(found):
+            return {label: digest_of(texts) for label, texts in found.items()}
+        labels = set(found)
+        words.update(word for texts in found.values() for word in re.findall(r"\w+", " ".join(texts)))
+
+
+def read_texts_again() -> None:
+    """Forget the texts of the loaded modules, in a process that lets new processes run them."""
+    _texts.clear()
 
 
 def has_all_files(options: Options) -> bool:
@@ -126,6 +163,16 @@ def edited_definitions(before: Code, now: Code, *, same_options: bool) -> list[s
     return edited
 
 
+def edited_files(before: Sources, now: Sources) -> list[str]:
+    """Return the files that both have, and that differ in more than comments, docstrings and layout."""
+    edited = []
+    for name, text in now.items():
+        is_script = _module_of(name) == "__main__"
+        if before.get(name, text) != text and _definitions(before[name], is_script) != _definitions(text, is_script):
+            edited.append(name)
+    return edited
+
+
 # ---------------------------------------------------------------- copies
 
 
@@ -143,7 +190,23 @@ def write_sources(folder: Path, sources: Sources) -> None:
             continue
         room -= len(text)
         (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).touch(_mode_of_copy(name))
         (folder / name).write_text(text, encoding="utf-8")
+
+
+def _mode_of_copy(name: str) -> int:
+    """Return the permissions of a copy: others can read it only if everybody can read the original."""
+    path = _file_of(_module_of(name).removesuffix(".__init__"))
+    if path is None:  # the cells of a notebook
+        return 0o600
+    can_enter = all(folder.stat().st_mode & stat.S_IXOTH for folder in path.resolve().parents)
+    return 0o644 if can_enter and path.stat().st_mode & stat.S_IROTH else 0o600
+
+
+def _is_private(name: str) -> bool:
+    """Return whether only its owner may read a file, as one with passwords."""
+    path = _file_of(_module_of(name).removesuffix(".__init__"))
+    return path is not None and not path.stat().st_mode & _READ_BY_OTHERS
 
 
 def read_sources(folder: Path) -> dict[str, str]:
@@ -155,7 +218,7 @@ def read_sources(folder: Path) -> dict[str, str]:
     return sources
 
 
-def edits_between(before: Sources, now: Sources) -> Iterator[tuple[str, list[str], list[str]]]:
+def _edits_between(before: Sources, now: Sources) -> Iterator[tuple[str, list[str], list[str]]]:
     """Yield each edit: its place ('lab.py, line 12'), and the lines before and now."""
     gone = [name for name in before if name not in now]
     for name, text in now.items():
@@ -175,9 +238,11 @@ def edits_between(before: Sources, now: Sources) -> Iterator[tuple[str, list[str
 def changed_lines(before: Sources, now: Sources, indent: str = "  ") -> str:
     """Return the edits for a message, each line after a line break; '' if there are none."""
     lines = []
-    edits = sorted(edits_between(before, now), key=lambda edit: not edit[1])  # mere additions are rarely the cause
+    edits = sorted(_edits_between(before, now), key=lambda edit: not edit[1])  # mere additions are rarely the cause
     for place, removed, added in edits:
         marked = [*(f"- {line}" for line in removed), *(f"+ {line}" for line in added)]
+        if _is_private(place.rpartition(",")[0]):  # others can read the logs
+            marked = ["(not shown, as the file is private)"]
         lines += [f"{place}:", *(line[:160] for line in marked)]
     if len(lines) > SHOWN_LINES:
         files = ", ".join(dict.fromkeys(place.rpartition(",")[0] for place, _, _ in edits))
@@ -196,8 +261,8 @@ def _is_code(line: str) -> bool:
 # ---------------------------------------------------------------- finding files
 
 
-def _named_entries(options: Options) -> list[Any]:
-    """Return the registered classes and functions whose names stand in the options, and their bases."""
+def named_entries(options: Any) -> list[Any]:
+    """Return the registered classes and functions whose names stand in options or a part of them, and their bases."""
     words = {value for value in tree_leaves(to_data(options)) if isinstance(value, str)}
     entries: list[Any] = []
     for table in vars(registry).values():
@@ -216,6 +281,10 @@ def _modules_of_fork(folder: str | None) -> list[str]:
     files = {name: getattr(module, "__dict__", {}).get("__file__") for name, module in list(sys.modules.items())}
     own = {name: file for name, file in files.items() if isinstance(file, str) and "-packages" not in file}
     return [name for name, file in own.items() if name != "__main__" and Path(file).is_relative_to(root)]
+
+
+def _module_of(file: str) -> str:
+    return file.removesuffix(".py").replace("/", ".")
 
 
 def _file_of(name: str) -> Path | None:
@@ -258,8 +327,9 @@ def _methods_of(entry: Any) -> str:
 def _imports_in(text: str, package: str) -> tuple[str, ...]:
     """Return the names that may be modules which a file imports, inside functions too."""
     names: list[str] = []
-    with contextlib.suppress(SyntaxError, ValueError, ImportError):
-        for node in ast.walk(ast.parse(text)):
+    with contextlib.suppress(SyntaxError, ValueError, ImportError, RecursionError):
+        tree = ast.parse(text)
+        for node in ast.walk(tree) if "import_module" in text else _blocks_in(tree):
             if isinstance(node, ast.Import):
                 names += [alias.name for alias in node.names]
             elif isinstance(node, ast.ImportFrom) and (package or not node.level):
@@ -273,27 +343,58 @@ def _imports_in(text: str, package: str) -> tuple[str, ...]:
 # ---------------------------------------------------------------- digests
 
 
-@functools.lru_cache(maxsize=1024)
-def _definitions(text: str, is_script: bool) -> Code:
-    """Return a digest for each name that a file defines; 'other statements' are those that define none."""
-    try:
-        tree = ast.parse(text)
-    except (SyntaxError, ValueError):  # in the middle of an edit
-        return {"other statements": digest_of(text)}
-    for node in ast.walk(tree):
+def without_docstrings(text: str) -> ast.Module:
+    """Return the syntax tree of a file, which has neither comments nor docstrings.
+
+    Raises:
+        SyntaxError, ValueError, RecursionError: Python cannot parse the text.
+    """
+    tree = ast.parse(text)
+    for node in _blocks_in(tree):
         if isinstance(node, (ast.Module, *_DEFINITIONS)) and ast.get_docstring(node) is not None:
             del node.body[0]
+    return tree
 
+
+def _blocks_in(tree: ast.AST) -> list[ast.AST]:
+    """Return the nodes of a tree without its expressions, which are most of them."""
+    nodes = [tree]
+    for node in nodes:  # which grow
+        nodes += [child for child in ast.iter_child_nodes(node) if not isinstance(child, ast.expr)]
+    return nodes
+
+
+@functools.lru_cache(maxsize=1024)
+def _definitions(text: str, is_script: bool) -> Code:
+    """Return a digest for each name that a file defines."""
+    return {name: digest_of(texts) for name, texts in _statements(text, is_script).items()}
+
+
+@functools.lru_cache(maxsize=1024)
+def _statements(text: str, is_script: bool) -> Mapping[str, list[str]]:
+    """Return the statements that define each name, in one layout; 'other statements' are those that define none."""
     statements: dict[str, list[str]] = defaultdict(list, {"other statements": []})
-    for statement in tree.body:
-        if isinstance(statement, ast.Import | ast.ImportFrom):
-            for alias in statement.names:
-                statements[alias.asname or alias.name].append(f"{getattr(statement, 'module', '')} {alias.name}")
-        elif not (isinstance(statement, ast.If) and "__main__" in ast.unparse(statement.test)):
-            statements[_defined_by(statement)].append(ast.unparse(statement))
+    try:
+        tree = without_docstrings(text)
+        for statement in tree.body:
+            if isinstance(statement, ast.Import | ast.ImportFrom):
+                for alias in statement.names:
+                    source = getattr(statement, "module", "")
+                    statements[alias.asname or alias.name].append(f"{source} {alias.name}")
+            elif not (isinstance(statement, ast.If) and "__main__" in ast.unparse(statement.test)):
+                statements[_defined_by(statement)].append(_unparsed(statement, text))
+    except (SyntaxError, ValueError, RecursionError):  # in the middle of an edit
+        return {"other statements": [text]}
     if is_script:  # its other lines start trainings, and differ from run to run
-        statements = {name: statements[name] for name in _read_by_classes(tree) if name in statements}
-    return {name: digest_of(texts) for name, texts in statements.items()}
+        return {name: statements[name] for name in _read_by_classes(tree) if name in statements}
+    return dict(statements)
+
+
+def _unparsed(statement: ast.stmt, text: str) -> str:
+    try:
+        return ast.unparse(statement)
+    except RecursionError:  # a sum of hundreds of terms
+        return ast.get_source_segment(text, statement) or text
 
 
 def _defined_by(statement: ast.stmt) -> str:

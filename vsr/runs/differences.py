@@ -191,29 +191,49 @@ def _of_code(before: Identity, now: Identity, others: Sequence[Difference]) -> I
     """Yield what the code computes in another way; or else its edits, unless the probes show them to be harmless."""
     keys = [each.key.removeprefix("the content of ") for each in others if each.affects in ("rates", "result")]
     keys = [key for key in keys if not key.startswith("path.")]  # a probe loads no starting weights
+    topics = [*_changed_topics(before.probe, now.probe), *_changed_topics(before.network, now.network)]
+    changed = [each for each in dict.fromkeys(topics) if not any(k.startswith(_DEPENDS_ON.get(each, "")) for k in keys)]
+    for topic in probe.causes(changed):
+        yield changed_code(topic)
+    if changed:
+        return
+
     unchecked = "these runs cannot show whether that matters"
     if before.probe and now.probe:
-        is_same_length = before.probe.basis.steps == now.probe.basis.steps
-        changed = [
-            topic
-            for topic in probe.changed_topics(before.probe.readings, now.probe.readings)
-            if not any(key.startswith(_DEPENDS_ON.get(topic, "")) for key in keys)
-            and (is_same_length or topic == probe.NETWORK)
-        ]
-        for topic in probe.causes(changed):
-            yield code_difference(f"the code of {topic}", "computes something else now")
-        lacking = {**before.probe.unchecked, **now.probe.unchecked}
-        if changed or (is_same_length and not keys and not lacking):
-            return
-        if lacking:
+        if lacking := {**before.probe.unchecked, **now.probe.unchecked}:
             unchecked = "{} cannot be checked ({})".format(*next(iter(lacking.items())))
+        elif before.probe.basis.is_taken_like(now.probe.basis) and not keys:
+            return
     elif now.probe:
-        unchecked = "cannot be checked, as the run has ended without a probe"
-
+        unchecked = "cannot be checked, as no sweep had probed the run before the edit"
     edited = edited_definitions(before.code or {}, now.code or {}, same_options=not keys)
     edited += edited_definitions(before.old_code, now.old_code, same_options=not keys)
     if edited:
         yield unchecked_edit(edited, unchecked)
+
+
+def _changed_topics(before: probe.Probe | None, now: probe.Probe | None) -> list[str]:
+    """Return the topics that differ, as far as two probes compare. With one basis they differ only by chance."""
+    if before is None or now is None or before.basis == now.basis:
+        return []
+    changed = probe.changed_topics(before.readings, now.readings)
+    if before.basis.is_taken_like(now.basis):
+        return changed
+    is_same_input = before.basis.device == now.basis.device and before.inputs == now.inputs
+    return [probe.NETWORK] if probe.NETWORK in changed and is_same_input else []
+
+
+def unprobed_edits(before: probe.Probe, now: probe.Probe, *, same_options: bool) -> list[str]:
+    """Return the definitions that were edited between two measurements, unless their readings cover everything."""
+    is_covered = all(each.readings and not each.unchecked for each in (before, now))
+    if before.basis.code == now.basis.code or (is_covered and before.basis.is_taken_like(now.basis)):
+        return []
+    return edited_definitions(before.code or {}, now.code or {}, same_options=same_options)
+
+
+def changed_code(topic: str) -> Difference:
+    """Return the difference of a topic whose readings have changed."""
+    return code_difference(f"the code of {topic}", "computes something else now")
 
 
 def code_difference(key: str, words: str) -> Difference:

@@ -63,7 +63,8 @@ class Identity:
         data: The record of each data set, by its key.
         code: The user's definitions, see ``present_code``; None: an earlier version has trained it.
         old_code: What such a version has recorded instead, see ``vsr._legacy.code_digests``.
-        probe: What the code has computed. A run has it once it has finished, or was stopped.
+        probe: What the code has computed. A run has it if a sweep has started it.
+        network: What the network alone has computed, also with the trained weights. A run has it once it has finished.
         start: The weights in path.pretrain_network_g.
         teacher: The digest of the weights of train.teacher.
         edits: The changes of its training since its first step; (): there were none.
@@ -78,6 +79,7 @@ class Identity:
     code: Mapping[str, str] | None = None
     old_code: Mapping[str, str] = field(default_factory=dict)
     probe: Probe | None = field(default=None, compare=False)
+    network: Probe | None = field(default=None, compare=False)
     start: Start | None = None
     teacher: str | None = None
     edits: Sequence[Edit] | None = None
@@ -97,6 +99,7 @@ class Identity:
             "definitions": None if self.code is None else dict(self.code),
             "code": dict(self.old_code),
             "probe": self.probe.to_json() if self.probe else None,
+            "network": self.network.to_json() if self.network else None,
             "start": start,
             "teacher": self.teacher,
             "edits": None if self.edits is None else [asdict(edit) for edit in self.edits],
@@ -113,6 +116,7 @@ class Identity:
             start = content["start"]
             edits = content["edits"]
             code = content.get("definitions")
+            probe = Probe.from_json(content.get("probe"))
             return cls(
                 options=stored_options(content),
                 steps=content["steps"],
@@ -120,7 +124,8 @@ class Identity:
                 data={key: DataRecord(**record) for key, record in content["data"].items()},
                 code=None if code is None else dict(code),
                 old_code=dict(content["code"]),
-                probe=Probe.from_json(content.get("probe")),
+                probe=probe,
+                network=Probe.from_json(content["network"]) if "network" in content else probe and probe.of_network(),
                 start=_read_start(start) if start else None,
                 teacher=content["teacher"],
                 edits=None if edits is None else tuple(Edit(**edit) for edit in edits),
@@ -135,9 +140,9 @@ def _read_start(content: Mapping[str, Any]) -> Start:
     return Start(digest=content["digest"], run=run, cut_at=content.get("cut_at"), fits=content.get("fits"))
 
 
-def write_identity(root: Path, identity: Identity) -> None:
+def write_identity(root: Path, identity: Identity, name: str = names.IDENTITY) -> None:
     """Write the identity into the folder of a run or a test; call on rank 0 alone."""
-    with atomic_write(root / names.IDENTITY, "w") as file:
+    with atomic_write(root / name, "w") as file:
         json.dump(identity.to_json(), file, indent=1)
 
 
@@ -161,6 +166,8 @@ def read_identity(root: Path, *, level: int = logging.DEBUG) -> Identity:
 def _with_measurement(identity: Identity, folder: Path) -> Identity:
     """Add how the newest results were measured. That may have been long after the training, and on other files."""
     measuring = read_measuring(folder)
+    if measuring and measuring.code is None:
+        measuring = replace(measuring, code=identity.code)
     data = {**identity.data, **measuring.data} if measuring else identity.data
     return replace(identity, data=data, measured=_origins(folder), measuring=measuring)
 
@@ -172,6 +179,7 @@ def read_measuring(folder: Path) -> Probe | None:
 
 def write_measuring(folder: Path, probe: Probe) -> None:
     """Write what ``read_measuring`` returns."""
+    folder.mkdir(parents=True, exist_ok=True)
     with atomic_write(folder / names.PROBE, "w") as file:
         json.dump(probe.to_json(), file)
 

@@ -10,6 +10,7 @@ LOCK = ".lock"
 # In a run folder.
 IDENTITY = "identity.json"
 CHECKS = "checks.json"  # what sweeps have found since the training, and what the user has decided
+PLANNED = "planned.json"  # the probe that a sweep has taken for the training that it is about to start
 SOURCE = "source_code"  # a copy of the user's Python files, as the newest steps were trained with them
 EARLIER_SOURCE = "source_code_until_"  # with a step: the copy from before an edit with which the run was resumed
 ACCEPTED_SOURCE = "source_code_accepted"  # the newest later files for which the run counts, too

@@ -1,12 +1,12 @@
 """``Probe``: a few numbers that the code of a run has computed. The same numbers mean the same experiment.
 
-``vsr.engine.probing`` computes them: on the CPU, in float32, on small crops, and with seed 0 for every run.
+``vsr.engine.probing`` computes them for sweeps: in float32, on small crops, and with seed 0 for every run.
 """
 
 import functools
 import math
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from typing import Any
 
 import numpy as np
@@ -60,24 +60,48 @@ class Basis:
     Args:
         code: The digest of the user's definitions.
         steps: train.total_iter.
+        device: The kind of device that has computed it; '': the best one, in a probe that is still to be taken.
+        frames: The most frames of a training clip that it has used; None: all.
     """
 
     code: str
-    vsr: str
-    options: str
-    data: str
+    vsr: str = ""
+    options: str = ""
+    data: str = ""
     steps: int = 0
+    device: str = ""
+    frames: int | None = None
+
+    def is_taken_like(self, other: "Basis") -> bool:
+        """Return whether the same code would give both probes the same readings."""
+        return (self.steps, self.device, self.frames) == (other.steps, other.device, other.frames)
+
+
+@dataclass(frozen=True, kw_only=True)
+class CodeEdits:
+    """What was edited between the training of some weights and their use.
+
+    Args:
+        files: The edited files, or definitions if the run has no copy of them.
+        changed: The network computes something else than in the training.
+        unchecked: Nothing shows whether the edits matter.
+    """
+
+    files: Sequence[str] = ()
+    changed: bool = False
+    unchecked: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)
 class Probe:
-    """The readings of a training, or those of a measurement.
+    """The readings of a training, of its network alone, or of a measurement. Outside sweeps the last has none.
 
     Args:
         unchecked: The reason for each topic that has no readings.
         data: The files of the sets, by their keys.
         inputs: The shapes of the network's arguments, by their names; those of positional ones are '0', '1' ...
-        edited_network: Whether the network of a measurement did not compute what it did in the training of its weights.
+        code: The user's definitions that a measurement reads, which decide where it has no readings; None: unknown.
+        edits: Those between the training of the weights and the measurement.
     """
 
     basis: Basis
@@ -85,7 +109,14 @@ class Probe:
     unchecked: Mapping[str, str] = field(default_factory=dict)
     data: Mapping[str, DataRecord] = field(default_factory=dict)
     inputs: Mapping[str, Sequence[int]] = field(default_factory=dict)
-    edited_network: bool = False
+    code: Mapping[str, str] | None = None
+    edits: CodeEdits = CodeEdits()
+
+    def of_network(self) -> "Probe | None":
+        """Return the readings of the network alone; None if there are none."""
+        if NETWORK not in self.readings:
+            return None
+        return replace(self, readings={NETWORK: self.readings[NETWORK]}, unchecked={}, data={})
 
     def to_json(self) -> dict[str, Any]:
         """Return the probe as plain data."""
@@ -102,12 +133,13 @@ class Probe:
                 for topic, of in content["readings"].items()
             }
             return cls(
-                basis=Basis(**content["basis"]),
+                basis=Basis(**{"device": "cpu", "frames": 5, **content["basis"]}),  # as 0.2.0 took every probe
                 readings=readings,
                 unchecked=dict(content["unchecked"]),
                 data={key: DataRecord(**record) for key, record in content["data"].items()},
                 inputs=dict(content["inputs"]),
-                edited_network=content["edited_network"],
+                code=content.get("code"),
+                edits=CodeEdits(**content.get("edits", {"changed": content.get("edited_network", False)})),
             )
         except (AttributeError, KeyError, TypeError, ValueError):
             return None

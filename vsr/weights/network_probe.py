@@ -6,6 +6,7 @@ import logging
 import math
 import warnings
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -13,20 +14,30 @@ import torch
 from torch import Tensor, nn
 from torch.utils._pytree import tree_leaves
 
-from vsr._legacy.code_digests import edited_since
+from vsr._legacy.code_digests import old_edits
 from vsr.config import Options
 from vsr.interfaces import outputs_of
 from vsr.processes import dist, logs
 from vsr.runs import names
 from vsr.runs.checkpoints import checkpoint_entries
 from vsr.runs.checks import last_good_sources, read_checks
-from vsr.runs.code import all_sources, changed_lines, edited_definitions, has_all_files, present_code, vsr_digest
+from vsr.runs.code import (
+    all_sources,
+    changed_lines,
+    edited_definitions,
+    edited_files,
+    has_all_files,
+    present_code,
+    read_sources,
+    vsr_digest,
+)
 from vsr.runs.folder import best_weights, is_of_run, newest_weights, root_of
 from vsr.runs.identity import Identity, read_identity
 from vsr.runs.origin import digest_of, weights_digest
-from vsr.runs.probe import EXACT, FORWARD, NETWORK, Probe, Reading, noise, sketch
+from vsr.runs.probe import EXACT, FORWARD, NETWORK, Basis, CodeEdits, Reading, noise, sketch
+from vsr.utils.devices import choose_device
 from vsr.utils.precision import tf32
-from vsr.utils.seeds import seeded
+from vsr.utils.seeds import keeping_random_state, seeded
 from vsr.utils.text import and_more
 
 log = logging.getLogger(__name__)
@@ -36,6 +47,7 @@ Shapes = Mapping[str, Sequence[int]]  # see ``Probe.inputs``
 
 SEEDED_OUTPUT = "output"
 TRAINED_OUTPUT = "output with the weights "  # and their digest
+OTHER_DEVICE = 1e-2  # share of an output that the kernels of another kind of device may explain
 
 
 @contextlib.contextmanager
@@ -64,7 +76,7 @@ def seeded_readings(network: nn.Module, inputs: Shapes) -> dict[str, Reading]:
     return {"initial weights": initial, SEEDED_OUTPUT: _output(network, inputs)}
 
 
-def trained_readings(network: nn.Module, inputs: Shapes, models: Path) -> dict[str, Reading]:
+def _trained_readings(network: nn.Module, inputs: Shapes, models: Path) -> dict[str, Reading]:
     """Return the outputs with the last and the best weights in the folder ``models``, as far as these still fit."""
     readings = {}
     for file in filter(None, (newest_weights(models), best_weights(models))):
@@ -86,7 +98,9 @@ def _output(network: nn.Module, inputs: Shapes) -> Reading:
     for seed, (name, shape) in enumerate(inputs.items()):
         given[name] = torch.from_numpy(noise(shape, seed)).to(device) / 2 + 0.5
     positional = [given.pop(name) for name in list(given) if name.isdecimal()]
-    with seeded(0):
+    with keeping_random_state(), seeded(0):
+        if device.type == "cuda":
+            torch.cuda.manual_seed(0)
         result = network.eval()(*positional, **given)
     try:
         return sketch([outputs_of(result)["restored"]], FORWARD)  # an output that was added for a figure is no change
@@ -94,77 +108,97 @@ def _output(network: nn.Module, inputs: Shapes) -> Reading:
         return sketch([each for each in tree_leaves(result) if isinstance(each, Tensor)], FORWARD)
 
 
-def warn_of_edited_network(weights: Path, options: Options, build: Build) -> bool:
-    """Warn if weights are a run's, and network_g no longer computes what it did in that run; return whether it is so.
+def network_readings(network: nn.Module, inputs: Shapes, root: Path) -> dict[str, Reading]:
+    """Return the readings of a new network, and of the weights in a run folder. This changes the network."""
+    return seeded_readings(network, inputs) | _trained_readings(network, inputs, root / names.MODELS)
+
+
+def device_of(basis: Basis) -> torch.device:
+    """Return the device for a probe: of the kind that it names if that is at hand, or else the best one."""
+    return torch.device("cpu") if basis.device == "cpu" else choose_device(None)
+
+
+def network_agrees(root: Path, trained: Identity, options: Options, build: Build) -> bool | None:
+    """Return whether network_g gives the outputs that the run in a folder has stored; None: that cannot be checked.
 
     Nothing is computed unless the user's files or vsr have changed.
     """
-    if not is_of_run(weights):
-        return False
-    root = root_of(weights)
-    trained = read_identity(root)
     checks = read_checks(root)
-    if trained.probe is None and not checks.overruled:  # a sweep may have given it one
-        trained = checks.versions(trained)[0]
-    if trained.code is None:
-        return _warn_of_old_digests(weights, trained, options, build)
-    code = present_code(options)
-    probe = trained.probe
-    if probe and (probe.basis.code, probe.basis.vsr) == (digest_of(code), vsr_digest()) and has_all_files(options):
-        return False
+    versions = [trained] if checks.overruled else [trained, *checks.accepted]  # a sweep may have probed it later
+    probes = [probe for version in versions for probe in (version.network, version.probe) if probe]
+    probe = next((each for each in probes if NETWORK in each.readings), None)
+    if probe is None:
+        return None
+    if (probe.basis.code, probe.basis.vsr) == (digest_of(present_code(options)), vsr_digest()) and has_all_files(
+        options
+    ):
+        return True
 
-    lines = changed_lines(last_good_sources(root), all_sources(options))
     # The run's own arguments first: a test may set others on purpose. But the class may have been renamed since.
-    arguments = [trained.options.get("network_g") or {}, options.network_g.as_option()]
-    agrees = _agrees(probe, arguments, root, build) if probe else None
-    if agrees is False:
-        log.warning(
-            "%s: was trained with other code: network_g computes something else now, so these are not the run's "
-            "results. To get those, undo the edit%s", weights, lines,
-        )  # fmt: skip
-    elif agrees is None and (edited := edited_definitions(trained.code, code, same_options=False)):
-        log.warning(
-            "%s: the code of %s was edited since its training, and vsr cannot check whether that matters%s",
-            weights, and_more(edited, 4), lines,
-        )  # fmt: skip
-    return agrees is False
-
-
-def _agrees(probe: Probe, arguments: Sequence[Mapping[str, Any]], root: Path, build: Build) -> bool | None:
-    """Return whether the network gives the outputs of a probe; None: that cannot be checked."""
-    stored = probe.readings.get(NETWORK, {})
-    for option in arguments if stored else ():
+    for option in (trained.options.get("network_g") or {}, options.network_g.as_option()):
         try:
+            device = device_of(probe.basis)
             with unnoticed():
-                network = build(option)
-                seeded_output = seeded_readings(network, probe.inputs)[SEEDED_OUTPUT]
-                trained = trained_readings(network, probe.inputs, root / names.MODELS)
+                readings = network_readings(build(option).to(device), probe.inputs, root)
         except Exception as error:  # the user's code may raise anything
             log.debug("could not probe network_g: %r", error)
             continue
-        # Trained weights decide, where there are some: another initialisation does not change what they give.
-        shared = {name: now for name, now in trained.items() if name in stored} or {SEEDED_OUTPUT: seeded_output}
-        return all(stored[name].agrees_with(now) for name, now in shared.items())
+        return _agree(probe.readings[NETWORK], readings, is_same_device=device.type == probe.basis.device)
     return None
 
 
-def _warn_of_old_digests(weights: Path, trained: Identity, options: Options, build: Build) -> bool:
-    """Warn by the digests of an earlier version, which cannot tell a harmless edit from another."""
-    if trained.old_code and (edited := old_edits(trained, options, build)):
-        log.warning(
-            "%s: the code of %s was edited since its training. If it computes something else now, these are not the "
-            "run's results", weights, and_more(edited, 4),
-        )  # fmt: skip
-    return False
+def _agree(stored: Mapping[str, Reading], now: Mapping[str, Reading], *, is_same_device: bool) -> bool | None:
+    """Compare the outputs of a network; None: they differ so little that another device may be the cause."""
+    # Trained weights decide, where there are some: another initialisation does not change what they give.
+    shared = [name for name in now if name in stored and name.startswith(TRAINED_OUTPUT)] or [SEEDED_OUTPUT]
+    if all(stored[name].agrees_with(now[name]) for name in shared):
+        return True
+    is_near = all(replace(stored[name], tolerance=OTHER_DEVICE).agrees_with(now[name]) for name in shared)
+    return None if is_near and not is_same_device else False
 
 
-def old_edits(trained: Identity, options: Options, build: Build) -> list[str]:
-    """Return the user's definitions of network_g that differ from the digests of an earlier version."""
-    if not present_code(options):
-        return []
-    try:
+def unseen_edits(root: Path, trained: Identity, options: Options, build: Build, *, same_options: bool) -> list[str]:
+    """Return the user's definitions that were edited since a run's training, unless a sweep has accepted them."""
+    versions = read_checks(root).versions(trained)
+    code = present_code(options)
+    if versions[0].code is None:
         with unnoticed():
-            return edited_since(trained.old_code, build(options.network_g.as_option()))
-    except Exception as error:  # the user's code may raise anything
-        log.debug("could not build network_g: %r", error)
+            return old_edits(trained, options, build)
+    if any(version.code == code for version in versions):
         return []
+    return edited_definitions(versions[0].code, code, same_options=same_options)
+
+
+def is_kept_for(root: Path, options: Options) -> bool:
+    """Return whether the user has counted a run for the present code with ``vsr sweep --keep``."""
+    checks = read_checks(root)
+    return bool(checks.overruled) and any(version.code == present_code(options) for version in checks.accepted)
+
+
+def warn_of_edited_network(weights: Path, options: Options, build: Build) -> CodeEdits:
+    """Warn if weights are a run's, and network_g may no longer compute what it did in that run; return the edits."""
+    if not is_of_run(weights):
+        return CodeEdits()
+    root = root_of(weights)
+    trained = read_identity(root)
+    sources = all_sources(options)
+    last_good = last_good_sources(root)
+    unseen = unseen_edits(root, trained, options, build, same_options=False)
+    files = edited_files(read_sources(root / names.SOURCE), sources)
+    if files:  # the definitions leave out vsr's own networks
+        unseen += [name for name in edited_files(last_good, sources) if name.startswith("vsr/")]
+
+    agrees = network_agrees(root, trained, options, build)
+    if agrees is False:
+        log.warning(
+            "%s: was trained with other code: network_g computes something else now, so these are not the run's "
+            "results. To get those, undo the edit%s", weights, changed_lines(last_good, sources),
+        )  # fmt: skip
+    elif agrees is None and unseen:
+        log.warning(
+            "%s: the code of %s was edited since its training, and vsr cannot check whether that matters%s",
+            weights, and_more(unseen, 4), changed_lines(last_good, sources),
+        )  # fmt: skip
+    if is_kept_for(root, options):
+        return CodeEdits()
+    return CodeEdits(files=files or unseen, changed=agrees is False, unchecked=agrees is None and bool(unseen))

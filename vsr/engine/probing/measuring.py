@@ -1,6 +1,6 @@
 """Probe the code of a measurement: the first sample of each set, and each metric on a crop of it."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 import torch
@@ -16,9 +16,13 @@ from vsr.models.own_code import replaces
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.restorer import Restorer
 from vsr.registry import METRICS
-from vsr.runs.probe import FORWARD, RESTORING, noise, number, sketch
+from vsr.runs.code import named_entries, reached_code
+from vsr.runs.differences import unprobed_edits
+from vsr.runs.probe import FORWARD, RESTORING, Probe, changed_topics, noise, number, sketch
+from vsr.utils.text import and_more
 
 MEASURED_SIDE = 256  # of GT; NIQE and MS-SSIM need about 200
+FRAMES = 5  # of a whole clip
 OF_RESTORING = ("arranged", "prepare", "restore", "restored")  # methods of a model class
 ERROR = 0.1  # of the frames that the metrics get
 
@@ -28,11 +32,48 @@ def for_measuring(options: Options) -> Options:
     return replace(options, manual_seed=0, val=replace(options.val, precision="float32"))
 
 
-def probe_measuring(options: Options, sets: Sequence[LoadedSet]) -> Findings:
+def measuring_code(options: Options, keys: Iterable[str]) -> dict[str, str]:
+    """Return the user's definitions that measure on these sets; with them those of ``restoring_code``."""
+    part = [options.val.metrics, [options.datasets[key] for key in keys]]
+    return reached_code(options, part) | restoring_code(options)
+
+
+def restoring_code(options: Options) -> dict[str, str]:
+    """Return the user's definitions of a model class that restores or validates in its own way."""
+    own = [kind for kind in named_entries(options.model_type) if not kind.__module__.startswith("vsr.")]
+    methods = (*OF_RESTORING, "validate", "test")  # a fork of BasicSR restores in the last one
+    is_replaced = any(method in vars(kind) for kind in own for method in methods)
+    return reached_code(options, options.model_type) if is_replaced else {}
+
+
+def measuring_changes(before: Probe, now: Probe, *, is_kept: bool = False) -> list[str]:
+    """Describe how the files or the code of a measurement have changed. What cannot be checked is measured again.
+
+    Args:
+        is_kept: The user has kept the run in spite of edits, which must not replace its results unasked.
+    """
+    is_edited = before.basis.code != now.basis.code
+    if before.edits.changed or (before.edits.unchecked and is_edited):
+        return ["it was measured with an edited network"]
+    remade = [key for key, new in now.data.items() if not before.data.get(key, new).has_same_content(new)]
+    if remade:
+        return [f"the content of datasets.{key} has changed" for key in remade]
+    if replace(before.basis, options="") == replace(now.basis, options=""):
+        return []  # options are compared as such
+    topics = [each for each in changed_topics(before.readings, now.readings) if not (is_kept and each == RESTORING)]
+    if topics or is_kept or not is_edited:
+        return [f"the code of {topic} computes something else now" for topic in topics]
+    if not before.basis.code:
+        return [f"{topic} has changed: {why}" for topic, why in before.unchecked.items()]
+    edited = unprobed_edits(before, now, same_options=True)
+    return [f"the code of {and_more(edited, 4)} was edited, and cannot be checked"] if edited else []
+
+
+def probe_measuring(options: Options, sets: Sequence[LoadedSet], device: str) -> Findings:
     """Return what the code computes for these sets of options from ``for_measuring``; call it in ``unnoticed``."""
     found = Findings()
     with found.trying("val.metrics"):
-        model = build_model(options, "cpu", train=False)
+        model = build_model(options, device, train=False)
         if model.validates_itself:
             raise NotImplementedError(f"{options.model_type} runs its own validation")
         for part in sets:
@@ -46,11 +87,11 @@ def _probe_set(model: RestorationModel, part: LoadedSet, found: Findings) -> Non
     model.set_key = part.key
     sample = part.first_sample(model)
     model.check_sample(sample, f"datasets.{part.key}", train=False)
-    is_clip = "frames" in sample
-    measured = small(sample, MEASURED_SIDE // part.scale, part.scale, is_clip=is_clip)
+    length = FRAMES if "frames" in sample else None
+    measured = small(sample, MEASURED_SIDE // part.scale, part.scale, length)
     lists_files = part.source(sample["key"]) is not None  # then their record covers the other samples
     others = () if lists_files else evaluation_samples(part.dataset)
-    crops = [measured, *(small(each, SIDE, part.scale, is_clip=is_clip) for each in others)]
+    crops = [measured, *(small(each, SIDE, part.scale, length) for each in others)]
     found.readings[f"datasets.{part.key}"] = sample_readings(crops)
 
     validate = type(model).validate if replaces(model, "validate") else Restorer.validate
@@ -69,7 +110,7 @@ def _probe_set(model: RestorationModel, part: LoadedSet, found: Findings) -> Non
             found.unchecked[f"val.metrics.{name}"] = "it has no value for a single sample"
 
     if replaces(model, *OF_RESTORING):
-        crop = small(sample, spec_of(model.network_g).valid_side(SIDE), part.scale, is_clip=is_clip)
+        crop = small(sample, spec_of(model.network_g).valid_side(SIDE), part.scale, length)
         with torch.inference_mode():
             restored = [frames for _, frames in model.restored([collated([crop])])]
         found.readings.setdefault(RESTORING, {})[part.key] = sketch(restored, FORWARD)
@@ -80,4 +121,4 @@ def _with_error(batch: Batch, scale: int) -> Tensor:
     frames: Tensor | None = batch.get("gt")
     if frames is None:
         frames = batch["lq"].repeat_interleave(scale, -1).repeat_interleave(scale, -2)
-    return frames + ERROR * torch.from_numpy(noise(frames.shape))
+    return frames + ERROR * torch.from_numpy(noise(frames.shape)).to(frames.device)

@@ -3,7 +3,6 @@
 import logging
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
-from pathlib import Path
 from typing import Any, TypeVar
 
 import torch
@@ -16,14 +15,12 @@ from vsr.engine.probing.measuring import for_measuring, probe_measuring
 from vsr.engine.probing.samples import record_of, stamp_of
 from vsr.engine.probing.training import for_probing, probe_training
 from vsr.engine.validating.loaded_set import LoadedSet
-from vsr.runs import names
-from vsr.runs.code import has_all_files, present_code, vsr_digest
+from vsr.registry import DATASETS
+from vsr.runs.code import vsr_digest
 from vsr.runs.data_record import DataRecord
-from vsr.runs.identity import Identity
 from vsr.runs.origin import digest_of
-from vsr.runs.probe import NETWORK, RESTORING, SAMPLES, Basis, Probe, changed_topics
-from vsr.weights.load import build_network
-from vsr.weights.network_probe import trained_readings, unnoticed
+from vsr.runs.probe import SAMPLES, Basis, Probe, changed_topics
+from vsr.weights.network_probe import device_of, unnoticed
 
 log = logging.getLogger(__name__)
 
@@ -31,79 +28,60 @@ Found = TypeVar("Found")
 
 
 class Prober:
-    """Reads each data set once, and probes each variant once, however many runs share it. Use it on rank 0 alone.
+    """Takes probes, and reads each data set once. It raises nothing: what cannot be read or run is unchecked.
 
-    It raises nothing: what cannot be read or run is unknown, or unchecked.
+    Its methods get the basis of the ``wanted`` probe, which states the code and the way to take it, and ``known``
+    probes. One of these serves again if nothing has changed since.
     """
 
     def __init__(self) -> None:
-        self._found: dict[str, Any] = {}
+        self._records: dict[str, tuple[DataRecord, str] | None] = {}
         self._open: tuple[str, Any] | None = None  # one data set at a time: a user's may hold all its samples
 
-    def asked(self, options: Options, known: Sequence[Identity], root: Path | None = None) -> Identity:
-        """Return the options, code, training data and probe that a run would have now.
-
-        Args:
-            known: Versions of a stored run. The probe of one serves again if nothing has changed since.
-            root: The folder of that run, whose trained weights are probed, too.
-        """
-        probes = [version.probe for version in known if version.probe]
-        steps = probes[0].basis.steps if probes else options.training.total_iter  # a run may be trained on
-        probe = self.training(options, steps, probes, root)
-        return Identity(options=to_data(options), code=self.code(options), data=probe.data, probe=probe, edits=())
-
-    def code(self, options: Options) -> dict[str, str]:
-        """Return the digests of the user's definitions."""
-        key = f"the code of {to_data(replace(options, name='', manual_seed=0))}"
-        return self.once(key, lambda: present_code(options)) or {}
-
-    def training(self, options: Options, steps: int, known: Sequence[Probe] = (), root: Path | None = None) -> Probe:
-        """Return the probe of a training of so many steps: one of ``known``, or a new one."""
-        probed = for_probing(options, steps)
+    def training(self, options: Options, wanted: Basis, known: Sequence[Probe] = ()) -> Probe:
+        """Return the probe of a training."""
+        probed = for_probing(options, wanted.steps)
         record, stamp = self.data(probed, "train", known)
         data = {"train": record} if record else {}
-        basis = self._basis(probed, stamp, ("rates", "result"), steps)
-        for stored in known if has_all_files(options) else ():
+        basis = _basis(probed, wanted, stamp, ("rates", "result"))
+        for stored in known:
             if stored.basis == basis and (stored.readings or not record):
+                return replace(stored, data=data)
+        device = device_of(basis).type
+
+        def compute() -> Probe:
+            found = probe_training(probed, self._dataset(probed, "train"), device, basis.frames)
+            return Probe(basis=basis, data=data, **vars(found))
+
+        probe = attempt(compute) if record else None
+        if probe is None:
+            return Probe(basis=basis, unchecked={SAMPLES: "its data cannot be read"})
+        earlier = [other.readings for other in known if other.basis.is_taken_like(basis)]
+        changed = changed_topics(earlier[0], probe.readings) if earlier else []
+        if device != basis.device:
+            return _without(probe, changed, f"it differs from the probe on {basis.device}, which is not at hand")
+        is_own_set = options.datasets["train"].dataset.type not in DATASETS.table
+        if is_own_set:
+            self._open = None  # it may shuffle its files when it is built
+        again = attempt(compute) if changed or is_own_set else None
+        random = changed_topics(probe.readings, again.readings) if again else []
+        return _without(probe, random, "it draws random numbers that no seed fixes")
+
+    def measuring(self, options: Options, keys: Iterable[str], wanted: Basis, known: Sequence[Probe] = ()) -> Probe:
+        """Return the probe of a measurement on these sets."""
+        probed = for_measuring(options)
+        found = {key: self.data(probed, key, known) for key in keys}
+        data = {key: record for key, (record, _) in found.items() if record}
+        basis = _basis(probed, wanted, digest_of([stamp for _, stamp in found.values()]), ["measurement"])
+        for stored in known:
+            if stored.basis == basis:
                 return replace(stored, data=data)
 
         def compute() -> Probe:
-            found = probe_training(probed, self._dataset(probed, "train"))
-            return Probe(basis=basis, data=data, **vars(found))
+            sets = [self._dataset(probed, key) for key in data]
+            return Probe(basis=basis, data=data, **vars(probe_measuring(probed, sets, device_of(basis).type)))
 
-        probe = self.once(f"the probe of {basis}", compute) if record else None
-        if probe is None:
-            return Probe(basis=basis, unchecked={SAMPLES: "its data cannot be read"})
-        if any(changed_topics(other.readings, probe.readings) for other in known[:1]):
-            probe = _without_random(probe, self.once(f"the second probe of {basis}", compute))
-        return self.with_weights(probe, options, root) if root else probe
-
-    def with_weights(self, probe: Probe, options: Options, root: Path) -> Probe:
-        """Add the outputs of the network with the weights in a run folder."""
-        if NETWORK not in probe.readings:
-            return probe
-
-        def compute() -> Any:
-            return trained_readings(build_network(options.network_g.as_option()), probe.inputs, root / names.MODELS)
-
-        trained = self.once(f"the weights in {root} with {probe.basis}", compute) or {}
-        return replace(probe, readings={**probe.readings, NETWORK: {**probe.readings[NETWORK], **trained}})
-
-    def measuring(self, options: Options, keys: Iterable[str], known: Probe | None = None) -> Probe:
-        """Return the probe of a measurement on these sets: ``known``, or a new one."""
-        probed = for_measuring(options)
-        found = {key: self.data(probed, key, [known] if known else []) for key in keys}
-        data = {key: record for key, (record, _) in found.items() if record}
-        basis = self._basis(probed, digest_of([stamp for _, stamp in found.values()]), ["measurement"])
-        if known and known.basis == basis and has_all_files(options):
-            return replace(known, data=data, edited_network=False)
-
-        def compute() -> Probe:
-            found = probe_measuring(probed, [self._dataset(probed, key) for key in data])
-            return Probe(basis=basis, data=data, **vars(found))
-
-        probe = self.once(f"the probe of {basis} by {options.network_g.as_option()}", compute)
-        return probe or Probe(basis=basis, data=data)
+        return attempt(compute) or Probe(basis=basis, data=data)
 
     def data(self, options: Options, key: str, known: Sequence[Probe]) -> tuple[DataRecord | None, str]:
         """Return the record of a set's files, and a digest that changes with them; None if they cannot be read."""
@@ -115,70 +93,42 @@ class Prober:
             record = record_of(dataset, before)
             return record, stamp_of(dataset, record, train=key == "train")
 
-        return self.once(f"the files of {_described(options, key)}", read) or (None, "")
-
-    def once(self, what: str, find: Callable[[], Found]) -> Found | None:
-        """Return what ``find`` has returned the first time; None if it has failed."""
-        if what not in self._found:
-            try:
-                with unnoticed(), torch.enable_grad():
-                    self._found[what] = find()
-            except (Exception, SystemExit) as error:  # the user's code may raise anything; a run reports it
-                log.debug("could not find %s: %r", what, error)
-                self._found[what] = None
-        found: Found | None = self._found[what]
-        return found
-
-    def release(self) -> None:
-        """Free the memory of the data set that was read last."""
-        self._open = None
+        what = _described(options, key)
+        if what not in self._records:
+            self._records[what] = attempt(read)
+        return self._records[what] or (None, "")
 
     def _dataset(self, options: Options, key: str) -> Any:
         """Return the training set of the first phase, or the ``LoadedSet`` of another key."""
         what = _described(options, key)
         if self._open is None or self._open[0] != what:
-            self.release()
+            self._open = None
             is_train = key == "train"
             opened = phases_of(options)[0].dataset(options, cached=False) if is_train else LoadedSet(key, options)
             self._open = (what, opened)
         return self._open[1]
 
-    def _basis(self, options: Options, data: str, effects: Any, steps: int = 0) -> Basis:
-        chosen = {key: value for key, value in chosen_values(options, effects).items() if not key.startswith("path.")}
-        return Basis(
-            code=digest_of(self.code(options)), vsr=vsr_digest(), options=digest_of(chosen), data=data, steps=steps
-        )
+
+def attempt(find: Callable[[], Found]) -> Found | None:
+    """Return what ``find`` returns, which leaves no trace; None if it fails."""
+    try:
+        with unnoticed(), torch.enable_grad():
+            return find()
+    except (Exception, SystemExit) as error:  # the user's code may raise anything; a run reports it
+        log.debug("a probe has failed: %r", error)
+        return None
 
 
-def measuring_changes(before: Probe, now: Probe, *, is_kept: bool = False) -> list[str]:
-    """Describe how the files or the code of a measurement have changed. What cannot be checked is measured again.
-
-    Args:
-        is_kept: The user has kept the run in spite of edits, which must not replace its results unasked.
-    """
-    if before.edited_network:
-        return ["it was measured with an edited network"]
-    remade = [key for key, new in now.data.items() if not before.data.get(key, new).has_same_content(new)]
-    if remade:
-        return [f"the content of datasets.{key} has changed" for key in remade]
-    if replace(before.basis, options="") == replace(now.basis, options="") and before.basis != now.basis:
-        return []  # options are compared as such
-    topics = [each for each in changed_topics(before.readings, now.readings) if not (is_kept and each == RESTORING)]
-    changes = [f"the code of {topic} computes something else now" for topic in topics]
-    if now.data and before.basis.code != now.basis.code and not is_kept:
-        lacking = {**before.unchecked, **now.unchecked}
-        changes += [f"{topic} cannot be checked after an edit of the code" for topic in lacking]
-    return changes
+def _basis(options: Options, wanted: Basis, data: str, effects: Any) -> Basis:
+    chosen = {key: value for key, value in chosen_values(options, effects).items() if not key.startswith("path.")}
+    device = wanted.device or device_of(wanted).type
+    return replace(wanted, vsr=vsr_digest(), options=digest_of(chosen), data=data, device=device)
 
 
-def _without_random(probe: Probe, again: Probe | None) -> Probe:
-    """Mark the topics as unchecked that differ from one probe to the next, instead of calling them changed."""
-    random = changed_topics(probe.readings, again.readings) if again else []
-    return replace(
-        probe,
-        readings={topic: readings for topic, readings in probe.readings.items() if topic not in random},
-        unchecked={**dict.fromkeys(random, "it draws random numbers that no seed fixes"), **probe.unchecked},
-    )
+def _without(probe: Probe, topics: Sequence[str], why: str) -> Probe:
+    """Mark topics as unchecked, instead of calling them changed."""
+    readings = {topic: readings for topic, readings in probe.readings.items() if topic not in topics}
+    return replace(probe, readings=readings, unchecked={**dict.fromkeys(topics, why), **probe.unchecked})
 
 
 def _described(options: Options, key: str) -> str:

@@ -1,51 +1,52 @@
-"""Record the source and the probes of a run or a test. None of this can make one fail."""
+"""What a training or a test records of its code. It runs nothing but the network for that, and cannot fail by it."""
 
 import contextlib
 import functools
-import inspect
 import logging
 import shutil
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import cast
 
+import torch
+
+from vsr._legacy.first_frame import fails_first_frame
 from vsr.config import Options
 from vsr.config.sections.datasets import validation_keys
-from vsr.engine.identities import continued
-from vsr.engine.probing.earlier_runs import check_frame
-from vsr.engine.probing.prober import Prober, measuring_changes
+from vsr.engine.identities import code_changes, continued
+from vsr.engine.probing.measuring import measuring_changes, measuring_code, restoring_code
+from vsr.engine.probing.samples import Sample
+from vsr.engine.probing.training import input_shapes
 from vsr.engine.run_folder import RunFolder
 from vsr.processes import dist
-from vsr.registry import MODELS
 from vsr.runs import names
 from vsr.runs.checks import last_good_sources, read_checks, write_checks
 from vsr.runs.code import (
     all_sources,
     changed_lines,
-    edited_definitions,
+    edited_files,
     present_code,
     read_sources,
     vsr_digest,
     write_sources,
 )
-from vsr.runs.differences import code_difference, differences
+from vsr.runs.differences import differences
 from vsr.runs.folder import is_of_run, newest_weights, root_of
-from vsr.runs.identity import Identity, read_identity, read_measuring, write_measuring
-from vsr.runs.probe import RESTORING, Probe
+from vsr.runs.identity import Identity, read_identity, write_measuring
+from vsr.runs.origin import digest_of
+from vsr.runs.probe import NETWORK, Basis, CodeEdits, Probe
 from vsr.runs.status import status_of
 from vsr.runs.validations import read_state, write_state
+from vsr.utils.files import read_json
 from vsr.utils.text import and_more
 from vsr.weights.load import build_network
-from vsr.weights.network_probe import old_edits, warn_of_edited_network
+from vsr.weights.network_probe import network_readings, unnoticed, unseen_edits, warn_of_edited_network
 
 log = logging.getLogger(__name__)
 
 
 class RunRecorder:
     """Records the code of one start of a run. Every process calls its methods; rank 0 does the work.
-
-    A new run is probed only after its last step, so that nothing changes its steps or delays them.
 
     Args:
         options: The options of the run, unscaled.
@@ -58,10 +59,9 @@ class RunRecorder:
         self._root = folder.root
         self._sources = all_sources(options)  # now: the user may edit them while the run lists its data
         self._code = present_code(options)
+        self._measuring = text_of_measurement(options, validation_keys(options.datasets))
         self._stored = read_identity(self._root) if dist.is_main() else None
         self._measured = self._measured_stamp()
-        self._edited_network = False
-        vsr_digest()  # which keeps it: vsr may be updated while the run trains
 
     def begin(self, *, has_steps: bool) -> None:
         """Add the code to the identity of a run that ``start_run`` has built, and report edits since its state."""
@@ -76,39 +76,49 @@ class RunRecorder:
                     self.notice_measuring(has_steps=has_steps and not status_of(self._root).stopped_early)
                 else:
                     write_sources(self._root / names.SOURCE, self._sources)
+                    self._write_measuring()
+                folder.identity = self._with_planned_probe(folder.identity)
                 folder.write_identity()
         dist.wait_for_all()
         # Any process may have to save a state.
         shared = dist.broadcast_json(folder.identity.to_json() if dist.world_size() > 1 else None)
         folder.identity = folder.identity if dist.is_main() else Identity.from_json(shared)
 
+    def _with_planned_probe(self, identity: Identity) -> Identity:
+        """Add the probe that a sweep has left in the folder, if it is of the code and the options that train now."""
+        file = self._root / names.PLANNED
+        planned = Identity.from_json(read_json(file, dict))
+        file.unlink(missing_ok=True)
+        if planned is None or planned.probe is None or planned.probe.basis.vsr != vsr_digest():
+            return identity
+        if differences(replace(planned, probe=None), identity, ("rates", "result")):
+            return identity
+        return replace(identity, probe=planned.probe, data={**identity.data, **planned.data})
+
     def _compare_with_state(self, step: int, before: Identity, *, has_steps: bool) -> None:
         folder = self._folder
+        stored = self._stored
         assert folder.identity is not None
-        assert self._stored is not None
-        if (self._stored.code, self._stored.edits) == (before.code, before.edits):  # the probe came after the state
-            before = replace(before, probe=self._stored.probe or before.probe)
+        assert stored is not None
+        if (stored.code, stored.edits) == (before.code, before.edits):  # these may have come after the state
+            before = replace(before, probe=stored.probe or before.probe, network=stored.network or before.network)
             before = replace(before, data={**before.data, **before.probe.data}) if before.probe else before
             folder.resumed = (step, before)
             folder.write_identity()
         if not has_steps:
             return
 
-        checks = read_checks(self._root)
-        reference = checks.versions(before)[0]
-        now = folder.identity
-        if reference.probe is not None:
-            probe = Prober().training(self._options, reference.probe.basis.steps, [reference.probe], self._root)
-            now = replace(now, probe=probe, data={**now.data, **probe.data})
-        of_code = [change for change in differences(reference, now) if change.part == "code"]
-        if reference.code is None and (edited := old_edits(reference, self._options, build_network)):
-            of_code.append(code_difference(f"the code of {and_more(edited, 4)}", "was edited"))
-        if of_code:
+        if of_code := code_changes(self._root, before, self._options):
             lines = changed_lines(last_good_sources(self._root), self._sources)
             log.warning("since the state, %s. Further steps train the new code%s", and_more(of_code), lines)
+        versions = read_checks(self._root).versions(before)
+        reference = next((version for version in versions if version.code == self._code), versions[0])
+        now = self._with_planned_probe(folder.identity)
+        is_unchanged = reference.code == self._code and not of_code
+        if now.probe is None and is_unchanged and not differences(reference, now, ("rates", "result")):
+            now = replace(now, probe=reference.probe, data={**now.data, **reference.data})
         reference = replace(reference, steps=before.steps, samples=before.samples, start=before.start)
         folder.identity = continued(reference, now, step, of_code)
-
         folder.after_new_steps = functools.partial(self._replace_records, step)
 
     def _replace_records(self, step: int) -> None:
@@ -125,41 +135,69 @@ class RunRecorder:
         write_sources(source, self._sources)
 
     def notice_measuring(self, *, has_steps: bool) -> None:
-        """Let the stored validations expire if the code of their sets or metrics has changed; call on rank 0."""
-        keys = validation_keys(self._options.datasets)
-        stored = read_measuring(self._root / names.VALIDATION)
+        """Let the stored validations expire if the code of their sets or metrics was edited; call on rank 0."""
+        assert self._stored is not None
+        stored = self._stored.measuring
         if not has_steps and (weights := newest_weights(self._folder.models)):
-            self._edited_network = is_edited_network(weights, self._options)
-        if not keys or stored is None or self._edited_network:
-            return
-        now = Prober().measuring(self._options, keys, stored)
-        changes = measuring_changes(stored, now, is_kept=bool(read_checks(self._root).overruled))
-        if changes:
+            edits = warn_of_edited_network(weights, self._options, build_network)
+            self._measuring = replace(self._measuring, edits=edits)
+        is_kept = bool(read_checks(self._root).overruled)
+        changes = measuring_changes(stored, self._measuring, is_kept=is_kept) if stored else []
+        if changes and not self._measuring.edits.changed:
             log.info("the earlier validations no longer count: %s", and_more(changes, 3))
             expire_validations(self._root)
+        if has_steps:
+            self._write_measuring()
 
-    def end(self, step: int, *, is_finished: bool) -> None:
-        """Probe a run that has finished, or was stopped, after ``step``."""
+    def finish(self, step: int, sample: Sample, device: torch.device) -> None:
+        """Store the outputs of the network of a run that has finished after ``step``; ``sample`` gives their shape."""
+        if dist.is_main():
+            self.end_measuring()
+            self._record_network(step, sample, device)
+        dist.wait_for_all()
+
+    def _record_network(self, step: int, sample: Sample, device: torch.device) -> None:
         folder = self._folder
-        if not dist.is_main() or folder.identity is None:
+        identity = folder.identity_at(step)
+        assert identity is not None
+        if identity.network or identity.code != self._code or not self._has_own_copy():
             return
-        with _without_failing("the probe of the run"):
-            prober = Prober()
-            identity = folder.identity
-            has_trained = folder.identity_at(step) is identity and step > 0
-            if has_trained and (is_finished or identity.probe is None):
-                folder.identity = _probed(identity, self._options, self._root, prober)
-                folder.write_identity(step)
-            self.end_measuring(prober)
+        try:
+            with unnoticed():
+                network = build_network(self._options.network_g.as_option()).to(device)
+                inputs = input_shapes(network, sample, self._options.scale)
+                readings = {NETWORK: network_readings(network, inputs, self._root)}
+        except Exception as error:  # only its model class may know how to call it; then the text shows edits
+            log.debug("could not run network_g alone: %r", error)
+            return
+        basis = replace(self._measuring.basis, device=device.type)
+        probed = replace(identity, network=Probe(basis=basis, readings=readings, inputs=inputs))
+        if identity is folder.identity:
+            folder.identity = probed
+        else:  # an earlier start has taken the last step
+            folder.resumed = (step, probed)
+        with _without_failing("the output of the network"):
+            folder.write_identity(step)
 
-    def end_measuring(self, prober: Prober | None = None) -> None:
-        """Probe the sets and the metrics, if this start has validated; call on rank 0."""
-        results = self._root / names.VALIDATION
+    def _has_own_copy(self) -> bool:
+        """Return whether the run was trained with the present files, also with those of vsr's networks."""
+        return not edited_files(read_sources(self._root / names.SOURCE), self._sources)
+
+    def end_measuring(self) -> None:
+        """Record the code of the sets and the metrics, if this start has validated; call on rank 0."""
         if self.has_validated():
-            with _without_failing("the probe of the metrics"):
-                keys = validation_keys(self._options.datasets)
-                probe = (prober or Prober()).measuring(self._options, keys, read_measuring(results))
-                write_measuring(results, replace(probe, edited_network=self._edited_network))
+            with _without_failing("the code of the metrics"):
+                self._write_measuring()
+
+    def _write_measuring(self) -> None:
+        """Record the text of the validations; the readings of a sweep stay while they are of this text."""
+        assert self._stored is not None
+        stored = self._stored.measuring
+        now = self._measuring
+        if stored and stored.basis.code == now.basis.code:
+            now = replace(stored, edits=now.edits)
+        if validation_keys(self._options.datasets):
+            write_measuring(self._root / names.VALIDATION, now)
 
     def has_validated(self) -> bool:
         """Return whether this start has stored new results."""
@@ -171,12 +209,10 @@ class RunRecorder:
         return b""
 
 
-def _probed(identity: Identity, options: Options, root: Path, prober: Prober) -> Identity:
-    known = [identity.probe] if identity.probe else []
-    probe = prober.with_weights(prober.training(options, options.training.total_iter, known), options, root)
-    # Files that were changed during the run are not those that it began with.
-    unchanged = {key: record for key, record in probe.data.items() if record.has_same_bytes(identity.data[key])}
-    return replace(identity, probe=probe, data={**identity.data, **unchanged})
+def text_of_measurement(options: Options, keys: Sequence[str]) -> Probe:
+    """Return the record of a measurement on these sets, without readings."""
+    basis = Basis(code=digest_of(present_code(options)), vsr=vsr_digest())
+    return Probe(basis=basis, code=measuring_code(options, keys))
 
 
 def expire_validations(root: Path) -> None:
@@ -186,61 +222,28 @@ def expire_validations(root: Path) -> None:
     write_state(root, state)
 
 
-def is_edited_network(weights: Path, options: Options) -> bool:
-    """Warn if a run's weights get an edited network; return whether their results are not the run's.
-
-    They are if the user has kept the run for this code.
-    """
+def edits_since_training(weights: Path, options: Options) -> CodeEdits:
+    """Warn if a test gives the weights of a run an edited network or model class; return what was edited."""
     if not is_of_run(weights):
-        return False
-    checks = read_checks(root_of(weights))
-    if not warn_of_edited_network(weights, options, build_network):
-        return not checks.accepted and _fails_first_frame(weights, options)
-    return not (checks.overruled and any(version.code == present_code(options) for version in checks.accepted))
-
-
-def _fails_first_frame(weights: Path, options: Options) -> bool:
-    """Warn if the user's code no longer gives a run of an earlier version the values of its first validation frame."""
+        return CodeEdits()
+    edits = warn_of_edited_network(weights, options, build_network)
+    if edits.changed or fails_first_frame(weights, options):
+        return replace(edits, changed=True, unchecked=False)
     root = root_of(weights)
-    trained = read_identity(root)
-    if not trained.old_code or not present_code(options):
-        return False
-    frame = Prober().once("the first frame", lambda: check_frame(options, trained, root))
-    if frame is None or not frame.different or frame.only_metrics:
-        return False
+    unseen = unseen_edits(root, read_identity(root), options, build_network, same_options=False)
+    if edits.unchecked or not restoring_code(options).keys() & unseen:
+        return edits
     log.warning(
-        "%s: was trained with other code: its first validation frame gets another %s now, so these are not the run's "
-        "results", weights, frame.different[0],
+        "%s: %s, which restores in its own way, was edited since the training, and vsr cannot check whether that "
+        "matters%s", root, options.model_type, changed_lines(last_good_sources(root), all_sources(options)),
     )  # fmt: skip
-    return True
+    return replace(edits, unchecked=True)
 
 
-def record_test(root: Path, options: Options, keys: Sequence[str], weights: Path, *, edited_network: bool) -> None:
-    """Probe the sets and the metrics of a test of a run, so that a sweep can tell when to repeat it; on rank 0."""
-    with _without_failing("the probe of the test"):
-        probe = Prober().measuring(options, keys)
-        is_edited = edited_network or _is_edited_model_class(root_of(weights), options, probe)
-        write_measuring(root, replace(probe, edited_network=is_edited))
-
-
-def _is_edited_model_class(run: Path, options: Options, now: Probe) -> bool:
-    """Warn if the user's model class, which restores in its own way, was edited; return whether that has an effect."""
-    if RESTORING not in now.readings:
-        return False
-    trained = read_identity(run)
-    newest = read_checks(run).versions(trained)[0]
-    edited = edited_definitions(newest.code or {}, present_code(options), same_options=False)
-    classes = {
-        f"{kind.__module__}.{kind.__name__}" for kind in inspect.getmro(cast(type, MODELS.get(options.model_type)))
-    }
-    before = trained.measuring.readings.get(RESTORING, {}) if trained.measuring else {}
-    agreements = [before[key].agrees_with(each) for key, each in now.readings[RESTORING].items() if key in before]
-    if classes.isdisjoint(edited) or (agreements and all(agreements)):
-        return False
-    effect = "restores in another way now" if agreements else "was edited, and vsr cannot check whether that matters"
-    lines = changed_lines(last_good_sources(run), all_sources(options))
-    log.warning("%s: was trained with other code: %s %s%s", run, options.model_type, effect, lines)
-    return bool(agreements)
+def record_test(root: Path, options: Options, keys: Sequence[str], edits: CodeEdits) -> None:
+    """Record the code of a test of a run, and its edits since the training; call on rank 0."""
+    with _without_failing("the code of the test"):
+        write_measuring(root, replace(text_of_measurement(options, keys), edits=edits))
 
 
 @contextlib.contextmanager

@@ -23,7 +23,6 @@ from vsr.utils.seeds import seeded
 Sample = dict[str, Any]
 
 DRAWS = 8  # training samples in a probe: an augmentation of every second sample almost surely occurs
-FRAMES = 5  # of a whole clip
 OPENED = 512  # files of a set of which a part is read
 READ_BYTES = 2**26  # from all of these
 BLOCKS = 16  # parts of a large file
@@ -46,8 +45,8 @@ def sample_readings(samples: Iterable[Mapping[str, Any]], label: str = "") -> di
     return {f"{label}{name}": sketch(values, PIXELS) for name, values in entries.items()}
 
 
-def small(sample: Mapping[str, Any], side: int, scale: int, *, is_clip: bool = False) -> Sample:
-    """Return the top left corner of a sample, with LQ of at most this side; of a whole clip the first frames."""
+def small(sample: Mapping[str, Any], side: int, scale: int, frames: int | None = None) -> Sample:
+    """Return the top left corner of a sample, with LQ of at most this side; of a whole clip at most ``frames``."""
     size = tuple(sample["lq"].shape[-2:])
     cropped = dict(sample)
     for name, value in sample.items():
@@ -56,8 +55,8 @@ def small(sample: Mapping[str, Any], side: int, scale: int, *, is_clip: bool = F
 
     # Other entries, such as flows, may count the frames in another way.
     has_only_frames = {name for name, value in sample.items() if np.ndim(value) > 1} <= {"lq", "gt"}
-    if is_clip and has_only_frames and all(sample[name].dim() == 4 for name in ("lq", "gt") if name in sample):
-        cropped |= {name: cropped[name][:FRAMES] for name in ("lq", "gt", "frames") if name in sample}
+    if frames and has_only_frames and all(sample[name].dim() == 4 for name in ("lq", "gt") if name in sample):
+        cropped |= {name: cropped[name][:frames] for name in ("lq", "gt", "frames") if name in sample}
     return cropped
 
 

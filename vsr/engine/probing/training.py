@@ -1,6 +1,6 @@
 """Probe the code of a training: its samples, network, losses, schedule, optimiser, and two whole steps.
 
-The probe builds its own data sets and its own model, so it touches nothing of a run.
+The probe builds its own data sets and its own model, in the process that ``child.py`` starts.
 """
 
 import contextlib
@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+import numpy as np
 import torch
 from torch import Tensor, nn
 
@@ -22,7 +23,6 @@ from vsr.engine.probing.samples import Sample, sample_readings, small, training_
 from vsr.interfaces import spec_of
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.optim import take_step
-from vsr.processes import dist
 from vsr.registry import MODELS
 from vsr.runs.probe import (
     BACKWARD,
@@ -86,12 +86,13 @@ def for_probing(options: Options, steps: int) -> Options:
     return end_with_decay(replace(options, manual_seed=0, train=train, path=path), steps)
 
 
-def probe_training(options: Options, dataset: Any) -> Findings:
+def probe_training(options: Options, dataset: Any, device: str, frames: int | None) -> Findings:
     """Return what the code computes; call it in ``unnoticed``.
 
     Args:
         options: The options, from ``for_probing``.
         dataset: The training set of their first phase.
+        frames: The most frames of a clip to use; None: all.
     """
     found = Findings()
     samples = []
@@ -105,30 +106,32 @@ def probe_training(options: Options, dataset: Any) -> Findings:
     if not samples:
         return found
 
-    device = torch.device("cpu")
     if has_own_step(options):
         found.unchecked[STEP] = f"{options.model_type} runs its own step"
-    elif dist.is_one_of_several() and options.model_type not in MODELS.table:
-        # Such a class may exchange data between the processes, or keep records by rank. Only rank 0 probes.
-        found.unchecked[STEP] = f"{options.model_type} has trained in several processes"
     else:
-        device = _probe_model(options, samples, found)
+        device = _probe_model(options, samples, found, device, frames)
     with found.trying(NETWORK):
         torch.manual_seed(0)
         network = build_network(options.network_g.as_option()).to(device)
-        if not found.inputs:
-            spec = spec_of(network)
-            found.inputs = {"0": (1, *small(samples[0], spec.valid_side(SIDE), options.scale)["lq"].shape)}
+        found.inputs = found.inputs or input_shapes(network, samples[0], options.scale)
         found.readings[NETWORK] = seeded_readings(network, found.inputs)
     if STEP in found.readings:  # it has run the network, in whatever way the model class calls that
         found.unchecked.pop(NETWORK, None)
     return found
 
 
-def _probe_model(options: Options, samples: Sequence[Sample], found: Findings) -> torch.device:
+def input_shapes(network: nn.Module, sample: Sample, scale: int) -> Shapes:
+    """Return the shapes of a small input of a network: a corner of a training sample, with all its frames."""
+    spec = spec_of(network)
+    corner = sample if spec.fixed_size else small(sample, spec.valid_side(SIDE), scale)
+    extras = {name: [1, *np.shape(corner[name])] for name in spec.extra_inputs if name in corner}
+    return {"0": [1, *corner["lq"].shape], **extras}
+
+
+def _probe_model(options: Options, samples: Sequence[Sample], found: Findings, first: str, frames: int | None) -> str:
     """Add the readings of the model class, by the cheapest way that works; return the device of that way."""
-    ways = [("cpu", True), ("cpu", False)]
-    if torch.cuda.is_available():  # some code runs nowhere else
+    ways = [(first, True), (first, False)]
+    if first == "cpu" and torch.cuda.is_available():  # some code runs nowhere else
         ways.append(("cuda", False))
     for device, crops in ways:
         found.unchecked.pop(STEP, None)
@@ -136,15 +139,15 @@ def _probe_model(options: Options, samples: Sequence[Sample], found: Findings) -
             model = build_model(replace(options, val=replace(options.val, metrics={})), device, train=True)
             if "gt" in samples[0]:  # a model class may learn from it how to call the network
                 model.check_sample(samples[0], SAMPLES, train=True)
-            batch = _batch(model, samples, crops=crops)
+            batch = _batch(model, samples, frames, crops=crops)
             readings = {SCHEDULE: {"rates": _rates(model)}, **_near_losses(model, batch)}
             with _noting_inputs(model.network_g) as inputs:
                 readings[STEP] = _steps(model, batch)
             readings[OPTIMIZER] = {"update": _update(model)}
             found.readings |= readings
             found.inputs = inputs
-            return torch.device(device)
-    return torch.device("cpu")
+            return device
+    return first
 
 
 def build_model(options: Options, device: str, *, train: bool) -> RestorationModel:
@@ -159,14 +162,16 @@ def build_model(options: Options, device: str, *, train: bool) -> RestorationMod
     return model
 
 
-def _batch(model: RestorationModel, samples: Sequence[Sample], *, crops: bool) -> Batch:
+def _batch(model: RestorationModel, samples: Sequence[Sample], frames: int | None, *, crops: bool) -> Batch:
     """Return one small sample; two where samples may be mixed or normalised together."""
     spec = spec_of(model.network_g)
     size = 1 if crops and not model.batch_augments else min(2, model.options.datasets["train"].batch_size_per_gpu)
     chosen = samples[:size]
     if crops:
         side = spec.valid_side(SIDE)
-        chosen = [small(each, side, model.options.scale, is_clip=spec.temporal == "clip") for each in chosen]
+        chosen = [
+            small(each, side, model.options.scale, frames if spec.temporal == "clip" else None) for each in chosen
+        ]
     batch: Batch = collated(chosen)
     return batch
 

@@ -7,16 +7,18 @@ from dataclasses import replace
 from pathlib import Path
 
 from vsr.config import StageOptions
+from vsr.engine.probing.measuring import measuring_changes
+from vsr.engine.probing.recording import expire_validations
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.stages import starting_weights
 from vsr.engine.sweeps.sweep_run import Comparison, SweepRun, numbered, trained_identity
 from vsr.processes import logs
 from vsr.runs import names
 from vsr.runs.checks import Checks, last_good_sources, read_checks, write_checks
-from vsr.runs.code import all_sources, changed_lines, edits_between
-from vsr.runs.identity import read_measuring, write_measuring
+from vsr.runs.code import changed_lines, edited_definitions, edited_files, read_sources
+from vsr.runs.identity import read_identity, write_identity, write_measuring
 from vsr.runs.origin import digest_of
-from vsr.runs.probe import Basis, Probe
+from vsr.runs.probe import CodeEdits
 from vsr.utils.text import and_more
 
 log = logging.getLogger(__name__)
@@ -24,6 +26,10 @@ log = logging.getLogger(__name__)
 WAYS_OUT = (
     "Undo the change, or run the sweep with --fresh, which archives these runs and trains them again. If you know that "
     "the change does not matter, --keep counts them, and tables say so. --set name=NAME trains into other folders."
+)
+UNEXPLAINED = (
+    "\n    No imported file has changed. So vsr, a library or a file that the code reads has, or a set lists its "
+    "samples in another order."
 )
 
 
@@ -67,7 +73,6 @@ def check_runs(
 
     archived = {run.root for run, _ in stale} | {root for root in again if trained_identity(root)}
     for run in runs:
-        run.present.release()
         if run.earlier is None and (run.root in archived or not trained_identity(run.root)):
             _check_named_stage(run)
     for run in numbered(runs):
@@ -103,26 +108,49 @@ def record(run: SweepRun, comparison: Comparison, *, keep: bool = False) -> None
         if overruled:
             log.warning("--keep: %s counts, although %s", run.root, and_more(overruled, 3))
         if overruled or comparison.is_new:
-            write_checks(run.root, checks.accepting(comparison.restated(), overruled), all_sources(run.options))
+            write_checks(run.root, checks.accepting(comparison.restated(), overruled), run.present.sources(run.options))
         elif checks.refused:
             write_checks(run.root, replace(checks, refused=(), refused_code=""))
-        _record_measuring(run, comparison)
+        results = [folder for folder in (run.root / names.VALIDATION, run.results) if _has_results(folder)]
+        comparison.frame.expire_results(results)
+        for folder in results:
+            of_test = folder == run.results
+            if not (run.outdated_test() if of_test else run.outdated_measurement()):
+                record_measuring(run, of_test=of_test)
 
 
-def _record_measuring(run: SweepRun, comparison: Comparison) -> None:
-    """Renew the probes of the results that still hold. Those of an earlier version get their first one."""
-    places = [(run.root / names.VALIDATION, False), (run.results, True)]
-    for folder, of_test in places:
-        if not (folder / names.MEASURED).is_file():
-            continue
-        stored = read_measuring(folder)
-        if comparison.changed_metrics:
-            unchecked = {f"val.metrics.{name}": "it gives another value" for name in comparison.changed_metrics}
-            write_measuring(folder, Probe(basis=Basis(code="", vsr="", options="", data=""), unchecked=unchecked))
-        elif not (run.outdated_test() if of_test else run.outdated_measurement()):
-            now = run.present.measuring(run.options, run.measured_keys(of_test=of_test), stored)
-            if now.readings and (stored is None or now.basis != stored.basis):
-                write_measuring(folder, now)
+def _has_results(folder: Path) -> bool:
+    return (folder / names.MEASURED).is_file()
+
+
+def record_measuring(run: SweepRun, *, of_test: bool, is_new: bool = False) -> None:
+    """Store the present probe with results that still hold, or that are new, if they were measured with its text."""
+    stored = read_identity(run.results if of_test else run.root).measuring
+    now = run.present.measuring(run.options, run.measured_keys(of_test=of_test), stored)
+    if is_new and (stored is None or stored.basis.code != now.basis.code):
+        return
+    if now.data and (stored is None or now.basis != stored.basis):
+        with _unless_read_only(run):
+            write_measuring(run.results if of_test else run.root / names.VALIDATION, now)
+
+
+def probe_before(run: SweepRun, *, of_test: bool) -> None:
+    """Take the probes of a training or a test before it starts: it must be the last to write the user's files."""
+    stored = read_identity(run.results if of_test else run.root).measuring
+    now = run.present.measuring(run.options, run.measured_keys(of_test=of_test), stored)
+    if of_test:  # its folder is made anew
+        return
+    with _unless_read_only(run):
+        if not run.finished() and (planned := run.present.planned(run.options, run.root)).data:
+            run.root.mkdir(parents=True, exist_ok=True)
+            write_identity(run.root, planned, names.PLANNED)
+        results = run.root / names.VALIDATION
+        is_kept = bool(read_checks(run.root).overruled)
+        if stored and _has_results(results) and measuring_changes(stored, now, is_kept=is_kept):
+            with contextlib.suppress(ValueError):  # then the run validates again anyway
+                expire_validations(run.root)
+        elif now.data and not _has_results(results):
+            write_measuring(results, replace(now, edits=CodeEdits()))
 
 
 @contextlib.contextmanager
@@ -146,9 +174,8 @@ def _refuse(stale: Sequence[tuple[SweepRun, Comparison]]) -> None:
     for run, comparison in stale:
         cause = and_more(comparison.conflicts, 3)
         if any(change.of_code for change in comparison.conflicts):
-            unexplained = "\n    No imported file has changed, so vsr, a library, or a file that the code reads has."
-            cause += changed_lines(last_good_sources(run.root), all_sources(run.options), " " * 6) or (
-                unexplained if (run.root / names.SOURCE).is_dir() else ""
+            cause += changed_lines(last_good_sources(run.root), run.present.sources(run.options), " " * 6) or (
+                UNEXPLAINED if (run.root / names.SOURCE).is_dir() else ""
             )
         by_cause.setdefault(cause, []).append(str(run.root))
     if by_cause:
@@ -162,14 +189,19 @@ def _refuse(stale: Sequence[tuple[SweepRun, Comparison]]) -> None:
 
 
 def unchecked_files(run: SweepRun) -> list[str]:
-    """Return the user's files that have changed since a sweep has last checked the run."""
+    """Return the files that were edited since a sweep has last checked the run."""
     trained = trained_identity(run.root)
-    versions = read_checks(run.root).versions(trained) if trained else []
-    code = run.present.code(run.options)
-    if all(version.code is None for version in versions) or any(version.code == code for version in versions):
+    if trained is None:
         return []
-    edits = edits_between(last_good_sources(run.root), all_sources(run.options))
-    return list(dict.fromkeys(place.rpartition(",")[0] for place, _, _ in edits))
+    versions = read_checks(run.root).versions(trained)
+    code = run.present.code(run.options)
+    sources = run.present.sources(run.options)
+    if not edited_files(read_sources(run.root / names.SOURCE), sources) and trained.code == code:
+        return []
+    files = edited_files(last_good_sources(run.root), sources)
+    if any(version.code in (code, None) for version in versions):  # which leaves out vsr's own networks
+        return [name for name in files if name.startswith("vsr/")]
+    return files or edited_definitions(versions[0].code or {}, code, same_options=True)
 
 
 def _check_named_stage(run: SweepRun) -> None:

@@ -1,65 +1,181 @@
 """The code, the data and the starting weights that a run would get if it began now."""
 
-from collections.abc import Sequence
-from dataclasses import replace
+import logging
+from collections.abc import Callable, Sequence
+from dataclasses import asdict, replace
 from pathlib import Path
+from typing import Any, TypeVar
 
 from vsr.config import Options, StageOptions, load_options
 from vsr.config.dump import to_data
 from vsr.data.build import dataset_of
 from vsr.data.inventory import Inventory, inventory
-from vsr.engine.probing.prober import Prober
+from vsr.engine.probing.child import Child
+from vsr.engine.probing.measuring import for_measuring
+from vsr.engine.probing.prober import Prober, attempt
+from vsr.engine.probing.recording import text_of_measurement
 from vsr.engine.probing.training import for_probing
+from vsr.engine.sweeps.processes import variables_of_free_gpu
+from vsr.runs.checks import read_checks
+from vsr.runs.code import all_sources, present_code, read_texts_again
 from vsr.runs.differences import differences
 from vsr.runs.folder import best_weights, newest_weights, run_root
 from vsr.runs.identity import Identity, Start, read_identity, start_of
 from vsr.runs.names import MODELS
+from vsr.runs.origin import digest_of
+from vsr.runs.probe import STEP, Basis, Probe
 from vsr.weights.find import is_download, local_path
 
+log = logging.getLogger(__name__)
 
-class Present(Prober):
-    """Looks at each network, data set and checkpoint once, however many runs of a sweep share it.
+Found = TypeVar("Found")
+
+
+class Present:
+    """Looks at each network, data set and checkpoint once, however many runs of a sweep share it. Release it.
 
     What cannot be read is unknown, and so differs from nothing: a table needs neither the data nor the weights.
 
     Args:
-        probes: Run the code. Without it, the code is unknown, and only what sweeps have recorded counts.
+        probes: Run the code, in a child process. Without it, only what sweeps have recorded of the code counts.
 
     Attributes:
         roots: The folders of all runs of the sweep.
     """
 
     def __init__(self, *, probes: bool = True) -> None:
-        super().__init__()
         self.probes = probes
         self.roots: Sequence[Path] = ()
+        self._found: dict[str, Any] = {}
+        self._texts: dict[str, Any] = {}  # what follows from the text of the files alone
+        self._child: Child | None = None
+        self._files = Prober()  # for tables, which only list the files
 
-    def asked(self, options: Options, known: Sequence[Identity], root: Path | None = None) -> Identity:
-        if self.probes:
-            return super().asked(options, known, root)
-        probed = for_probing(options, options.training.total_iter)
-        record, _ = self.data(probed, "train", [version.probe for version in known if version.probe])
-        return Identity(options=to_data(options), data={"train": record} if record else {}, edits=())
+    def code(self, options: Options) -> dict[str, str]:
+        """Return the digests of the user's definitions."""
+        return _once(self._texts, f"the code of {_variant(options)}", lambda: present_code(options)) or {}
+
+    def sources(self, options: Options) -> dict[str, str]:
+        """Return the files of which a run keeps a copy."""
+        return _once(self._texts, f"the files of {_variant(options)}", lambda: all_sources(options)) or {}
+
+    def read_again(self) -> None:
+        """From now on go by the files as they are on the disk: the user may edit them while the sweep trains."""
+        read_texts_again()
+        self._texts.clear()
+
+    def asked(self, options: Options, known: Sequence[Identity]) -> Identity:
+        """Return the options, code, training data and probe that a run would have now.
+
+        Args:
+            known: Versions of a stored run. Its probe is repeated as it was taken, though the run may be trained on.
+        """
+        probes = [version.probe for version in known if version.probe]
+        if not self.probes:
+            record, _ = self._files.data(for_probing(options, options.training.total_iter), "train", probes)
+            return Identity(options=to_data(options), data={"train": record} if record else {}, edits=())
+        was_on_cpu = any(version.network and version.network.basis.device == "cpu" for version in known)
+        wanted = Basis(code="", steps=options.training.total_iter, device="cpu" if was_on_cpu else "")
+        probe = self._probe("training", options, probes[0].basis if probes else wanted, probes)
+        return Identity(options=to_data(options), code=self.code(options), data=probe.data, probe=probe, edits=())
+
+    def planned(self, options: Options, root: Path) -> Identity:
+        """Return ``asked`` for the steps that are about to be trained in a folder. Another seed may have that probe."""
+        roots = dict.fromkeys([root, *self.roots])
+        versions = [version for each in roots for version in read_checks(each).versions(read_identity(each))]
+        stated = Identity(options=to_data(options))
+        alike = [each for each in versions if each.options and not differences(each, stated, ("rates", "result"))]
+        known = [each.probe for each in alike if each.probe]
+        probe = self._probe("training", options, Basis(code="", steps=options.training.total_iter), known)
+        return Identity(options=to_data(options), code=self.code(options), data=probe.data, probe=probe)
+
+    def measuring(self, options: Options, keys: Sequence[str], stored: Probe | None) -> Probe:
+        """Return the probe of a measurement on these sets, taken like the ``stored`` one and with its edits."""
+        known = [stored] if stored else []
+        if not self.probes:
+            records = {key: self._files.data(for_measuring(options), key, known)[0] for key in keys}
+            data = {key: record for key, record in records.items() if record}
+            return replace(stored or Probe(basis=Basis(code="")), data=data)
+        what = f"the measurement of {keys} by {_variant(options)}"
+        text = _once(self._texts, what, lambda: text_of_measurement(options, keys)) or Probe(basis=Basis(code=""))
+        wanted = stored.basis if stored and stored.readings else text.basis
+        probe = self._probe("measuring", options, wanted, known, keys=list(keys)) if keys else text
+        return replace(probe, code=text.code, edits=stored.edits if stored else text.edits)
+
+    def _probe(self, kind: str, options: Options, like: Basis, known: Sequence[Probe], **details: Any) -> Probe:
+        """Return a probe that is taken like another; one of ``known`` if nothing has changed since."""
+        wanted = Basis(code=digest_of(self.code(options)), steps=like.steps, device=like.device, frames=like.frames)
+        sources = self.sources(options)
+        what = f"{kind} {_variant(options)} {details} {digest_of(sources)}"
+        taken: list[Probe] = self._found.setdefault(what, [])
+        probe = next((each for each in taken if _serves(each, wanted)), None)
+        if probe is None:
+            given = [each.to_json() for each in known]
+            probe = Probe.from_json(self._ask(kind, options, wanted=asdict(wanted), known=given, **details))
+            probe = probe or Probe(basis=wanted, unchecked={STEP: "the process of the probe has failed"})
+            taken.append(probe)
+        same = (replace(each, data=probe.data) for each in known if each.basis == probe.basis and each.readings)
+        return next(same, probe)
+
+    def of_run(self, question: str, options: Options) -> Any:
+        """Return the answer of the child to a question about the stored run of these options."""
+        what = f"{question} {run_root(options)} {digest_of(self.sources(options))}"
+        if what not in self._found:
+            self._found[what] = self._ask(question, options)
+        return self._found[what]
+
+    def _ask(self, question: str, options: Options, **details: Any) -> Any:
+        """Return the answer of the child; None if it has none."""
+        try:
+            self._child = self._child or Child(variables_of_free_gpu())
+            return self._child.ask(question, options, self.sources(options), **details)
+        except OSError as error:
+            log.warning("%s: could not probe its code: %s; the sweep continues", run_root(options), error)
+            self.release()
+            return None
+
+    def release(self) -> None:
+        """End the child, which holds memory and the code that it has imported."""
+        if self._child:
+            self._child.close()
+        self._child = None
 
     def files(self, options: Options, key: str) -> Inventory | None:
         """Return the names and sizes of the files of a validation set."""
-        return self.once(
-            f"the names in {key}: {to_data(options.datasets[key])}", lambda: inventory(dataset_of(options, key))
-        )
+        what = f"the names in {key}: {to_data(options.datasets[key])}"
+        return _once(self._found, what, lambda: inventory(dataset_of(options, key)))
 
     def start(self, options: Options) -> Start | None:
         """Return the record of the weights in path.pretrain_network_g."""
         named = options.path.pretrain_network_g
-        return self.once(f"the weights {named}", lambda: _start(named))
+        return _once(self._found, f"the weights {named}", lambda: _start(named))
 
     def with_probe(self, trained: Identity) -> Identity:
-        """Give a run that was killed the probe of another seed that had the same code."""
+        """Give a run without a probe that of another seed that had the same code."""
         if trained.probe is not None or trained.code is None:
             return trained
         for other in map(read_identity, self.roots):
             if other.probe and other.code == trained.code and not differences(other, trained, ("rates", "result")):
                 return replace(trained, probe=other.probe)
         return trained
+
+
+def _once(found: dict[str, Any], what: str, find: Callable[[], Found]) -> Found | None:
+    """Return what ``find`` has returned the first time; None if it has failed."""
+    if what not in found:
+        found[what] = attempt(find)
+    result: Found | None = found[what]
+    return result
+
+
+def _variant(options: Options) -> str:
+    """Return a digest of the options that is the same for all seeds."""
+    path = replace(options.path, pretrain_network_g=None)
+    return digest_of(str(to_data(replace(options, name="", manual_seed=0, path=path))))
+
+
+def _serves(probe: Probe, wanted: Basis) -> bool:
+    return probe.basis.is_taken_like(replace(wanted, device=wanted.device or probe.basis.device))
 
 
 def _start(named: str | StageOptions | None) -> Start | None:

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from vsr.config import OptionError, Options, load_options
 from vsr.config.effects import differences
-from vsr.engine.sweeps.checking import WAYS_OUT, check_runs, record, unchecked_files
+from vsr.engine.sweeps.checking import WAYS_OUT, check_runs, probe_before, record, record_measuring, unchecked_files
 from vsr.engine.sweeps.earlier_stages import with_earlier_stages
 from vsr.engine.sweeps.equal_time import share_steps, with_seeds
 from vsr.engine.sweeps.flags import NO_FLAGS, Flags, stored_flags
@@ -172,6 +172,14 @@ class Job:
         """The command line of its process."""
         return [*(TEST if self.is_test else TRAIN), *self.arguments]
 
+    def probe(self) -> None:
+        """Take the probes that the job needs, before it starts."""
+        probe_before(self.run, of_test=self.is_test)
+
+    def record(self) -> None:
+        """Store the probe of its results, after it has succeeded."""
+        record_measuring(self.run, of_test=self.is_test, is_new=True)
+
 
 def jobs_of(run: SweepRun) -> list[Job]:
     """Return what is left to do for a run, in order."""
@@ -216,12 +224,21 @@ class _Schedule:
         seeds = [self._trainings[root] for root in job.run.seeds if root in self._trainings]
         return label == next(seed for seed in seeds if seed not in self._ended)
 
+    def prepare(self, label: str) -> None:
+        """Probe the code that the process of a job is about to import."""
+        job = self.jobs[label]
+        job.run.present.release()
+        job.run.present.read_again()
+        job.probe()
+        job.run.present.release()
+
     def end(self, label: str, status: int) -> None:
         """Record the exit status of a job; warn unless it has done its work."""
         job = self.jobs[label]
         self._ended.add(label)
         if status == 0 and (job.run.has_test() if job.is_test else job.run.finished()):
             self._succeeded.add(label)
+            job.record()
             return
         what = "failed" if status else "stopped before its end"
         if not job.is_test and job.run.status().diverged:
@@ -250,6 +267,8 @@ def train_all(runs: Sequence[SweepRun]) -> list[SweepRun]:
         KeyboardInterrupt: A signal has stopped the sweep, after the active runs have saved their states.
     """
     schedule = _Schedule(runs)
+    for run in runs:
+        run.present.release()  # its GPU would look taken
     if gpus := gpu_names():
         _run_on_gpus(schedule, gpus)
     else:
@@ -257,6 +276,7 @@ def train_all(runs: Sequence[SweepRun]) -> list[SweepRun]:
         while label := next(filter(schedule.is_ready, waiting), None):
             job = waiting.pop(label)
             log.info("%s", label)
+            schedule.prepare(label)
             schedule.end(label, _execute(job) if job.is_test else _train(job.run))
     for run in runs:  # the user may have edited the code while the sweep trained
         if any(job.run is run for job in schedule.jobs.values()) and (comparison := run.compare()):
@@ -268,7 +288,7 @@ def train_all(runs: Sequence[SweepRun]) -> list[SweepRun]:
 def _run_on_gpus(schedule: _Schedule, gpus: Sequence[str]) -> None:
     """Give each GPU the next job as soon as it is free."""
     commands: Mapping[str, list[str]] = {label: job.command for label, job in schedule.jobs.items()}
-    with closing(run_on_gpus(commands, gpus, schedule.is_ready)) as as_they_end:
+    with closing(run_on_gpus(commands, gpus, schedule.is_ready, schedule.prepare)) as as_they_end:
         for ended in as_they_end:
             if ended.status and ended.output:
                 log.warning("%s:\n%s", schedule.jobs[ended.label].run.root, ended.output)

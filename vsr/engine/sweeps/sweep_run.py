@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
 
+from vsr._legacy.first_frame import FrameCheck
 from vsr.config import Options
 from vsr.config.dump import to_data
 from vsr.config.fields import Effect
@@ -13,23 +14,20 @@ from vsr.config.sections.datasets import validation_keys
 from vsr.data.inventory import compare_inventories
 from vsr.engine import states
 from vsr.engine.planning.plan import as_planned
-from vsr.engine.probing.earlier_runs import FrameCheck, check_frame
-from vsr.engine.probing.measuring import for_measuring
-from vsr.engine.probing.prober import measuring_changes
+from vsr.engine.probing.measuring import for_measuring, measuring_changes
 from vsr.engine.sweeps.present import Present
 from vsr.processes import logs
 from vsr.runs import names
-from vsr.runs.checks import read_checks
-from vsr.runs.differences import STARTING_WEIGHTS, Difference, code_difference, differences, unchecked_edit
+from vsr.runs.checks import last_good_sources, read_checks
+from vsr.runs.code import edited_files
+from vsr.runs.differences import STARTING_WEIGHTS, Difference, changed_code, differences, unchecked_edit
 from vsr.runs.folder import by_step, newest_weights, run_root
 from vsr.runs.identity import TRAINING, Identity, identity_of_state, read_identity, start_of
 from vsr.runs.membership import Membership, write_membership
 from vsr.runs.origin import digest_of
+from vsr.runs.probe import NETWORK
 from vsr.runs.status import Status, status_of
 from vsr.runs.validations import read_state
-from vsr.utils.text import and_more
-from vsr.weights.load import build_network
-from vsr.weights.network_probe import old_edits
 from vsr.weights.of_run import run_weights
 
 STAGE_FILE = f"{STARTING_WEIGHTS}.stage"
@@ -43,13 +41,13 @@ class Comparison:
         version: The version of the stored run that comes closest.
         asked: The run that the sweep asks for, with its earlier stages.
         conflicts: Why the stored run cannot become that one; empty if it can.
-        changed_metrics: The metrics that give a run without a probe other values now.
+        frame: The check of a run from before 0.2.0.
     """
 
     version: Identity
     asked: Identity
     conflicts: Sequence[Difference]
-    changed_metrics: Sequence[str] = ()
+    frame: FrameCheck = field(default_factory=FrameCheck)
 
     @property
     def is_new(self) -> bool:
@@ -81,6 +79,7 @@ def _restated(version: Identity, asked: Identity, *, is_kept: bool) -> Identity:
         code=asked.code,
         old_code={},
         probe=asked.probe,
+        network=None if is_kept else version.network,
         start=start,
         edits=() if is_kept else version.edits,
     )
@@ -182,7 +181,7 @@ class SweepRun:
             return None
         checks = read_checks(self.root)
         versions = checks.versions(trained if checks.accepted else self.present.with_probe(trained))
-        asked = self._asked(versions, self.root)
+        asked = self._asked(versions)
         status = self.status()
         found = [(version, self._conflicts(version, asked, status)) for version in versions]
         version, conflicts = min(found, key=lambda pair: (len(pair[1]), _bases(pair[0]) != _bases(asked)))
@@ -193,19 +192,33 @@ class SweepRun:
                 conflicts.insert(0, replace(shorter, words=words))
 
         comparison = Comparison(version=version, asked=asked, conflicts=conflicts)
-        if version.old_code and self.present.probes and not conflicts:
-            return self._by_first_frame(comparison)
-        return comparison
+        if conflicts or not self.present.probes:
+            return comparison
+        if version.old_code:
+            frame = FrameCheck(**self.present.of_run("first frame", self.options) or {})
+            return replace(comparison, conflicts=frame.conflicts(), frame=frame)
+        return replace(comparison, conflicts=self._of_network(version)) if comparison.is_new else comparison
 
-    def _asked(self, versions: Sequence[Identity], root: Path | None) -> Identity:
-        asked = self.present.asked(self.options, versions, root)
+    def _of_network(self, version: Identity) -> list[Difference]:
+        """Return what the trained weights show of an edit; without a probe, the text of vsr's networks must agree."""
+        agrees = self.present.of_run("network", self.options) if version.network else None
+        if agrees is False:
+            return [changed_code(NETWORK)]
+        if agrees or version.probe:
+            return []
+        files = edited_files(last_good_sources(self.root), self.present.sources(self.options))
+        files = [name for name in files if name.startswith("vsr/")]
+        return [unchecked_edit(files, "no sweep had probed the run before the edit")] if files else []
+
+    def _asked(self, versions: Sequence[Identity]) -> Identity:
+        asked = self.present.asked(self.options, versions)
         if self.earlier is None:
             return replace(asked, start=self.present.start(self.options))
         # The record of the stage decides, not its folder: that may be renamed, or deleted to save space.
         starts = [version.start for version in versions if version.start and version.start.run]
         if not starts:
             return asked
-        stage = self.earlier._asked([start.run for start in starts if start.run], None)
+        stage = self.earlier._asked([start.run for start in starts if start.run])
         return replace(asked, start=replace(starts[0], run=stage))
 
     def _conflicts(self, version: Identity, asked: Identity, status: Status) -> list[Difference]:
@@ -222,21 +235,6 @@ class SweepRun:
         for change in self.earlier._differences(version.start.run, asked.start.run):
             found.append(replace(change, part="start", key=f"in its earlier stage, {change.key}", affects="result"))
         return found
-
-    def _by_first_frame(self, comparison: Comparison) -> Comparison:
-        """Judge the code of a run that an earlier version has trained, without a probe."""
-        version = comparison.version
-        frame = self.present.once(f"a frame of {self.root}", lambda: check_frame(self.options, version, self.root))
-        frame = frame or FrameCheck()
-        edited = old_edits(version, self.options, build_network)
-        if frame.different and not frame.only_metrics:
-            words = f"computes something else now: the first validation frame gets another {frame.different[0]}"
-            key = f"the code of {and_more(edited, 4) or 'network_g or of the metrics'}"
-            return replace(comparison, conflicts=[code_difference(key, words)])
-        if edited and not frame.equal:
-            why = "an earlier version has trained the run, without a probe"
-            return replace(comparison, conflicts=[unchecked_edit(edited, why)])
-        return replace(comparison, changed_metrics=frame.different)
 
     # ---------------------------------------------------------------- measuring
 
@@ -256,10 +254,10 @@ class SweepRun:
         were_validated = [key for key, section in sections if not (section or {}).get("test_only")]
         only_tested = {*self.options.datasets, *dict(sections)}.difference(keys, were_validated)
         found = self._outdated(stored, keys, ignored=only_tested)
-        if found or stored.measuring:
+        if found or (stored.measuring and stored.measuring.data):
             return found
         try:
-            validated = read_state(self.root).files  # all that an earlier version has recorded
+            validated = read_state(self.root).files  # all that a run records by itself
         except (ValueError, OSError):  # then the run awaits its validation anyway
             return found
         for key in keys:
@@ -275,21 +273,18 @@ class SweepRun:
 
     def _outdated(self, stored: Identity, keys: Sequence[str], ignored: Collection[str] = ()) -> list[str]:
         """Compare the options, the files and the code of stored results, but not the sets that are ``ignored``."""
-        known = [stored.measuring] if stored.measuring else []
-        records = {key: self.present.data(for_measuring(self.options), key, known)[0] for key in keys}
-        data = {key: record for key, record in records.items() if record}
+        now = self.present.measuring(self.options, keys, stored.measuring)
+        data = now.data
         changes = differences(stored, replace(self.stated, data=data), ["measurement"])
         skipped = tuple(f"datasets.{key}." for key in ignored)
         found = [str(each) for each in changes if each.part == "options" and not f"{each.key}.".startswith(skipped)]
         if found:
             return found
-        if stored.measuring is None:
+        if stored.measuring is None or not stored.measuring.data:
             origins = {key: stored.measured.get(self.options.datasets[key].name or key) for key in data}
             remade = [key for key, was in origins.items() if was and was.data and was.data != data[key].pixels]
-            return [f"the content of datasets.{key} has changed" for key in remade]
-        now = replace(stored.measuring, data=data)
-        if self.present.probes:
-            now = self.present.measuring(self.options, keys, stored.measuring)
+            if remade or stored.measuring is None:
+                return [f"the content of datasets.{key} has changed" for key in remade]
         return measuring_changes(stored.measuring, now, is_kept=bool(read_checks(self.root).overruled))
 
     def has_test(self) -> bool:

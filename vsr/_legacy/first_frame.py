@@ -1,10 +1,12 @@
-"""Check a run of an earlier version, which has no probe, by the stored values of its first validation frame."""
+"""Check a run from before 0.2.0, which has no probe, by the stored values of its first validation frame."""
 
+import logging
 import math
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from vsr._legacy.code_digests import old_edits
 from vsr.config import Options
 from vsr.config.effects import differences as option_differences
 from vsr.config.sections.datasets import validation_keys
@@ -13,11 +15,19 @@ from vsr.engine.validating.evaluate import Evaluator
 from vsr.registry import METRICS, MODELS
 from vsr.reports.measured import read_measured
 from vsr.runs import names
-from vsr.runs.differences import PLACES
-from vsr.runs.folder import numbered_weights
-from vsr.runs.identity import Identity
+from vsr.runs.checks import read_checks
+from vsr.runs.code import present_code
+from vsr.runs.differences import PLACES, Difference, code_difference, unchecked_edit
+from vsr.runs.folder import numbered_weights, root_of
+from vsr.runs.identity import Identity, read_identity, write_measuring
+from vsr.runs.probe import Basis, Probe
 from vsr.utils.devices import choose_device
 from vsr.utils.memory import empty_cache
+from vsr.utils.text import and_more
+from vsr.weights.load import build_network
+from vsr.weights.network_probe import unnoticed
+
+log = logging.getLogger(__name__)
 
 TOLERANCE = 5e-4  # 0.015 dB of 30: the frame was restored on another device, and rounded to 8 bits
 
@@ -29,6 +39,54 @@ class FrameCheck:
     equal: list[str] = field(default_factory=list)
     different: list[str] = field(default_factory=list)
     only_metrics: bool = False  # the differences lie in the metrics, and not in the network
+    edited: list[str] = field(default_factory=list)  # the user's definitions of the network
+
+    @property
+    def is_other_network(self) -> bool:
+        return bool(self.different) and not self.only_metrics
+
+    def conflicts(self) -> list[Difference]:
+        """Return why a sweep cannot count the run."""
+        if self.is_other_network:
+            words = f"computes something else now: the first validation frame gets another {self.different[0]}"
+            key = f"the code of {and_more(self.edited, 4) or 'network_g or of the metrics'}"
+            return [code_difference(key, words)]
+        if self.edited and not self.equal:
+            return [unchecked_edit(self.edited, "an earlier version has trained the run, without a probe")]
+        return []
+
+    def expire_results(self, folders: list[Path]) -> None:
+        """Let the results in these folders be measured again, if a metric gives another value now."""
+        for folder in folders if self.different else ():
+            # Its digest of the code equals no other one, and no readings vouch for the metrics.
+            unchecked = {f"val.metrics.{name}": "it gives another value" for name in self.different}
+            write_measuring(folder, Probe(basis=Basis(code=""), unchecked=unchecked))
+
+
+def fails_first_frame(weights: Path, options: Options) -> bool:
+    """Warn if the user's code no longer gives the weights of such a run the values of its first validation frame."""
+    root = root_of(weights)
+    if not read_identity(root).old_code or read_checks(root).accepted or not present_code(options):
+        return False
+    frame = check_run(options, root)
+    if frame.is_other_network:
+        log.warning(
+            "%s: was trained with other code: its first validation frame gets another %s now, so these are not the "
+            "run's results", weights, frame.different[0],
+        )  # fmt: skip
+    return frame.is_other_network
+
+
+def check_run(options: Options, root: Path) -> FrameCheck:
+    """Check the run in a folder by its frame and by its digests."""
+    trained = read_identity(root)
+    with unnoticed():
+        try:
+            frame = check_frame(options, trained, root)
+        except Exception as error:  # the user's code may raise anything
+            log.debug("could not restore the first frame: %r", error)
+            frame = FrameCheck()
+        return replace(frame, edited=old_edits(trained, options, build_network))
 
 
 def check_frame(options: Options, trained: Identity, root: Path) -> FrameCheck:
