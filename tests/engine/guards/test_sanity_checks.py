@@ -1,6 +1,8 @@
 """Warnings of steps at rate 0, of an average that is still the initial weights, and of frozen random parameters."""
 
+import re
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -8,7 +10,7 @@ import torch
 from torch import nn
 
 from vsr.config import load_options
-from vsr.engine.guards.sanity_checks import steps_at_rate_zero, warn_of_random_frozen
+from vsr.engine.guards.sanity_checks import steps_at_rate_zero, warn_of_idle_steps, warn_of_random_frozen
 from vsr.engine.train import train
 from vsr.optim import build_schedule
 from vsr.registry import MODELS, NETWORKS
@@ -37,6 +39,24 @@ def test_a_run_warns_of_idle_steps_and_of_its_average(tiny: Path, caplog: pytest
     )
     assert "the learning rate is 0 in steps 2 to 2" in caplog.text
     assert "moving average (EMA) of step 2, which is still 81% the initial weights" in caplog.text  # 0.9 ** 2
+
+
+@pytest.mark.parametrize(
+    ("scheduler", "expected"),
+    [
+        ("{type: TrueCosineAnnealingLR, T_max: 1}", "T_max: the schedule ends at step 1, .* rises again, up to 0.001"),
+        ("{type: OneCycleLR, total_iter: 2}", "total_iter: the schedule ends at step 2, .* stays constant at 4e-09"),
+        ("{type: CosineAnnealingRestartLR, periods: [2], eta_min: 1e-7}", "periods: .* stays constant at 1e-07"),
+        ("{type: TrueCosineAnnealingLR, T_max: 3}", None),
+        ("{type: MultiStepLR, milestones: [1]}", None),
+    ],
+)
+def test_a_schedule_that_ends_before_the_run_gets_a_warning(tiny, caplog, scheduler, expected):
+    changes = ["train.total_iter=3", "train.optim_g.lr=1e-3", "train.warmup_iter=-1", f"train.scheduler={scheduler}"]
+    options = load_options(tiny, changes)
+    rate = build_schedule(options.train.scheduler.as_option(), 1e-3)
+    warn_of_idle_steps(SimpleNamespace(options=options, rate=rate), 0)
+    assert re.search(expected, caplog.text) if expected else not caplog.text
 
 
 def test_the_average_of_the_demo_needs_no_warning(caplog: pytest.LogCaptureFixture) -> None:

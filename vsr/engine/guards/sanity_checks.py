@@ -1,6 +1,7 @@
 """Warn of runs that cannot learn what their options suggest, or whose results hide what they have learned."""
 
 import logging
+import math
 from collections.abc import Callable, Mapping
 
 import torch
@@ -16,6 +17,8 @@ from vsr.weights.load import build_network
 log = logging.getLogger(__name__)
 
 SAMPLED_STEPS = 10_000  # at which the learning rate is checked
+# The arguments that hold the length of a schedule: in vsr's schedules, then in those of PyTorch and of users.
+LENGTHS_OF_SCHEDULES = ("periods", "T_max", "total_iter", "total_iters", "total_steps", "max_iter", "decay_steps")
 
 
 def warn_of_idle_steps(model: RestorationModel, start: int) -> None:
@@ -35,14 +38,31 @@ def warn_of_idle_steps(model: RestorationModel, start: int) -> None:
         log.warning("the learning rate is 0 in steps %d to %d: they change no weight. %s", *idle, advice)
         return
 
-    if train.scheduler is None or not train.scheduler.args.get("periods"):
-        return
-    periods_end = round(sum(train.scheduler.args["periods"]) * curve_factor(train))
-    if periods_end < total:
-        log.warning(
-            "train.scheduler.periods end at step %d, before train.total_iter (%d); the rate then stays constant at "
-            "%.3g. %s", periods_end, total, model.rate(total), advice,
-        )  # fmt: skip
+    arguments = train.scheduler.args if train.scheduler else {}
+    for name in LENGTHS_OF_SCHEDULES:
+        length = arguments.get(name)
+        if isinstance(length, list | tuple):
+            length = sum(length)
+        if not isinstance(length, int | float) or not 0 < length < math.inf:
+            continue
+        end = round(length * curve_factor(train))
+        if end < total:
+            log.warning(
+                "train.scheduler.%s: the schedule ends at step %d, before train.total_iter (%d); the rate then %s. %s",
+                name, end, total, _course(model.rate, end + 1, total), advice,
+            )  # fmt: skip
+            return
+
+
+def _course(rate: Callable[[int], float], first: int, last: int) -> str:
+    """Describe the learning rate in the steps from ``first`` to ``last``."""
+    stride = max(1, (last - first) // SAMPLED_STEPS)
+    rates = [rate(step) for step in (*range(first, last, stride), last)]
+    if min(rates) == max(rates):
+        return f"stays constant at {rates[0]:.3g}"
+    if max(rates) > rates[0]:
+        return f"rises again, up to {max(rates):.3g}"
+    return f"falls further, to {rates[-1]:.3g}"
 
 
 def steps_at_rate_zero(rate: Callable[[int], float], first: int, last: int) -> tuple[int, int] | None:
