@@ -15,7 +15,7 @@ from vsr.runs.code import Sources, user_sources
 from vsr.runs.origin import digest_of
 from vsr.utils.text import some
 
-Line = tuple[str, str]  # as it is written, and with a ``place_mark`` for each path that exists on its machine
+Line = tuple[str, str]  # as it is written, and with a ``place_mark`` for each path
 
 _PACKAGE = Path(__file__).parents[2]
 
@@ -79,11 +79,21 @@ def _code_lines(text: str) -> list[Line]:
         if isinstance(node, ast.Module | ast.ClassDef | ast.FunctionDef) and ast.get_docstring(node) is not None:
             del node.body[0]
     as_written = ast.unparse(tree)
+    endings = {ending for node in ast.walk(tree) for ending in _endings(node)}
     for node in ast.walk(tree):
-        if isinstance(node, ast.Constant) and isinstance(node.value, str) and (mark := place_mark(node.value)):
+        if not isinstance(node, ast.Constant) or not isinstance(node.value, str):
+            continue
+        if mark := place_mark(node.value, may_be_missing=node not in endings):
             node.value = f"<{mark}>"
     lines = zip(as_written.splitlines(), ast.unparse(tree).splitlines(), strict=False)
     return [(line, marked) for line, marked in lines if line.strip()]
+
+
+def _endings(node: ast.AST) -> Sequence[ast.AST]:
+    """Return the parts of an expression that continue a text: "/x4" in ``root + "/x4"`` is no path of its own."""
+    if isinstance(node, ast.BinOp):
+        return [node.right]
+    return node.values[1:] if isinstance(node, ast.JoinedStr) else []
 
 
 def _first_change(first_lines: Sequence[Line], own_lines: Sequence[Line]) -> str:

@@ -55,15 +55,27 @@ def option_differences(options: Options, *, trains: bool) -> list[str]:
     return found or list(_other_orders(first, own))
 
 
-def place_mark(name: str) -> str | None:
-    """Return what stands for a path on any machine: a digest for a file, 'folder' for a folder; None for other text."""
+def place_mark(name: str, *, may_be_missing: bool = True) -> str | None:
+    """Return what stands for a path on any machine: a digest for a file, 'folder' for a folder; None for other text.
+
+    Args:
+        may_be_missing: Text that is written like a path stands for a folder, although that does not exist yet.
+    """
     path = os.path.expanduser(name)
     try:
         if os.path.isfile(path):
             return content_mark(Path(path))
     except OSError:
         return None
-    return "folder" if os.path.isdir(path) and _has_separator(name) else None  # 'train' may be a word, too
+    if not _has_separator(name):  # 'train' may be a word, too
+        return None
+    return "folder" if os.path.isdir(path) or (may_be_missing and _is_like_a_path(path)) else None
+
+
+def _is_like_a_path(text: str) -> bool:
+    """Return whether text begins at the root or in a folder that exists; 'google/vit' names a model on a hub."""
+    first, *rest = text.replace(os.sep, "/").split("/")
+    return any(rest) and "\n" not in text and (os.path.isabs(text) or os.path.isdir(first))
 
 
 def _has_separator(name: str) -> bool:
