@@ -129,8 +129,11 @@ def test_the_sizes_keep_all_processes_busy(tiny):
     (phase,) = phases_of(load_options(tiny, [*FIT, "train.reference_batch=32"]))
     assert batch_candidates(phase, 2, may_grow=True) == [1, 2, 4, 8, 16]
     assert batch_candidates(phase, 3, may_grow=True) == [1, 2, 4]
+    assert batch_candidates(phase, 24, may_grow=True) == [1]
     with pytest.raises(ValueError, match=r"32 samples of a step can be divided, got 24\. Start 16"):
-        batch_candidates(phase, 24, may_grow=True)
+        batch_candidates(phase, 24, may_grow=True, is_gan=True)
+    with pytest.raises(ValueError, match=r"32 samples of a step can be divided, got 40\. Start 32"):
+        batch_candidates(phase, 40, may_grow=True)
 
 
 @pytest.mark.slow
@@ -142,6 +145,15 @@ def test_a_run_moves_from_several_processes_to_one(tiny, tmp_path, processes):
     assert status == 0, output
     train(load_options(tiny, FIT))
     assert_like_the_recipe(tiny, tmp_path, "tiny")
+
+
+@pytest.mark.slow
+@pytest.mark.long
+def test_processes_with_one_sample_train_beside_one_with_two(tiny, tmp_path):
+    four = ["datasets.train.batch_size_per_gpu=2", "train.reference_batch=4"]
+    status, output = run("train.py", "-opt", str(tiny), "--set", *FIT, *four, world=3)
+    assert status == 0, output
+    assert_like_the_recipe(tiny, tmp_path, "tiny", *four)
 
 
 def test_the_advice_for_a_data_set_without_gt_size_can_be_followed(tiny, monkeypatch):

@@ -59,7 +59,7 @@ def fit_batches(
     for phase, sample in list(data.left):
         # A CPU gains little from larger batches, and the system kills a process that takes too much memory.
         may_grow = model.device.type == "cuda" and not (per_batch or other_terms) and _has_one_size(phase)
-        candidates = batch_candidates(phase, processes, may_grow=may_grow)
+        candidates = batch_candidates(phase, processes, may_grow=may_grow, is_gan=model.adversary is not None)
         key = phase.describe_step(sample)
         if known.get(key) in candidates and not dist.any_process(not _fits(model, phase, sample, known[key])):
             size = known[key]
@@ -71,11 +71,12 @@ def fit_batches(
     return {"machine": machine, "sizes": sizes}
 
 
-def batch_candidates(phase: Phase, processes: int, *, may_grow: bool) -> list[int]:
+def batch_candidates(phase: Phase, processes: int, *, may_grow: bool, is_gan: bool = False) -> list[int]:
     """Return the batch sizes into which the samples of a step can be divided, ascending.
 
     Args:
         may_grow: Whether sizes above the recipe's are wanted.
+        is_gan: Whether the model trains a discriminator.
 
     Raises:
         ValueError: There is none.
@@ -84,10 +85,12 @@ def batch_candidates(phase: Phase, processes: int, *, may_grow: bool) -> list[in
     busiest = {}  # by size: the samples of the process that gets most
     for size in range(1, largest + 1):
         batches, rest = divmod(phase.samples, size)
-        # With unequal shares each process needs a batch before its last one. Otherwise they would exchange the
-        # gradients of one network and the buffers of another in different orders.
         if rest == 0 and (batches % processes == 0 or batches >= 2 * processes):
             busiest[size] = math.ceil(batches / processes) * size
+    # With unequal shares each process of a GAN needs a batch before its last one. Otherwise they would exchange the
+    # gradients of one network and the buffers of the other in different orders.
+    if not busiest and phase.samples > processes and not is_gan:
+        return [1]  # some processes take two samples, and the others one
     if not busiest:
         divisors = [count for count in range(1, processes) if phase.samples % count == 0]
         raise ValueError(
