@@ -67,9 +67,14 @@ def test_a_process_that_fails_does_not_wait_for_the_others(
     assert "this process fails on purpose at step 5" in root_cause(ended.output)
 
 
-@pytest.mark.parametrize("after", ["", "1"], ids=["before torch is there", "while it trains"])
-def test_a_torchrun_that_is_killed_leaves_no_process(tiny: Path, tmp_path: Path, after: str) -> None:
-    process = launch("train.py", "-opt", str(tiny), "--set", *LONG, "datasets.train.num_worker_per_gpu=1", world=2)
+@pytest.mark.parametrize(
+    ("after", "method"),
+    [("", "fork"), ("1", "fork"), pytest.param("1", "forkserver", marks=pytest.mark.long)],
+    ids=["before torch is there", "while it trains", "with the start method of GPUs"],
+)
+def test_a_torchrun_that_is_killed_leaves_no_process(tiny: Path, tmp_path: Path, after: str, method: str) -> None:
+    workers = ["datasets.train.num_worker_per_gpu=1", f"datasets.train.worker_start_method={method}"]
+    process = launch("train.py", "-opt", str(tiny), "--set", *LONG, *workers, world=2)
     try:
         if after:
             wait_for_steps(tmp_path / "experiments" / "tiny", 1, process)

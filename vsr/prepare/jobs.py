@@ -32,7 +32,7 @@ from vsr.utils.locks import LockedError, holding
 from vsr.utils.parallel_map import map_in
 from vsr.utils.progress import Progress, size_text
 from vsr.utils.provenance import FOLDER_RECORD, FolderRecord, changed_settings, content_mark
-from vsr.utils.signals import blocked
+from vsr.utils.signals import start_fork_server
 from vsr.utils.text import amount, some
 from vsr.utils.trash import remove, remove_tree
 
@@ -261,8 +261,8 @@ def _in_processes(work: Callable[[Job], Result], jobs: Sequence[Job], workers: i
     # not forked from this process, because forking a process with threads may hang
     context = multiprocessing.get_context("forkserver" if "forkserver" in _METHODS else "spawn")
     if "forkserver" in _METHODS:
-        context.set_forkserver_preload(["cv2", "torch"])  # shared by all workers; their threads start at first use
-        _start_server()
+        # If Ctrl-C stopped a worker before ``_start_worker``, the pool would kill the others during their work.
+        start_fork_server(["cv2", "torch"], {signal.SIGINT})  # the threads of these modules start at first use
     pool = ProcessPoolExecutor(workers, mp_context=context, initializer=_start_worker)
     try:
         yield from map_in(pool, work, jobs, ahead=4 * workers)
@@ -271,18 +271,6 @@ def _in_processes(work: Callable[[Job], Result], jobs: Sequence[Job], workers: i
             errno.ECHILD,
             "a worker process was killed, perhaps for lack of memory. Run the same command again with fewer --workers",
         ) from error
-
-
-def _start_server() -> None:
-    """Start the process from which workers are forked, unless it runs, protected from Ctrl-C.
-
-    If Ctrl-C stopped a worker before ``_start_worker``, the pool would kill the others in the middle of their work.
-    """
-    from multiprocessing import forkserver, resource_tracker  # not available on every system
-
-    resource_tracker.ensure_running()  # first, because it unblocks signals when it starts
-    with blocked({signal.SIGINT}):  # inherited by the new process
-        forkserver.ensure_running()
 
 
 def _start_worker() -> None:

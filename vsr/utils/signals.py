@@ -4,6 +4,7 @@ import contextlib
 import signal
 import sys
 from collections.abc import Collection, Iterator
+from multiprocessing import resource_tracker
 
 
 @contextlib.contextmanager
@@ -17,6 +18,27 @@ def blocked(signals: Collection[signal.Signals]) -> Iterator[None]:
         yield
     finally:
         signal.pthread_sigmask(signal.SIG_SETMASK, before)
+
+
+def start_resource_tracker(signals: Collection[signal.Signals]) -> None:
+    """Start the helper process of ``multiprocessing``, unless it runs, with signals blocked.
+
+    Call this before a block of ``blocked`` that starts processes by forkserver or spawn. They would start the tracker
+    in the block, and that unblocks SIGINT and SIGTERM (python/cpython#127586).
+    """
+    if sys.platform != "win32":
+        with blocked(signals):
+            resource_tracker.ensure_running()
+
+
+def start_fork_server(preload: list[str], signals: Collection[signal.Signals]) -> None:
+    """Start the process that forks workers, unless it runs, with modules imported and signals blocked."""
+    from multiprocessing import forkserver  # not available on every system
+
+    forkserver.set_forkserver_preload(preload)
+    start_resource_tracker(signals)
+    with blocked(signals):
+        forkserver.ensure_running()
 
 
 def unblock(signals: Collection[signal.Signals]) -> None:

@@ -238,3 +238,32 @@ def test_workers_that_are_not_forked_end_with_a_killed_run(method: str, tmp_path
     ):
         assert time.monotonic() < end
         time.sleep(0.05)
+
+
+class Signalled(Dataset[int]):
+    """Signals each worker, and the process that has started it, while the worker is still being set up."""
+
+    def __len__(self) -> int:
+        return 2
+
+    def __getitem__(self, item: int) -> int:
+        return item
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return signalled_at_start, (os.getpid(),)
+
+
+def signalled_at_start(run: int) -> Signalled:
+    for process in {os.getpid(), os.getppid()} - {run}:
+        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGUSR1, signal.SIGHUP):
+            os.kill(process, number)
+    return Signalled()
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="needs signals")
+@pytest.mark.parametrize("method", SLOW)
+def test_a_worker_survives_signals_while_it_starts(method: str) -> None:
+    if forkserver._forkserver._forkserver_pid:  # the server of an earlier test may block other signals
+        os.kill(forkserver._forkserver._forkserver_pid, signal.SIGKILL)
+        forkserver._forkserver._stop()
+    assert loaded(Signalled(), method) == [0, 1]

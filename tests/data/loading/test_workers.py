@@ -5,9 +5,11 @@ import re
 import signal
 import sys
 import time
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+import psutil
 import pytest
 import torch
 from faultkit import in_child
@@ -63,7 +65,7 @@ CASES = {
     "SIGBUS": (WorkerError, r"process \d+\) was killed \(SIGBUS\) at SAMPLE, file FILE\. Shared memory"),
     "exits": (WorkerError, r"process \d+\) exited by itself \(exit status 3\) at SAMPLE, file FILE"),
     "leaves": (WorkerError, r"process \d+\) exited by itself \(exit status 0\) at SAMPLE, file FILE"),
-    "hangs": (WorkerError, r"within 0\.5 s .*process \d+\) has been working on SAMPLE, file FILE for \d+ s\..*network"),
+    "hangs": (WorkerError, r"within \S+ s .*process \d+\) has been working on SAMPLE, file FILE for \d+ s\..*network"),
     "raises": (ValueError, r"sample clip/0003: FILE: expected an image"),
     "misses": (FileNotFoundError, r"sample clip/0003: FILE: expected a file"),
     "mistake": (RuntimeError, r"index 3, draw \d+: KeyError: 'wrong'|item 3: KeyError: 'wrong'"),
@@ -71,7 +73,7 @@ CASES = {
 
 
 def children() -> set[int]:
-    return {int(pid) for pid in Path(f"/proc/{os.getpid()}/task/{os.getpid()}/children").read_text().split()}
+    return {child.pid for child in psutil.Process().children(recursive=True)}
 
 
 @pytest.fixture(autouse=True)
@@ -82,10 +84,14 @@ def _quick(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.mark.skipif(not Path("/proc/self/task").exists(), reason="needs Linux's /proc")
 @pytest.mark.parametrize("trouble", CASES)
-@pytest.mark.parametrize("training", [True, False])
-def test_the_error_names_the_sample_and_no_process_is_left(trouble: str, training: bool) -> None:
+@pytest.mark.parametrize(
+    ("training", "method"), [(True, "fork"), (False, "fork"), pytest.param(True, "forkserver", marks=pytest.mark.slow)]
+)
+def test_the_error_names_the_sample_and_no_process_is_left(trouble: str, training: bool, method: Any) -> None:
+    section = DatasetOptions(dataset=Component(type="x"), num_worker_per_gpu=2, worker_start_method=method)
+    list(build_val_loader([0, 1], section, rank=0, world_size=1, pin_memory=False))  # a fork server starts, and stays
+    section = replace(section, timeout=0.5 if method == "fork" else 3)  # other workers first import this file
     before, start = children(), time.monotonic()
-    section = DatasetOptions(dataset=Component(type="x"), num_worker_per_gpu=2, timeout=0.5)
     if training:
         sampler = TrainSampler(length=8, batch_size=2, num_batches=8)
         loader = build_train_loader(Troubled(trouble), section, sampler, pin_memory=False)

@@ -21,6 +21,7 @@ from vsr.models.restoration import RestorationModel
 pytestmark = pytest.mark.fault
 LONG = ["train.total_iter=12", "train.scheduler.periods=[12]", "logger.save_checkpoint_freq=100"]
 SLOW = "datasets.train.num_worker_per_gpu=2"
+OF_GPUS = "forkserver"  # the start method of the workers beside NCCL
 
 
 def stop(process: subprocess.Popen[str], number: int, *, whole_group: bool = False) -> tuple[int, str]:
@@ -31,20 +32,25 @@ def stop(process: subprocess.Popen[str], number: int, *, whole_group: bool = Fal
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("number", "whole_group", "world", "status"),
+    ("number", "whole_group", "world", "status", "method"),
     [
-        (signal.SIGTERM, False, 1, 0),
-        (signal.SIGUSR1, False, 1, 0),
-        (signal.SIGTERM, True, 1, 0),  # as schedulers do: the workers get it, too
-        (signal.SIGINT, True, 1, 130),
-        (signal.SIGTERM, False, 2, 1),  # torchrun itself makes it a 1
+        (signal.SIGTERM, False, 1, 0, "fork"),
+        (signal.SIGUSR1, False, 1, 0, "fork"),
+        (signal.SIGTERM, True, 1, 0, "fork"),  # as schedulers do: the workers get it, too
+        (signal.SIGINT, True, 1, 130, "fork"),
+        (signal.SIGTERM, False, 2, 1, "fork"),  # torchrun itself makes it a 1
+        (signal.SIGTERM, True, 1, 0, OF_GPUS),
+        pytest.param(signal.SIGUSR1, True, 1, 0, OF_GPUS, marks=pytest.mark.long),
+        pytest.param(signal.SIGHUP, True, 1, 0, OF_GPUS, marks=pytest.mark.long),
+        pytest.param(signal.SIGINT, True, 1, 130, OF_GPUS, marks=pytest.mark.long),
+        pytest.param(signal.SIGTERM, False, 2, 1, OF_GPUS, marks=pytest.mark.long),
     ],
 )
 def test_a_run_that_gets_a_stop_signal_saves_at_once_and_resumes_later(
-    tiny: Path, tmp_path: Path, number: int, whole_group: bool, world: int, status: int
+    tiny: Path, tmp_path: Path, number: int, whole_group: bool, world: int, status: int, method: str
 ) -> None:
     root = tmp_path / "experiments" / "parts"
-    parts = ["-opt", str(tiny), "--set", "name=parts", SLOW, *LONG]
+    parts = ["-opt", str(tiny), "--set", "name=parts", SLOW, *LONG, f"datasets.train.worker_start_method={method}"]
     process = launch("train.py", *parts, world=world)
     try:
         wait_for_steps(root, random.randint(1, 5), process)
@@ -52,6 +58,7 @@ def test_a_run_that_gets_a_stop_signal_saves_at_once_and_resumes_later(
     finally:
         kill(process)
     assert found == status, output
+    assert "resource_tracker" not in output
     done = max(history(root))
     assert newest_valid(root / "training_states") == root / "training_states" / f"{done}.state"
     assert (root / "PREEMPTED").is_file() == (number != signal.SIGINT)

@@ -6,6 +6,7 @@ import os
 import signal
 import sys
 import threading
+from contextlib import AbstractContextManager
 from multiprocessing.connection import wait
 from multiprocessing.context import BaseContext
 from pathlib import Path
@@ -15,11 +16,11 @@ from torch import distributed as torch_dist
 
 from vsr.data.files.video_cache import use_videos, videos_in_use
 from vsr.processes import logs
-from vsr.utils.signals import blocked, unblock
+from vsr.utils.signals import blocked, start_fork_server, start_resource_tracker, unblock
 
-# Signals that schedulers send to all processes of a job: workers ignore them, because the main process still needs
-# them.
-_SIGNALS = [number for number in signal.Signals if number.name in ("SIGTERM", "SIGUSR1", "SIGHUP")]
+# Schedulers and terminals send these to all processes of a job. The workers survive them, because the main process
+# still needs batches.
+_SIGNALS = [number for number in signal.Signals if number.name in ("SIGINT", "SIGTERM", "SIGUSR1", "SIGHUP")]
 
 
 def start_method(asked: str | None) -> str:
@@ -46,17 +47,15 @@ def context_of(method: str) -> BaseContext:
 
         return WatchedForkContext()
     if method == "forkserver":
-        _start_server()
+        start_fork_server(["vsr.data.loading.workers", "cv2"], _SIGNALS)
+    else:
+        start_resource_tracker(_SIGNALS)
     return multiprocessing.get_context(method)
 
 
-def _start_server() -> None:
-    """Start the process that forks workers, unless it runs, with PyTorch imported and the signals above blocked."""
-    from multiprocessing import forkserver  # not available on every system
-
-    forkserver.set_forkserver_preload(["vsr.data.loading.workers", "cv2"])
-    with blocked(_SIGNALS):
-        forkserver.ensure_running()
+def shielded() -> AbstractContextManager[None]:
+    """Start workers in this block. Their signals stay blocked until they have their handlers, and call ``begin``."""
+    return blocked(_SIGNALS)
 
 
 class Inherited(NamedTuple):
@@ -80,6 +79,7 @@ class Inherited(NamedTuple):
 
 def begin(inherited: Inherited) -> None:
     """Initialise a worker, so that with any start method it logs, exits and handles signals like a forked one."""
+    unblock(_SIGNALS)
     worker: Any = multiprocessing.current_process()
     if hasattr(worker, "answer"):
         worker.answer()
@@ -91,7 +91,6 @@ def begin(inherited: Inherited) -> None:
     parent = multiprocessing.parent_process()
     if parent is not None and parent.pid != os.getppid():  # the fork server survives a killed run
         threading.Thread(target=_end_after, args=(parent.sentinel,), daemon=True).start()
-    unblock(_SIGNALS)
 
 
 def _end_after(sentinel: int) -> None:

@@ -91,7 +91,8 @@ class WatchedLoader(DataLoader[Any]):
     def _started(self) -> Any:
         """Start the workers, or the next epoch of persistent ones."""
         try:
-            return super().__iter__()
+            with worker_start.shielded():
+                return super().__iter__()
         except Exception as error:  # objects that cannot be pickled raise many kinds
             method = self.multiprocessing_context.get_start_method()
             if method == "fork" or isinstance(error, OSError | MemoryError):
@@ -105,7 +106,8 @@ class WatchedLoader(DataLoader[Any]):
                 ) from error
             log.warning("%s; using fork, which may hang with NCCL", fault)
         self.multiprocessing_context = worker_start.context_of("fork")
-        return super().__iter__()
+        with worker_start.shielded():
+            return super().__iter__()
 
     def close(self) -> None:
         """Stop the workers; kill those that do not exit by themselves."""
