@@ -124,15 +124,15 @@ def test_the_records_are_those_of_one_process_whatever_the_shares(kinds: list[st
 SLOW_SHARE = """
 import datetime, sys, time
 from torch.distributed.distributed_c10d import _set_pg_timeout
-from vsr.engine.guards.hangs import HangWatch
-from vsr.processes import dist
+from vsr.processes import dist, hangs
 dist.init(60)
 _set_pg_timeout(datetime.timedelta(seconds=1.5))  # processes may differ by no more from now on, were it a step
-dist._timeout = 1.5
-watch = HangWatch(dist.patience())
-for item in watch.each(range(4 if dist.rank() == 1 else 0)):
-    time.sleep(1)
-dist.wait_for_all()
+dist._heartbeat._pause = 0.1
+with hangs.watching():
+    hangs.set_timeout(1)
+    for item in dist.while_others_answer(range(4 if dist.rank() == 1 else 0)):
+        time.sleep(1)
+    dist.wait_for_all()
 assert dist.gather_json(dist.rank()) == [0, 1]
 open(sys.argv[1] + str(dist.rank()), "w").close()
 dist.shutdown()
@@ -143,11 +143,3 @@ dist.shutdown()
 def test_a_share_that_takes_longer_is_waited_for(tmp_path: Path) -> None:
     run_in_processes(SLOW_SHARE, 2, tmp_path)
     assert len(list(tmp_path.glob("done*"))) == 2
-
-
-def test_a_process_that_hangs_in_its_share_ends_itself_with_its_stack(tmp_path: Path) -> None:
-    script = SLOW_SHARE.replace("time.sleep(1)", "hang_here()").replace(
-        "dist.init", "def hang_here():\n    time.sleep(99)\ndist.init"
-    )
-    with pytest.raises(AssertionError, match=r"Timeout \(0:00:04\.\d+\)![^$]*in hang_here"):
-        run_in_processes(script, 2, tmp_path)

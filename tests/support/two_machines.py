@@ -133,7 +133,14 @@ class Machine:
             "CUDA_VISIBLE_DEVICES": "", "GLOO_SOCKET_IFNAME": "lo", **environment,
         }  # fmt: skip
         with self._file.open("w", encoding="utf-8") as file:
-            self.process = new([sys.executable, *words], cwd=folder, env=environment, stdout=file, stderr=file)
+            self.process = new(
+                [sys.executable, *words],
+                cwd=folder,
+                env=environment,
+                stdin=subprocess.DEVNULL,
+                stdout=file,
+                stderr=file,
+            )
 
     @property
     def output(self) -> str:

@@ -175,7 +175,6 @@ _ROOMS = {  # new package: {old name: new name in that package}
     "vsr.engine.guards": {
         "vsr.engine.guards.futile": "sanity_checks",
         "vsr.engine.diverged": "diverged",
-        "vsr.engine.hangs": "hangs",
         "vsr.engine.memory": "memory",
         "vsr.engine.offsets": "offsets",
         "vsr.engine.soak": "soak",
@@ -283,6 +282,8 @@ _ROOMS = {  # new package: {old name: new name in that package}
         "vsr.reports.origin": "origin",
     },
     "vsr.processes": {
+        "vsr.engine.hangs": "hangs",
+        "vsr.engine.guards.hangs": "hangs",
         "vsr.utils.claims": "work_queue",
         "vsr.utils.dist": "dist",
         "vsr.utils.launched": "orphans",

@@ -132,12 +132,14 @@ def _report(error: BaseException) -> int:
         return 1
     if dist.lost_another(error):
         log.error(
-            "another process of the run has ended, or does not answer; see its own message. Error here: %s",
+            "another process of the run has ended, or does not answer within dist.timeout; see its own message. "
+            "Error here: %s",
             str(error).strip()[-500:],  # NCCL's reason is at the end; it may be the only one
         )
         log.debug("the traceback of it", exc_info=error)
         dist.wait_for_root_cause()
-        dist.report_to_launcher(f"another process has ended, or does not answer: {_plain(error)}")  # of another machine
+        # It was on another machine, or torchrun would have ended this one by now.
+        dist.report_to_launcher(f"another process has ended, or does not answer within dist.timeout: {_plain(error)}")
         return 1
     dist.report_to_launcher(_plain(error))
     if isinstance(error, failures.MachineLeftError):

@@ -24,12 +24,14 @@ from collections.abc import Iterator, Sequence
 from typing import Any, NoReturn
 
 import vsr
+from vsr.processes import hangs
 from vsr.processes.orphans import die_with_torchrun
 from vsr.registry import suggest
 from vsr.utils.allocator import restart_tuned
 from vsr.utils.pasted import pasted_hint
 
 DONE, ERROR, USAGE, START_AGAIN, STOPPED = 0, 1, 2, 75, 130  # exit statuses; docs/commands.md
+WATCHED = ("train", "test")  # the commands that have dist.timeout
 COMMANDS = {  # and groups of commands, in the order of ``--help``
     "train": "train a network with an option file, or continue its run",
     "test": "test a network on every test set of an option file",
@@ -110,7 +112,8 @@ def run_command(name: str, arguments: Sequence[str] | None = None, *, prog: str 
     parser = make_parser(name, prog)
     given = parser.parse_args(arguments)
     try:
-        return int(module.run(given))
+        with hangs.watching(is_command=True) if name in WATCHED else contextlib.nullcontext():
+            return int(module.run(given))
     except argparse.ArgumentError as error:
         parser.error(str(error))
     except BrokenPipeError:  # ``vsr options | head``
@@ -193,6 +196,7 @@ def leave(status: int) -> NoReturn:
     A failed process of several exits immediately. A regular exit of Python would destroy the process group, where NCCL
     waits for the others, which wait for this one: the launcher would not notice the failure until ``dist.timeout``.
     """
+    hangs.watch_exit()
     if status and int(os.environ.get("WORLD_SIZE", "1")) > 1:
         logging.shutdown()
         for stream in (sys.stdout, sys.stderr):

@@ -23,6 +23,7 @@ from vsr.config.protocols import expand_protocol
 from vsr.config.reader import Node, OptionError, read_override
 from vsr.config.rules import check_rules
 from vsr.config.schema import Options
+from vsr.processes import hangs
 
 Source = str | Path | Mapping[str, Any] | Options  # see ``load_options``
 
@@ -97,6 +98,7 @@ def _merged(
     files = read_chain(source, changes, kind)
     root, *above = layers = [*files, *changes]
     moved, gpus = move_down(layers), gpus_of_2019(layers)
+    _announce_timeout(layers)
     code = _import_code(layers, checker)
     own_sections.move_to_extra(layers, problems)
     of_basicsr = bool(code) or checker.of_fork or any(str(layer.get("model_type")) in MODEL_TYPES for layer in layers)
@@ -124,6 +126,15 @@ def _merged(
     if checker.of_fork and "METRICS" not in checker.unchecked:
         forks.rename_metrics(root)
     return root
+
+
+def _announce_timeout(layers: Sequence[Node]) -> None:
+    """Give dist.timeout to the watch for hangs before the options are checked: an import of the user's may hang."""
+    for layer in layers:
+        section = layer.get("dist")
+        seconds = section.get("timeout") if isinstance(section, Mapping) else None
+        if isinstance(seconds, int | float) and seconds > 0:
+            hangs.expect_timeout(seconds)
 
 
 def _import_code(layers: Sequence[Node], checker: Checker) -> forks.OwnCode | None:

@@ -140,7 +140,8 @@ class PredictionOptions:
 class DistOptions:
     """Distributed training."""
 
-    # Seconds that a process waits for the other processes. After this time all processes stop.
+    # Seconds that a process waits for the other processes. After this time all processes stop. A process that makes no
+    # progress for three times as long exits with an error.
     timeout: float = option(600.0, "speed", above=0)
 
 

@@ -13,10 +13,9 @@ from vsr.data.loading.bad_samples import BadSamples
 from vsr.data.loading.loader import build_train_loader
 from vsr.data.loading.sampler import TrainSampler
 from vsr.data.sample import prefixed
-from vsr.engine.guards.hangs import HangWatch
 from vsr.engine.planning.size_schedule import Phase, phases_of, values_of
 from vsr.models.restoration import Batch, RestorationModel
-from vsr.processes import dist, logs
+from vsr.processes import dist, hangs, logs
 from vsr.reports.tracking.log import TrainLog
 from vsr.runs.names import BAD_SAMPLES
 from vsr.utils.memory import empty_cache
@@ -124,28 +123,25 @@ class StepBatches:
             return list(batches)
 
     def steps(
-        self, model: RestorationModel, bad: BadSamples, progress: TrainLog, hangs: HangWatch
+        self, model: RestorationModel, bad: BadSamples, progress: TrainLog
     ) -> Generator[tuple[int, list[Batch]], None, None]:
         """Yield the number of each step and its micro-batches; close the generator to stop the workers.
 
-        ``progress`` measures the time that the loop waits for them, excluding the work after a step; ``hangs`` watches
-        everything but that work.
+        ``progress`` measures the time that the loop waits for them, excluding the work after a step.
         """
         for number, (phase, sample) in enumerate(self.left):
             if phase is not self._phase:
-                hangs.pause()
                 self._enter(phase, sample)
                 progress.pause()
             terms = model.loss_terms(values_of(sample, "gt") * phase.recipe_batch)
             progress.begin_phase(phase.last, self._work_after(number), terms, phase.samples)
             steps = self._steps(phase)
-            with closing(self._groups(model, phase, steps, bad)) as groups:
-                hangs.go()
+            with closing(self._groups(model, phase, steps, bad)) as groups, hangs.in_steps():
                 for step, group in enumerate(groups, steps.start):
                     progress.data_ready()
                     yield step, group
                     progress.pause()
-                    hangs.go()
+                    hangs.begin_step()
 
     def trial_batches(
         self, model: RestorationModel, phase: Phase, sample: Batch, root: Path, *, period: int | None = None

@@ -31,7 +31,7 @@ from vsr.engine.validating.restored_names import place_digest, place_name
 from vsr.models.build import build_model
 from vsr.models.restoration import RestorationModel
 from vsr.models.restorer import OnFrame
-from vsr.processes import dist, logs
+from vsr.processes import dist, hangs, logs
 from vsr.reports.checks import remark_on_edits
 from vsr.reports.costs import Cost, cost_to_store
 from vsr.reports.ema_lag import decay_of_run, warn_of_lagging_average
@@ -105,6 +105,7 @@ def test(options: Options, *, named: bool | None = None) -> dict[str, list[Recor
     return _records(run_test(options, named=named).sets)
 
 
+@hangs.watching()
 def run_test(options: Options, *, named: bool | None = None) -> Tested:
     """Do what ``test`` describes, and return all results."""
     options = without_missing_sets(options)
@@ -137,6 +138,7 @@ def _records(sets: Mapping[str, Results]) -> dict[str, list[Record]]:
     return {key: list(results.records) for key, results in sets.items()}
 
 
+@hangs.watching()
 def measure_restored(options: Options, restored: Path) -> dict[str, list[Record]]:
     """Measure frames that another program has restored, with the sets and metrics of an option file.
 

@@ -11,7 +11,6 @@ from vsr.config.missing_sets import without_missing_sets
 from vsr.data.loading.bad_samples import BadSamples
 from vsr.engine import checkpoint
 from vsr.engine.guards.diverged import FaultWatch
-from vsr.engine.guards.hangs import HangWatch
 from vsr.engine.guards.memory import memory_advice
 from vsr.engine.guards.stopping import StopRequest
 from vsr.engine.guards.unreached import warn_of_early_stop
@@ -28,7 +27,7 @@ from vsr.engine.starting import StartedRun, start_run
 from vsr.engine.validating.from_weights import validate_from_weights
 from vsr.engine.validating.validation import Validation
 from vsr.models.algorithms import deterministic
-from vsr.processes import dist, logs
+from vsr.processes import dist, hangs, logs
 from vsr.reports.ema_lag import warn_of_lagging_average
 from vsr.reports.tracking.log import TrainLog
 from vsr.runs.names import BAD_SAMPLES, TRAIN_LOG
@@ -38,6 +37,7 @@ __all__ = ["Outcome", "train"]
 log = logging.getLogger(__name__)
 
 
+@hangs.watching()
 def train(
     options: Options,
     *,
@@ -93,10 +93,9 @@ def _train(run: StartedRun, folder: RunFolder, recorder: RunRecorder) -> Outcome
     recorder.begin(has_steps=step < plan.last_step)
     with (
         closing(StopRequest()) as stop,
-        closing(HangWatch(options.dist.timeout)) as hangs,
         closing(BadSamples(folder.root / BAD_SAMPLES, options.datasets["train"].max_bad_samples)) as bad_samples,
         closing(TrainLog(options.logger, folder.root, step, plan.last_step)) as progress,
-        closing(data.steps(model, bad_samples, progress, hangs)) as steps,
+        closing(data.steps(model, bad_samples, progress)) as steps,
         EmergencyCheckpoint(checkpoint.Saver(folder, model, plan.stated), step, data.draw_after) as checkpoints,
     ):
         faults = FaultWatch(model, folder, data.read_again)
@@ -122,7 +121,7 @@ def _train(run: StartedRun, folder: RunFolder, recorder: RunRecorder) -> Outcome
                 checkpoints.save(step, last=step == plan.last_step)
             checkpoints.completed(step)
 
-            hangs.pause()
+            hangs.end_step()
             if validation.due(step) and not stop.asked():  # the next start repeats a validation that was left out
                 validation.run(step)
             if saves or validation.stopped_at:

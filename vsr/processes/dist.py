@@ -14,9 +14,8 @@ import os
 import re
 import signal
 import time
-from collections.abc import Callable, Iterator
-from pathlib import Path
-from typing import Any
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any, TypeVar
 
 import torch
 from torch import Tensor
@@ -24,13 +23,19 @@ from torch import distributed as torch_dist
 from torch.distributed.distributed_c10d import Store
 from torch.distributed.rendezvous import rendezvous
 
+from vsr.processes import hangs
 from vsr.processes import network_interface as interfaces
 from vsr.processes.heartbeat import Heartbeat, LostProcessError
+from vsr.processes.launcher import is_one_of_several as is_one_of_several
+from vsr.processes.launcher import report_to_launcher as report_to_launcher
 from vsr.processes.orphans import by_torchrun, die_with_torchrun
 from vsr.processes.rendezvous import meet
 from vsr.utils.devices import choose_device
+from vsr.utils.progress import note_progress
 
 log = logging.getLogger(__name__)
+
+Item = TypeVar("Item")
 
 _hosts: torch_dist.ProcessGroup | None = None  # gloo besides NCCL, for data on the hosts; None: there is one group
 _heartbeat: Heartbeat | None = None
@@ -63,6 +68,7 @@ def init(timeout: float, device: str | torch.device | None = None) -> torch.devi
         ValueError: More processes than GPUs on this machine; or another process has failed before it came here.
         TimeoutError: Other processes did not connect.
     """
+    hangs.set_timeout(timeout)
     local_rank = int(os.environ.get("LOCAL_RANK", "0"))
     device = choose_device(device)
     if device.type in ("xpu", "mps") and int(os.environ.get("WORLD_SIZE", "1")) > 1:
@@ -154,6 +160,18 @@ def check_others() -> None:
         _heartbeat.check()
 
 
+def while_others_answer(items: Iterable[Item]) -> Iterator[Item]:
+    """Yield the items of this process's share of some work; each one counts as progress.
+
+    Raises:
+        LostProcessError: Another process was lost, so the rest of the items would be in vain.
+    """
+    for item in items:
+        check_others()
+        note_progress()
+        yield item
+
+
 def wait_for_root_cause() -> None:
     """Wait a moment before exiting, if this process fails only because another one did.
 
@@ -162,16 +180,6 @@ def wait_for_root_cause() -> None:
     if by_torchrun() and not sigterm_received:
         signal.signal(signal.SIGTERM, signal.SIG_DFL)
         time.sleep(GRACE)
-
-
-def report_to_launcher(text: str) -> None:
-    """Write the reason of this process's failure to the file in which torchrun looks for the root cause."""
-    path = os.environ.get("TORCHELASTIC_ERROR_FILE")
-    if path is None:
-        return
-    reason = {"message": {"message": text, "extraInfo": {"timestamp": str(int(time.time()))}}}
-    with contextlib.suppress(OSError):  # a full disk must not hide the original error
-        Path(path).write_text(json.dumps(reason), encoding="utf-8")
 
 
 def shutdown() -> None:
@@ -251,7 +259,7 @@ def barrier() -> None:
 def wait_for_all() -> None:
     """Wait until every process has called this, as long as all of them are alive.
 
-    For work that may keep one process much longer than another. Use HangWatch to stop a process that hangs there.
+    For work that may keep one process much longer than another. If that process hangs, ``hangs`` ends it.
 
     Raises:
         LostProcessError: Another process has exited, or has not answered within dist.timeout.

@@ -1,13 +1,12 @@
 """How one of several processes fails: it tells those that wait for it, and it does not wait for a lost one."""
 
 import logging
-import os
 import threading
 import time
 from collections.abc import Callable
 from typing import TypeVar
 
-from vsr.processes import dist
+from vsr.processes import dist, hangs
 from vsr.processes.rendezvous import StartError
 
 log = logging.getLogger(__name__)
@@ -70,11 +69,9 @@ def exit_if_stuck(timeout: float) -> None:
         time.sleep(seconds)
         if dist.on_loss is None:  # the command has returned
             return
-        text = f"another process of the run was lost {seconds:g} s ago, and this one is still blocked"
-        try:
-            os.write(2, f"[rank {dist.rank()}] error: {text}\n".encode())  # the log file may be what blocks
-            dist.report_to_launcher(text)
-        finally:
-            os._exit(1)
+        hangs.exit_now(
+            f"another process of the run was lost {seconds:g} s ago ({LAST_SHARE} x dist.timeout), and this one is "
+            "still blocked"
+        )
 
     threading.Thread(target=wait_and_exit, name="last exit", daemon=True).start()

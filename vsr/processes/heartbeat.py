@@ -11,6 +11,8 @@ from collections.abc import Callable
 import torch
 from torch import distributed as torch_dist
 
+from vsr.utils.progress import note_progress
+
 LONGEST_PAUSE = 1.0  # seconds between two exchanges
 
 
@@ -52,7 +54,8 @@ class Heartbeat:
         with self._changed:
             self._entered += 1
             self._changed.notify_all()
-            self._changed.wait_for(lambda: not self._is_waiting() or self._has_ended)
+            while not self._changed.wait_for(lambda: not self._is_waiting() or self._has_ended, self._pause):
+                note_progress()  # the process that is late has its own watch
             if self._is_waiting():
                 raise LostProcessError(self._loss or "it has left the run while this process waited for it")
 

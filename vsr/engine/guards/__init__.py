@@ -1,1 +1,1 @@
-"""Checks during a run: divergence, offsets, hangs, memory, signals."""
+"""Checks during a run: divergence, offsets, memory, signals."""

@@ -15,7 +15,6 @@ from tqdm import tqdm
 from vsr import interfaces
 from vsr.config import Options
 from vsr.data.loading.loader import share_of
-from vsr.engine.guards.hangs import HangWatch
 from vsr.engine.guards.stopping import StopRequest
 from vsr.engine.validating.checks import try_first_samples
 from vsr.engine.validating.definitions import (
@@ -169,12 +168,11 @@ class Evaluator(LoadedSet):
     ) -> Iterator[Iterator[Batch]]:
         """Load this process's share, and the ``lead`` samples before it, in batches of one; show the progress."""
         model.rounding = self.rounding(model)
-        watch = HangWatch(dist.patience())
         model.left_out = self.left_out
         try:
             with closing(self.loader(model, lead)) as loader:
                 batches = loader if stop is None else stop.until(loader)
-                yield with_progress(watch.each(batches), self.name, self.count_frames(loader))
+                yield with_progress(dist.while_others_answer(batches), self.name, self.count_frames(loader))
         finally:
             model.left_out = ()
 

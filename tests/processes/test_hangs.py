@@ -1,0 +1,190 @@
+"""A process that makes no progress ends, wherever it hangs. One that is only slow continues."""
+
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from kit import ROOT, run, still_running
+from two_machines import TEST, TRAIN, VSR, Machine, project, started, succeed, two_copies
+
+pytestmark = [pytest.mark.slow, pytest.mark.fault]
+
+HANGING = """
+import time
+from vsr.registry import NETWORKS
+from tiny_networks import WindowNet
+from vsr.processes import dist
+
+
+@NETWORKS.register
+class Sleeper(WindowNet):
+    calls = 0
+
+    def forward(self, x):
+        if self.training:
+            self.calls += 1
+            if self.calls == 3 and dist.rank() == 1:
+                time.sleep(1000)
+        return super().forward(x)
+"""
+
+
+def test_the_stack_of_the_process_that_hangs_is_shown_and_all_end(
+    tiny: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "sleeper.py").write_text(HANGING)
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    arguments = ["imports=[tiny_networks, sleeper]", "network_g.type=Sleeper", "dist.timeout=8"]
+    status, output = run("train.py", "-opt", str(tiny), "--set", *arguments, world=2, timeout=120)
+    assert status != 0
+    assert re.search(r'sleeper\.py", line \d+ in forward', output), output
+    assert not still_running(str(tiny), seconds=10)
+
+
+# ---- the watch alone, in a program without torch ------------------------------------------------
+
+WATCHED = """
+import ctypes, os, subprocess, threading, time
+from vsr.processes import hangs
+from vsr.utils.progress import Progress
+
+hangs.LONGEST_PAUSE = 0.01
+
+def work():
+{work}
+
+with hangs.watching(is_command=True):
+    hangs.set_timeout(0.3)
+    work()
+"""
+HANGS = {
+    "deadlock": "threading.Event().wait()",
+    "endless loop": "while True: pass",
+    "polling": "while not threading.Event().wait(0.01): now = time.monotonic()",
+    "step that counts for ever": "hangs.begin_step()\nfor attempt in range(10**12): pass",
+}
+SLOW = {
+    "numbers": "for number in range(20): time.sleep(0.1)",
+    "second pass": "for epoch in 'ab':\n    for number in range(12): time.sleep(0.1)",
+    "records": "for sample in [{'path': f'{i}.png'} for i in range(20)]: time.sleep(0.1)",
+    "another thread": (
+        "scan = Progress('scan', 20)\n"
+        "reader = threading.Thread(target=lambda: [scan.step() or time.sleep(0.1) for _ in range(20)])\n"
+        "reader.start(), reader.join()"
+    ),
+    "suspended": "subprocess.run(['sh', '-c', 'kill -STOP $PPID; sleep 2; kill -CONT $PPID']), time.sleep(0.1)",
+}
+
+
+def watched(work: str, *, processes: int = 1, **streams: int) -> subprocess.CompletedProcess[str]:
+    code = WATCHED.format(work="    " + work.replace("\n", "\n    "))
+    environment = {**os.environ, "PYTHONPATH": str(ROOT), "WORLD_SIZE": str(processes)}
+    streams = {"stdin": subprocess.DEVNULL, "stderr": subprocess.PIPE, **streams}
+    return subprocess.run([sys.executable, "-c", code], env=environment, text=True, timeout=60, check=False, **streams)
+
+
+@pytest.mark.parametrize("kind", HANGS)
+def test_a_hang_ends_with_its_stack_and_the_option(kind: str) -> None:
+    ended = watched(HANGS[kind], processes=2 if "step" in kind else 1)
+    assert ended.returncode == 1
+    assert re.search(r"in work\n.*error: dist\.timeout: expected progress within 3 x 0\.3 s", ended.stderr, re.DOTALL)
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="needs signals")
+@pytest.mark.parametrize("kind", SLOW)
+def test_slow_work_continues(kind: str) -> None:
+    ended = watched(SLOW[kind])
+    assert ended.returncode == 0, ended.stderr
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="needs the C library")
+def test_a_call_that_blocks_all_threads_of_python_ends() -> None:
+    ended = watched("time.sleep(0.2), ctypes.PyDLL(None).sleep(1000)", processes=2)
+    assert ended.returncode == 1
+    assert "in work" in ended.stderr
+
+
+def test_a_hang_ends_although_stderr_blocks() -> None:
+    unread, stderr = os.pipe()
+    assert watched("hangs.REPORT_TIME = 0.1\nos.write(2, bytes(10**7))", stderr=stderr).returncode == 1
+    os.close(unread)
+    os.close(stderr)
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="needs a pseudo terminal")
+def test_a_single_process_in_a_terminal_may_wait_in_a_debugger() -> None:
+    keyboard, terminal = os.openpty()
+    assert watched("time.sleep(2)", stdin=terminal).returncode == 0
+    os.close(keyboard)
+    os.close(terminal)
+
+
+# ---- every point of a job -----------------------------------------------------------------------
+
+BLOCK = "import sys, threading\nblock = threading.Event().wait\n"
+PLACES = {
+    "import": "block()",
+    "constructor": "Net.__init__ = lambda self: block()",
+    "scan": "sys.addaudithook(lambda event, given: event == 'os.scandir' and 'val' in str(given[0]) and block())",
+    "step": "RestorationModel.train_step = lambda *_: block()",
+    "validation": "reach = lambda place: place == 'validation' and block()",
+    "save": "checkpoint.save = lambda *_, **__: block()",
+    "exit": "threading.Thread(target=lambda: block()).start()",
+}
+
+
+def add_to_lab(folder: Path, code: str) -> None:
+    with (folder / "lab.py").open("a", encoding="utf-8") as file:
+        file.write(f"{BLOCK}{code}\n")
+
+
+@pytest.mark.parametrize(
+    "place", [place if place == "exit" else pytest.param(place, marks=pytest.mark.long) for place in PLACES]
+)
+def test_a_job_ends_if_all_its_machines_hang(tmp_path: Path, place: str) -> None:
+    machines = two_copies(tmp_path)
+    for folder in machines:
+        add_to_lab(folder, PLACES[place])
+    with started(machines, *TRAIN, "--set", "dist.timeout=4", by_srun=True, NEW_PYTHON="1") as both:
+        ended = [machine.end() for machine in both]
+    assert [each.status for each in ended] == [1, 1]
+    assert re.search(r"in wait\n.*lab\.py|in _shutdown", ended[0].output, re.DOTALL)
+    assert all("dist.timeout" in each.output for each in ended)
+
+
+SLOW_SCAN = """
+from vsr.data.sets.paired_image import PairedImageDataset
+
+files = [f"{i}.png" for i in range(20 * os.path.exists("slow"))]
+length = PairedImageDataset.__len__
+
+def scan(dataset):
+    while files:
+        file = files.pop()
+        time.sleep(1)
+    return length(dataset)
+
+PairedImageDataset.__len__ = scan
+"""
+
+
+@pytest.mark.long
+def test_a_scan_that_is_slow_on_one_machine_continues(tmp_path: Path) -> None:
+    machines = _, second = two_copies(tmp_path)
+    for folder in machines:
+        add_to_lab(folder, SLOW_SCAN)
+    (second / "slow").touch()
+    succeed(machines, *TRAIN, "--set", "dist.timeout=4", by_srun=True)
+
+
+def test_a_single_process_of_a_batch_job_ends(tmp_path: Path) -> None:
+    add_to_lab(project(tmp_path), PLACES["import"])
+    machine = Machine(tmp_path, [*VSR, *TEST, "--set", "dist.timeout=0.5"])
+    try:
+        assert machine.end().status == 1
+    finally:
+        machine.kill()
+    assert re.search(r'lab\.py", line \d+ in <module>.*error: dist\.timeout', machine.output, re.DOTALL)

@@ -1,0 +1,22 @@
+"""What torchrun or srun tells a process, and what the process reports to it. This file does not import torch."""
+
+import contextlib
+import json
+import os
+import time
+from pathlib import Path
+
+
+def is_one_of_several() -> bool:
+    """Return whether a launcher has started this process beside others, also within ``alone`` and ``hidden``."""
+    return int(os.environ.get("WORLD_SIZE", "1")) > 1
+
+
+def report_to_launcher(text: str) -> None:
+    """Write the reason of this process's failure to the file in which torchrun looks for the root cause."""
+    path = os.environ.get("TORCHELASTIC_ERROR_FILE")
+    if path is None:
+        return
+    reason = {"message": {"message": text, "extraInfo": {"timestamp": str(int(time.time()))}}}
+    with contextlib.suppress(OSError):  # a full disk must not hide the original error
+        Path(path).write_text(json.dumps(reason), encoding="utf-8")
