@@ -11,6 +11,9 @@ from vsr.data.sample import Item, as_tensor, index_and_draw, to_float
 from vsr.interfaces import EvaluationSet, with_defaults
 from vsr.utils.seeds import derive_seed, seeded
 
+# A set that indexes an array would take (0, 0) for the first channel of its first sample. It refuses this number.
+_LARGE_DRAW = 1_000_003
+
 
 class Wrapper(Dataset[Any]):
     """Has the attributes and the length of another data set."""
@@ -61,18 +64,27 @@ def _is_double(sample: Mapping[str, Any]) -> bool:
     return getattr(sample.get("lq"), "dtype", None) == torch.float64
 
 
+def _first_training_sample(dataset: Any) -> tuple[Any, bool]:
+    """Return a sample of a training set, and whether the set expects (index, draw)."""
+    try:
+        return dataset[0, _LARGE_DRAW], True
+    except Exception:  # the user's code may raise anything for a tuple; a real fault comes again below
+        pass
+    try:
+        return dataset[0], False
+    except TypeError as error:  # it needs the tuple, or has a fault
+        try:
+            return dataset[0, 0], True
+        except TypeError:
+            raise error from None
+
+
 def completed(dataset: Any, *, seed: int, train: bool) -> Any:
     """Return a user's data set with complete samples: itself, or a ``PlainDataset`` of it."""
     if not len(dataset):
         raise ValueError(f"expected samples in {type(dataset).__name__}, got none. Check its paths.")
-    draws = train
     try:
-        try:
-            sample = dataset[(0, 0) if train else 0]
-        except (TypeError, IndexError, KeyError):
-            if not train:
-                raise
-            sample, draws = dataset[0], False
+        sample, draws = _first_training_sample(dataset) if train else (dataset[0], False)
     except (ValueError, OSError):  # a damaged file, which on_bad_sample may skip
         return dataset
     if not isinstance(sample, Mapping) or "lq" not in sample:
