@@ -217,7 +217,7 @@ def test_the_log_has_the_end_of_each_phase_and_counts_later_phases_by_their_size
     with caplog.at_level(logging.INFO):
         train(options_of(tiny, *CLIPS, SCHEDULE, "logger.print_freq=100"))
     assert list(history(tmp_path / "experiments/tiny")) == [3, 6, 8]
-    assert [line.split("left ")[1] for line in caplog.messages if "left " in line] == [
+    assert [line.split("left ")[1] for line in caplog.messages if " pixel " in line] == [
         "1.9 min",  # 111 s
         "30 s",
         "0 s",

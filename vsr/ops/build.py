@@ -17,8 +17,8 @@ import re
 import shlex
 import subprocess
 import time
-from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Callable, Sequence
+from concurrent.futures import FIRST_EXCEPTION, Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -32,6 +32,7 @@ from vsr.ops.toolchain import torch_version as torch_version
 from vsr.utils.parallel_map import processors
 
 OLDEST_TORCH = (2, 10)
+REPORT_SECONDS = 10.0  # between two lines on the progress
 COMPILE_SECONDS = 900  # time limit for one call of a compiler
 _HERE = Path(__file__).resolve()
 SOURCES = next((p for p in (_HERE.parents[1] / "csrc", _HERE.parents[2] / "csrc") if p.is_dir()), _HERE.parents[2])
@@ -229,7 +230,9 @@ def _known(recipe: Recipe, compiler: Compiler) -> tuple[str, ...]:
     return tuple(known)
 
 
-def compile_library(recipe: Recipe, compiler: Compiler, folder: Path, log: Path) -> Path:
+def compile_library(
+    recipe: Recipe, compiler: Compiler, folder: Path, log: Path, report: Callable[[int, int], None] | None = None
+) -> Path:
     """Compile and link a library; return its path, ``folder``/vsr_KIND.so.
 
     vsr_KIND.json is written beside it at the very end, with the library's recipe and SHA-256: a library without this
@@ -237,6 +240,7 @@ def compile_library(recipe: Recipe, compiler: Compiler, folder: Path, log: Path)
 
     Args:
         log: File for every command and the compiler's output, including warnings.
+        report: Called every REPORT_SECONDS with the number of compiled files, and of all.
 
     Raises:
         BuildError: the first error, and the log's path.
@@ -258,8 +262,12 @@ def compile_library(recipe: Recipe, compiler: Compiler, folder: Path, log: Path)
     text = [f"{compiler.version}\nfor torch {recipe.torch.version}\n"]
     try:
         with ThreadPoolExecutor(min(len(commands), processors())) as pool:
-            for output in pool.map(_run, commands, objects):
-                text.append(output)
+            units = [pool.submit(_run, command, target) for command, target in zip(commands, objects, strict=True)]
+            try:
+                _wait_for(units, report)
+                text.extend(unit.result() for unit in units)
+            finally:  # after an error or Ctrl-C, no further file is begun
+                pool.shutdown(cancel_futures=True)
         text.append(_run(link, unfinished))
     except _CompilerError as error:
         unfinished.unlink(missing_ok=True)
@@ -286,6 +294,16 @@ def compile_library(recipe: Recipe, compiler: Compiler, folder: Path, log: Path)
     os.replace(unfinished, library)
     library.with_suffix(".json").write_text(json.dumps(manifest, indent=1) + "\n", encoding="utf-8")
     return library
+
+
+def _wait_for(units: Sequence[Future[str]], report: Callable[[int, int], None] | None) -> None:
+    """Wait until all files are compiled, or one has failed."""
+    while True:
+        done, running = wait(units, REPORT_SECONDS, FIRST_EXCEPTION)
+        if not running or any(unit.exception() for unit in done):
+            return
+        if report:
+            report(len(done), len(units))
 
 
 def _linked(recipe: Recipe, compiler: Compiler) -> tuple[str, ...]:

@@ -29,7 +29,7 @@ from pathlib import Path
 from types import FunctionType
 
 import torch
-from filelock import FileLock, Timeout
+from filelock import BaseFileLock, FileLock, Timeout
 from torch import nn
 from torch.nn.modules.module import _has_any_global_hook
 from torch.utils._python_dispatch import _get_current_dispatch_mode_stack
@@ -38,6 +38,7 @@ from vsr.ops import build
 from vsr.ops.build import BuildError, Compiler, Recipe
 from vsr.processes import dist
 from vsr.utils.files import cache_root
+from vsr.utils.progress import duration_text, note_progress
 
 log = logging.getLogger(__name__)
 
@@ -214,7 +215,7 @@ def _report(device_type: str, state: State, refused: list[str]) -> None:
     elif state.new and refused:
         log.warning("%s. Compiled again: %s", ". ".join(refused), state.library)
     elif state.library:
-        log.info("%s kernels: %s", name, state.library)
+        log.debug("%s kernels: %s", name, state.library)
 
 
 def _obtain(recipe: Recipe, refused: list[str]) -> State:
@@ -369,7 +370,7 @@ def built(root: Path, recipe: Recipe, compiler: Compiler, *, force: bool = False
             lock.acquire(timeout=0)
         except Timeout:
             log.info("waiting for another process that is compiling the %s kernels", recipe.kind)
-            lock.acquire(timeout=WAIT_SECONDS)
+            _wait_for(lock)
     except Timeout:
         raise BuildError(f"waited {WAIT_SECONDS:.0f} s for another process that holds {folder}.lock") from None
     try:
@@ -388,6 +389,21 @@ def built(root: Path, recipe: Recipe, compiler: Compiler, *, force: bool = False
         lock.release()
 
 
+def _wait_for(lock: BaseFileLock) -> None:
+    """Acquire the lock of a process that compiles; raise Timeout after WAIT_SECONDS. Waiting for it is no hang."""
+    began = time.monotonic()
+    while True:
+        left = WAIT_SECONDS - (time.monotonic() - began)
+        try:
+            lock.acquire(timeout=max(0.0, min(left, build.REPORT_SECONDS)))
+            return
+        except Timeout:
+            if left <= build.REPORT_SECONDS:
+                raise
+        note_progress()
+        log.info("still waiting for the process that compiles, after %s", duration_text(time.monotonic() - began))
+
+
 def _failed_since(began: float, failure: Path) -> str:
     """Return why another process failed to compile while this one waited, so that this one need not try the same."""
     try:
@@ -402,11 +418,16 @@ def _compile(recipe: Recipe, compiler: Compiler, folder: Path) -> None:
         # from killed processes; younger ones may belong to a machine whose locks are not visible here
         if time.time() - left.stat().st_mtime > build.COMPILE_SECONDS:
             shutil.rmtree(left, ignore_errors=True)
-    log.info("compiling the %s kernels (once) with %s", recipe.kind, compiler.version)
+    log.info("compiling the %s kernels (once) with %s; this may take a few minutes", recipe.kind, compiler.version)
     start = time.monotonic()
+
+    def report(done: int, total: int) -> None:
+        note_progress()
+        log.info("compiling: %d of %d files done, after %s", done, total, duration_text(time.monotonic() - start))
+
     temporary = Path(tempfile.mkdtemp(prefix=f".{folder.name}-", dir=folder.parent))
     try:
-        build.compile_library(recipe, compiler, temporary, folder.with_name(f"{folder.name}.log"))
+        build.compile_library(recipe, compiler, temporary, folder.with_name(f"{folder.name}.log"), report)
         temporary.chmod(0o755)  # mkdtemp's 0700 would lock out other users of the same cache
         if folder.exists():
             folder.rename(temporary / "old")
@@ -414,4 +435,4 @@ def _compile(recipe: Recipe, compiler: Compiler, folder: Path) -> None:
         shutil.rmtree(folder / "old", ignore_errors=True)
     finally:
         shutil.rmtree(temporary, ignore_errors=True)
-    log.info("compiled the %s kernels in %.1f s: %s", recipe.kind, time.monotonic() - start, folder)
+    log.info("compiled the %s kernels in %.1f s", recipe.kind, time.monotonic() - start)

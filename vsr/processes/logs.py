@@ -7,6 +7,7 @@ import logging.handlers
 import os
 import sys
 import threading
+import time
 from collections import deque
 from collections.abc import Iterator
 from pathlib import Path
@@ -17,6 +18,9 @@ from tqdm import tqdm
 from vsr.processes import dist
 
 log = logging.getLogger(__name__)
+
+_YELLOW, _RED, _NO_COLOUR = "\x1b[33m", "\x1b[31m", "\x1b[0m"
+_shown_at = time.monotonic()
 
 
 class _Stream:
@@ -53,13 +57,35 @@ class _Stream:
 
 
 class _Screen(logging.Handler):
-    """Writes through tqdm, so that log lines do not break progress bars."""
+    """Writes through tqdm, so that log lines do not break progress bars. Marks warnings."""
+
+    def __init__(self, level: int, prefix: str) -> None:
+        super().__init__(level)
+        self._plain = logging.Formatter(f"%(asctime)s {prefix}%(message)s", "%H:%M:%S")
+        self._marked = logging.Formatter(f"%(asctime)s {prefix}warning: %(message)s", "%H:%M:%S")
 
     def emit(self, record: logging.LogRecord) -> None:
+        global _shown_at
+        _shown_at = time.monotonic()
         try:
-            tqdm.write(self.format(record), file=sys.stderr)
+            text = (self._marked if record.levelno == logging.WARNING else self._plain).format(record)
+            # A notebook shows all that goes to stderr in red.
+            stream = sys.stdout if record.levelno < logging.WARNING and "ipykernel" in sys.modules else sys.stderr
+            if record.levelno >= logging.WARNING and _has_colours(stream):
+                text = f"{_YELLOW if record.levelno == logging.WARNING else _RED}{text}{_NO_COLOUR}"
+            tqdm.write(text, file=stream)
         except Exception:  # as in logging's own handlers: a failed log line must not stop the program
             self.handleError(record)
+
+
+def _has_colours(stream: Any) -> bool:
+    is_refused = bool(os.environ.get("NO_COLOR")) or os.environ.get("TERM", "dumb") == "dumb"
+    return not is_refused and stream.isatty()
+
+
+def seconds_of_silence() -> float:
+    """Return how long ago the last log line went to the screen."""
+    return time.monotonic() - _shown_at
 
 
 class _File(logging.handlers.WatchedFileHandler):
@@ -154,9 +180,7 @@ def _add_handlers(logger: logging.Logger, level: int) -> logging.Handler:
     _renew_lock_in_forks()
     logger.setLevel(logging.DEBUG)
     logger.propagate = False
-    screen = _Screen(level if dist.is_main() else logging.ERROR)
-    prefix = "" if dist.is_main() else f"[rank {dist.rank()}] "
-    screen.setFormatter(logging.Formatter(f"%(asctime)s {prefix}%(message)s", "%H:%M:%S"))
+    screen = _Screen(level, "") if dist.is_main() else _Screen(logging.ERROR, f"[rank {dist.rank()}] ")
     logger.addHandler(screen)
     if dist.is_main():
         logger.addHandler(_Early())

@@ -96,7 +96,7 @@ def test_the_line_names_the_largest_offset_and_the_files_hold_all(
     arguments = [*RUN, diverged, "train.total_iter=1", "logger.use_tb_logger=true"]
     assert train_main(["-opt", str(tiny), "--set", *arguments]) == 0
     line = next(text for text in capsys.readouterr().err.splitlines() if "step 1/1" in text)
-    assert "  offset 5000 (pcd_align.cas_dcnpack)  " in line
+    assert "  offset 5000 pixels (deformable layer pcd_align.cas_dcnpack)  " in line
     assert line.count("offset") == 1
     layers = {f"offset/pcd_align.{name}" for name in ("cas_dcnpack", "dcn_pack.l1", "dcn_pack.l2", "dcn_pack.l3")}
     entry = history(tmp_path / "experiments" / "tiny")[1]
@@ -160,4 +160,4 @@ def test_an_offset_that_is_not_a_number_is_the_largest(
     terms = {f"offset/{name}": torch.tensor(value) for name, value in (("a", 9.0), ("b", float("nan")), ("c", 7.0))}
     caplog.set_level("INFO", logger="vsr")
     progress.step(1, terms, rate=0.1, keys=[])
-    assert "offset nan (b)" in caplog.text
+    assert "offset nan pixels (deformable layer b)" in caplog.text

@@ -19,6 +19,7 @@ from vsr.config import LoggerOptions
 from vsr.models.offset_watch import PREFIX as OFFSET
 from vsr.models.terms import Term, readings
 from vsr.processes import dist
+from vsr.reports.tracking.signs_of_life import SignsOfLife
 from vsr.reports.tracking.trackers import Tracker, start_trackers
 from vsr.runs.names import LOG, TENSORBOARD
 from vsr.utils.progress import duration_text
@@ -30,6 +31,8 @@ except ImportError:  # Windows
     resource = None  # type: ignore[assignment]
 
 log = logging.getLogger(__name__)
+
+LARGE_OFFSET = 10.0  # pixels; smaller offsets of a deformable convolution are only in log.jsonl and the curves
 
 
 class TrainLog:
@@ -63,6 +66,7 @@ class TrainLog:
             self._trackers = start_trackers(options, folder, resumed=start > 0)
         shown = dist.is_main() and sys.stderr is not None and sys.stderr.isatty()
         self._bar = tqdm(initial=start, total=total, unit="step", disable=not shown, dynamic_ncols=True)
+        self.signs_of_life = SignsOfLife(start, total, has_bar=shown)
 
     def begin_phase(self, last: int, later: float, terms: Mapping[str, Term], samples: int | None = None) -> None:
         """Begin steps of one size. Their ``last`` one is logged, so that no mean is over two sizes.
@@ -114,11 +118,19 @@ class TrainLog:
             self._counts[name] = self._counts.get(name, 0) + 1  # some terms are missing in some steps
         self._count += 1
         self._bar.update()
+        # The first batch also waits for the workers to start.
+        seconds = time.perf_counter() - self._step_end - (self._data_time if step == self.start + 1 else 0)
         due = step % self.options.print_freq == 0 or step == self._last
         if due:
             self._log(step, rate, keys, groups)
+        if dist.is_main():
+            self.signs_of_life.step(step, seconds, rate=rate, steps_left=self._steps_left(step), is_logged=due)
         self._step_end = time.perf_counter()
         return due
+
+    def _steps_left(self, step: int) -> float:
+        """Return the time after ``step``, in steps of the present size."""
+        return self._last - step + self._later
 
     def _log(self, step: int, rate: float, keys: list[str], groups: Sequence[Mapping[str, Any]]) -> None:
         sums = torch.stack(list(self._sums.values()))
@@ -146,8 +158,7 @@ class TrainLog:
         parts.append(f"{seconds:.3f} s/step (data {data_seconds:.3f})")
         if megabytes is not None:
             parts.append(f"{megabytes:.0f} MB")
-        steps_left = self._last - step + self._later
-        parts.append(f"left {duration_text(steps_left * seconds)}")
+        parts.append(f"left {duration_text(self._steps_left(step) * seconds)}")
         log.info("%s", "  ".join(parts))
         self._warn_of_waiting(data_seconds, seconds)
 
@@ -165,13 +176,17 @@ class TrainLog:
             )
 
     def _format_numbers(self, numbers: Mapping[str, float], read: Mapping[str, Mapping[str, float]]) -> str:
-        """Return the losses with their readings, and the largest offset, for the log line."""
+        """Return the losses with their readings for the log line, and the largest offset if it is remarkable."""
         plain = {name: value for name, value in numbers.items() if "/" not in name}
+        if any(name != "total" and value == plain.get("total") for name, value in plain.items()):  # a single loss
+            del plain["total"]
         parts = [f"{name} {value:.4g}{self._in_brackets(name, read)}" for name, value in plain.items()]
-        offsets = {name: value for name, value in numbers.items() if name.startswith(OFFSET)}
+        offsets = {
+            name: value for name, value in numbers.items() if name.startswith(OFFSET) and not value < LARGE_OFFSET
+        }
         if offsets:
             largest = max(offsets, key=lambda name: (math.isnan(offsets[name]), offsets[name]))  # NaN first
-            parts.append(f"offset {offsets[largest]:.4g} ({largest.removeprefix(OFFSET)})")
+            parts.append(f"offset {offsets[largest]:.4g} pixels (deformable layer {largest.removeprefix(OFFSET)})")
         return "  ".join(parts)
 
     def _in_brackets(self, name: str, read: Mapping[str, Mapping[str, float]]) -> str:
@@ -249,6 +264,7 @@ class TrainLog:
         return dist.is_main() and (self.options.use_tb_logger or bool(self._trackers))
 
     def close(self) -> None:
+        self.signs_of_life.close()
         self._bar.close()
         if self._writer is not None:
             self.guarded("TensorBoard", self._writer.close)
