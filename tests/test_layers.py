@@ -32,6 +32,7 @@ LAYERS = {
     "interfaces": 0,
     "registry": 0,  # imports nothing of vsr; its `suggest` serves every error message
     "runs.names": 0,  # the names of a run's files; it imports nothing of vsr
+    "guesses": 1,
     "utils": 1,
     "_legacy.chunk_methods": 1,  # vsr.inference runs users' old networks with it
     "processes": 2,
@@ -52,6 +53,7 @@ LAYERS = {
     "compat": 8,
     "engine": 8,
     "prepare": 8,
+    "results": 8.5,
     "calls": 9,
     "jobs": 9,
     "recipes": 9,

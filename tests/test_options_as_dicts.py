@@ -49,5 +49,5 @@ def test_mistakes_are_named_by_their_keys():
 
 
 def test_a_python_object_gets_advice():
-    with pytest.raises(OptionError, match=r"options network_g\.type: .* object Conv2d\. Register"):
-        load_options({"base": DEMO, "network_g": {"type": torch.nn.Conv2d}})
+    with pytest.raises(OptionError, match=r"options network_g: .* object Conv2d\. Give the class of the network"):
+        load_options({"base": DEMO, "network_g": torch.nn.Conv2d(3, 3, 1)})

@@ -10,15 +10,16 @@ from vsr._legacy import finder as _finder
 __version__ = "0.3.0.dev0"
 
 if TYPE_CHECKING:
-    from vsr.calls import TestResult as TestResult
-    from vsr.calls import TrainResult as TrainResult
     from vsr.calls import test as test
     from vsr.calls import train as train
     from vsr.config import load_options as load_options
     from vsr.data.build import build_dataset as build_dataset
+    from vsr.engine.validating.callback import Validated as Validated
     from vsr.inference.complexity import complexity as complexity
     from vsr.jobs.run import restore as restore
     from vsr.models.build import build_model as build_model
+    from vsr.results import TestResult as TestResult
+    from vsr.results import TrainResult as TrainResult
     from vsr.weights.load import build_network as build_network
     from vsr.weights.load import list_networks as list_networks
     from vsr.weights.load import load_network as load_network
@@ -30,8 +31,9 @@ _finder.install()
 _LAZY = {
     "train": "vsr.calls",
     "test": "vsr.calls",
-    "TrainResult": "vsr.calls",
-    "TestResult": "vsr.calls",
+    "TrainResult": "vsr.results",
+    "TestResult": "vsr.results",
+    "Validated": "vsr.engine.validating.callback",
     "load_options": "vsr.config",
     "build_network": "vsr.weights.load",
     "build_dataset": "vsr.data.build",
@@ -69,6 +71,7 @@ _SUBPACKAGES = frozenset(
 __all__ = [
     "TestResult",
     "TrainResult",
+    "Validated",
     "__version__",
     "build_dataset",
     "build_model",
@@ -88,7 +91,10 @@ def __getattr__(name: str) -> Any:
         return getattr(importlib.import_module(_LAZY[name]), name)
     if name in _SUBPACKAGES:
         return importlib.import_module(f"vsr.{name}")
-    raise AttributeError(f"module 'vsr' has no attribute '{name}'. Its functions and classes: {', '.join(_LAZY)}")
+    from vsr.guesses import OF_VSR, hint_for
+
+    advice = hint_for(name, OF_VSR) or f" Its functions and classes: {', '.join(_LAZY)}"
+    raise AttributeError(f"module 'vsr' has no attribute '{name}'.{advice}")
 
 
 def __dir__() -> list[str]:

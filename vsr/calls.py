@@ -4,30 +4,36 @@ import atexit
 import contextlib
 import logging
 import re
+import threading
 import time
 from collections.abc import Iterator
-from dataclasses import dataclass, field
 from pathlib import Path
 
 import torch
 
 from vsr.config import Options, load_options
-from vsr.config.from_python import DICT, Overrides, override_texts
+from vsr.config.from_python import DICT, Overrides, budget_overrides, override_texts
 from vsr.config.load import Source
 from vsr.engine import test as testing
 from vsr.engine import train as training
 from vsr.engine.all_stages import RecipeStage, read_stages, train_all_stages
+from vsr.engine.finished import options_of_finished
 from vsr.engine.stages import check_repeated_test
+from vsr.engine.validating.callback import CallbackFunction, check_callback
+from vsr.guesses import OF_TEST, OF_TRAIN, with_hints
 from vsr.processes import dist, logs, slurm
+from vsr.results import TestResult, TrainResult, history_of
 from vsr.runs.checkpoints import step_of
 from vsr.runs.folder import read_log, run_root
 from vsr.runs.names import LOG, MODELS, REPORT
 from vsr.utils.devices import keeping_denormals
 from vsr.utils.precision import keeping_tf32
-from vsr.utils.records import Record
 from vsr.utils.seeds import keeping_random_state
+from vsr.weights.find import Named
 from vsr.weights.of_run import run_weights
 from vsr.weights.tested import names_weights, options_for_weights
+
+__all__ = ["TestResult", "TrainResult", "test", "train"]
 
 log = logging.getLogger(__name__)
 
@@ -36,85 +42,74 @@ _FLAGS = {  # of the commands, which messages name, and their forms in Python
     "--force": "force=True",
     "--all-stages": "all_stages=True",
     "--weights": "weights=...",
+    "--hours": "hours=...",
+    "--fraction": "fraction=...",
+    "--set name=NAME": "name=...",
     "--set": "overrides={KEY: VALUE}",
 }
+# Logging, random numbers and PyTorch's settings belong to the process. A callback may call vsr again.
+_ONE_AT_A_TIME = threading.RLock()
 
 
-@dataclass(frozen=True, kw_only=True)
-class TrainResult:
-    """A finished training run.
-
-    Args:
-        folder: The run folder.
-        weights: The checkpoint that ``vsr.test`` and ``vsr.restore`` take from this folder: the best one by
-            validation, or else the last one.
-        step: The step of these weights; None if it is unknown.
-        metrics: The validation results of these weights, by the name of the set and then of the metric; empty without
-            a validation set. A value that is not finite is None.
-        options: The options of the run, with the overrides.
-    """
-
-    folder: Path
-    weights: Path
-    step: int | None
-    metrics: dict[str, dict[str, float | None]]
-    options: Options = field(repr=False)
-
-
-@dataclass(frozen=True, kw_only=True)
-class TestResult:
-    """A finished test.
-
-    Args:
-        folder: The folder with the restored frames and the tables.
-        weights: The checkpoint that was measured.
-        metrics: The totals, by the name of the set and then of the metric.
-        report: The page with the values and the before/after sliders.
-        records: The key and the metrics of each frame, by the name of the set.
-    """
-
-    __test__ = False  # for pytest, in programs that import this name
-
-    folder: Path
-    weights: Path
-    metrics: dict[str, dict[str, float]]
-    report: Path
-    records: dict[str, list[Record]] = field(repr=False)
-
-
+@with_hints(OF_TRAIN)
 def train(
-    options: Source, overrides: Overrides = (), *, fresh: bool = False, force: bool = False, all_stages: bool = False
+    options: Source,
+    overrides: Overrides = (),
+    *,
+    name: str | None = None,
+    seed: int | None = None,
+    hours: float | None = None,
+    fraction: float | None = None,
+    callback: CallbackFunction | None = None,
+    fresh: bool = False,
+    force: bool = False,
+    all_stages: bool = False,
 ) -> TrainResult:
     """Train a network, as the command ``vsr train`` does. The same call resumes a run that was interrupted.
 
-    Under torchrun, every process makes this call, and gets the same result.
+    Under torchrun, every process makes this call, and gets the same result. Calls in threads wait for each other.
 
     Args:
         options: The path of an option file, the name of a recipe, a dict with the keys of such a file, or the result
             of ``load_options``.
         overrides: Changes of the options: ``{"train.total_iter": 100}``, or ``["train.total_iter=100"]``.
+        name: The name of the run, and of its folder.
+        seed: manual_seed.
+        hours, fraction: Shorten or stretch the recipe to this time, or by this factor.
+        callback: Called with a ``Validated`` after each validation. If it returns True, the run finishes at that step.
+            What it raises reaches the caller, after the state is saved.
         fresh: Start over, and archive the folder of the earlier run.
-        force: Resume although the learning rates, the budget or an earlier stage have changed.
+        force: Resume although the learning rates, the budget or an earlier stage have changed, or a callback has
+            finished the run. Return a finished run although it was trained in another way.
         all_stages: First train the earlier stages that are not finished.
 
     Raises:
-        ValueError, OSError: The options or the data have a mistake, which the message names.
+        ValueError, OSError: The options or the data have a mistake, which the message names. Or a finished run has this
+            name, and was trained in another way.
         KeyboardInterrupt: Ctrl-C has stopped the run. Its state is saved.
         InterruptedError: Another signal, such as SIGTERM, has stopped the run. Its state is saved.
     """
-    began = time.monotonic()
+    if isinstance(options, TrainResult):
+        raise TypeError("options: expected options, got the result of vsr.train. Its options are in `.options`.")
     with _as_a_guest():
-        texts = override_texts(overrides)
+        began = time.monotonic()
+        texts = [*override_texts(overrides), *_overrides_of(name, seed), *budget_overrides(hours, fraction)]
         loaded = load_options(options, texts, kind="train")
+        check_callback(callback, loaded)
         if all_stages:
-            name = str(options) if isinstance(options, str | Path) else DICT
-            stages = read_stages(RecipeStage(name, loaded, source=options), texts)
-            outcome = train_all_stages(stages, fresh=fresh, force=force, began=began)
+            file = str(options) if isinstance(options, str | Path) else DICT
+            stages = read_stages(RecipeStage(file, loaded, source=options), texts)
+            outcome = train_all_stages(stages, fresh=fresh, force=force, began=began, callback=callback)
         else:
-            outcome = training.train(loaded, fresh=fresh, force=force, began=began)
+            outcome = training.train(loaded, fresh=fresh, force=force, began=began, callback=callback)
         if outcome is not training.Outcome.FINISHED:
             raise InterruptedError(f"{run_root(loaded)}: a signal has stopped the run. The same call resumes it")
-        return _result_of_run(loaded)
+        return _result_of_run(options_of_finished(loaded) if force else loaded)
+
+
+def _overrides_of(name: str | None, seed: int | None) -> list[str]:
+    given = {"name": name, "manual_seed": seed}
+    return override_texts({key: value for key, value in given.items() if value is not None})
 
 
 def _result_of_run(options: Options) -> TrainResult:
@@ -124,18 +119,18 @@ def _result_of_run(options: Options) -> TrainResult:
     if dist.is_main():
         weights = run_weights(root / MODELS)
         assert weights is not None, "a finished run has weights"
-        step = step_of(weights)
-        validated = [entry for entry in read_log(root / LOG) if entry["step"] == step and entry.get("val")]
-        metrics = {
-            entry["val"]: {name: value for name, value in entry.items() if name not in ("step", "val", "origin")}
-            for entry in validated
-        }
-        found = str(weights), step, metrics
-    file, step, metrics = dist.broadcast_json(found)
-    return TrainResult(folder=root, weights=Path(file), step=step, metrics=metrics, options=options)
+        found = str(weights), step_of(weights), history_of(read_log(root / LOG))
+    file, step, history = dist.broadcast_json(found)
+    metrics = {
+        entry["val"]: {name: value for name, value in entry.items() if name not in ("step", "val")}
+        for entry in history
+        if entry["step"] == step and entry.get("val")
+    }
+    return TrainResult(folder=root, weights=Path(file), step=step, metrics=metrics, options=options, history=history)
 
 
-def test(options: Source | TrainResult, overrides: Overrides = (), *, weights: str | Path | None = None) -> TestResult:
+@with_hints(OF_TEST)
+def test(options: Source | TrainResult, overrides: Overrides = (), *, weights: Named | None = None) -> TestResult:
     """Measure a network on the test sets of the options, as the command ``vsr test`` does.
 
     Under torchrun, every process makes this call, and gets the same result.
@@ -144,25 +139,27 @@ def test(options: Source | TrainResult, overrides: Overrides = (), *, weights: s
         options: The path of an option file, the name of a recipe, a dict with the keys of such a file, or the result
             of ``load_options``. Or the result of ``train``, to test that run.
         overrides: Changes of the options: ``{"val.save_img": False}``, or ``["val.save_img=false"]``.
-        weights: A checkpoint, a run folder, a published name or an address. None: the weights of the run, if the
-            options have a section ``train``, and else path.pretrain_network_g.
+        weights: A checkpoint, a run folder, the result of ``train``, a published name or an address. None: the weights
+            of the run, if the options have a section ``train``, and else path.pretrain_network_g.
 
     Raises:
         ValueError, OSError: The options, the data or the weights have a mistake, which the message names.
     """
     if isinstance(options, TrainResult):
+        if weights is None and options.folder != run_root(options.options):  # another run has its name now
+            weights = options.weights
         options = options.options
     with _as_a_guest():
         texts = override_texts(overrides)
         if weights is not None:
-            tested = testing.run_test(options_for_weights(options, texts, weights), named=True)
+            tested = testing.run_test(options_for_weights(options, texts, weights), named=True, overrides=texts)
         else:
             loaded = load_options(options, texts, kind="test")
             if isinstance(options, str | Path):
                 check_repeated_test(Path(options), loaded)
             # Loaded options do not show whether an override has named their weights.
             named = names_weights(options, texts) or (None if isinstance(options, Options) else False)
-            tested = testing.run_test(loaded, named=named)
+            tested = testing.run_test(loaded, named=named, overrides=texts)
     sets = tested.sets.values()
     return TestResult(
         folder=tested.folder,
@@ -180,15 +177,25 @@ test.__test__ = False  # type: ignore[attr-defined]  # as for TestResult
 def _as_a_guest() -> Iterator[None]:
     """Train or test in this block, inside another program: show the log, and restore what a run changes."""
     slurm.adopt()
-    had_group = torch.distributed.is_initialized()
-    with logs.shown(), keeping_tf32(), keeping_denormals(), keeping_random_state(), torch.enable_grad():
+    with _ONE_AT_A_TIME, logs.shown(), keeping_tf32(), keeping_denormals(), keeping_random_state(), torch.enable_grad():
+        had_group = torch.distributed.is_initialized()
         try:
             yield
         except Exception as error:
             atexit.unregister(dist.shutdown)  # NCCL would wait in it for processes that wait for this one
             log.debug("traceback of the error", exc_info=error)
-            if flags := [flag for flag in _FLAGS if re.search(rf"{flag}\b", str(error))]:
-                error.add_note("In Python, " + ", and ".join(f"{flag} is {_FLAGS[flag]}" for flag in flags))
+            if note := _note_on_flags(str(error)):
+                error.add_note(note)
             raise
     if torch.distributed.is_initialized() and not had_group:  # it stays for the next call
         atexit.register(dist.shutdown)
+
+
+def _note_on_flags(message: str) -> str:
+    """Return how to write in Python the flags that a message names; '' if it names none."""
+    forms = []
+    for flag, form in _FLAGS.items():
+        message, count = re.subn(rf"{flag}\b", "", message)
+        if count:
+            forms.append(f"{flag} is {form}")
+    return f"In Python, {'; '.join(forms)}" if forms else ""

@@ -56,6 +56,11 @@ def suggest(word: str, known: Iterable[str]) -> str:
     return f"{hint} Known: {', '.join(names) or 'none'}."
 
 
+def is_definition(value: Any) -> bool:
+    """Return whether a value is a class or a function, which a registry can hold."""
+    return inspect.isclass(value) or inspect.isfunction(value)
+
+
 def constructors(entry: Callable[..., Any]) -> list[Callable[..., Any]]:
     """Return a component, followed by the base classes to which it passes further arguments on, as ``**kwargs``."""
     found = [entry]
@@ -143,6 +148,25 @@ class Registry:
         self._entries[name] = entry
         return entry
 
+    def name_of(self, entry: Callable[..., Any]) -> str:
+        """Return the name of a class or function that a program gives as ``type``; register it if it is new.
+
+        Raises:
+            ValueError: Its name is that of another entry.
+        """
+        known = next((name for name, each in self._entries.items() if each is entry), None)
+        if known is not None:
+            return known
+        name = entry.__name__
+        if name in self.table and name not in _YIELDING:
+            raise ValueError(
+                f"expected a {self.kind} with a name of its own, got {entry.__module__}.{name}, and vsr has a {name}, "
+                f"too. Write '{name}' as text to take that of vsr, or give yours another name, as in "
+                f"`class My{name}({name}): pass`."
+            )
+        self.register(entry)
+        return name
+
     def override(self, name: str, entry: Callable[..., Any]) -> None:
         """Register ``entry`` instead of whatever has this name, which then no longer counts as one of ``table``."""
         if name in self.table:
@@ -192,6 +216,20 @@ class Registry:
             raise ValueError(f"unknown {self.kind} '{name}'.{suggest(name, self.names())}")
         return self._entries[name]
 
+    def named(self, option: Option) -> dict[str, Any]:
+        """Return an option as a dict whose ``type`` is a name, also if it was a class or a function.
+
+        Raises:
+            TypeError: The option is no dict.
+        """
+        if not isinstance(option, Mapping) and not hasattr(option, "as_option"):
+            name = option if isinstance(option, str) else getattr(option, "__name__", type(option).__name__)
+            raise TypeError(f'{self.kind}: expected a dict, got {type(option).__name__}. Write {{"type": "{name}"}}.')
+        arguments = dict(option) if isinstance(option, Mapping) else option.as_option()
+        if is_definition(arguments.get("type")):
+            arguments["type"] = self.name_of(arguments["type"])
+        return arguments
+
     def build(self, option: Option, **context: Any) -> Any:
         """Build the component ``option['type']`` with the other keys as arguments.
 
@@ -203,7 +241,7 @@ class Registry:
         Raises:
             ValueError: the type is missing or unknown, or the component has no such argument.
         """
-        arguments = dict(option) if isinstance(option, Mapping) else option.as_option()
+        arguments = self.named(option)
         name = arguments.pop("type", None)
         if not isinstance(name, str):
             raise ValueError(f"{self.kind}: expected a 'type', got {name!r}.{suggest('', self.names())}")

@@ -103,7 +103,7 @@ def test_a_test_that_cannot_run_leaves_the_last_results_in_place(
 ) -> None:
     before = results_before(tiny, tmp_path)
     with pytest.raises((ValueError, OSError), match=text):
-        run_test(load_options(tiny, [mistake.replace("%s", str(tmp_path))]))
+        run_test(load_options(tiny, [mistake.replace("%s", str(tmp_path))]), overrides=[mistake])
     assert [path.name for path in (tmp_path / "results").iterdir()] == ["tiny"]
     assert sorted(path.name for path in (tmp_path / "results" / "tiny").iterdir()) == before
 

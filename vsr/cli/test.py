@@ -49,11 +49,11 @@ def run(given: argparse.Namespace) -> int:
     with launch.reporting() as outcome:
         if given.weights is not None:
             load = functools.partial(options_for_weights, weights=given.weights)
-            test(launch.load(given, load), named=True)
+            test(launch.load(given, load), named=True, overrides=given.overrides)
         elif given.restored is None:
             options = _load(given)
             check_repeated_test(Path(given.opt), options)
-            test(options, named=names_weights(given.opt, given.overrides))
+            test(options, named=names_weights(given.opt, given.overrides), overrides=given.overrides)
         else:
             restored = given.restored.expanduser()
             measure_restored(_named_after(restored, _load_with_any_network(given), given), restored)

@@ -21,7 +21,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--fresh", action="store_true", help="start over; the earlier run's folder is archived")
     parser.add_argument(
         "--force", action="store_true",
-        help="continue even if the learning rates, the budget or an earlier stage have changed",
+        help="continue even if the learning rates, the budget or an earlier stage have changed; take a finished run "
+        "as it is, although it was trained in another way",
     )  # fmt: skip
     budget = parser.add_mutually_exclusive_group()
     budget.add_argument("--fraction", type=float, help="shorten or stretch the recipe by this factor (train.fraction)")
@@ -41,6 +42,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--finish", action="store_true",
         help="for a run with WarmupStableDecayLR: begin the decay of the learning rate now, and then finish the run",
     )  # fmt: skip
+    parser.add_argument("--of-sweep", action="store_true", help=argparse.SUPPRESS)  # see ``train``
     parser.add_argument("--where", action="store_true", help="validate the options, print the run folder and exit")
 
 
@@ -69,15 +71,13 @@ def run(given: argparse.Namespace) -> int:
             stages = read_stages(RecipeStage(given.opt, options), given.overrides, adapt)
             train_all_stages(stages, fresh=given.fresh, force=given.force, began=began)
         else:
-            train(options, fresh=given.fresh, force=given.force, began=began)
+            train(options, fresh=given.fresh, force=given.force, began=began, of_sweep=given.of_sweep)
     return outcome.status
 
 
 def overrides_of_flags(given: argparse.Namespace) -> list[str]:
     """Return the options that the flags stand for. A budget replaces that of the file, of either kind."""
-    overrides = ["train.fit_batch=true"] if given.fit_batch else []
-    if given.fraction is not None:
-        overrides += ["train.hours=null", f"train.fraction={given.fraction!r}"]
-    if given.hours is not None:
-        overrides += ["train.fraction=null", f"train.hours={given.hours!r}"]
-    return overrides
+    from vsr.config.from_python import budget_overrides
+
+    fitting = ["train.fit_batch=true"] if given.fit_batch else []
+    return [*fitting, *budget_overrides(given.hours, given.fraction)]

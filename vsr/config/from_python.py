@@ -8,8 +8,12 @@ from typing import Any
 
 import yaml
 
+from vsr import registry
+from vsr.config.check import table_named
 from vsr.config.dump import TextDumper, to_data
 from vsr.config.reader import MAX_DEPTH, Mark, Node, OptionError, TaggedTuple, parse
+from vsr.config.traits import table_at
+from vsr.registry import is_definition
 
 Overrides = Sequence[str] | Mapping[str, Any]  # ['train.total_iter=100'], or {'train.total_iter': 100}
 
@@ -35,6 +39,15 @@ def override_texts(overrides: Overrides) -> list[str]:
     return [overrides] if isinstance(overrides, str) else list(overrides)
 
 
+def budget_overrides(hours: float | None, fraction: float | None) -> list[str]:
+    """Return the overrides for a budget, which replaces that of the file, of either kind."""
+    if hours is not None and fraction is not None:
+        raise ValueError("hours, fraction: expected one budget, got both. Remove one of them.")
+    if hours is None and fraction is None:
+        return []
+    return override_texts({"train.hours": hours, "train.fraction": fraction})
+
+
 def _texts(overrides: Mapping[str, Any], above: Mark) -> Iterator[str]:
     for key, value in overrides.items():
         mark = above.below(str(key))
@@ -56,6 +69,8 @@ def _plain(value: Any, mark: Mark, depth: int) -> Any:
     """Return a value as the dicts, lists and scalars of YAML; raise OptionError if an option file cannot hold it."""
     if depth > MAX_DEPTH:
         raise OptionError([f"{mark.source}: expected at most {MAX_DEPTH} levels, got more. Does it contain itself?"])
+    if isinstance(value, os.PathLike):  # also the result of ``vsr.train``
+        return os.fspath(value)
     if dataclasses.is_dataclass(value) and not isinstance(value, type):  # a part of loaded options
         value = to_data(value)
     if isinstance(value, Mapping):
@@ -64,18 +79,42 @@ def _plain(value: Any, mark: Mark, depth: int) -> Any:
         return value
     if isinstance(value, list | tuple | range):
         return [_plain(entry, mark.below(index), depth + 1) for index, entry in enumerate(value)]
-    if isinstance(value, os.PathLike):
-        return os.fspath(value)
     if isinstance(value, str) and _WITH_EXPONENT.fullmatch(value) and not mark.path.endswith("name"):
         return float(value)
     if value is None or type(value) in (bool, int, float, str):
         return value
     if not isinstance(value, type) and hasattr(value, "tolist"):  # numbers and arrays of NumPy and PyTorch
         return _plain(value.tolist(), mark, depth + 1)
+    return _name_of(value, mark)
+
+
+def _name_of(value: Any, mark: Mark) -> str:
+    """Return the name of a class or function, and register it if it is new; raise OptionError for any other object."""
+    key = re.sub(r"\[(\d+)\]", r".\1", mark.path)
+    table = _table_of(key.removesuffix(".type"))
+    if is_definition(value):
+        try:
+            if table and key.endswith("type"):
+                return table_named(table).name_of(value)
+        except ValueError as error:
+            raise OptionError([f"{mark}: {error}"]) from error
+        if not table and _is_registered(value):  # the argument of a class, such as the block of a network
+            return str(value.__name__)
+
     name = getattr(value, "__name__", type(value).__name__)
-    raise OptionError(
-        [
-            f"{mark}: expected text, numbers, lists or dicts, which a run can store, got the Python object {name}. "
-            f'Register a class, for example with @NETWORKS.register, and give its name: {{"type": "{name}"}}.'
-        ]
-    )
+    advice = "Give a class its arguments as numbers or text; register a part of it, and give the name of that part"
+    if table:
+        advice = f'Give the class of the {table_named(table).kind} and its arguments: {{"type": {name}, ...}}'
+    expected = "text, numbers, lists or dicts, which a run can store"
+    raise OptionError([f"{mark}: expected {expected}, got the Python object {name}. {advice}."])
+
+
+def _table_of(key: str) -> str | None:
+    if re.fullmatch(r"train\.\w+_opt", key):  # BasicSR's train.pixel_opt and the like, which have no field
+        return "LOSSES"
+    return "MODELS" if key == "model_type" else table_at(key)
+
+
+def _is_registered(entry: Any) -> bool:
+    tables = [table for table in vars(registry).values() if isinstance(table, registry.Registry)]
+    return any(entry.__name__ in table and table.get(entry.__name__) is entry for table in tables)

@@ -66,6 +66,11 @@ class Setting:
         """Whether the value is a number; true and false are none."""
         return type(self.value) in (int, float)
 
+    @property
+    def table(self) -> str | None:
+        """The table of vsr.registry, if this key is a component, or a section with the keys of one."""
+        return self._rest.metadata["registry"] if self._rest else self.declared.table
+
     def children(self) -> list["Setting"]:
         """Return the settings one level below, as far as the value has them."""
         return [self.child(name) for name in self._entries]
@@ -113,10 +118,9 @@ class Setting:
     @functools.cached_property
     def _class(self) -> tuple[str, Callable[..., Any]] | None:
         """The table and the class or function, if this key is a component whose class is known."""
-        table = self.declared.table
+        table = self.table
         value = self.value
         if self._rest:
-            table = self._rest.metadata["registry"]
             value = getattr(value, self._rest.name, value)  # plain data have its keys in the section itself
         name = value.type if isinstance(value, Component) else entries(value).get("type")
         if table is None or not isinstance(name, str):
@@ -174,6 +178,14 @@ def trait_at(key: str, options: Options | Mapping[str, Any] | None = None) -> Tr
     for name in key.split("."):
         setting = setting.child(name)
     return setting.trait
+
+
+def table_at(key: str) -> str | None:
+    """Return the table of vsr.registry from which a key path takes its component, if the schema alone shows it."""
+    setting = top_level({})
+    for name in key.split("."):
+        setting = setting.child(name)
+    return setting.table
 
 
 def out_of_range(options: Options) -> Iterator[tuple[tuple[str, ...], str]]:

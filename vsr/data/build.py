@@ -17,7 +17,8 @@ from vsr.data.plain import completed
 from vsr.interfaces import DataSet, with_defaults
 from vsr.network_spec import flow_inputs_of
 from vsr.processes import dist
-from vsr.registry import DATASETS, NETWORKS, parameters_of
+from vsr.registry import DATASETS, DEGRADATIONS, NETWORKS, Registry, parameters_of
+from vsr.utils.text import amount
 
 log = logging.getLogger(__name__)
 
@@ -89,8 +90,10 @@ def build_dataset(
         compared(dataset, options.fingerprint, key)
     # Log the clips, so that the user can check the split into training and validation.
     names = with_defaults(dataset, DataSet).clip_names
-    clips = f", {len(names)} clips ({', '.join(names[:4])}{' ...' if len(names) > 4 else ''})" if names else ""
-    log.info("datasets.%s: %s%s, %d samples", key, options.dataset.type, clips, len(dataset))
+    clips = (
+        f", {amount(len(names), 'clip')} ({', '.join(names[:4])}{' ...' if len(names) > 4 else ''})" if names else ""
+    )
+    log.info("datasets.%s: %s%s, %s", key, options.dataset.type, clips, amount(len(dataset), "sample"))
     dataset = GreyDataset(dataset) if color == "gray" else dataset
     return ReplacingDataset(dataset, seed=seed) if options.on_bad_sample == "skip" else dataset
 
@@ -125,12 +128,16 @@ def _section_of(option: Mapping[str, Any]) -> DatasetOptions:
     """Split a dict into the options of the loader, the degradations, and the data set with its arguments."""
     own = {field.name for field in dataclasses.fields(DatasetOptions)} - {"dataset"}
     section = {key: value for key, value in option.items() if key in own}
-    section["degradations"] = [_component(stage, "degradations") for stage in option.get("degradations") or ()]
+    section["degradations"] = [
+        _component(stage, DEGRADATIONS, "degradations") for stage in option.get("degradations") or ()
+    ]
     dataset = {key: value for key, value in option.items() if key not in own}
-    return DatasetOptions(dataset=_component(dataset, "type"), **section)
+    return DatasetOptions(dataset=_component(dataset, DATASETS, "type"), **section)
 
 
-def _component(option: Any, where: str) -> Component:
+def _component(option: Any, table: Registry, where: str) -> Component:
+    if isinstance(option, Mapping):
+        option = table.named(option)
     if not isinstance(option, Mapping) or not isinstance(option.get("type"), str):
         raise ValueError(f"{where}: expected a dict with the name of a class as 'type', got {option!r}.")
     return Component(type=option["type"], args={key: value for key, value in option.items() if key != "type"})

@@ -2,6 +2,7 @@
 
 import contextlib
 import gc
+import itertools
 import json
 import logging
 import re
@@ -23,10 +24,12 @@ from vsr.engine.machines.restarts import starts_over
 from vsr.engine.planning.hours_to_steps import Unplanned, plan_hours, stored_budget
 from vsr.engine.planning.plan import check_same_budget
 from vsr.engine.planning.stage_changes import BUDGET_KEYS, described, stage_changes
+from vsr.engine.planning.stage_shapes import check_next_stage
 from vsr.engine.resume import find_state
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.stages import is_finished
 from vsr.engine.train import Outcome, train
+from vsr.engine.validating.callback import CallbackFunction
 from vsr.models.algorithms import deterministic
 from vsr.processes import dist, logs
 from vsr.processes.failures import MachineLeftError
@@ -36,6 +39,7 @@ from vsr.runs.differences import Difference
 from vsr.runs.folder import run_root
 from vsr.runs.identity import Identity, read_identity
 from vsr.runs.names import PREEMPTED, STATES, state_name
+from vsr.utils.devices import describe_device
 from vsr.utils.files import atomic_write
 from vsr.utils.memory import empty_cache
 
@@ -137,7 +141,12 @@ def _with_budget_of(options: Options, last: Options) -> Options:
 
 
 def train_all_stages(
-    stages: Sequence[RecipeStage], *, fresh: bool = False, force: bool = False, began: float | None = None
+    stages: Sequence[RecipeStage],
+    *,
+    fresh: bool = False,
+    force: bool = False,
+    began: float | None = None,
+    callback: CallbackFunction | None = None,
 ) -> Outcome:
     """Train the stages that are not finished, in order. The same call continues after an interruption.
 
@@ -146,7 +155,7 @@ def train_all_stages(
         fresh: Start all of them over; their folders are archived.
         force: The argument of ``train``; it also lets a stage build on a finished stage that was trained in another
             way.
-        began: The argument of ``train``.
+        began, callback: The arguments of ``train``.
 
     Raises:
         ValueError: A finished stage was trained with another budget, other options or other code.
@@ -156,6 +165,8 @@ def train_all_stages(
     last = stages[-1].options
     hours = last.training.hours
     device = dist.init(last.dist.timeout)
+    if len(stages) > 1:  # measuring their speed comes before the line of the first one
+        log.info("--all-stages: %d stages on %s", len(stages), describe_device(device, dist.world_size()))
     _check_stages(stages)
     _open_folders(stages, fresh=starts_over(last.name, fresh=fresh))
 
@@ -165,6 +176,8 @@ def train_all_stages(
         raise SharedError(refusal)
     for stage in stages[:first]:
         log.info("--all-stages: skipping %s; the stage after it has its weights", stage.file)
+    for before, after in itertools.pairwise(stages[first:]):
+        check_next_stage(before.options, after.options)
     if hours is not None:
         _share_hours(stages, first, 3600 * hours, device, began=began, force=force)
 
@@ -173,7 +186,7 @@ def train_all_stages(
         log.info("stage %d of %d: %s", index + 1, len(stages), stage.file)
         earlier = stages[index - 1].options if index else None
         try:
-            outcome = train(stage.options, force=force, earlier_stage=earlier)
+            outcome = train(stage.options, force=force, earlier_stage=earlier, callback=callback)
         except MachineLeftError:
             _mark_as_preempted(last, stage)
             raise

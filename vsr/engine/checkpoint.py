@@ -206,6 +206,8 @@ def _write_identity(folder: RunFolder, step: int) -> None:
     """Renew the run's record. The state holds a copy, so a full disk of logs must not cost the state."""
     try:
         folder.write_identity(step)
+        if folder.identity_at(step) is folder.identity:
+            folder.write_options()
     except OSError as error:
         log.warning("step %d: could not renew the record of the run; the next state tries again. %s", step, error)
 

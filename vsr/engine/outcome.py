@@ -14,8 +14,8 @@ from vsr.engine.validating.validation import Validation
 class Outcome(enum.Enum):
     """How the loop has ended."""
 
-    FINISHED = enum.auto()  # at the last step, or by val.early_stop
-    STOPPED = enum.auto()  # by Ctrl-C or another signal; the same command continues
+    FINISHED = enum.auto()  # at the last step, by val.early_stop, or by a callback
+    STOPPED = enum.auto()  # by Ctrl-C, another signal, or the error of a callback; the same command continues
     RESTART = enum.auto()  # the run is planned again from its newest state: after a roll-back, or for --finish
 
 
@@ -50,7 +50,7 @@ class Ending:
         return None
 
     def _interruption(self) -> Outcome | None:
-        if self.stop.asked():
+        if self.stop.asked() or self.validation.callback.error is not None:
             return Outcome.STOPPED
         if self.faults.has_rolled_back:
             return Outcome.RESTART

@@ -145,7 +145,7 @@ def _load(model: RestorationModel, state: Mapping[str, Any], path: str, weights:
         report = str(error).removeprefix(f"{path}: ").partition(" Set network_g (options)")[0]
         raise ValueError(
             f"{path}: network_g: expected the network that the run was trained with, got another one: {report} Undo "
-            "the change of network_g, or start a run of another name from the weights: "
+            "the change of network_g, start over with --fresh, or start a run of another name from the weights: "
             f"path.pretrain_network_g={weights} path.strict_load_g=false."
         ) from error
 
@@ -193,7 +193,7 @@ def _compare_course(
         named = f" ({', '.join(causes)})" if causes else ""
         raise ValueError(
             f"{path}: expected the learning rates that the run has begun with, but {changed}. Undo the change{named}, "
-            "or continue with the new rates by --force."
+            "or continue with the new rates by --force. For a new experiment, choose another name, or --fresh."
         )
     if changed:
         log.warning("--force: %s", changed)

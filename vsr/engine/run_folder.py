@@ -17,8 +17,9 @@ from vsr.processes import dist, logs
 from vsr.reports.file_names import archived_name
 from vsr.runs import names
 from vsr.runs.budget import Budget
-from vsr.runs.folder import run_root
+from vsr.runs.folder import has_started, run_root
 from vsr.runs.identity import Identity, write_identity
+from vsr.runs.places import write_id
 from vsr.utils.files import atomic_write
 from vsr.utils.locks import UNPROTECTED, LockedError, NoLocksError, lock_file
 from vsr.utils.trash import put_back, remove
@@ -54,6 +55,7 @@ class RunFolder:
         self.identity: Identity | None = None  # of the steps that this process trains; stored in the states
         self.resumed: tuple[int, Identity] | None = None  # the step that it continues from, and the identity up to it
         self.after_new_steps: Callable[[], None] | None = None  # called once, when a later step than that is saved
+        self.unwritten_options: Options | None = None  # they wait until there are weights that they describe
         self._options = options
         self._lock: contextlib.ExitStack | None = None
         if dist.is_main():
@@ -75,6 +77,8 @@ class RunFolder:
         for folder in (self.models, self.states):
             folder.mkdir(parents=True, exist_ok=True)
         self._take_lock()
+        if not has_started(self.root):
+            write_id(self.root)
         for folder in (self.root, self.models, self.states):
             put_back(folder)
             for leftover in folder.glob(".*.tmp"):  # unfinished writes of a killed process
@@ -104,6 +108,12 @@ class RunFolder:
         if self.after_new_steps and identity is self.identity:
             self.after_new_steps()
             self.after_new_steps = None
+
+    def write_options(self) -> None:
+        """Write ``unwritten_options``, if there are any; call on rank 0 alone."""
+        if self.unwritten_options is not None:
+            write_options(self.root, self.unwritten_options)
+            self.unwritten_options = None
 
     def _take_lock(self) -> None:
         self._lock = lock_folder(self.root, "training", "run")
@@ -160,6 +170,7 @@ class ResultsFolder:
                     _archive_locked(self.root, self._lock)
                 self.root.mkdir(parents=True, exist_ok=True)
                 self._lock = lock_folder(self.root, "testing", "test")
+                write_id(self.root)
                 write_options(self.root, options)
         dist.barrier()
 

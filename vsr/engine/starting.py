@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from vsr.config import Options
+from vsr.config.effects import differences
 from vsr.config.sections.datasets import validation_keys
 from vsr.config.signatures import arguments
 from vsr.data.inventory import inventories
@@ -18,7 +19,7 @@ from vsr.engine.guards.unreached import warn_of_unreached
 from vsr.engine.machines.checks import check_data, check_model
 from vsr.engine.planning.plan import Launch, RunPlan, plan_run
 from vsr.engine.resume import find_state, start_from
-from vsr.engine.run_folder import RunFolder, write_options
+from vsr.engine.run_folder import RunFolder
 from vsr.engine.states import set_aside
 from vsr.engine.steps import StepBatches
 from vsr.engine.validating.checks import check_validation
@@ -27,8 +28,10 @@ from vsr.models.restoration import RestorationModel
 from vsr.optim.schedules import open_ended
 from vsr.processes import dist
 from vsr.runs.budget import write_budget
+from vsr.runs.folder import has_started
 from vsr.runs.names import FINISH_REQUEST, PREEMPTED
 from vsr.utils.precision import set_tf32
+from vsr.utils.text import amount
 
 log = logging.getLogger(__name__)
 
@@ -126,10 +129,20 @@ def _record_start(plan: RunPlan, folder: RunFolder) -> None:
     if dist.is_main():
         checkpoint.drop_latest(folder)
         set_aside(folder, plan.start)
-        write_options(folder.root, plan.stated)
+        folder.unwritten_options = plan.stated
+        if not _changes_the_training(plan, folder):
+            folder.write_options()
         write_budget(folder.root, plan.budget)
         folder.write_identity()
         (folder.root / PREEMPTED).unlink(missing_ok=True)
+
+
+def _changes_the_training(plan: RunPlan, folder: RunFolder) -> bool:
+    """Return whether the stored weights were trained with other options than the next steps will be."""
+    if folder.resumed is None or not 0 < plan.start < plan.last_step or not has_started(folder.root):
+        return False
+    _, before = folder.resumed
+    return bool(differences(before.options, plan.stated, ["rates", "result", "seed"]))
 
 
 def _describe(run: StartedRun, folder: RunFolder) -> None:
@@ -156,15 +169,19 @@ def _describe(run: StartedRun, folder: RunFolder) -> None:
 def _describe_data(data: StepBatches, last_step: int) -> None:
     phase, _ = data.left[0]
     section = phase.section
+    samples = amount(len(data.dataset), "sample")
+    if section.dataset_enlarge_ratio != 1:
+        samples += f" x {section.dataset_enlarge_ratio}"
     batch = f"batch {section.batch_size_per_gpu}"
+    if dist.world_size() > 1:
+        batch = f"{dist.world_size()} processes x {batch}"
     accumulate = phase.batches / dist.world_size()
     if accumulate > 1:
         batch += f" x {accumulate:.4g} (accumulate)"
+    if phase.samples != section.batch_size_per_gpu:
+        batch += f" = {phase.samples} samples per step"
     epochs = data.draw_after(last_step) / (len(data.dataset) * section.dataset_enlarge_ratio)
-    log.info(
-        "data: %d samples x %d; %d processes x %s = %d samples per step; %.1f epochs in %d steps",
-        len(data.dataset), section.dataset_enlarge_ratio, dist.world_size(), batch, phase.samples, epochs, last_step,
-    )  # fmt: skip
+    log.info("data: %s; %s; %.1f epochs in %d steps", samples, batch, epochs, last_step)
 
 
 def _how_to_continue(plan: RunPlan, folder: RunFolder) -> str:

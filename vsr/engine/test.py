@@ -48,11 +48,11 @@ from vsr.runs.identity import write_identity
 from vsr.runs.names import BEST_WEIGHTS, PICTURES, REPORT, TEST_LOG, TOTALS, values_name
 from vsr.runs.origin import weights_digest
 from vsr.runs.probe import CodeEdits
-from vsr.utils.devices import device_name
+from vsr.utils.devices import describe_device, device_name
 from vsr.utils.records import Record
 from vsr.weights.find import find_checkpoint
 from vsr.weights.published import TABLE
-from vsr.weights.tested import advice_on_runs
+from vsr.weights.tested import advice_on_runs, with_trained_network
 
 log = logging.getLogger(__name__)
 
@@ -89,7 +89,7 @@ class Tested:
     sets: Mapping[str, Results]
 
 
-def test(options: Options, *, named: bool | None = None) -> dict[str, list[Record]]:
+def test(options: Options, *, named: bool | None = None, overrides: Sequence[str] = ()) -> dict[str, list[Record]]:
     """Test on every section of ``datasets`` except ``train``; option files for training work as well.
 
     An option file with a section ``train`` tests its run, if that has weights: see ``vsr.weights.of_run``. Other files
@@ -98,19 +98,21 @@ def test(options: Options, *, named: bool | None = None) -> dict[str, list[Recor
     Args:
         options: A checked option file.
         named: Whether to test path.pretrain_network_g even if there is a run; None: unless the run started from it.
+        overrides: Those that the options were loaded with. They change the network of a run on purpose.
 
     Returns:
         The records of each set, by the key of its section.
     """
-    return _records(run_test(options, named=named).sets)
+    return _records(run_test(options, named=named, overrides=overrides).sets)
 
 
 @hangs.watching()
-def run_test(options: Options, *, named: bool | None = None) -> Tested:
+def run_test(options: Options, *, named: bool | None = None, overrides: Sequence[str] = ()) -> Tested:
     """Do what ``test`` describes, and return all results."""
     options = without_missing_sets(options)
     keys = _test_keys(options)
     device = dist.init(options.dist.timeout)
+    log.info("testing on %s", describe_device(device, dist.world_size()))
     check_start(options, "test")
     try:
         options = for_test(options, named=named)
@@ -119,6 +121,7 @@ def run_test(options: Options, *, named: bool | None = None) -> Tested:
         if advice := advice_on_runs(options):
             raise FileNotFoundError(f"{str(error).rstrip('.')}.{advice}") from error
         raise
+    options = with_trained_network(options, weights, overrides)
     with contextlib.closing(ResultsFolder(options)) as folder:
         model = build_model(options, device, train=False)
         model.load_pretrained(str(weights))
@@ -293,7 +296,7 @@ def _compare_with_published(model: RestorationModel, part: Evaluator, results: R
 def _write_set(model: RestorationModel, part: Evaluator, results: Results, subject: Subject, root: Path) -> Results:
     """Write the values of a set's frames; return its results with pictures and origin, for the report."""
     if part.fingerprint:  # users' own sets may name no files
-        log.info("data of %s: %s", results.name, part.fingerprint)
+        log.debug("data of %s: %s", results.name, part.fingerprint)
     write_table(root / values_name(results.name), results, part.fingerprint)
     examples = [] if model.validates_itself else examples_of(part, model, results, pictures_of(part, root))
     origin = part.origin(model, subject.digest)

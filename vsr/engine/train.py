@@ -10,6 +10,7 @@ from vsr.config.dialects.forks import warn_of_left_out
 from vsr.config.missing_sets import without_missing_sets
 from vsr.data.loading.bad_samples import BadSamples
 from vsr.engine import checkpoint
+from vsr.engine.finished import as_finished
 from vsr.engine.guards.diverged import FaultWatch
 from vsr.engine.guards.memory import memory_advice
 from vsr.engine.guards.stopping import StopRequest
@@ -24,6 +25,7 @@ from vsr.engine.probing.recording import RunRecorder
 from vsr.engine.rescue import EmergencyCheckpoint
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.starting import StartedRun, start_run
+from vsr.engine.validating.callback import Callback, CallbackFunction
 from vsr.engine.validating.from_weights import validate_from_weights
 from vsr.engine.validating.validation import Validation
 from vsr.models.algorithms import deterministic
@@ -31,6 +33,7 @@ from vsr.processes import dist, hangs, logs
 from vsr.reports.ema_lag import warn_of_lagging_average
 from vsr.reports.tracking.log import TrainLog
 from vsr.runs.names import BAD_SAMPLES, TRAIN_LOG
+from vsr.utils.devices import describe_device
 
 __all__ = ["Outcome", "train"]
 
@@ -45,15 +48,20 @@ def train(
     force: bool = False,
     began: float | None = None,
     earlier_stage: Options | None = None,
+    callback: CallbackFunction | None = None,
+    of_sweep: bool = False,
 ) -> Outcome:
     """Train with these options; if a run of that name was interrupted, continue it.
 
     Args:
         options: A checked option file with a ``train`` section.
         fresh: Start over; the earlier run's folder is archived.
-        force: Continue the run although its learning rates or its budget have changed.
+        force: Continue the run although its learning rates or its budget have changed. Take a finished run as it
+            is, although it was trained in another way.
         began: ``time.monotonic()`` from which train.hours count; None: now.
         earlier_stage: The options of the stage in path.pretrain_network_g, if they differ from those in its file.
+        callback: Called after each validation, see ``vsr.train``.
+        of_sweep: A sweep has found, by its own rules, that a finished run of this name is the one that it asks for.
 
     Returns:
         FINISHED, or STOPPED after a signal.
@@ -67,25 +75,30 @@ def train(
     options = without_missing_sets(options)
     is_deterministic = options.training.deterministic  # options without that section fail before a folder is made
     began = began or time.monotonic()
-    launch = Launch(device=dist.init(options.dist.timeout), force=force, began=began, earlier_stage=earlier_stage)
+    device = dist.init(options.dist.timeout)
+    log.info("training on %s", describe_device(device, dist.world_size()))
+    launch = Launch(
+        device=device, force=force, began=began, earlier_stage=earlier_stage, callback=callback, of_sweep=of_sweep
+    )
     check_start(options, "train")
     fresh = starts_over(options.name, fresh=fresh)
     with closing(RunFolder(options, fresh=fresh)) as folder, deterministic(is_deterministic):
         logs.to_file(folder.root / TRAIN_LOG)
         log.info("run folder: %s", folder.root)
         check_run_folder(folder, fresh=fresh)
+        options = as_finished(options, launch)
         warn_of_left_out(options)
         if validate_from_weights(options, folder, launch.device):
             return Outcome.FINISHED
         while True:
             recorder = RunRecorder(options, folder)
-            outcome = _train(start_run(options, folder, launch), folder, recorder)
+            outcome = _train(start_run(options, folder, launch), folder, recorder, launch)
             if outcome is not Outcome.RESTART:
                 return outcome
             gc.collect()  # free the model before the next one is built
 
 
-def _train(run: StartedRun, folder: RunFolder, recorder: RunRecorder) -> Outcome:
+def _train(run: StartedRun, folder: RunFolder, recorder: RunRecorder, launch: Launch) -> Outcome:
     """Take steps until something ends the loop: train, log, check, save, validate. Return how it has ended."""
     plan, model, data = run.plan, run.model, run.data
     options = plan.options
@@ -99,9 +112,10 @@ def _train(run: StartedRun, folder: RunFolder, recorder: RunRecorder) -> Outcome
         EmergencyCheckpoint(checkpoint.Saver(folder, model, plan.stated), step, data.draw_after) as checkpoints,
     ):
         faults = FaultWatch(model, folder, data.read_again)
-        validation = Validation(options, model, run.val_sets, folder, progress, stop)
+        validation = Validation(options, model, run.val_sets, folder, progress, stop, Callback(launch.callback))
         ending = Ending(plan, stop, FinishRequest(options, folder.root), validation, faults, checkpoints)
-        validation.catch_up(step)
+        progress.signs_of_life.watch()
+        validation.catch_up(step, force=launch.force)
         if faults.needs_state(step):
             checkpoints.save(step, last=False)
 
@@ -128,6 +142,7 @@ def _train(run: StartedRun, folder: RunFolder, recorder: RunRecorder) -> Outcome
                 validation.with_state(step)
 
         steps.close()  # the workers free their memory
+        validation.callback.raise_error()  # now that the state is saved
         if outcome is Outcome.STOPPED:
             stop.leave(folder.root, step)
         if outcome is Outcome.FINISHED:
@@ -142,6 +157,7 @@ def _finish(run: StartedRun, folder: RunFolder, step: int) -> None:
     """Name the last weights of a run that has ended with ``step``, and log its end."""
     options = run.plan.options
     if dist.is_main():
+        folder.write_options()
         checkpoint.name_latest(folder, step)
         drop_open_request(folder.root)
     if not run.val_sets or options.val.weights == "raw":  # otherwise validation has warned

@@ -3,10 +3,11 @@
 import dataclasses
 import functools
 import logging
+import os
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
-from typing import Any, overload
+from typing import Any, cast, overload
 
 import torch
 from torch import Tensor
@@ -40,7 +41,7 @@ from vsr.weights.load import load_network
 log = logging.getLogger(__name__)
 
 OF_PREDICTION = ("frames_ahead", "frame_interval")  # the keywords of ``restore`` for a network that predicts
-NetworkOrName = AnyNetwork | str | Path
+NetworkOrName = AnyNetwork | str | os.PathLike[str]
 
 
 @overload
@@ -76,7 +77,8 @@ def restore(
     ``frames_ahead`` and ``frame_interval`` replace those of its training.
 
     Args:
-        network: The network, any function with the same signature, or weights as for `vsr restore --weights`.
+        network: The network, any function with the same signature, the result of ``vsr.train``, or weights as for
+            `vsr restore --weights`.
         frames: A tensor (t, 3, h, w) or an iterable of (3, h, w): RGB, floating point in [0, 1] or uint8. Or numpy
             arrays: (t, h, w, 3), an image (h, w, 3), or an iterable of images. Or a file, a folder or a pattern.
         output: The destination, if the source is a file; see ``restore_files``.
@@ -139,13 +141,13 @@ def restore(
     if not isinstance(then, list | tuple):
         then = [then]
     if loaded is not network:
-        more["weights"] = network
+        more["weights"] = network if isinstance(network, str) else Path(cast(Path, network))
     job = RestoreJob.of(loaded, settings, then=[_load_if_name(further, device) for further in then], **more)
     return run_job(job, Inputs([frames], output))
 
 
 def _load_if_name(network: NetworkOrName, device: torch.device | str | None) -> AnyNetwork:
-    if isinstance(network, str | Path):
+    if isinstance(network, str | os.PathLike):
         return load_network(find_weights(network), device=choose_device(device))
     return network
 

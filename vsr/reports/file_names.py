@@ -7,6 +7,7 @@ import re
 from pathlib import Path
 
 from vsr.config.rules import MAX_NAME
+from vsr.runs.names import ARCHIVED
 from vsr.runs.origin import digest_of
 
 
@@ -19,12 +20,12 @@ def frame_file(root: Path, suffix: str | None, key: str) -> Path:
 
 def is_archived(folder: Path) -> bool:
     """Return whether a folder has a name from ``archived_name``, which BasicSR gives too."""
-    return re.search(r"_archived_\d{8}_\d{6}(_\d+)?$", folder.absolute().name) is not None
+    return re.search(ARCHIVED + r"\d{8}_\d{6}(_\d+)?$", folder.absolute().name) is not None
 
 
 def archived_name(path: Path, *, suffix: str = "") -> Path:
     """Return an unused path ``<name>_archived_<time>``, which ends in ``suffix`` as ``path`` does."""
     stem = os.fsencode(path.name.removesuffix(suffix))[:MAX_NAME].decode(errors="ignore")
-    stem += f"_archived_{datetime.datetime.now():%Y%m%d_%H%M%S}"
+    stem += f"{ARCHIVED}{datetime.datetime.now():%Y%m%d_%H%M%S}"
     names = (f"{stem}{f'_{count}' if count > 1 else ''}{suffix}" for count in itertools.count(1))
     return next(path.with_name(name) for name in names if not path.with_name(name).exists())

@@ -155,7 +155,7 @@ def read_identity(root: Path, *, level: int = logging.DEBUG) -> Identity:
     stored = Identity.from_json(read_json(root / names.IDENTITY, dict)) or Identity(options=latest)
     options = latest or stored.options
     if stored.options and latest:  # BasicSR's states hold none
-        options = _as_trained(stored.options, latest, "", latest)
+        options = as_trained(stored.options, latest)
     if is_test(root):
         return _with_measurement(replace(stored, options=options), root)
     status = status_of(root)
@@ -184,13 +184,14 @@ def write_measuring(folder: Path, probe: Probe) -> None:
         json.dump(probe.to_json(), file)
 
 
+def as_trained(trained: Mapping[str, Any], latest: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the ``latest`` options, but with the options of training as they were when the run was ``trained``."""
+    return _as_trained(trained, latest, "", latest)
+
+
 def _as_trained(
     trained: Mapping[str, Any], latest: Mapping[str, Any], prefix: str, options: Mapping[str, Any]
 ) -> dict[str, Any]:
-    """Return a section of options.yml, with the options of training as they were at the newest state.
-
-    A finished run that is started with other options rewrites that file and may validate again, but trains no step.
-    """
     section = {}
     for name in {**latest, **trained}:
         old = trained.get(name)

@@ -6,6 +6,8 @@ from pathlib import Path
 OPTIONS = "options.yml"  # all options, as the run was last started
 PICTURES = "visualization"  # restored frames, by set
 LOCK = ".lock"
+FOLDER_ID = ".id"  # by which a result in Python finds its folder again
+ARCHIVED = "_archived_"  # with a time, at the end of the name of a folder whose place a new one has taken
 
 # In a run folder.
 IDENTITY = "identity.json"

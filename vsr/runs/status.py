@@ -23,7 +23,8 @@ class Status:
             neither.
         last_step: The step with which the run finishes, unless val.early_stop ends it; None: unknown.
         awaits_validation: The run has a validation set, and has not validated ``step``.
-        stopped_early: val.early_stop has ended it at ``step``.
+        stopped_early: val.early_stop or a callback has ended it at ``step``.
+        stopped_by_callback: It was a callback.
         diverged: Whether the run has ended because its values were no longer finite.
     """
 
@@ -31,6 +32,7 @@ class Status:
     last_step: int | None
     awaits_validation: bool
     stopped_early: bool
+    stopped_by_callback: bool = False
     diverged: bool = False
 
     @property
@@ -74,11 +76,13 @@ def status_of(root: Path, options: Options | None = None, *, last_step: int | No
     sets = asked.get("datasets") or {}
     has_sets = any(key != "train" and not (section or {}).get("test_only") for key, section in sets.items())
     is_validated = validated is not None and validated >= (step or 0)
+    stopped_early = step is not None and validation.stopped_at == step
     return Status(
         step=step,
         last_step=last_step or _last_step(root, started or asked, step),
         awaits_validation=has_sets and not is_validated,
-        stopped_early=step is not None and validation.stopped_at == step,
+        stopped_early=stopped_early,
+        stopped_by_callback=stopped_early and validation.by_callback,
         diverged=(root / names.DIVERGED).exists(),
     )
 

@@ -53,7 +53,8 @@ class ValidationState:
         revisions: How often the files of each set have changed.
         history: Step and value of each validation, of the metric that selects the best weights; None: not finite.
         history_of: Set, name and definition of that metric.
-        stopped_at: The step at which val.early_stop has finished the run.
+        stopped_at: The step at which val.early_stop or a callback has finished the run.
+        by_callback: Whether it was a callback.
         start: The value of the weights that a fine-tuning started from.
     """
 
@@ -68,6 +69,7 @@ class ValidationState:
     history: list[tuple[int, float | None]] = field(default_factory=list)
     history_of: list[str | None] | None = None
     stopped_at: int | None = None
+    by_callback: bool = False
     start: StartValue | None = None
 
     def to_json(self) -> dict[str, Any]:
@@ -77,6 +79,8 @@ class ValidationState:
         content["course_of"] = content.pop("history_of")
         if not self.uncounted:
             del content["uncounted"]
+        if not self.by_callback:
+            del content["by_callback"]
         return {key: value for key, value in content.items() if value is not None}
 
     @classmethod
@@ -95,6 +99,7 @@ class ValidationState:
             revisions=_typed(content.get("revisions", {}), dict),
             history_of=content.get("course_of"),
             stopped_at=content.get("stopped_at"),
+            by_callback=content.get("by_callback") is True,
         )
         if "step" in content:
             state.step = _typed(content["step"], int)

@@ -73,3 +73,13 @@ def device_name(device: torch.device) -> str:
     if device.type == "xpu":
         return torch.xpu.get_device_name(device)
     return {"mps": "Apple GPU", "cpu": "CPU"}.get(device.type, device.type)
+
+
+def describe_device(device: torch.device, processes: int = 1) -> str:
+    """Return a device for the first line of a log: 'the CPU with 2 threads'."""
+    several = f", in {processes} processes" if processes > 1 else ""
+    if device.type != "cpu":
+        return f"{device_name(device)} ({device}){several}"
+    threads = torch.get_num_threads()
+    no_gpu = "; PyTorch finds no GPU" if available_kinds() == ["cpu"] else ""
+    return f"the CPU with {threads} thread{'s' * (threads != 1)}{several}{no_gpu}"

@@ -7,6 +7,7 @@ import os
 import re
 from pathlib import Path
 
+from vsr.config.schema import PathOptions
 from vsr.runs.names import MODELS
 from vsr.utils.files import cache_root, sha256
 from vsr.utils.hub import fetch_from_hub
@@ -16,12 +17,14 @@ from vsr.weights.zoo import FOLDER, Report, advice, fetch, fetch_url, invisible
 
 log = logging.getLogger(__name__)
 
+Named = str | os.PathLike[str]  # also the result of ``vsr.train``
+
 SUFFIXES = (".pth", ".pt", ".safetensors", ".ckpt")
 _NEAREST = 5
 _ADDRESS = re.compile(r"(https?|hf):[/\\]+(.*)", re.DOTALL)  # a Path has made one slash of the two
 
 
-def find_weights(named: str | Path, *, report: Report | None = None) -> Path:
+def find_weights(named: Named, *, report: Report | None = None) -> Path:
     """Return the checkpoint that ``named`` refers to.
 
     Args:
@@ -40,12 +43,12 @@ def find_weights(named: str | Path, *, report: Report | None = None) -> Path:
     if os.path.isfile(path):
         return path
     raise FileNotFoundError(
-        f"{named}: expected a checkpoint, a run folder or a published name, found nothing there. "
+        f"{os.fspath(named)}: expected a checkpoint, a run folder or a published name, found nothing there. "
         f"{not_found(path, '`vsr weights list` lists all published ones.')}"
     )
 
 
-def find_checkpoint(named: str | Path) -> Path:
+def find_checkpoint(named: Named) -> Path:
     """Return ``local_path``; raise FileNotFoundError, with the likely reason, if nothing is there."""
     path = local_path(named)
     if not os.path.exists(path):
@@ -53,13 +56,18 @@ def find_checkpoint(named: str | Path) -> Path:
     return path
 
 
-def local_path(named: str | Path, *, report: Report | None = None) -> Path:
+def local_path(named: Named, *, report: Report | None = None) -> Path:
     """Download a published name, a URL or hf://owner/repo/file once, and return its file; return any other path.
 
     An existing file comes first; for a run folder or a published folder, its weights are returned.
     See ``find_weights`` for the errors.
     """
-    name = str(named) if os.path.exists(named) else os.path.expanduser(named)
+    if not isinstance(named, str | os.PathLike):
+        raise TypeError(
+            "weights: expected a checkpoint, a run folder, a published name or the result of vsr.train, got "
+            f"{type(named).__name__}. Save a network first: torch.save(network.state_dict(), 'mine.pth')."
+        )
+    name = os.fspath(named) if os.path.exists(named) else os.path.expanduser(named)
     if os.path.isdir(name):
         with contextlib.suppress(FileNotFoundError, ValueError):  # the caller reports it
             return _in_folder(Path(name))
@@ -84,9 +92,18 @@ def not_found(path: Path, otherwise: str = "Check the path.") -> str:
     """Return the likely reason why there is no checkpoint at ``path``, and what to do."""
     if os.path.islink(path):
         return f"It is a link to {os.readlink(path)}, which does not exist."
+    if runs := _similar_runs(path):
+        return f"Run folders with a similar name: {', '.join(runs)}."
     near = difflib.get_close_matches(str(path).lower(), TABLE, n=_NEAREST, cutoff=0.5)
     similar = f"Published weights with a similar name: {', '.join(near)}. " if near else ""
     return invisible(str(path)).strip() or advice(path) or similar + otherwise
+
+
+def _similar_runs(path: Path) -> list[str]:
+    """Return the runs that a mistyped path may mean: beside it, or by their name alone in the default place."""
+    folders = dict.fromkeys([path.parent, Path(PathOptions().experiments_root)])
+    runs = {run.parent.name: str(run.parent) for folder in folders for run in folder.glob(f"*/{MODELS}")}
+    return [runs[name] for name in difflib.get_close_matches(path.name, runs, cutoff=0.7)]
 
 
 def _in_folder(folder: Path) -> Path:

@@ -21,7 +21,7 @@ from vsr.weights import fmanet_weights
 from vsr.weights.channel_order import expects_bgr
 from vsr.weights.detect import deduce
 from vsr.weights.files import holds, read_file, write_file
-from vsr.weights.find import find_checkpoint, is_download, local_path
+from vsr.weights.find import Named, find_checkpoint, is_download, local_path
 from vsr.weights.grey import folded_to_grey
 from vsr.weights.hub import refuse_imports
 from vsr.weights.input_kind import state_size_multiple, state_temporal
@@ -30,6 +30,7 @@ from vsr.weights.layouts import as_mapping, describe_state, find_discriminator, 
 from vsr.weights.mismatch import compare, random_share
 from vsr.weights.network_probe import warn_of_edited_network
 from vsr.weights.of_run import warn_of_starting_weights
+from vsr.weights.trained_network import warn_of_other_network
 from vsr.weights.trained_with import PARTS_FROM, TrainedWith, stored_with, trained_with
 
 log = logging.getLogger(__name__)
@@ -56,7 +57,7 @@ def build_network(option: Option) -> nn.Module:
     It consists of PyTorch's own layers. For the speed of ``vsr.restore`` in a loop of your own, call
     ``vsr.ops.accelerate`` on it.
     """
-    arguments = _with_downloads(option if isinstance(option, Mapping) else option.as_option())
+    arguments = _with_downloads(NETWORKS.named(option))
     network: Any = NETWORKS.build(arguments)
     if not isinstance(network, nn.Module):
         raise ValueError(f"{type(network).__name__}: expected a network, a torch.nn.Module, got none. Inherit from it.")
@@ -74,7 +75,7 @@ def _with_downloads(option: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def load_network(
-    path: str | Path,
+    path: Named,
     options: Options | Mapping[str, Any] | str | Path | None = None,
     device: str | torch.device = "cpu",
     *,
@@ -91,7 +92,8 @@ def load_network(
         path: A .pth or .safetensors file from vsr, BasicSR, NAFNet, KAIR, OpenMMLab (mmagic), Lightning, or from early
             versions of ESRGAN, EDSR, RCAN and EDVR. Other data in the file are ignored, as in a training state.
             FMA-Net writes two files, model_D_best.pt and model_R_best.pt: name the second, or the folder with both.
-            A published name, a URL or hf://owner/repo/file is downloaded once.
+            A published name, a URL or hf://owner/repo/file is downloaded once. A run folder or the result of
+            ``vsr.train`` stands for its weights.
         options: The network's ``{"type": ..., **arguments}``, or an option file or its path. None: the options.yml
             beside the checkpoint or in its run folder; without one, the network is detected from the tensors, and
             assumptions are logged.
@@ -112,6 +114,7 @@ def load_network(
     network = build_network(option)
     fill(network, weights, source=str(path), fold_rgb=True)
     if isinstance(options, Options):
+        warn_of_other_network(path, options)
         warn_of_edited_network(path, options, build_network)
     if option["type"] not in NETWORKS.table:
         state_size_multiple(network, option)

@@ -118,10 +118,12 @@ def device_of(basis: Basis) -> torch.device:
     return torch.device("cpu") if basis.device == "cpu" else choose_device(None)
 
 
-def network_agrees(root: Path, trained: Identity, options: Options, build: Build) -> bool | None:
+def network_agrees(
+    root: Path, trained: Identity, options: Options, build: Build, *, always: bool = False
+) -> bool | None:
     """Return whether network_g gives the outputs that the run in a folder has stored; None: that cannot be checked.
 
-    Nothing is computed unless the user's files or vsr have changed.
+    Nothing is computed unless the user's files or vsr have changed, or ``always`` is set.
     """
     checks = read_checks(root)
     versions = [trained] if checks.overruled else [trained, *checks.accepted]  # a sweep may have probed it later
@@ -129,9 +131,8 @@ def network_agrees(root: Path, trained: Identity, options: Options, build: Build
     probe = next((each for each in probes if NETWORK in each.readings), None)
     if probe is None:
         return None
-    if (probe.basis.code, probe.basis.vsr) == (digest_of(present_code(options)), vsr_digest()) and has_all_files(
-        options
-    ):
+    has_same_text = (probe.basis.code, probe.basis.vsr) == (digest_of(present_code(options)), vsr_digest())
+    if has_same_text and has_all_files(options) and not always:
         return True
 
     # The run's own arguments first: a test may set others on purpose. But the class may have been renamed since.

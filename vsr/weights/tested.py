@@ -1,31 +1,40 @@
-"""``vsr test --weights``: let any option file measure any weights, and name the runs that it could measure."""
+"""Let any option file measure any weights in their own network, and name the runs that it could measure."""
 
 import contextlib
+import inspect
 import logging
 import os
 import re
 import shlex
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
+from vsr import registry
 from vsr.config import OptionError, Options, load_options
 from vsr.config.dump import to_data
 from vsr.config.load import Source
 from vsr.interfaces import spec_of
 from vsr.processes import logs
-from vsr.runs.folder import is_test, newest_weights, read_options, run_root
+from vsr.runs.folder import is_of_run, is_test, newest_weights, read_options, root_of, run_root
+from vsr.runs.identity import as_trained, read_identity
 from vsr.runs.names import MEASURED, MODELS, OPTIONS
+from vsr.runs.origin import listed
 from vsr.runs.status import status_of
 from vsr.utils.meta import on_meta
-from vsr.weights.find import find_weights
+from vsr.utils.text import and_more
+from vsr.weights.find import Named, find_weights
 from vsr.weights.hub import refuse_imports
 from vsr.weights.load import build_network, find_option, load_network
+from vsr.weights.trained_network import changes_since_run, described, is_within, warn_of_other_network
 
 log = logging.getLogger(__name__)
 
 # A run's options that say what its weights compute. Data sets, metrics and tiles stay those of the test.
 OF_THE_RUN = ("model_type", "basicsr", "extra", "color", "arrays")
+_OF_THE_RESULT = ("network_g", "scale", "prediction", *OF_THE_RUN)
+_FOR_ANY_IMAGE_NETWORK = {"ImageModel", "VideoModel", "StereoModel"}
+_RESTORING = ("restore", "restored", "arranged", "prepare", "extra_inputs_of")  # methods of a model class
 MOST_NAMED_RUNS = 3
 _NAMES_WEIGHTS = re.compile(r"pretrain_(network|model)_g\s*[=:]", re.IGNORECASE)
 _OF_NETWORK = re.compile(r"\s*network_g\s*[.:=]")
@@ -37,7 +46,7 @@ def names_weights(source: Source, overrides: Sequence[str]) -> bool:
     return repeats_a_test or any(map(_NAMES_WEIGHTS.search, overrides))
 
 
-def options_for_weights(source: Source, overrides: Sequence[str], weights: str | Path) -> Options:
+def options_for_weights(source: Source, overrides: Sequence[str], weights: Named) -> Options:
     """Load options that test these weights instead of their own, in the network that the weights belong to.
 
     Args:
@@ -48,6 +57,7 @@ def options_for_weights(source: Source, overrides: Sequence[str], weights: str |
     if any(map(_NAMES_WEIGHTS.search, overrides)):
         raise ValueError("--weights: expected no other weights, got path.pretrain_network_g, too. Remove one of them.")
     checkpoint = find_weights(weights)
+    weights = os.fspath(weights)
     of_test = load_options(source, [text for text in overrides if not _OF_NETWORK.match(text)], kind="test")
     data = to_data(of_test)
     if of_test.path.pretrain_network_g is not None:  # these options describe the weights that are replaced
@@ -69,7 +79,7 @@ def options_for_weights(source: Source, overrides: Sequence[str], weights: str |
     elif not any(map(_OF_NETWORK.match, overrides)):
         data["network_g"] = _fitting_network(stated, checkpoint)
     if data["network_g"] != stated:
-        log.info("--weights: testing the network of these weights: %s", data["network_g"])
+        log.info("--weights: testing the network of these weights, %s", _in_words(data["network_g"], stated))
         _fit_sets(data)
 
     try:
@@ -77,6 +87,57 @@ def options_for_weights(source: Source, overrides: Sequence[str], weights: str |
             return load_options(data, [text for text in overrides if not _is_of_training(text)])
     except OptionError as error:
         raise OptionError([f"--weights: {weights} does not fit these options:", *error.problems]) from error
+
+
+def with_trained_network(options: Options, weights: Path, overrides: Sequence[str] = ()) -> Options:
+    """Return the options of a test with the network that a run's weights were trained in, and log what that changes.
+
+    The file of the run itself gets that network, but for what ``overrides`` set on purpose. Any other file keeps its
+    own network, with a warning.
+    """
+    if not is_of_run(weights):
+        return options
+    is_own_run = options.train is not None and root_of(weights).resolve() == run_root(options).resolve()
+    if not is_own_run:
+        warn_of_other_network(weights, options)
+        return options
+    changes = changes_since_run(weights, options, _OF_THE_RESULT)
+    of_result = [text for text in overrides if is_within(_key_of(text), _OF_THE_RESULT)]
+    unasked = [change for change in changes if not is_within(change.key, list(map(_key_of, of_result)))]
+    if unasked:
+        try:
+            options = _as_in_run(options, root_of(weights), of_result)
+        except OptionError as error:  # an argument of the user's class may have been renamed
+            log.debug("the options of the run cannot be loaded: %s", error)
+        else:
+            log.warning("%s: testing the network of this run, which has %s", root_of(weights), described(unasked))
+    warn_of_other_network(weights, options, _OF_THE_RESULT)
+    return options
+
+
+def _as_in_run(options: Options, root: Path, overrides: Sequence[str]) -> Options:
+    stated = to_data(options)
+    trained = read_identity(root).options
+    data = as_trained(trained, stated) | {"path": stated["path"]}  # which names the weights to test
+    data["imports"] = list(dict.fromkeys([*stated["imports"], *data["imports"]]))
+    if data["network_g"]["type"] != stated["network_g"]["type"]:
+        data["network_g"] = trained["network_g"]
+    with logs.muted(logging.INFO):
+        if data["network_g"] != stated["network_g"]:
+            _fit_sets(data)
+        return load_options(data, overrides)
+
+
+def _key_of(override: str) -> str:
+    return ".".join(key.strip() for key in re.split("[.:]", override.partition("=")[0]))
+
+
+def _in_words(network: Mapping[str, Any], stated: Mapping[str, Any]) -> str:
+    """Return the class of a network; if the test has stated the same one, with the arguments that differ."""
+    if network["type"] != stated["type"]:
+        return str(network["type"])
+    arguments = [f"{key}: {listed(value) or 'null'}" for key, value in network.items() if stated.get(key) != value]
+    return f"{network['type']} with {and_more(arguments, 6)}" if arguments else str(network["type"])
 
 
 def _is_of_training(override: str) -> bool:
@@ -88,7 +149,11 @@ def _options_beside(checkpoint: Path) -> Options | None:
     for folder in (checkpoint.parent, checkpoint.parent.parent):
         if (folder / OPTIONS).is_file():
             refuse_imports(folder / OPTIONS)
-            return load_options(folder / OPTIONS)
+            options = load_options(folder / OPTIONS)
+            if is_of_run(checkpoint) and changes_since_run(checkpoint, options, _OF_THE_RESULT):
+                with contextlib.suppress(OptionError):  # earlier versions wrote options that trained no step
+                    return load_options(read_identity(folder).options)
+            return options
     return None
 
 
@@ -98,8 +163,8 @@ def _take_from_run(data: dict[str, Any], options: Options) -> None:
     stated, trained = data["network_g"], run["network_g"]
     if stated["type"] == f"{trained['type']}Local":  # the same weights, with the pooling that suits whole images
         trained = {key: trained.get(key, value) for key, value in stated.items()} | {"type": stated["type"]}
-    if (run["model_type"], data["model_type"]) == ("ImageModel", "VideoModel"):  # which restores frame by frame
-        run["model_type"] = "VideoModel"
+    if _needs_class_of_test(options, data["model_type"]):
+        run["model_type"] = data["model_type"]
     data |= {key: run[key] for key in OF_THE_RUN}
     data["network_g"] = trained
     data["imports"] = list(dict.fromkeys([*data["imports"], *run["imports"]]))
@@ -108,6 +173,23 @@ def _take_from_run(data: dict[str, Any], options: Options) -> None:
     if options.prediction is not None or data["prediction"] is not None:
         test_type = options.prediction.test_type if options.prediction else "nextframe"
         data["prediction"] = (data["prediction"] or {}) | {"test_type": test_type}
+
+
+def _needs_class_of_test(run: Options, of_test: str) -> bool:
+    """Return whether a network of single images was trained on another kind of data than the test has.
+
+    Images, frames and the views of a pair are all the same to it, unless the run's class restores in a way of its own.
+    """
+    classes = inspect.getmro(cast(type, registry.MODELS.get(run.model_type)))
+    of_user = [kind for kind in classes if not kind.__module__.startswith("vsr.")]
+    base = next((kind.__name__ for kind in classes if kind not in of_user), None)
+    if base == of_test or not {base, of_test} <= _FOR_ANY_IMAGE_NETWORK:
+        return False
+    if any(method in vars(kind) for kind in of_user for method in _RESTORING):
+        return False
+    with logs.muted(logging.WARNING), on_meta():
+        spec = spec_of(build_network(run.network_g))
+    return (spec.kind, spec.temporal) == ("restoration", "image")
 
 
 def _fitting_network(stated: dict[str, Any], checkpoint: Path) -> dict[str, Any]:
@@ -125,8 +207,8 @@ def _fit_sets(data: dict[str, Any]) -> None:
     """Let the test sets of windows give what the network takes: windows of its length, or whole clips."""
     with logs.muted(logging.WARNING), on_meta():
         spec = spec_of(build_network(data["network_g"]))
-    for section in data["datasets"].values():
-        if "padding" not in section:  # images, pairs, or whole clips, which every video network takes
+    for key, section in data["datasets"].items():
+        if key == "train" or "padding" not in section:  # images, pairs, or whole clips, which every video network takes
             continue
         if spec.temporal == "window":
             section["num_frame"] = spec.num_frame

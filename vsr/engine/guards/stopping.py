@@ -73,7 +73,7 @@ class StopRequest:
             self._record(folder, step)
         leaving = self._other_machines_that_leave()
         if self._noted == signal.SIGINT:
-            raise KeyboardInterrupt
+            raise KeyboardInterrupt(f"stopped after step {step}. The state is saved, and the same call continues")
         if leaving:
             raise MachineLeftError(
                 f"{machines.named(leaving)} got a signal, and the run has stopped after step {step}. Its state is "

@@ -16,6 +16,7 @@ from vsr.engine.planning.early_finish import answer_request, ended_at
 from vsr.engine.planning.hours_to_steps import Unplanned, plan_hours, stored_budget
 from vsr.engine.planning.reference_batch import batch_factor, report_batch, samples_a_step
 from vsr.engine.planning.scaling import budget_by_fraction, describe_scaling, scaled
+from vsr.engine.validating.callback import CallbackFunction
 from vsr.models.corrected_recipes import keep_as_begun
 from vsr.processes import dist, logs
 from vsr.registry import SCHEDULERS
@@ -36,6 +37,8 @@ class Launch:
     force: bool
     began: float
     earlier_stage: Options | None
+    callback: CallbackFunction | None = None
+    of_sweep: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -133,7 +136,7 @@ def check_same_budget(stated: Options, found: Found | None, *, force: bool) -> N
     raise ValueError(
         f"{path}: expected the budget that the run has begun with, {before.option or 'none'}, got "
         f"{now.option or 'none'}. Give the same one (--fraction, --hours), continue to the end of the new one by "
-        "--force, or start over with --fresh."
+        "--force, give the new run another name, or start over with --fresh."
     )
 
 

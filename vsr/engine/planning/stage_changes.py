@@ -23,7 +23,7 @@ def stage_changes(trained: Identity, asked: Options) -> list[Difference]:
     root = run_root(asked)
     expected = Identity(options=to_data(asked), edits=())
     found = min((differences(each, expected, TRAINING) for each in read_checks(root).versions(trained)), key=len)
-    found = [replace(each, is_unchecked=_may_be_renamed(each)) for each in found if not _is_the_same(each)]
+    found = [replace(each, is_unchecked=_may_be_renamed(each)) for each in found if not is_the_same(each)]
     if dist.is_main():  # the others log nothing
         found += code_changes(root, trained, asked)
     return found
@@ -38,7 +38,7 @@ def _may_be_renamed(change: Difference) -> bool:
     return change.key.startswith("datasets.train.") and os.path.exists(change.now) and not os.path.exists(change.before)
 
 
-def _is_the_same(change: Difference) -> bool:
+def is_the_same(change: Difference) -> bool:
     """Return whether two values are spellings of one thing."""
     if change.key in _INDIRECT:
         return True

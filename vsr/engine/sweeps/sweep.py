@@ -170,7 +170,7 @@ class Job:
     @property
     def command(self) -> list[str]:
         """The command line of its process."""
-        return [*(TEST if self.is_test else TRAIN), *self.arguments]
+        return [*TEST, *self.arguments] if self.is_test else [*TRAIN, "--of-sweep", *self.arguments]
 
     def probe(self) -> None:
         """Take the probes that the job needs, before it starts."""

@@ -17,6 +17,7 @@ from vsr.engine.machines.folders import collect_pictures
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.validating import verdict
 from vsr.engine.validating.best_weights import BestWeights, Remeasured, note_infinite_values
+from vsr.engine.validating.callback import Callback, Validated
 from vsr.engine.validating.evaluate import Evaluator, evaluate
 from vsr.engine.validating.frame_pictures import frame_writer
 from vsr.models.restoration import RestorationModel
@@ -41,7 +42,7 @@ class Validation:
     Every process constructs it and calls its methods; rank 0 writes.
 
     Attributes:
-        stopped_at: The step at which val.early_stop finishes the run; the same on all processes.
+        stopped_at: The step at which val.early_stop or the callback finishes the run; the same on all processes.
     """
 
     def __init__(
@@ -52,6 +53,7 @@ class Validation:
         folder: RunFolder,
         progress: TrainLog,
         stop: StopRequest,
+        callback: Callback | None = None,
     ) -> None:
         self.options = options
         self.model = model
@@ -59,6 +61,7 @@ class Validation:
         self.folder = folder
         self.progress = progress
         self.stop = stop
+        self.callback = callback or Callback()
         self.stopped_at: int | None = None
         self._train = options.training
         self._best = BestWeights(model, sets, folder)
@@ -88,7 +91,9 @@ class Validation:
             part.save_outputs(self.model, functools.partial(self._writer, step=step), stop=self.stop)
             collect_pictures(self.folder.root, required=False)
             dist.wait_for_all()  # rank 0 needs minutes for the fingerprint of large sets
-        if self.model.inference_network is self.model.network_ema:
+        # A budget chooses the decay for the last step, so the user can do nothing about an earlier one.
+        is_midway = self._train.fraction is not None and step < self._train.total_iter
+        if self.model.inference_network is self.model.network_ema and not is_midway:
             warn_of_lagging_average(self._train.ema_decay, step, "validation has measured")
         if len(found) == len(self.sets):
             self._record(state, found, step)
@@ -103,17 +108,33 @@ class Validation:
             self._best.update(state, found, step)
             self._extend_history(state, found, step)
             state.step = step
-            state.stopped_at = self._early_stop(state, step)
+            self._decide_stop(state, step)
             self._store_state(state)
             best = self._best_of_first_metric()
             if best and best.step == step:
                 self.write_more(f"best_{self._best.first_metric}", step)
+        self._ask_callback(state, found, step)
         self._agree_on_stop()
+
+    def _ask_callback(self, state: ValidationState, found: Sequence[Results], step: int) -> None:
+        """Call the callback, now that the results are stored, and record if it finishes the run."""
+        metrics = {results.name: dict(results.totals) for results in found}
+        if not self.callback.wants_stop(Validated(name=self.options.name, step=step, metrics=metrics)):
+            return
+        if step == 0:
+            log.warning("callback: has returned True before the first step; a run can finish only after one")
+        elif dist.is_main() and step < self._train.total_iter:
+            state.stopped_at = step
+            state.by_callback = True
+            self._store_state(state)
 
     # ---------------------------------------------------------------- start and end of a run
 
-    def catch_up(self, start: int) -> None:
-        """Validate now if the validation of ``start`` was interrupted, or a finished run is measured in another way."""
+    def catch_up(self, start: int, *, force: bool = False) -> None:
+        """Validate now if the validation of ``start`` was interrupted, or a finished run is measured in another way.
+
+        With ``force``, a run that a callback has finished continues.
+        """
         state = self._load_state()
         stored = state.to_json()
         if start == 0 and not self.model.roll_backs:  # what is there comes from an attempt that saved no state
@@ -128,7 +149,8 @@ class Validation:
         if state.step is not None and state.step > start:  # the run was rolled back, or resumes from an earlier state
             state.step = start
             state.history = [(step, value) for step, value in state.history if step <= start]
-        state.stopped_at = self._early_stop(state, start)
+        state.by_callback = state.by_callback and not force
+        self._decide_stop(state, start)
         if dist.is_main() and state.to_json() != stored:
             self._store_state(state)
 
@@ -165,6 +187,11 @@ class Validation:
         if metric in totals:
             state.history.append((step, finite(totals[metric])))
 
+    def _decide_stop(self, state: ValidationState, step: int) -> None:
+        """Record whether the run finishes after ``step``. What a callback has decided for this step holds."""
+        state.by_callback = state.by_callback and state.stopped_at == step
+        state.stopped_at = step if state.by_callback else self._early_stop(state, step)
+
     def _early_stop(self, state: ValidationState, step: int) -> int | None:
         """Return ``step`` if val.early_stop finishes the run after it, and else None."""
         rule = self.options.val.early_stop
@@ -179,7 +206,9 @@ class Validation:
     def _agree_on_stop(self) -> None:
         self.stopped_at = dist.broadcast_json(self._state.stopped_at)
         rule = self.options.val.early_stop
-        if self.stopped_at and rule:
+        if self.stopped_at and self._state.by_callback:
+            log.info("stopped early at step %d by a callback. To continue, pass force=True", self.stopped_at)
+        elif self.stopped_at and rule:
             set_name, metric = self._best.selection
             log.info(
                 "stopped early at step %d: %s on %s has not improved by more than %g in %d validations. To continue, "
@@ -290,7 +319,10 @@ def should_validate(options: Options, step: int) -> bool:
         return False
     val = options.val
     is_regular = step > 0 and val.val_freq is not None and step % val.val_freq == 0
-    return is_regular or step in val.val_at or step == options.training.total_iter
+    last_step = options.training.total_iter
+    if is_regular and options.training.fraction is not None:  # a scaled interval may end just before the last step
+        is_regular = last_step - step > (val.val_freq or 0) / 10
+    return is_regular or step in val.val_at or step == last_step
 
 
 def _log_entry(results: Results, step: int) -> dict[str, Any]:

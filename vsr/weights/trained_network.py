@@ -1,0 +1,57 @@
+"""Compare the network that options describe with the one that a run's weights were trained in."""
+
+import logging
+from collections.abc import Sequence
+from pathlib import Path
+
+from vsr.config import Options
+from vsr.config.dump import to_data
+from vsr.runs.checks import read_checks
+from vsr.runs.differences import Difference, differences
+from vsr.runs.folder import is_of_run, root_of
+from vsr.runs.identity import TRAINING, Identity, read_identity
+from vsr.runs.origin import listed
+
+log = logging.getLogger(__name__)
+
+
+def warn_of_other_network(weights: Path, options: Options, keys: Sequence[str] = ("network_g",)) -> None:
+    """Warn if the weights of a run were trained with other values of these options."""
+    if is_of_run(weights) and (changes := changes_since_run(weights, options, keys)):
+        log.warning(
+            "%s: was trained with %s, so these are not the run's results. Its own network is in its options.yml",
+            weights, described(changes),
+        )  # fmt: skip
+
+
+def changes_since_run(weights: Path, options: Options, keys: Sequence[str]) -> list[Difference]:
+    """Return the differences from the run, or from a later version for which a sweep has counted it."""
+    root = root_of(weights)
+    stated = Identity(options=to_data(options))
+    found = []
+    for version in read_checks(root).versions(read_identity(root)):
+        changes = [change for change in differences(version, stated, TRAINING) if is_within(change.key, keys)]
+        found.append([] if _differs_in_pooling(changes) else changes)
+    return min(found, key=len)
+
+
+def _differs_in_pooling(changes: Sequence[Difference]) -> bool:
+    """Return whether one network is the form of the other with local pooling, which is made for the same weights."""
+    types = next(((change.before, change.now) for change in changes if change.key == "network_g.type"), None)
+    if types is None or len({str(name).removesuffix("Local") for name in types}) > 1:
+        return False
+    return all(change.key == "network_g.type" or None in (change.before, change.now) for change in changes)
+
+
+def is_within(key: str, sections: Sequence[str]) -> bool:
+    """Return whether a key path is one of these, or lies below one."""
+    return any(f"{key}.".startswith(f"{section}.") for section in sections)
+
+
+def described(changes: Sequence[Difference]) -> str:
+    """Return 'network_g.res_scale: 0.1 instead of 1'. Of two classes it names no argument."""
+    of_class = [change for change in changes if change.key == "network_g.type"]
+    if of_class:
+        changes = [*of_class, *(change for change in changes if not change.key.startswith("network_g."))]
+    values = [(change.key, listed(change.before) or "null", listed(change.now) or "null") for change in changes]
+    return "; ".join(f"{key}: {before} instead of {now}" for key, before, now in values)
