@@ -35,6 +35,7 @@ LAYERS = {
     "guesses": 1,
     "utils": 1,
     "_legacy.chunk_methods": 1,  # vsr.inference runs users' old networks with it
+    "_legacy.stored_definitions": 1,  # lists on which stored digests depend
     "processes": 2,
     "ops": 3,
     "config": 3,
@@ -67,6 +68,7 @@ COMMANDS = ("doctor", "info")  # whose main() starts the command of this name: p
 DATA = {  # floors within vsr.data; modules that are not here lie below
     "build": 6, "sources": 6,
     "fingerprint": 5, "inventory": 5, "overlap": 5, "known_files": 5, "pairing": 5,
+    "file_list": 5, "named_files": 5,
     "sets": 4,
     "degradations": 3,
     "loading": 2, "batch_augment": 2,

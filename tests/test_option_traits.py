@@ -3,17 +3,20 @@
 import dataclasses
 import re
 import typing
+from types import SimpleNamespace
 
 import pytest
 
-from vsr.config import Trait
+from vsr._legacy import stored_definitions
+from vsr.config import Trait, load_options
 from vsr.config.check import table_named
 from vsr.config.editor_schema import json_schema
 from vsr.config.fields import default_of, option, trait_in, trait_of
 from vsr.config.manual import TABLES, section_rows
 from vsr.config.schema import FreezeOptions
 from vsr.config.signatures import arguments, comments
-from vsr.config.traits import sections
+from vsr.config.traits import sections, trait_at
+from vsr.engine.validating import definitions
 
 NAMED_LIKE_STEPS = re.compile(r"(^|_)(iters?|iterations?|steps?|milestones?|freq|frequency|until)(_|$)")
 DESCRIBED_LIKE_STEPS = re.compile(r"(?<!per )(?<!per training )\b(steps?|iterations?)\b", re.IGNORECASE)
@@ -90,3 +93,20 @@ def test_the_manual_and_the_editors_schema_show_range_and_steps():
     definitions = json_schema()["$defs"]
     assert definitions["ValOptions"]["properties"]["val_at"]["items"] == {"type": "integer", "minimum": 0}
     assert definitions["TrainOptions"]["properties"]["ema_decay"]["exclusiveMaximum"] == 1
+
+
+def test_the_arguments_that_locate_files_say_so():
+    located = {name: trait_at(f"datasets.val.{name}").locates for name in ("dataroot_gt", "dataroot_flow", "clips")}
+    assert located == {"dataroot_gt": "recorded", "dataroot_flow": "unrecorded", "clips": None}
+
+
+def test_a_new_argument_of_a_built_in_set_changes_the_definition_of_results_only_if_it_is_set(tiny, monkeypatch):
+    def content(*overrides):
+        options = load_options(tiny, overrides)
+        return definitions._content(SimpleNamespace(options=options, key="val", section=options.datasets["val"]))
+
+    counted = stored_definitions.COUNTED
+    assert "allow_gaps" in content()
+    monkeypatch.setitem(counted, "VideoTestDataset", counted["VideoTestDataset"] - {"allow_gaps"})
+    assert "allow_gaps" not in content()
+    assert "allow_gaps" in content("datasets.val.allow_gaps=true")

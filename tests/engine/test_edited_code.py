@@ -23,6 +23,7 @@ from vsr.config import load_options
 from vsr.engine.probing import child, prober, recording
 from vsr.engine.sweeps import sweep
 from vsr.engine.train import train
+from vsr.runs import code
 from vsr.runs.identity import read_identity
 
 pytestmark = pytest.mark.slow
@@ -351,6 +352,33 @@ def test_single_runs_of_a_sweep_leave_a_table_that_knows_the_others(one_run):
     assert "not comparable" not in one_run.text
     edit("own_metric.py", "higher_is_better = False", "higher_is_better = True")
     assert one_run.sweep() == ["plain_seed=0", "gated_seed=0"]
+
+
+def test_a_caption_names_an_edited_file_of_a_built_in_network(one_run, monkeypatch):
+    edit("x.yml", "type: OwnNet", "type: DnCNN, in_nc: 3, out_nc: 3, nc: 4, nb: 3")
+    one_run.sweep()
+    text_of = code._text_of
+    monkeypatch.setattr(code, "_text_of", lambda name, path: text_of(name, path) + "\nX = 1" * name.endswith("dncnn"))
+    monkeypatch.setattr(prober, "vsr_digest", lambda: "edited")
+    one_run.table()
+    assert "unchecked since the edit of vsr/archs/dncnn.py" in one_run.text
+    assert one_run.sweep() == []
+    one_run.table()
+    assert "vsr/archs/dncnn.py changed after the training; a short trial found no effect" in one_run.text
+
+
+def test_a_later_stage_stops_at_an_edited_network_and_goes_on_after_other_edits(lab):
+    Path("two.yml").write_text("base: x.yml\nname: two\npath: {pretrain_network_g: {stage: x.yml}}")
+    assert lab.run("train", "-opt", "x.yml") == 0
+    edit("own_net.py", "x + self.last", "x - self.last")
+    assert lab.run("train", "-opt", "two.yml", "--all-stages") == 1
+    assert "the code of network_g computes something else now" in lab.text
+    edit("own_net.py", "x - self.last", "x + self.last")
+    for name in ("renamed class", "moved data"):
+        HARMLESS[name]()
+    HARMFUL["loss"][0]()
+    assert lab.run("train", "-opt", "two.yml", "--all-stages") == 0, lab.text
+    assert "own_loss.OwnLoss" in lab.text
 
 
 def test_published_weights_come_without_the_source(one_run):

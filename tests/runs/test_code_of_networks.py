@@ -1,12 +1,14 @@
 """A run finds the user's files, notices their edits, and shows them."""
 
 import importlib
+import linecache
 import sys
 
 import pytest
 
 from vsr._legacy.code_digests import code_of, edited_since
 from vsr.config import load_options
+from vsr.registry import LOSSES
 from vsr.runs import code
 from vsr.runs.code import changed_lines, edited_definitions, present_code, read_sources, user_sources, write_sources
 
@@ -151,6 +153,50 @@ def test_an_edit_after_the_start_does_not_count_for_the_loaded_code(options, tmp
     before = present_code(options)
     (tmp_path / "lab_blocks.py").write_text(FILES["lab_blocks"].replace("0.5", "0.7"), encoding="utf-8")
     assert present_code(options) == before
+
+
+def test_only_what_a_class_reads_is_reached(options):
+    reached = code.reached_code(options, {"type": "WindowNet"})
+    assert reached["tiny_networks.WindowNet"] == present_code(options)["tiny_networks.WindowNet"]
+    assert not [label for label in reached if label.startswith("lab_tools")]
+    assert code.reached_code(options, options.val.metrics) == {}
+
+
+def test_a_sum_of_hundreds_of_terms_has_a_digest():
+    long_sum = f"def f(x):\n    return {' + '.join(['x'] * 400)}\n"
+    assert code.edited_files({"a.py": long_sum}, {"a.py": f"# a comment\n{long_sum}"}) == []
+    assert code.edited_files({"a.py": long_sum}, {"a.py": long_sum.replace("+", "-", 1)}) == ["a.py"]
+
+
+def test_the_helpers_of_a_notebook_are_part_of_its_code(tiny, monkeypatch):
+    def digests(factor):
+        text = f"def helper(x):\n    return {factor} * x\n\ndef cell_loss():\n    return lambda a, b: helper(a)\n"
+        monkeypatch.setitem(linecache.cache, "<cell>", (len(text), None, text.splitlines(keepends=True), "<cell>"))
+        monkeypatch.setitem(sys.modules, "cell", type(sys)("cell"))
+        exec(compile(text, "<cell>", "exec"), vars(sys.modules["cell"]))
+        LOSSES.register(sys.modules["cell"].cell_loss)
+        try:
+            return present_code(load_options(tiny, ["train.pixel_opt={type: cell_loss}"]))
+        finally:
+            LOSSES.remove("cell_loss")
+
+    assert edited_definitions(digests(1), digests(2), same_options=True) == ["cell.helper"]
+
+
+def test_the_copy_of_a_built_in_network_has_the_files_that_it_imports():
+    files = code.network_sources(load_options("train/BasicVSR/basicvsr_reds"))
+    assert {"vsr/archs/basicvsr.py", "vsr/archs/spynet.py"} <= set(files)
+
+
+@pytest.mark.posix
+def test_a_private_file_stays_private_in_its_copy_and_in_messages(options, tmp_path):
+    (tmp_path / "lab_late.py").chmod(0o600)
+    sources = user_sources(options)
+    write_sources(tmp_path / "source", sources)
+    assert (tmp_path / "source/lab_late.py").stat().st_mode & 0o077 == 0
+    lines = changed_lines({**sources, "lab_late.py": "VALUE = 0\n"}, sources)
+    assert "lab_late.py, line 1" in lines
+    assert "VALUE" not in lines
 
 
 def test_a_file_above_the_limit_is_not_copied(tmp_path, monkeypatch, caplog):

@@ -10,6 +10,7 @@ from vsr._legacy.code_digests import old_edits
 from vsr.config import Options
 from vsr.config.effects import differences as option_differences
 from vsr.config.sections.datasets import validation_keys
+from vsr.config.traits import trait_at
 from vsr.data.sample import collated
 from vsr.engine.validating.evaluate import Evaluator
 from vsr.registry import METRICS, MODELS
@@ -17,7 +18,7 @@ from vsr.reports.measured import read_measured
 from vsr.runs import names
 from vsr.runs.checks import read_checks
 from vsr.runs.code import present_code
-from vsr.runs.differences import PLACES, Difference, code_difference, unchecked_edit
+from vsr.runs.differences import Difference, code_difference, unchecked_edit
 from vsr.runs.folder import numbered_weights, root_of
 from vsr.runs.identity import Identity, read_identity, write_measuring
 from vsr.runs.probe import Basis, Probe
@@ -93,7 +94,7 @@ def check_frame(options: Options, trained: Identity, root: Path) -> FrameCheck:
     """Restore and measure the frame again; nothing is compared if its set, its options or its weights have changed."""
     stored = read_measured(root / names.VALIDATION)
     changes = [each.key for each in option_differences(trained.options, options, ["measurement"])]
-    changes = [key for key in changes if key.rpartition(".")[2] not in PLACES]
+    changes = [key for key in changes if trait_at(key).locates != "recorded"]
     is_rough = options.val.precision in ("float16", "bfloat16")
     if is_rough or any(key.startswith("val.") and not key.startswith(("val.metrics.", "val.best")) for key in changes):
         return FrameCheck()

@@ -86,8 +86,8 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
     "vsr.engine.validating.evaluate": {
         "ClipFrames": "vsr.engine.validating.loaded_set:ClipFrames",
         "EvaluationSet": ":Evaluator",
-        "METHOD": "vsr.engine.validating.definitions:METHOD",
-        "PLACES": "vsr.engine.validating.definitions:PLACES",
+        "METHOD": "vsr._legacy.stored_definitions:METHOD",
+        "PLACES": "vsr._legacy.stored_definitions:PLACES",
         "frame_file": "vsr.reports.file_names:frame_file",
         "frame_writer": "vsr.engine.validating.frame_pictures:frame_writer",
         "side_by_side": "vsr.engine.validating.frame_pictures:side_by_side",

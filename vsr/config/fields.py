@@ -35,6 +35,12 @@ Compared = Literal[
     "never",  # it changes no measured value, or the results record its effect in another way
 ]
 
+# An option that only says where files are, or how to fetch them.
+Locates = Literal[
+    "recorded",  # a run records their content, so it is the same run after they have moved
+    "unrecorded",  # it does not, so another value makes another run
+]
+
 REQUIRED: Any = dataclasses.MISSING  # in place of a default
 
 
@@ -51,6 +57,8 @@ class Trait:
         message: The error for a value out of range, with {} for the value, if the usual one says too little.
         steps: How the option counts training steps. None: it does not.
         compared: How tables compare it, if it affects the measurement.
+        locates: It only says where files are. Results and machines are compared by the content instead.
+        in_step: It changes no result, but decides what the processes of a run exchange, so they must agree on it.
         needs_d: Only a run with network_d may set it.
         per_stage: ``vsr train --all-stages`` does not pass an override of it on to earlier stages.
         basicsr: BasicSR has this key too, with the same meaning. In train, val and at the top level, a fork's
@@ -69,6 +77,8 @@ class Trait:
     message: str = ""
     steps: Steps | None = None
     compared: Compared = "as_set"
+    locates: Locates | None = None
+    in_step: bool = False
     needs_d: bool = False
     per_stage: bool = False
     basicsr: bool = False

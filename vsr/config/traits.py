@@ -80,7 +80,10 @@ class Setting:
         declared = self.declared_keys.get(name) or self._entry()
         value = self._entries.get(name, declared.default)
         path = (*self.path, str(name))
-        trait = self._inherit(declared.trait or self._trait_for(str(name)), path)
+        trait = declared.trait or self._trait_for(str(name))
+        if self._rest and declared.trait and not trait.locates:  # an annotated dataroot is still a dataroot
+            trait = replace(trait, locates=self._trait_for(str(name)).locates)
+        trait = self._inherit(trait, path)
         return Setting(path=path, value=value, trait=trait, declared=declared)
 
     @functools.cached_property

@@ -117,10 +117,10 @@ def check_equal_weights(network: nn.Module, option: str, step: int) -> None:
     parameters = dict(network.named_parameters())
     if dist.world_size() == 1 or not parameters:
         return
-    checksums = torch.stack([_checksum(parameter) for parameter in parameters.values()])
+    checksums = torch.stack([checksum(parameter) for parameter in parameters.values()])
     of_ranks = torch.tensor(dist.gather_json(checksums.tolist()), dtype=torch.float64)  # (rank, parameter, 2)
     distance = (of_ranks - of_ranks[0]).abs().amax((0, 2))
-    differs = distance > TOLERANCE * of_ranks[0, :, 1]  # false for NaN, which the guard against divergence reports
+    differs = distance > TOLERANCE * of_ranks[0, :, 0]  # false for NaN, which the guard against divergence reports
     names = [name for name, wrong in zip(parameters, differs.tolist(), strict=True) if wrong]
     if names:
         raise ValueError(
@@ -131,8 +131,9 @@ def check_equal_weights(network: nn.Module, option: str, step: int) -> None:
         )
 
 
-def _checksum(parameter: Tensor) -> Tensor:
-    """Return the sum and the norm of a parameter."""
-    values = torch.view_as_real(parameter) if parameter.is_complex() else parameter
-    values = values.double()
-    return torch.stack((values.sum(), values.norm()))
+def checksum(tensor: Tensor) -> Tensor:
+    """Return the norm of a tensor, and a sum that depends on the order of its values."""
+    values = tensor.detach()
+    values = (torch.view_as_real(values) if values.is_complex() else values).flatten().double()
+    pattern = torch.arange(len(values), dtype=torch.float64, device=values.device).cos()
+    return torch.stack((values.norm(), values @ pattern))

@@ -16,10 +16,6 @@ from vsr.runs.origin import Origin, listed
 from vsr.runs.probe import changed_topics
 
 SOURCE = "the measured weights"
-# Beginnings of the arguments of a set that say where its files are.
-PLACES = ("dataroot", "meta_info", "io_backend", "cache_", "name", "filename_tmpl")
-# Arguments that say how a network is fed, and those whose effect is stored with the values.
-NOT_OF_THE_TASK = ("type", "num_frame", "input_size", "padding", "with_flow", "extra", "degradations", "gt_downscale")
 
 
 def task_obstacles(one: Run, other: Run, set_name: str, metric: str) -> list[Obstacle]:
@@ -138,7 +134,8 @@ def _of_set(one: Run, other: Run, set_name: str) -> Iterator[Obstacle]:
     for each in option_differences({"datasets": {key: ours}}, {"datasets": {key: theirs}}, ["measurement"]):
         name = each.key.removeprefix(prefix).partition(".")[0]
         is_shared = same_type or (name in ours and name in theirs)  # classes have arguments of their own
-        if is_shared and name not in NOT_OF_THE_TASK and not name.startswith(PLACES):
+        trait = trait_at(prefix + name, one.options)
+        if is_shared and trait.compared != "never" and not trait.locates:
             yield Obstacle(each.key, _text(each.before), _text(each.now))
 
 

@@ -69,7 +69,7 @@ def user_sources(options: Options) -> dict[str, str]:
         path = _file_of(name)
         if path is None:
             if own := [kind for kind in entries if kind.__module__ == name]:
-                sources[f"{name}.py"] = NO_FILE + "".join(map(_methods_of, own))
+                sources[f"{name}.py"] = NO_FILE + "".join(map(_methods_of, _with_helpers(own)))
         elif package in packages or not any(part.endswith("-packages") for part in path.parts):
             module = f"{name}.__init__" if path.name == "__init__.py" else name
             text = sources[f"{module.replace('.', '/')}.py"] = _text_of(name, path)
@@ -313,13 +313,34 @@ def _text_of(name: str, path: Path) -> str:
     return text
 
 
+def _functions_of(entry: Any) -> list[FunctionType]:
+    members = vars(entry).values() if inspect.isclass(entry) else [entry]
+    return [member for member in members if isinstance(member, FunctionType)]
+
+
+def _with_helpers(entries: list[Any]) -> list[Any]:
+    """Add the classes and functions of the same notebook that these name, also through others."""
+    found = list(entries)
+    for entry in found:  # which grow
+        named = list(getattr(entry, "__bases__", ()))
+        for function in _functions_of(entry):
+            codes = [function.__code__]
+            for code in codes:  # with those of lambdas and comprehensions
+                codes += filter(inspect.iscode, code.co_consts)
+                named += [function.__globals__.get(name) for name in code.co_names]
+        for helper in named:
+            is_own = isinstance(helper, type | FunctionType) and helper.__module__ == entry.__module__
+            if is_own and helper not in found and helper.__name__.isidentifier():
+                found.append(helper)
+    return found
+
+
 def _methods_of(entry: Any) -> str:
     """Return the text of a class or function without a file: a notebook keeps the source of functions alone."""
     texts = []
-    for member in vars(entry).values() if inspect.isclass(entry) else [entry]:
-        if isinstance(member, FunctionType):
-            with contextlib.suppress(OSError, SyntaxError):
-                texts.append(textwrap.indent(textwrap.dedent(inspect.getsource(member)), "    "))
+    for function in _functions_of(entry):
+        with contextlib.suppress(OSError, SyntaxError):
+            texts.append(textwrap.indent(textwrap.dedent(inspect.getsource(function)), "    "))
     return f"class {entry.__name__}:\n{''.join(texts)}    pass\n"
 
 

@@ -8,6 +8,7 @@ from typing import Any, Literal
 
 from vsr.config import effects as of_options
 from vsr.config.fields import EFFECTS, Effect
+from vsr.config.traits import trait_at
 from vsr.runs import probe
 from vsr.runs.code import edited_definitions
 from vsr.runs.identity import TRAINING, Identity
@@ -17,7 +18,6 @@ from vsr.utils.text import and_more
 Part = Literal["options", "steps", "samples", "data", "code", "start", "teacher", "edits", "measured"]  # of an Identity
 
 STARTING_WEIGHTS = "path.pretrain_network_g"
-PLACES = ("dataroot", "dataroot_gt", "dataroot_lq", "meta_info_file")  # they locate the files that a record lists
 
 # The options on which the readings of a topic depend. Those of other topics depend on all.
 _DEPENDS_ON = {
@@ -123,12 +123,12 @@ def _is_moved(option: Difference, key: str, before: Identity, now: Identity) -> 
     new = now.data.get(key)
     if not (old and new and old.has_same_content(new)) or None in (option.before, option.now):
         return False
-    name = option.key.rpartition(".")[2]
+    is_recorded = trait_at(option.key, now.options).locates == "recorded"
     if key == "train" and all(each.probe and probe.SAMPLES in each.probe.readings for each in (before, now)):
         # The user's own set may list no files, and its path may have any name.
         is_path = isinstance(option.now, str) and ("/" in f"{option.before}{option.now}" or os.path.exists(option.now))
-        return (is_path or name in PLACES) and _agree(before.probe, now.probe, probe.SAMPLES)
-    return bool(old.sized) and name in PLACES
+        return (is_path or is_recorded) and _agree(before.probe, now.probe, probe.SAMPLES)
+    return bool(old.sized) and is_recorded
 
 
 def _is_renamed_argument(option: Difference, before: Identity, now: Identity) -> bool:

@@ -9,7 +9,14 @@ from typing import Literal
 from vsr.config.fields import REQUIRED, Component, Trait, component, option
 
 # These arguments mean the same in every data set, as in BasicSR; so they also hold for users' classes.
-_OF_DATA_SETS = dict.fromkeys(("cache_*", "io_backend"), Trait(affects="speed"))
+_OF_DATA_SETS = {
+    **dict.fromkeys(("cache_*", "io_backend"), Trait(affects="speed", locates="unrecorded")),
+    **dict.fromkeys(("dataroot", "dataroot_gt", "dataroot_lq", "meta_info_file"), Trait(locates="recorded")),
+    **dict.fromkeys(("dataroot*", "meta_info*", "io_backend*"), Trait(locates="unrecorded")),
+    # These say how a network is fed, or the results record their effect.
+    **dict.fromkeys(("type", "num_frame", "input_size", "padding", "with_flow", "extra"), Trait(compared="never")),
+    **dict.fromkeys(("gt_downscale", "filename_tmpl"), Trait(compared="never")),
+}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -46,9 +53,9 @@ class DatasetOptions:
 
     dataset: Component = component("DATASETS", "result", rest=True, keys=_OF_DATA_SETS)
     # Degradations that make LQ from GT. They are applied in the order of this list.
-    degradations: list[Component] = component("DEGRADATIONS", "result", default=list)
+    degradations: list[Component] = component("DEGRADATIONS", "result", default=list, compared="never")
     # Name of the data set in logs, results and TensorBoard. Empty: the key of this section.
-    name: str = option("", "measurement")
+    name: str = option("", "measurement", compared="never")
     # Use this set only in `vsr test`. Training does not validate on it, and does not select the best weights by it.
     test_only: bool = option(False, "measurement")
     # Train or test without this validation or test set, with a warning, if its dataroot does not exist.

@@ -62,16 +62,16 @@ class LoggerOptions:
     """Logs and checkpoints. Frequencies are numbers of steps (iterations)."""
 
     # Number of steps (iterations) between log lines in train.log and log.jsonl.
-    print_freq: int = option(100, "logs", least=1, steps="interval")
+    print_freq: int = option(100, "logs", least=1, steps="interval", in_step=True)
     # Number of steps (iterations) between checkpoints. Each time, vsr saves the weights and the training state.
-    save_checkpoint_freq: int = option(5000, "logs", least=1, steps="interval")
+    save_checkpoint_freq: int = option(5000, "logs", least=1, steps="interval", in_step=True)
     # Write scalars and images for TensorBoard.
     use_tb_logger: bool = option(True, "logs")
     # Number of the newest checkpoints that are kept; older ones are deleted. The best checkpoint is kept in addition.
     keep_last: int = option(5, "logs", least=2)
     # What happens if a checkpoint cannot be saved, for example because the disk is full. stop: the run stops after the
     # second failure in a row. warn: the run logs a warning and continues.
-    on_save_error: Literal["stop", "warn"] = option("stop", "logs")
+    on_save_error: Literal["stop", "warn"] = option("stop", "logs", in_step=True)
     # Add the keys (names) of the samples of the logged step to each line of log.jsonl.
     log_keys: bool = option(False, "logs")
     # Live plots and images on a Visdom server; null: off.

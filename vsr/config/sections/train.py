@@ -74,7 +74,7 @@ class TeacherOptions:
     losses. If all losses use the teacher, datasets.train needs no GT."""
 
     # Weights of the teacher, as for `vsr restore`: a checkpoint, a run folder, the name of published weights, or a URL.
-    weights: str = option(REQUIRED, "result")
+    weights: str = option(REQUIRED, "result", locates="recorded")
     # Names of the losses in train.losses whose target is the teacher's output. The other losses keep GT as their
     # target. Empty: all losses use the teacher's output, and GT is not used.
     losses: list[str] = option(list, "result")
@@ -140,7 +140,7 @@ class TrainOptions:
     # float32.
     tf32: bool = option(True, "result")
     # Use the NHWC memory format. It is faster on GPUs in half precision, and usually slower on CPUs.
-    channels_last: bool = option(False, "speed")
+    channels_last: bool = option(False, "speed", in_step=True)
     # Activation checkpointing (gradient checkpointing): recompute the activations in the backward pass. Training then
     # needs less memory (VRAM), and about a third more time.
     checkpoint_activations: bool = option(False, "speed")

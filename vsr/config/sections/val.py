@@ -53,16 +53,16 @@ class ValOptions:
     # Precision of validation and tests. Published results use float32.
     precision: Literal["float32", "tf32", "bfloat16", "float16"] = option("float32", "measurement")
     # Save all restored frames. null: tests save them, and validations during training do not.
-    save_img: bool | None = option(None, "logs", basicsr=True)
+    save_img: bool | None = option(None, "logs", basicsr=True, in_step=True)
     # Names of further outputs of the network to save as images, such as [mask].
-    save_outputs: list[str] = option(list, "logs")
+    save_outputs: list[str] = option(list, "logs", in_step=True)
     # With color: bands, the three bands that saved images show as red, green and blue. Bands are counted from 0. Empty:
     # the first three bands.
     show_bands: list[int] = option(list, "logs")
     # For MemoryEDVR: save images of the memory weights for this many samples of each set.
     draw_memory: int = option(0, "logs", least=0)
     # Suffix that is added to the file names of saved images.
-    suffix: str | None = option(None, "logs", basicsr=True)
+    suffix: str | None = option(None, "logs", basicsr=True, in_step=True)
     # The metrics, each under a name: {psnr: {type: ...}}.
     metrics: Mapping[str, MetricOptions] = option(dict, "measurement", basicsr=True, compared="never")
     # Evaluation protocol: use the metrics and the totals of a publication. The metrics and totals in this file are

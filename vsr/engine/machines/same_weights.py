@@ -7,6 +7,7 @@ from collections.abc import Sequence
 import torch
 from torch import Tensor, nn
 
+from vsr.models import parallel
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist, logs
 from vsr.processes.transfer import broadcast_state
@@ -42,11 +43,9 @@ def weight_differences(model: RestorationModel) -> list[str]:
 
 
 def checksum(tensor: Tensor) -> Checksum:
-    """Return the norm of a tensor, and a sum that depends on the order of its values."""
-    values = tensor.detach()
-    values = (torch.view_as_real(values) if values.is_complex() else values).flatten().double().nan_to_num(0, 0, 0)
-    pattern = torch.arange(len(values), dtype=torch.float64, device=values.device).cos()
-    return [float(values.norm()), float(values @ pattern)]
+    """Return the checksum of the finite values of a tensor."""
+    values: Checksum = parallel.checksum(tensor.nan_to_num(0, 0, 0)).tolist()
+    return values
 
 
 def are_close(first: Checksum, own: Checksum, tolerance: float) -> bool:

@@ -2,24 +2,29 @@
 
 import logging
 from collections.abc import Mapping, Sequence
+from dataclasses import fields
 from typing import Any
 
+from vsr._legacy import stored_definitions as stored
 from vsr.config import Options
 from vsr.config.dump import to_data
+from vsr.config.fields import key_of, trait_of
+from vsr.config.sections.val import ValOptions
+from vsr.config.traits import top_level
 from vsr.engine.validating.loaded_set import LoadedSet
 from vsr.interfaces import Metric, spec_of
 from vsr.models.own_code import replaces
 from vsr.models.restoration import RestorationModel
-from vsr.registry import METRICS
+from vsr.registry import DATASETS, METRICS, parameters_of
 from vsr.reports.results import REFERENCES
 from vsr.runs.origin import Origin, digest_of, listed
 from vsr.utils.text import amount
 
 log = logging.getLogger(__name__)
 
-METHOD = ("self_ensemble", "flip_seq", "center_frame_only", "tile", "chunk")  # options of val that change results
-PLACES = ("dataroot", "meta_info", "io_backend", "cache_")  # arguments of data sets that only locate their content
-NEWER_ARGUMENTS = ("extra", "color")  # count only if they are set, so that results of earlier versions stay valid
+# The options of val that change how frames are restored; each may have an overlap.
+_APPLIED = [key_of(each) for each in fields(ValOptions) if trait_of(each).compared == "as_applied"]
+METHOD = [name for name in dict.fromkeys([*stored.METHOD, *_APPLIED]) if not name.endswith("_overlap")]
 
 
 def origin_of(part: LoadedSet, model: RestorationModel, weights: str, revision: int = 0) -> Origin:
@@ -50,18 +55,26 @@ def origin_of(part: LoadedSet, model: RestorationModel, weights: str, revision: 
         lq=listed(making_of_lq),
         method=listed(_method_options(model)),
         auto_tile=0 if model.tiling.tile == options.val.tile else model.tiling.tile,
-        section=digest_of([section.dataset.type, _content(arguments), len(part.dataset), seed, is_averaged, revision]),
+        section=digest_of([section.dataset.type, _content(part), len(part.dataset), seed, is_averaged, revision]),
     )
 
 
-def _content(arguments: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the arguments of a data set that determine its samples, wherever its files are."""
-    content = {key: value for key, value in arguments.items() if not key.startswith(PLACES)}
-    for key in NEWER_ARGUMENTS:
-        if content.get(key) is None:
-            content.pop(key, None)
-    if content.get("frames_ahead") == 1:  # likewise
-        del content["frames_ahead"]
+def _content(part: LoadedSet) -> dict[str, Any]:
+    """Return the arguments of a data set that determine its samples, wherever its files are.
+
+    An argument that a built-in set gains later counts only if it is set, so that stored results stay valid.
+    """
+    dataset = part.section.dataset
+    section = top_level(part.options).child("datasets").child(part.key)
+    kind = DATASETS.get(dataset.type)
+    is_built_in = dataset.type in DATASETS.table and kind.__module__.startswith("vsr.")
+    defaults = {name: to_data(each.default) for name, each in parameters_of(kind).items()} if is_built_in else {}
+    content = {}
+    for name, value in dataset.args.items():
+        is_newer = name in defaults and name not in stored.COUNTED.get(dataset.type, ())
+        is_unset = (is_newer and to_data(value) == defaults[name]) or (name, value) in stored.UNCOUNTED.items()
+        if not (is_unset or section.child(name).trait.locates):
+            content[name] = value
     if isinstance(content.get("extra"), Mapping):
         content["extra"] = sorted(content["extra"])
     return content
