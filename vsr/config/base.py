@@ -22,7 +22,7 @@ def read_chain(source: str | Path | Node, overrides: Sequence[Node] = (), kind: 
     ``find_base`` finds each base, with ``kind``. An experiment.cfg takes its own keys out of the files above it and out
     of ``overrides``.
     """
-    chain = [source if isinstance(source, Node) else read_option_file(source, overrides)]
+    chain = [source if isinstance(source, Node) else read_option_file(source, overrides, for_test=kind == "test")]
     files = [] if isinstance(source, Node) else [Path(source)]
     while "base" in chain[0]:
         name, mark = chain[0].take("base")
@@ -39,7 +39,7 @@ def read_chain(source: str | Path | Node, overrides: Sequence[Node] = (), kind: 
             raise OptionError([f"{mark}: expected at most {MAX_CHAIN} files, each once, got {names}."])
         files.insert(0, file)
         try:
-            chain.insert(0, read_option_file(file, [*chain, *overrides]))
+            chain.insert(0, read_option_file(file, [*chain, *overrides], for_test=kind == "test"))
         except OptionError as error:
             raise OptionError([*error.problems, f"{mark}: expected a base that can be read, got {file}."]) from error
     return chain

@@ -258,7 +258,7 @@ class Checker:
 
     def _hint(self, node: Node, key: str) -> str:
         """Return the equivalent of an unknown key, if it is known from another program."""
-        return advice(node.where(key).path, node[key], self._scale)
+        return advice(node.where(key).path, node[key], self._scale, node)
 
     def _argument(self, hint: Any, default: Any, value: Any, mark: Mark) -> Any:
         if value is None and default is None:  # 'x: int = None' allows None

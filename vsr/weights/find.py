@@ -7,6 +7,7 @@ import os
 import re
 from pathlib import Path
 
+from vsr.config.dialects.fmanet_folders import advice_on_stage_1
 from vsr.config.schema import PathOptions
 from vsr.runs.names import MODELS
 from vsr.utils.files import cache_root, sha256
@@ -92,6 +93,8 @@ def not_found(path: Path, otherwise: str = "Check the path.") -> str:
     """Return the likely reason why there is no checkpoint at ``path``, and what to do."""
     if os.path.islink(path):
         return f"It is a link to {os.readlink(path)}, which does not exist."
+    if ways := advice_on_stage_1(path):
+        return ways
     if runs := _similar_runs(path):
         return f"Run folders with a similar name: {', '.join(runs)}."
     near = difflib.get_close_matches(str(path).lower(), TABLE, n=_NEAREST, cutoff=0.5)

@@ -8,6 +8,7 @@ import pytest
 
 from vsr.config import OptionError, load_options
 from vsr.config.dialects.convert import convert
+from vsr.weights.find import find_checkpoint
 
 ROOT = Path(__file__).parents[3]
 PUBLISHED = """\
@@ -176,3 +177,71 @@ def test_one_channel_means_grey_images(write: Write) -> None:
 def test_errors_say_how_to_give_a_key_of_vsr(write: Write, change: tuple[str, str]) -> None:
     with pytest.raises(OptionError, match="with --set KEY=VALUE"):
         load_options(write(change))
+
+
+def touch(*paths: str) -> None:
+    for path in map(Path, paths):
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.touch()
+
+
+def clips(split: str, lengths: dict[str, int], *, nested: bool = True) -> None:
+    for kind, below in (("sharp", ""), ("blur_bicubic", "X4/")):
+        name = f"{split}_{kind}"
+        folder = f"dataset/REDS4/{name}/{split}/{name}" if nested else f"dataset/REDS4/{name}"
+        touch(*(f"{folder}/{below}{clip}/{i}.png" for clip, length in lengths.items() for i in range(length)))
+
+
+@pytest.mark.parametrize("names", [("street", "park"), ("000", "011")])
+def test_own_clips_are_all_used_and_make_the_epoch(write: Write, monkeypatch, names) -> None:
+    file = write(("batch_size = 8", "batch_size = 2"), ("num_epochs = 400", "num_epochs = 20"))
+    monkeypatch.chdir(file.parent)
+    clips("train", dict(zip(names, (7, 8), strict=True)))
+    clips("val", {names[0]: 3})
+    options = load_options(file)
+    train, val = (options.datasets[key].dataset.args for key in ("train", "val"))
+    assert (train["val_partition"], val["val_partition"], options.datasets["val"].name) == (None, None, "val")
+    assert val["dataroot_lq"] == "./dataset/REDS4/val_blur_bicubic/val/val_blur_bicubic/X4"
+    steps = (5 + 6) // 2  # as the official loader counts: windows of 3 frames, without the last, smaller batch
+    assert (options.train.total_iter, options.val.val_freq) == (20 * steps, 5 * steps)
+
+
+@pytest.mark.parametrize("split", ["val", "train"], ids=["generate_reds4.py", "vsr data prepare reds"])
+def test_reds4_is_kept_out_of_the_training(write: Write, monkeypatch, split) -> None:
+    file = write(("num_epochs = 400", "num_epochs = 1"))
+    monkeypatch.chdir(file.parent)
+    clips("train", {"001": 100}, nested=split == "val")
+    clips(split, dict.fromkeys(("000", "011", "015", "020"), 100), nested=split == "val")
+    options = load_options(file)
+    val = options.datasets["val"].dataset.args
+    assert (val["dataroot_gt"], val["val_partition"]) == (f"./dataset/REDS4/{split}_sharp", "REDS4")
+    assert options.train.total_iter == 98 // 8
+
+
+OF_STAGE_1, OWN_STAGE_1 = "model_stage1/model_D_best.pt", "FMANet_stage1/models/net_g_best.pth"
+BEST, LATEST = "model_stage2/model_R_best.pt", "model_stage2/model_R_latest.pt"
+
+
+@pytest.mark.parametrize(
+    ("kind", "finetuning", "there", "wanted"),
+    [
+        ("test", False, [OF_STAGE_1, BEST, LATEST], BEST),
+        ("test", False, [OF_STAGE_1, OWN_STAGE_1], None),  # Net^R would be random
+        ("train", True, [OF_STAGE_1, BEST, LATEST], LATEST),
+        ("train", True, [BEST], BEST),
+        ("train", False, [OF_STAGE_1, BEST], OF_STAGE_1),
+        ("train", False, [OF_STAGE_1, OWN_STAGE_1], OWN_STAGE_1),
+    ],
+)
+def test_the_official_weights_are_found_in_save_dir(write: Write, monkeypatch, kind, finetuning, there, wanted) -> None:
+    file = write(("finetuning = False", f"finetuning = {finetuning}"))
+    monkeypatch.chdir(file.parent)
+    touch(*(f"results/FMA-Net/{name}" for name in there))
+    assert load_options(file, kind=kind).path.pretrain_network_g == (wanted and f"./results/FMA-Net/{wanted}")
+
+
+def test_stage_2_without_stage_1_names_the_ways(write: Write, monkeypatch) -> None:
+    file = write()
+    monkeypatch.chdir(file.parent)
+    with pytest.raises(FileNotFoundError, match=r"training.stage=1.*FMA-Net/model_stage1.*finetuning = True"):
+        find_checkpoint(load_options(file).path.pretrain_network_g)

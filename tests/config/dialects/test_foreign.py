@@ -198,3 +198,18 @@ def test_advice_names_options_that_exist() -> None:
     for section, key in named:
         known = next(kind for kind in (sections[section], *typing.get_args(sections[section])) if is_dataclass(kind))
         assert key in {field.name for field in fields(known)}, f"{section}.{key}"
+
+
+@pytest.mark.parametrize(
+    ("keys", "wanted"),
+    [
+        ({"use_amp": True, "amp_bf16": False}, "float16"),
+        ({"use_amp": True, "amp_bf16": True}, "bfloat16"),
+        ({"use_amp": False, "amp_bf16": True}, "float32"),
+        ({"fp16": False, "bf16": True}, "bfloat16"),
+        ({"fp16": True}, "float16"),
+    ],
+)
+def test_the_keys_for_mixed_precision_are_read_together(keys, wanted) -> None:
+    hints = {advice(key, value, 4, keys) for key, value in keys.items()}
+    assert hints == {f" In vsr it is train.precision: {wanted}."}

@@ -3,13 +3,12 @@
 import configparser
 import json
 import logging
-import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
+from vsr.config.dialects import fmanet_folders as folders
 from vsr.config.reader import Mark, Node, OptionError, parse, show
-from vsr.runs.names import BEST_WEIGHTS, MODELS
 from vsr.utils.files import read_text
 from vsr.utils.pasted import pasted_hint
 
@@ -24,7 +23,6 @@ _SECTIONS = ("experiment", "training", "network", "validation", "test")
 _UNUSED = {
     "training.gpu": "CUDA_VISIBLE_DEVICES selects the GPU",
     "training.log_dir": "logs are in the run folder",
-    "training.finetuning": "the same command resumes an interrupted run",
     "training.need_patch": "FMA-Net's code does not use it either",
     "test.custom_path": "add a data set with dataroot_lq, without dataroot_gt, and with padding: reflection",
 }
@@ -33,10 +31,24 @@ _USED = {
     "training": (
         "dataset_path", "save_dir", "nThreads", "batch_size", "lr", "num_epochs", "save_train_img", "patch_size",
         "scale", "stage", "num_seq", "lr_warping_loss_weight", "hr_warping_loss_weight", "flow_loss_weight",
-        "D_TA_loss_weight", "R_TA_loss_weight", "Net_D_weight",
+        "D_TA_loss_weight", "R_TA_loss_weight", "Net_D_weight", "finetuning",
     ),
     "validation": ("val_period",),
 }  # fmt: skip
+
+
+class _Data(NamedTuple):
+    """What dataset_path holds.
+
+    Attributes:
+        is_reds: It is REDS, or is not there. Else it has the user's clips, which are all used, whatever their names.
+        val_split: The beginning of the folders for validation.
+        windows: The samples of an epoch.
+    """
+
+    is_reds: bool
+    val_split: str
+    windows: int
 
 
 def is_cfg(path: str | Path) -> bool:
@@ -44,10 +56,11 @@ def is_cfg(path: str | Path) -> bool:
     return Path(path).suffix.lower() == ".cfg"
 
 
-def read_cfg(path: str | Path, changes: Sequence[Node] = ()) -> Node:
+def read_cfg(path: str | Path, changes: Sequence[Node] = (), *, for_test: bool = False) -> Node:
     """Read an experiment.cfg; return it translated to vsr's keys, and log each translation.
 
     Keys such as ``training.stage`` are taken out of ``changes``, the files and overrides above it, and replace its own.
+    As in the official code, the data in dataset_path determine the epoch, and ``for_test`` the weights in save_dir.
     """
     file = Path(path)
     if not file.is_file():
@@ -65,7 +78,7 @@ def read_cfg(path: str | Path, changes: Sequence[Node] = ()) -> Node:
     reader = _Reader(str(path), ini, text.splitlines())
     for change in changes:
         reader.take_changes(change)
-    root = reader.translated()
+    root = reader.translated(for_test=for_test)
     if reader.problems:
         raise OptionError(dict.fromkeys(reader.problems))
     return root
@@ -118,7 +131,7 @@ class _Reader:
             return kind(1)
         return value
 
-    def translated(self) -> Node:
+    def translated(self, *, for_test: bool) -> Node:
         for section in self.ini.sections():
             known = [*_USED.get(section, ()), *(key.partition(".")[2] for key in _UNUSED if key.startswith(section))]
             for key in self.ini.options(section) if section != "network" else ():
@@ -131,23 +144,20 @@ class _Reader:
             if self.ini.has_option(section, key):
                 log.info("%s: %s is ignored: %s", self.mark(section, key), show(self.ini.get(section, key)), instead)
         stage = self.get("training", "stage", int)
-        name, folder = f"FMANet_stage{stage}", self.get("training", "save_dir", str)
+        name, folder = folders.run_name(stage), self.get("training", "save_dir", str)
+        data = self._data()
         sections: dict[str, Any] = {
             "name": name,
             "model_type": "FMANetModel",
             "scale": self.get("training", "scale", int),
             "manual_seed": self.get("experiment", "seed", int),
-            "datasets": self._datasets(stage),
+            "datasets": self._datasets(stage, data),
             "network_g": self._network(stage),
-            "path": {"experiments_root": folder, "results_root": f"{folder}/test"},
-            "train": self._train(stage),
-            "val": self._val(stage),
+            "path": {"experiments_root": folder, "results_root": f"{folder}/test", **self._weights(stage, for_test)},
+            "train": self._train(stage, data),
+            "val": self._val(stage, data),
         }
         log.info("%s: the run folder is %s/%s", self.mark("training", "save_dir"), folder, name)
-        if stage == 2:
-            before = f"{folder}/FMANet_stage1/{MODELS}/{BEST_WEIGHTS}"
-            sections["path"] |= {"pretrain_network_g": before, "strict_load_g": False}
-            log.info("%s: stage 2 starts from the best weights of stage 1, %s", self.mark("training", "stage"), before)
         if sections["network_g"].get("in_channels") == 1:
             log.info("%s: sets color: gray, one channel for all images", self.mark("network", "in_channels"))
             sections["color"] = "gray"
@@ -157,29 +167,73 @@ class _Reader:
             network.marks[key] = self.mark("network", key)
         return root
 
-    def _steps(self) -> int:
-        """Return the number of steps per epoch, without the last, smaller batch."""
-        return max(1, SAMPLES // max(1, self.get("training", "batch_size", int)))
+    def _weights(self, stage: int, for_test: bool) -> dict[str, Any]:
+        """Return the keys of ``path`` for the weights that the official code would load; vsr's own runs come first."""
+        folder, mark = self.get("training", "save_dir", str), self.mark("training", "save_dir")
+        official = folders.official_folder(folder, stage)
+        if for_test and not folders.has_run(folder, stage):
+            best = folders.official_weights(folder, stage, "best", "latest")
+            if best is None:
+                log.info("%s: has no run, and no official weights in %s", mark, official)
+            return {"pretrain_network_g": best}
+        if self.ini.has_option("training", "finetuning") and self.get("training", "finetuning", bool):
+            mark = self.mark("training", "finetuning")
+            if latest := folders.official_weights(folder, stage, "latest", "best"):
+                log.info("%s: starts from %s, with a new optimiser, for all num_epochs", mark, latest)
+                return {"pretrain_network_g": latest}
+            log.warning("%s: found no official weights in %s. A run of vsr resumes without this key", mark, official)
+        if stage != 2:
+            return {}
+        before = folders.best_of_stage_1(folder)
+        if not folders.has_run(folder, 1):
+            before = folders.official_weights(folder, 1, "best") or before
+        log.info("%s: stage 2 starts from the best weights of stage 1, %s", self.mark("training", "stage"), before)
+        return {"pretrain_network_g": before, "strict_load_g": False}
 
-    def _datasets(self, stage: int) -> dict[str, Any]:
+    def _data(self) -> _Data:
+        root, scale = self.get("training", "dataset_path", str), self.get("training", "scale", int)
+        train, val = (folders.clip_lengths(f"{root}/{split}_sharp", scale) for split in ("train", "val"))
+        holds_reds4 = all(train.get(clip) == folders.REDS_FRAMES for clip in folders.REDS4)
+        val_split = "train" if holds_reds4 and not val else "val"  # `vsr data prepare reds` leaves REDS4 in train
+        if val_split == "train":
+            train = {clip: frames for clip, frames in train.items() if clip not in folders.REDS4}
+        has_reds4 = val_split == "train" or (val.keys() == folders.REDS4 and folders.REDS4.isdisjoint(train))
+        ends = self.get("training", "num_seq", int) - 1
+        windows = sum(max(0, frames - ends) for frames in train.values())
+        if not windows:
+            log.info(
+                "%s: has no frames for training, so an epoch is that of REDS", self.mark("training", "dataset_path")
+            )
+        return _Data(has_reds4 or not (train or val), val_split, windows or SAMPLES)
+
+    def _steps(self, data: _Data) -> int:
+        """Return the number of steps per epoch, without the last, smaller batch."""
+        return max(1, data.windows // max(1, self.get("training", "batch_size", int)))
+
+    def _datasets(self, stage: int, data: _Data) -> dict[str, Any]:
         root, mark = self.get("training", "dataset_path", str), self.mark("training", "dataset_path")
         log.info("%s: read as separate dataroots %s/train_sharp, %s/train_blur_bicubic ...", mark, root, root)
-        frames = {"num_frame": self.get("training", "num_seq", int), "val_partition": "REDS4"}
-        train = {"type": "FMANetDataset", "dataroot_gt": f"{root}/train_sharp"}
-        train |= {"dataroot_lq": f"{root}/train_blur_bicubic", "dataroot_lq_sharp": f"{root}/train_sharp_bicubic"}
+
+        def dataroot(name: str) -> str:  # with val_partition, a data set finds the clips at any depth
+            return f"{root}/{name}" if data.is_reds else folders.clips_root(f"{root}/{name}", scale)
+
+        scale = self.get("training", "scale", int)
+        frames = {"num_frame": self.get("training", "num_seq", int), "val_partition": "REDS4" if data.is_reds else None}
+        train = {"type": "FMANetDataset", "dataroot_gt": dataroot("train_sharp")}
+        train |= {"dataroot_lq": dataroot("train_blur_bicubic"), "dataroot_lq_sharp": dataroot("train_sharp_bicubic")}
         if self.get("training", "flow_loss_weight", float) > 0:
-            train["dataroot_flow"] = f"{root}/train_flow_bicubic"
-        there = [os.path.isdir(os.path.expanduser(f"{root}/{split}_sharp")) for split in ("train", "val")]
-        split = "train" if there == [True, False] else "val"  # `vsr data prepare reds` leaves REDS4 in train
-        log.info("%s: the clips of REDS4 are read from %s/%s_sharp", mark, root, split)
-        val = {"type": "FMANetTestDataset", "dataroot_gt": f"{root}/{split}_sharp", "padding": "drop"}
-        val |= {"dataroot_lq": f"{root}/{split}_blur_bicubic", "gt_frames": "all" if stage == 1 else "centre"}
+            train["dataroot_flow"] = dataroot("train_flow_bicubic")
+        split = data.val_split
+        log.info("%s: validation uses %s in %s/%s_sharp", mark, "REDS4" if data.is_reds else "all clips", root, split)
+        val = {"name": "REDS4-inner" if data.is_reds else "val", "type": "FMANetTestDataset", "padding": "drop"}
+        val |= {"dataroot_gt": dataroot(f"{split}_sharp"), "dataroot_lq": dataroot(f"{split}_blur_bicubic")}
+        val["gt_frames"] = "all" if stage == 1 else "centre"
         loading = {
             "gt_size": self.get("training", "patch_size", int),
             "batch_size_per_gpu": self.get("training", "batch_size", int),
             "num_worker_per_gpu": self.get("training", "nThreads", int),
         }
-        return {"train": {**train, **frames, **loading}, "val": {"name": "REDS4-inner", **val, **frames}}
+        return {"train": {**train, **frames, **loading}, "val": {**val, **frames}}
 
     def _network(self, stage: int) -> dict[str, Any]:
         found: dict[str, Any] = {"type": "FMANet"}
@@ -188,10 +242,11 @@ class _Reader:
         numbers = {key: self.get("training", key, int) for key in ("scale", "num_seq")}
         return {**found, **numbers, "stage": stage}
 
-    def _train(self, stage: int) -> dict[str, Any]:
-        epochs, steps = self.get("training", "num_epochs", int), self._steps()
+    def _train(self, stage: int, data: _Data) -> dict[str, Any]:
+        epochs, steps = self.get("training", "num_epochs", int), self._steps(data)
         mark = self.mark("training", "num_epochs")
-        log.info("%s: epochs of %d windows, %d steps, read as total_iter: %d", mark, SAMPLES, steps, epochs * steps)
+        total = epochs * steps
+        log.info("%s: epochs of %d windows, %d steps, read as total_iter: %d", mark, data.windows, steps, total)
         milestones = [round(part * epochs) * steps for part in _HALVED]
         log.info("%s: the learning rate of Net^D and Net^R is halved at steps %s", mark, milestones)
         names = {"hr_warp": "hr_warping", "flow": "flow", "D_TA": "D_TA"}
@@ -208,7 +263,7 @@ class _Reader:
             scaled = {name: float(f"{part * weight:.12g}") for name, weight in weights.items()}
             weights = {"output": 1.0, **own_weights, **scaled}
         return {
-            "total_iter": epochs * steps,
+            "total_iter": total,
             "reference_batch": self.get("training", "batch_size", int),
             "losses": {name: {"type": "L1Loss", "loss_weight": weight} for name, weight in weights.items()},
             "optim_g": {"type": "Adam", "lr": self.get("training", "lr", float)},
@@ -216,8 +271,8 @@ class _Reader:
             "scheduler": {"type": "MultiStepLR", "milestones": milestones, "gamma": 0.5},
         }
 
-    def _val(self, stage: int) -> dict[str, Any]:
-        val = {"val_freq": self.get("validation", "val_period", int) * self._steps()}
+    def _val(self, stage: int, data: _Data) -> dict[str, Any]:
+        val = {"val_freq": self.get("validation", "val_period", int) * self._steps(data)}
         val["save_img"] = self.get("training", "save_train_img", bool)
         psnr = {"metrics": {"psnr": {"type": "calculate_psnr", "crop_border": 4}}}
         return val | (psnr if stage == 1 else {"protocol": "FMANet"})

@@ -26,13 +26,13 @@ _WAY_OUT = "Start from a file in options/train; docs/coming-from-basicsr.md tran
 _SHOWN = 8  # number of translated keys in the message
 
 
-def read_option_file(path: str | Path, changes: Sequence[Node] = ()) -> Node:
+def read_option_file(path: str | Path, changes: Sequence[Node] = (), *, for_test: bool = False) -> Node:
     """Read an option file in YAML, or FMA-Net's experiment.cfg; report what other files are.
 
-    ``changes`` are the files and overrides above it; see ``read_cfg``.
+    For ``changes``, the files and overrides above it, and ``for_test`` see ``read_cfg``.
     """
     if is_cfg(path):
-        return read_cfg(path, changes)
+        return read_cfg(path, changes, for_test=for_test)
     try:
         root = read_file(path, of_fork=any(change.get("basicsr") for change in changes))
     except OptionError as error:
@@ -106,5 +106,5 @@ def _translated(section: Mapping[str, Any], scale: Any, above: str) -> Iterator[
     for key, value in section.items():
         if isinstance(value, Mapping):
             yield from _translated(value, scale, f"{above}{key}.")
-        elif here := advice(f"{above}{key}", value, scale):
+        elif here := advice(f"{above}{key}", value, scale, section):
             yield key, value, here.removeprefix(" In vsr it is ").rstrip(".")

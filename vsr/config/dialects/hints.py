@@ -1,7 +1,11 @@
 """Equivalents of other programs' option keys, for error messages; vsr does not translate these keys itself."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any
+
+_FLOAT16 = ("use_fp16", "fp16", "use_half")
+_AMP = ("use_amp", "amp", "mixed_precision", *_FLOAT16)
+_BFLOAT16 = ("amp_bf16", "bfloat16", "bf16", "use_bf16")
 
 
 def _of_lq(value: Any, scale: int) -> str:
@@ -10,8 +14,14 @@ def _of_lq(value: Any, scale: int) -> str:
     return f"{size}, in pixels of GT (scale {scale} times those of LQ)"
 
 
-def _precision(value: Any, _: int) -> str:
-    return "train.precision: bfloat16 (older GPUs: float16)" if value else "train.precision: float32"
+def _precision(section: Mapping[str, Any]) -> str:
+    """Return what the keys for mixed precision mean together: one switches it on, and another chooses the type."""
+    is_on, is_bfloat16 = (next((section[key] for key in keys if key in section), None) for keys in (_AMP, _BFLOAT16))
+    if not is_on and not (is_bfloat16 and (is_on is None or any(key in section for key in _FLOAT16))):
+        return "train.precision: float32"
+    if is_bfloat16 is None and not any(key in section for key in _FLOAT16):
+        return "train.precision: bfloat16 (older GPUs: float16)"
+    return f"train.precision: {'bfloat16' if is_bfloat16 else 'float16'}"
 
 
 def _clip(value: Any, _: int) -> str:
@@ -64,8 +74,6 @@ _OF_SETS: dict[str, Callable[[Any, int], str]] = {
 _OF_RUNS: dict[str, Callable[[Any, int], str]] = {
     **dict.fromkeys(("accum_iter", "accum_iters", "accum_steps", "accumulate", "accumulative_counts"), _ACCUMULATE),
     **dict.fromkeys(("accumulation_steps", "gradient_accumulation_steps", "grad_accum_steps"), _ACCUMULATE),
-    **dict.fromkeys(("use_amp", "amp", "use_fp16", "fp16", "use_half", "mixed_precision"), _precision),
-    **dict.fromkeys(("amp_bf16", "bfloat16", "bf16", "use_bf16"), _precision),
     **dict.fromkeys(("grad_clip", "clip_grad_norm", "grad_clip_norm", "max_grad_norm", "gradient_clip_val"), _clip),
     "G_optimizer_clipgrad": _clip,
     "use_channels_last": _text("train.channels_last"),
@@ -110,9 +118,14 @@ _OF_RUNS: dict[str, Callable[[Any, int], str]] = {
 }
 
 
-def advice(path: str, value: Any, scale: Any) -> str:
-    """Return vsr's equivalent of a key such as 'datasets.train.lq_size': ' In vsr it is gt_size: 256 ...', or ''."""
+def advice(path: str, value: Any, scale: Any, beside: Mapping[str, Any] | None = None) -> str:
+    """Return vsr's equivalent of a key such as 'datasets.train.lq_size': ' In vsr it is gt_size: 256 ...', or ''.
+
+    ``beside`` is the section that holds the key.
+    """
     section, key = path.partition(".")[0], path.rpartition(".")[2]
+    if key in (*_AMP, *_BFLOAT16) and not section.startswith("network"):
+        return f" In vsr it is {_precision(beside or {key: value})}."
     found = None if section.startswith("network") else _OF_RUNS.get(path, _OF_RUNS.get(key))
     if section == "datasets" or section == key:
         found = _OF_SETS.get(key, found)
