@@ -116,9 +116,9 @@ def test_each_system_is_prepared_and_trained_and_its_run_is_tested(tmp_path, mon
         if words[:3] == ["vsr", "data", "prepare"]:
             assert main([*words[1:], *PREPARING.get(words[3], ()), "--workers", "0"]) == 0, words
         elif words[0] == "torchrun":
-            assert (words[1].partition("=")[0], words[2]) == ("--nproc_per_node", "train.py")
+            assert (words[1], words[2].partition("=")[0], words[3]) == ("--standalone", "--nproc_per_node", "train.py")
             torchrun = [sys.executable, "-m", "torch.distributed.run", "--standalone", "--nproc_per_node=2"]
-            command = [*torchrun, ROOT / "train.py", *words[3:], *smaller(words, train=True)]
+            command = [*torchrun, ROOT / "train.py", *words[4:], *smaller(words, train=True)]
             ended = subprocess.run(command, capture_output=True, text=True, check=False)
             assert ended.returncode == 0, ended.stderr
             run = Path(re.findall(r"Weights, logs and states: (.+)", ended.stderr)[-1])

@@ -57,7 +57,6 @@ HARMLESS: dict[str, Change] = {
     "noise": noisy,
     "blur": blurred,
     "jpeg": jpeg,
-    "BD of DUF": lambda frame: cv2.GaussianBlur(frame, (13, 13), 1.6)[::4, ::4],
     "motion blur beside the centre": lambda frame: cv2.blur(frame, (10, 1)),
     "16 bits": lambda frame: frame * np.uint16(257),
 }
@@ -189,3 +188,16 @@ def test_training_and_testing_log_faulty_pairs(tmp_path: Path, monkeypatch: pyte
     for command, log, key in (("train", "experiments/x/train.log", "train"), ("test", "results/x/test.log", "val")):
         assert main([command, "-opt", "x.yml"]) == 0
         assert f"datasets.{key}: red and blue are exchanged" in Path(log).read_text(encoding="utf-8")
+
+
+@pytest.mark.parametrize(("keys", "is_warned"), [(["test"], True), (["train", "val"], False)])
+def test_the_lq_of_duf_is_named_unless_the_network_trains_on_it(tmp_path, caplog, keys, is_warned) -> None:
+    write_folder(tmp_path / "gt", shot(0))
+    write_folder(tmp_path / "lq", (cv2.GaussianBlur(frame, (13, 13), 1.6)[::4, ::4] for frame in shot(0)))
+    dataset = PairedImageDataset(dataroot_gt=str(tmp_path / "gt"), dataroot_lq=str(tmp_path / "lq"), scale=4)
+    report.warn_of_faulty_pairs(dict.fromkeys(keys, dataset))
+    assert ("UDM10's blur4" in caplog.text) == is_warned
+    assert report.keeps_first_pixel(dataset)
+    problems, (note,) = report.describe(list(report.compare_pairs(dataset, None)))
+    assert not problems
+    assert "BlurDown" in note

@@ -11,7 +11,7 @@ from vsr.config import dump_options, load_options
 from vsr.config.published import PublishedResult, PublishedSet, published
 from vsr.config.published_match import match_recipe
 from vsr.engine.test import test as run_test
-from vsr.reports.published import format_published, notes_on_bicubic, with_data
+from vsr.reports.published import format_published, notes_on_bicubic, with_bicubic, with_data, with_shifted_lq
 from vsr.reports.summary import Results
 from vsr.utils.records import Record
 from vsr.weights.load import build_network
@@ -139,3 +139,35 @@ def test_the_results_of_moving_mnist_are_only_for_its_fixed_test_file():
     recipe = "test/SimVP/simvp_moving_mnist"
     assert "32.15" in measured(recipe, "test", keys, "MSE, on the fixed test file mnist_test_seq.npy")
     assert "32.15" not in measured(recipe, "test", keys, "MSE, on 10000 sequences, not the fixed test file")
+
+
+@pytest.mark.parametrize(
+    ("recipe", "psnr"),
+    [
+        ("test/EDVR/edvr_m_x4_reds4", 30.53),
+        ("test/FMANet/fmanet_x4_reds4", 28.83),
+        ("test/NAFNet/nafnet_w32_gopro", 32.87),
+        ("train/NAFSSR/nafssr_t_x4", 23.69),
+        ("train/NAFSSR/nafssr_l_x4", 24.17),  # drops paths, but only in training
+    ],
+)
+def test_the_tests_of_the_readme_find_their_results(recipe, psnr):
+    assert match_of(OWN_WEIGHTS, file=recipe).results[0].values["psnr"] == psnr
+
+
+def test_middlebury_at_its_full_size_gets_no_published_result():
+    match = match_recipe(load_options("test/NAFSSR/nafssr_t_x4"), "test_3")
+    assert with_bicubic(match, {"psnr": 26.41}) == match
+    printed = format_published("Middlebury", with_bicubic(match, {"psnr": 32.7}), {"psnr": 35.0}, [])
+    assert "Bicubic has psnr 26.40 on the published set, and 32.70 here. Take the reduced scenes" in printed
+    assert "29.32" not in printed
+
+
+def test_bd_that_vsr_makes_has_the_published_results_and_shifted_lq_has_none():
+    recipe = "test/BasicVSR/basicvsr_vid4_udm10_bd"
+    made = "datasets.test.dataroot_lq=null"
+    match = match_of(made, "datasets.test.degradations=[{type: BlurDown}]", file=recipe)
+    assert match.results[0].values["psnr"] == 27.98
+    assert not with_shifted_lq(match).results
+    for stage in ("{type: BlurDown, sigma: 1.0}", "{type: DUFDown}"):
+        assert match_of(made, f"datasets.test.degradations=[{stage}]", file=recipe).changed

@@ -36,6 +36,8 @@ class PublishedSet:
     unit: str
     names: Sequence[str] = ()
     measured: str = ""
+    also: Sequence[str] = ()
+    copy: str = ""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -19,7 +19,7 @@ from vsr.config.schema import DatasetOptions, Options
 
 OF_THE_NETWORK = ("model_type", "scale", "color", "arrays", "basicsr", "network_g")
 OF_THE_PROTOCOL = ("totals", "crop_frames", "self_ensemble", "flip_seq", "center_frame_only")  # keys of val
-STARTING_WEIGHTS = ("_path", "_pretrained")  # ends of a network's arguments, such as spynet_path
+OF_TRAINING = ("_path", "_pretrained", "drop_path_rate")  # ends of a network's arguments, such as spynet_path
 PATHS = ("dataroot_", "meta_info_file")  # starts of a data set's arguments
 
 
@@ -44,8 +44,8 @@ class Match:
 
 
 def match_recipe(options: Options, key: str) -> Match | None:
-    """Return the recipe for the set ``datasets[key]``; None if none has its name and network, or several fit alike."""
-    name = options.datasets[key].name
+    """Return the recipe for the set ``datasets[key]``; None if none has its name and network, or several disagree."""
+    name = _published_name(options.datasets[key].name)
     if options.basicsr:  # the fork's classes have replaced those that the recipes mean
         return None
     try:
@@ -58,9 +58,18 @@ def match_recipe(options: Options, key: str) -> Match | None:
     own = own or [recipe for recipe, stated in recipes.items() if _weights(stated) == _weights(options)]
     matches = [_compared(options, key, recipe, recipes[recipe]) for recipe in own or recipes]
     fitting = [match for match in matches if not match.changed]
-    if len(fitting) == 1 or (own and fitting):
-        return fitting[0]
-    return matches[0] if own else None
+    fullest = max(fitting, key=lambda match: len(_values(match)), default=None)
+    if fullest is not None and all(_values(match) <= _values(fullest) for match in fitting):
+        return fullest
+    return (fitting or matches)[0] if own else None
+
+
+def _published_name(name: str) -> str:
+    return next((known for known, stated in published().sets.items() if name in stated.also), name)
+
+
+def _values(match: Match) -> set[tuple[str, float]]:
+    return {value for result in match.results for value in result.values.items()}
 
 
 def _load_quietly(recipe: str) -> Options:
@@ -85,7 +94,7 @@ def _candidates(options: Options, set_name: str) -> Iterator[str]:
 
 
 def _compared(options: Options, key: str, recipe: str, stated: Options) -> Match:
-    section = options.datasets[key]
+    section = replace(options.datasets[key], name=_published_name(options.datasets[key].name), test_only=False)
     [stated_section] = [each for each in stated.datasets.values() if each.name == section.name]
     changed = [
         *_changes_of_network(stated, options),
@@ -115,11 +124,14 @@ def _weights(options: Options) -> str:
 def _changes_of_network(stated: Options, options: Options) -> list[str]:
     with_network = replace(stated, **{name: getattr(options, name) for name in OF_THE_NETWORK})
     keys = [difference.key for difference in differences(stated, with_network, ["result"])]
-    return [key for key in keys if not key.endswith(STARTING_WEIGHTS)]
+    return [key for key in keys if not key.endswith(OF_TRAINING)]
 
 
 def _changes_of_set(stated: Options, before: DatasetOptions, now: DatasetOptions) -> list[str]:
     """Return the keys of a set that change its samples. Another path changes nothing, unless it names other data."""
+    if _degradation(before.dataset.args.get("dataroot_lq")) == "BD" and _makes_bd(now):
+        arguments = {**now.dataset.args, "dataroot_lq": before.dataset.args["dataroot_lq"]}
+        now = replace(now, dataset=replace(now.dataset, args=arguments), degradations=before.degradations)
     one, other = (replace(stated, datasets={"test": section}) for section in (before, now))
     changed = []
     for difference in differences(one, other, ("result", "measurement")):
@@ -132,6 +144,12 @@ def _changes_of_set(stated: Options, before: DatasetOptions, now: DatasetOptions
         if not is_same:
             changed.append(name)
     return changed
+
+
+def _makes_bd(section: DatasetOptions) -> bool:
+    """Return whether a set makes the LQ of the published BD from GT."""
+    stages = [(stage.type, any(value is not None for value in stage.args.values())) for stage in section.degradations]
+    return stages == [("BlurDown", False)]
 
 
 def _is_same_lq(before: Any, now: Any) -> bool:

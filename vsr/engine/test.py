@@ -15,7 +15,7 @@ from vsr.config import Options
 from vsr.config.missing_sets import without_missing_sets
 from vsr.config.published_match import match_recipe
 from vsr.config.schema import ValOptions
-from vsr.data.pairing.report import warn_of_faulty_pairs
+from vsr.data.pairing.report import keeps_first_pixel, warn_of_faulty_pairs
 from vsr.engine.identities import identity_of_test
 from vsr.engine.machines.checks import check_data, check_model, check_restored, check_start
 from vsr.engine.machines.folders import check_results_folder, collect_pictures, pictures_folder
@@ -37,7 +37,15 @@ from vsr.reports.costs import Cost, cost_to_store
 from vsr.reports.ema_lag import decay_of_run, warn_of_lagging_average
 from vsr.reports.measured import write_about
 from vsr.reports.pages.report import common_baseline, pick_examples, write_report
-from vsr.reports.published import format_published, notes_on_bicubic, notes_on_conditions, published_fact, with_data
+from vsr.reports.published import (
+    format_published,
+    notes_on_bicubic,
+    notes_on_conditions,
+    published_fact,
+    with_bicubic,
+    with_data,
+    with_shifted_lq,
+)
 from vsr.reports.results import decimals_of, format_sets, totals, write_csv, write_sets_csv
 from vsr.reports.saved_frames import read_saved, saved_file
 from vsr.reports.summary import Example, Results
@@ -288,7 +296,11 @@ def _compare_with_published(model: RestorationModel, part: Evaluator, results: R
     match = with_data(match, results)
     notes = notes_on_conditions(match, options.val, auto_tile=model.tiling.tile != options.val.tile)
     if match.bicubic:
-        notes += notes_on_bicubic(match.bicubic, totals(part.measure_input(model), results.definitions))
+        of_bicubic = totals(part.measure_input(model), results.definitions)
+        notes += notes_on_bicubic(match.bicubic, of_bicubic)
+        match = with_bicubic(match, of_bicubic)
+    if match.results and dist.is_main() and keeps_first_pixel(part.dataset):
+        match = with_shifted_lq(match)
     log.info("\n%s", format_published(results.name, match, results.totals, notes))
     return published_fact(results.name, match, results.totals, notes)
 

@@ -13,6 +13,7 @@ from vsr.utils.text import amount, and_more
 
 # Programs agree on the PSNR of bicubic upsampling within this many dB, if the data and the protocol are the same.
 SAME_BICUBIC = 0.05
+OTHER_DATA = 0.3  # dB; copies of a set differ by less
 
 
 def with_data(match: Match, results: Results) -> Match:
@@ -32,7 +33,27 @@ def with_data(match: Match, results: Results) -> Match:
         return match
     details = _listed(stated.names) or stated.measured
     there = amount(stated.count, stated.unit) + f" ({details})" * bool(details)
-    text = f"these are not the published data. The published set has {there}, and {here}"
+    return _withheld(match, f"The published set has {there}, and {here}")
+
+
+def with_bicubic(match: Match, totals: Mapping[str, float]) -> Match:
+    """Return the match without its published results if the ``totals`` of bicubic upsampling show other pictures."""
+    for result in match.bicubic:
+        for metric, value in result.values.items():
+            if abs(totals.get(metric, value) - value) > OTHER_DATA:
+                values = f"{as_published(value)} on the published set, and {totals[metric]:.2f} here"
+                return _withheld(match, f"Bicubic has {metric} {values}")
+    return match
+
+
+def with_shifted_lq(match: Match) -> Match:
+    """Return the match without its published results, for LQ that keeps the first pixel of each block."""
+    return _withheld(match, "The published LQ is centred on each block of GT, and this LQ is shifted")
+
+
+def _withheld(match: Match, reason: str) -> Match:
+    copy = published().sets[match.results[0].set].copy
+    text = f"these are not the published data. {reason}" + f". Take {copy}" * bool(copy)
     return replace(match, results=(), bicubic=(), other_data=text)
 
 

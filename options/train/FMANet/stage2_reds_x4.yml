@@ -1,7 +1,7 @@
 # FMA-Net, x4 and deblurring, REDS: stage 2 of two, both networks.
 # Batch: 8, 1 process x 8: python train.py -opt THIS
 # Before: options/train/FMANet/stage1_reds_x4.yml, whose best weights Net^D starts from
-# Expected: no published results: the authors publish theirs as an image
+# Expected: REDS4 28.83 dB, SSIM 0.8315 after 400 epochs (RGB, border 4; the authors' project page)
 # Loss: L1 of the restored frame, of two terms that guide Net^R, and 0.1 times the loss of stage 1
 # GPU-hours: not published; about 1.3M steps a stage on one A100 of 40 GB, whose memory it fills (the authors)
 # Data: vsr data prepare reds --root datasets/REDS --flow dis --subsets train_sharp train_sharp_bicubic

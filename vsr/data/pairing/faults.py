@@ -33,6 +33,7 @@ FLAT = 4  # standard deviation, in levels, below which a picture shows too littl
 SHIFT, STRETCH = 0.3, 0.5  # LQ pixels that count: in the centre, and further at the edges
 LEVELS = 4  # mean difference of colour that counts if it has no known cause
 REMOVES = 0.6  # share of the mismatch that may be left after a fault is undone
+FIRST_PIXEL = "first pixel"  # a kind of LQ, which is a fault only for weights that were trained on another
 _SAME, _COARSE = np.eye(3), (16, 16)
 
 Frames = Callable[[int], Frame | None]
@@ -147,7 +148,9 @@ def _displacement(geometry: Array, size: tuple[int, ...], scale: float, blur: fl
     turn = np.arctan2(inverse[1, 0] * half[1] / half[0] - inverse[0, 1] * half[0] / half[1], zoom.sum())
     first_pixel = (scale - 1) / (2 * scale)  # DUF's BD samples the first pixel of each block, not its centre
     faults = []
-    if np.abs(shift).max() > SHIFT + blur and np.abs(shift - first_pixel).max() > SHIFT / 2:
+    if first_pixel > SHIFT / 2 and np.abs(shift - first_pixel).max() <= SHIFT / 2:
+        faults.append(Fault(FIRST_PIXEL))
+    elif np.abs(shift).max() > SHIFT + blur:
         faults.append(Fault("shift", tuple(shift)))
     if np.abs((zoom - 1) * half).max() > STRETCH + blur:
         faults.append(Fault("scale", tuple(100 * zoom)))

@@ -12,7 +12,7 @@ import numpy as np
 from vsr.data.files.clips import ClipSet
 from vsr.data.files.pairs import Pair, PairReader
 from vsr.data.known_files import known_files, parts_of
-from vsr.data.pairing.faults import Fault, find_faults
+from vsr.data.pairing.faults import FIRST_PIXEL, Fault, find_faults
 from vsr.data.pairing.pictures import PairPictures
 from vsr.data.pairing.rows import row_faults
 from vsr.media.images import Frame
@@ -32,6 +32,11 @@ _RECTIFY = "Stereo networks compare only equal rows. Rectify the pairs, for exam
 FAULTS = {  # what was found, with the values of the fault, and what to do
     "time": ("LQ is offset in time: frame n of GT is frame n{:+.0f} of LQ", _ALIGN),
     "shift": ("LQ is shifted against GT by x {:+.1f}, y {:+.1f} LQ pixels", _ALIGN),
+    FIRST_PIXEL: (
+        "LQ is shifted: it keeps the first pixel of each block of GT, as DUF and UDM10's blur4 do, not its centre",
+        "Weights that were trained on other LQ lose many dB. The published results for BD need dataroot_lq: null and "
+        "degradations: [{type: BlurDown}].",
+    ),
     "scale": ("LQ has another scale: its content has {:.1f}% of the width and {:.1f}% of the height", _ALIGN),
     "rotation": ("LQ is rotated against GT by {:+.2f} degrees", _ALIGN),
     "red and blue": ("red and blue are exchanged between LQ and GT", "One was saved as BGR: write it again as RGB."),
@@ -56,7 +61,8 @@ FAULTS = {  # what was found, with the values of the fault, and what to do
     "row scale": (_ROWS + "the right view's content has {:.1f}% of the left one's height", f"{_RECTIFY}."),
     "row keystone": (_ROWS + "they are {:.1f} LQ pixels apart in the corners, as if cameras converge", f"{_RECTIFY}."),
 }  # fmt: skip
-OF_ANY_BANDS = ("time", "shift", "scale", "rotation", "views", "crossed", "unrelated")  # the others need RGB
+# The other faults need RGB.
+OF_ANY_BANDS = ("time", "shift", FIRST_PIXEL, "scale", "rotation", "views", "crossed", "unrelated")
 
 
 class Compared(NamedTuple):
@@ -178,7 +184,7 @@ def describe(compared: Sequence[Compared]) -> tuple[list[str], list[str]]:
         common = len(found) >= max(min(2, len(compared)), share * len(compared))
         common = common or any(count > max(1, in_clip[clip] / 2) for clip, count in clips.items())
         line = f"{text.format(*typical)} ({len(found)} of {len(compared)} compared pairs: {names}). {advice}"
-        (problems if common else notes).append(line)
+        (problems if common and kind != FIRST_PIXEL else notes).append(line)
     return problems, notes
 
 
@@ -186,14 +192,29 @@ def warn_of_faulty_pairs(datasets: Mapping[str, Any]) -> None:
     """Compare a few pairs of each data set, by its key, at the start of a run; this only logs, and on rank 0."""
     begun = time.process_time()
     parts = [(key, part) for key, dataset in datasets.items() for part in parts_of(dataset).values()]
+    shifted: dict[str, None] = {}
     for key, part in parts if dist.is_main() else ():
         try:
             for compare in (compare_pairs, compare_rows):
                 compared = _first_few(compare(part, AT_START_MOST, pixels=PIXELS), begun)
                 for problem in describe(compared)[0]:
                     log.warning("datasets.%s: %s", key, problem)
+                if _mostly_first_pixel(compared):
+                    shifted[key] = None
         except Exception as error:  # a check must not stop a run that could train
             log.warning("datasets.%s: could not compare LQ with GT: %r. The run continues", key, error)
+    is_trained_on = "train" in shifted and len(shifted) == len(datasets)
+    for key in () if is_trained_on else shifted:
+        log.warning("datasets.%s: %s. %s", key, *FAULTS[FIRST_PIXEL])
+
+
+def keeps_first_pixel(dataset: Any) -> bool:
+    """Return whether the LQ files of a data set keep the first pixel of each block of GT, not its centre."""
+    return _mostly_first_pixel(list(compare_pairs(dataset, AT_START, pixels=PIXELS)))
+
+
+def _mostly_first_pixel(compared: Sequence[Compared]) -> bool:
+    return 2 * sum(Fault(FIRST_PIXEL) in pair.faults for pair in compared) > len(compared)
 
 
 def _first_few(pairs: Iterator[Compared], begun: float) -> list[Compared]:
