@@ -152,8 +152,11 @@ def option_file(run: Run, output: Path) -> dict[str, Any]:
     arguments, sizes = CANDIDATES[run.task][run.network]
     network = {"type": run.network, **arguments}
     takes_window = spec_of(build_network(network)).temporal == "window"
+    stages = [yaml.safe_load(stage) for stage in degradations_for(run.task, video=True)]
+    if run.task in ("denoise", "deblur"):  # RESULTS.md compares the networks without compression
+        stages = [stage for stage in stages if stage["type"] != "VideoCompression"]
     shared = {
-        "degradations": [yaml.safe_load(stage) for stage in degradations_for(run.task, video=True)],
+        "degradations": stages,
         "num_worker_per_gpu": 0,  # one process, whose time is counted
     }
     datasets = {

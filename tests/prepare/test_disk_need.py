@@ -1,8 +1,10 @@
 """`vsr data prepare` says how much disk it needs, can write smaller frames, and skips HumanEva's empty room."""
 
 import logging
+import os
 import re
 import shutil
+import sys
 from pathlib import Path
 
 import numpy as np
@@ -104,3 +106,37 @@ def test_the_empty_room_of_humaneva_is_skipped_unless_the_lists_name_it(caplog):
     prepare_humaneva("HumanEva", workers=0)
     assert "train_list.csv: names videos of the empty room" in caplog.text
     assert Path("HumanEva/image/Background_Background_1_(C1)").is_dir()
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="Windows has no inodes")
+@pytest.mark.parametrize(("inodes", "free", "is_warned"), [(100, 17, True), (100, 18, False), (0, 0, False)])
+def test_the_files_of_charades_are_counted(caplog, monkeypatch, inodes, free, is_warned):
+    video("videos/AAAA1.mp4", 6)
+    video("videos/BBBB2.mp4", 12)
+    disk = os.statvfs_result((4096, 4096, 10**9, 10**9, 10**9, inodes, free, free, 0, 255))
+    monkeypatch.setattr(os, "statvfs", lambda _: disk)
+    prepare_charades("videos", "Charades", workers=0, dry_run=True)
+    assert "in 18 files" in caplog.text
+    assert (f"room for only {free} more files" in caplog.text) == is_warned
+
+
+def test_humaneva_as_it_is_downloaded_is_to_be_unpacked():
+    Path("HumanEva").mkdir()
+    Path("HumanEva/s1_data.tar").touch()
+    with pytest.raises(ValueError, match=r"It has 1 file \(.tar 1\). Unpack them"):
+        prepare_humaneva("HumanEva", workers=0)
+    with pytest.raises(ValueError, match="Unpack the archive"):
+        prepare_humaneva("HumanEva/s1_data.tar", workers=0)
+
+
+def test_the_lq_of_ntire_does_not_become_gt(caplog):
+    for folder, size in (("Validation/HR", (80, 160)), ("Validation/LR_x4", (20, 40)), ("Test/LR_x4", (20, 40))):
+        Path("ntire", folder).mkdir(parents=True)
+        for view, image in zip("LR", made_pair(size, disparity=4, seed=0), strict=True):
+            write_image(Path("ntire", folder, f"0001_{view}.png"), image)
+    prepare_flickr1024("ntire", "out")
+    assert [path.as_posix() for path in Path("out").glob("*/*/hr/*")] == ["out/val/Flickr1024/hr/0001"]
+    assert image_size(Path("out/val/Flickr1024/hr/0001/hr0.png")) == (80, 160)
+    assert "skipped LR_x4, named like LQ" in caplog.text
+    with pytest.raises(ValueError, match="got only LR_x4, named like LQ"):
+        prepare_flickr1024("ntire", "out", parts=["test"])

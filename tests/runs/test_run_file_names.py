@@ -22,7 +22,8 @@ OTHER_MEANINGS = {  # by file or folder: the same text, which names no file of a
     "reports/checks.py": {"validation"},
     "reports/pages/pairs_page.py": {"report.html"},  # of `vsr data align`
     "prepare/align/job.py": {"report.html"},
-    "prepare/recipe/material.py": {"validation"},
+    "prepare/recipe/option_file.py": {"validation"},
+    "data/pairing/roles.py": {"validation"},
     "config/dialects/fmanet_cfg.py": {"validation"},  # a section
     # BasicSR's packages, methods, and keys of its options
     "compat/": {"models", "models/archs", "models/losses", "*/models", "validation", "visualization"},

@@ -1,6 +1,7 @@
 """Name the command that prepares a published data set, for the message about its missing files."""
 
 import re
+from collections.abc import Sequence
 from pathlib import Path
 
 from vsr.config.schema import Component
@@ -35,6 +36,11 @@ _BY_TYPE = {  # for data in other places
     "CharadesDataset": "charades Charades_v1_480.zip --root FOLDER",
     "HumanEvaDataset": "humaneva --root FOLDER",
 }
+_KIND_OF_REDS = re.compile(r"REDS/prepared/train_((?:sharp|blur)\w*)")
+_OF_UDM10 = (
+    "UDM10's own blur4 is not this LQ. Let vsr make it from GT: set dataroot_lq: null, and for BDx4 also "
+    "degradations: [{type: BlurDown}]."
+)
 _ARCHIVE = re.compile(r"\.(zip|tar|tgz|gz)$", re.IGNORECASE)
 
 
@@ -47,9 +53,18 @@ def with_advice(error: Exception, dataset: Component) -> str:
     paths = [Path(root).as_posix() for root in unprepared]
     by_path = (text for start, text in _BY_PATH.items() if any(start in path for path in paths))
     arguments = next(by_path, _BY_TYPE.get(dataset.type))
+    if any("UDM10/B" in path for path in paths):
+        return f"{error} {_OF_UDM10}"
     if arguments is None:
         return str(error)
-    return f"{error} To prepare the download: vsr data prepare {arguments}"
+    return f"{error} To prepare the download{_reds_archives(paths)}: vsr data prepare {arguments}"
+
+
+def _reds_archives(paths: Sequence[str]) -> str:
+    """Return which archives of REDS these roots need: the command prepares only those that it finds."""
+    kinds = [match[1] for path in paths if (match := _KIND_OF_REDS.search(path))]
+    archives = [f"{split}_{kind}.zip" for kind in kinds for split in ("train", "val")]
+    return f", which must include {', '.join(archives)}" if archives else ""
 
 
 def _is_unprepared(root: Path) -> bool:

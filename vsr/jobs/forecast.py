@@ -11,6 +11,7 @@ from typing import NamedTuple
 from vsr.jobs.chain import Chain
 from vsr.media.pictures import Picture
 from vsr.processes import dist
+from vsr.utils.disk_space import lack_of_files
 from vsr.utils.progress import duration_text, size_text
 
 log = logging.getLogger(__name__)
@@ -27,6 +28,7 @@ class Space(NamedTuple):
     folder: Path
     result: int
     peak: int
+    files: int = 1  # that it has still to write
 
 
 class Forecast:
@@ -103,3 +105,5 @@ def log_forecast(name: str, what: str, seconds: float, space: Space | None) -> N
         log.warning(
             "%s: needs about %s of disk space, but only %s are free", name, size_text(space.peak), size_text(free)
         )
+    elif lack := lack_of_files(space.folder, space.files):
+        log.warning("%s: needs %d files, but %s", name, space.files, lack)

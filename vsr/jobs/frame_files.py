@@ -253,7 +253,7 @@ class FrameSequence:
     def space(self, sample: Sequence[Pixels], left: int) -> Space:
         """Return the disk space of all frames, by encoding one."""
         _, data = self._encode((0, sample[-1]))
-        return Space(self._results.folder, len(data) * len(self.names), len(data) * left)
+        return Space(self._results.folder, len(data) * len(self.names), len(data) * left, files=left)
 
     def write(self, segment: range, frames: Iterable[Pixels]) -> None:
         """Write the frames of a segment, as ``Chain.pictures`` yields them for ``bits``."""

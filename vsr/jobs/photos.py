@@ -311,7 +311,7 @@ class _PhotoForecast:
         what = f"{width}x{height}" if len(sizes) == 1 else f"{len(sizes)} photos of up to {width}x{height}"
         seconds = min(self._paces) * sum(map(math.prod, sizes))
         space = round(bytes_per_pixel * sum(map(math.prod, results))) * dist.world_size()
-        log_forecast(self._name, what, seconds, Space(self._folder, space, space))
+        log_forecast(self._name, what, seconds, Space(self._folder, space, space, files=len(sizes)))
         self._tasks = ()
 
 

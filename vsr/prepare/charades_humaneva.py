@@ -13,7 +13,7 @@ from dataclasses import replace
 from pathlib import Path, PurePosixPath
 from typing import NamedTuple
 
-from vsr.data.files.folders import SYSTEM_FOLDERS, walk
+from vsr.data.files.folders import SYSTEM_FOLDERS, Skipped, unpack_hint, walk
 from vsr.data.files.roots import absolute, existing, stem
 from vsr.data.files.video_cache import LOST_FRAMES, open_video
 from vsr.data.sets.prediction_lists import (
@@ -31,7 +31,7 @@ from vsr.data.sets.prediction_lists import (
 )
 from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES, natural_key
 from vsr.media.photo_files import check_quality
-from vsr.prepare.clip_frames import UNPACKED, ClipJob, mean_bytes
+from vsr.prepare.clip_frames import UNPACKED, ClipJob, Need, mean_need
 from vsr.prepare.jobs import images_in, run_jobs, target_folder
 from vsr.processes import logs
 from vsr.utils.archives import safe_unpack
@@ -68,10 +68,8 @@ def prepare_humaneva(
     _check_size(size)
     folder = existing(root, "root")
     if not folder.is_dir():
-        raise ValueError(f"root: expected HumanEva's folder, got the file '{root}'.")
+        raise ValueError(f"root: expected HumanEva's folder, got the file '{root}'.{unpack_hint(root)}")
     found = _videos(folder / "video" if (folder / "video").is_dir() else folder)
-    if not found:
-        raise ValueError(f"root: expected videos ({' '.join(VIDEO_SUFFIXES)}) in '{root}/video', got none.")
     paths = named_once(map(str, found), lambda path: humaneva_name(stem(str(found[path]))), root=folder)
     clips = _without_background({name: Path(path) for name, path in paths.items()}, folder)
     lists = _Lists(folder, humaneva_name, split_by_scene)
@@ -81,7 +79,7 @@ def prepare_humaneva(
     with target_folder(folder / "image", recipe, sources=clips.values(), dry_run=dry_run) as target:
         jobs = [ClipJob(path, target / name, 6, quality, size) for name, path in clips.items()]
         if missing := [job for job in jobs if not job.target.exists()]:
-            _announce(target, missing, len(missing) * mean_bytes(spread(missing, SAMPLES)))
+            _announce(target, missing, mean_need(spread(missing, SAMPLES)))
         return _make(jobs, target, lists, shortest, workers=workers, dry_run=dry_run)
 
 
@@ -122,9 +120,9 @@ def prepare_charades(
         jobs = {below: ClipJob(top / below, target / name, 7, quality, size) for name, below in found.items()}
         missing = {below: job for below, job in jobs.items() if not job.target.exists()}
         if missing and (encodes or packed):
-            unpacked = path.stat().st_size * len(missing) / len(jobs) if packed else 0
-            encoded = len(missing) * _mean_bytes(missing, path) if encodes else 0
-            _announce(target, list(missing.values()), unpacked + encoded)
+            unpacked = Need(path.stat().st_size / len(jobs), len(names) / len(jobs)) if packed else Need(0, 0)
+            encoded = _mean_need(missing, path) if encodes else Need(0, 0)
+            _announce(target, list(missing.values()), unpacked, encoded)
         if missing and packed and not dry_run:
             _unpack_clips(path, missing, top)
         lists = _Lists(folder, charades_name, split_by_hash)
@@ -152,19 +150,20 @@ def _size_entry(size: int | None) -> dict[str, int]:
     return {} if size is None else {"size": size}  # folders of earlier versions have no such entry
 
 
-def _mean_bytes(jobs: Mapping[str, ClipJob], source: Path) -> float:
+def _mean_need(jobs: Mapping[str, ClipJob], source: Path) -> Need:
     """Estimate the space for one of these clips, which are named by their paths in a folder or an archive."""
     sample = spread(list(jobs), SAMPLES)
     if source.is_dir():
-        return mean_bytes([jobs[below] for below in sample])
+        return mean_need([jobs[below] for below in sample])
     with tempfile.TemporaryDirectory() as folder, logs.muted(logging.INFO):
         _unpack_clips(source, sample, Path(folder))
-        return mean_bytes([replace(jobs[below], source=Path(folder, below)) for below in sample])
+        return mean_need([replace(jobs[below], source=Path(folder, below)) for below in sample])
 
 
-def _announce(target: Path, missing: Sequence[ClipJob], needed: float) -> None:
+def _announce(target: Path, missing: Sequence[ClipJob], *of_a_clip: Need) -> None:
+    size, files = (len(missing) * sum(values) for values in zip(*of_a_clip, strict=True))
     smaller = f"--size {RECIPE_SIZE} writes frames that are just large enough for the recipes"
-    announce_need(target, needed, amount(len(missing), "clip"), smaller if missing[0].size is None else "")
+    announce_need(target, size, amount(len(missing), "clip"), smaller if missing[0].size is None else "", files=files)
 
 
 # --- finding clips -------------------------------------------------------------------------------
@@ -172,7 +171,12 @@ def _announce(target: Path, missing: Sequence[ClipJob], needed: float) -> None:
 
 def _videos(root: Path) -> dict[str, str]:
     """Return the paths of all videos, each with its path relative to the root."""
-    found = [folder / name for folder, _, videos in walk(root) for name in videos]
+    skipped = Skipped(root)
+    found = [folder / name for folder, _, videos in walk(root, skipped=skipped) for name in videos]
+    if not found:  # HumanEva-I comes as tar archives
+        raise ValueError(
+            f"root: expected videos ({' '.join(VIDEO_SUFFIXES)}) in '{root}', got none.{skipped.reasons()}"
+        )
     found.sort(key=lambda path: natural_key(str(path)))
     return {str(path): path.relative_to(root).as_posix() for path in found}
 

@@ -6,6 +6,7 @@ import statistics
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from typing import NamedTuple
 
 import cv2
 
@@ -18,6 +19,13 @@ from vsr.utils.files import link_or_copy, sync_disks, temporary_beside, way_to
 from vsr.utils.trash import remove_tree
 
 UNPACKED = ".unpacked"  # in the output folder: unpacked files that are not converted yet
+
+
+class Need(NamedTuple):
+    """What a clip takes on a disk."""
+
+    bytes: float
+    files: float
 
 
 @dataclass(frozen=True)
@@ -71,14 +79,14 @@ class ClipJob:
     def _as_jpeg(self, frame: Frame) -> bytes:
         return cv2.imencode(".jpg", reduced(frame, self.size), [cv2.IMWRITE_JPEG_QUALITY, self.quality])[1].tobytes()
 
-    def estimated_bytes(self) -> int:
+    def estimate(self) -> Need:
         """Return the space that the frames will take, judged by the first one."""
         if not self.source.is_dir():
             with open_video(self.source) as (frames, count):
                 first = next(frames, None)
-            return 0 if first is None else count * in_blocks(len(self._as_jpeg(first)))
+            return Need(0, 0) if first is None else Need(count * in_blocks(len(self._as_jpeg(first))), count)
         names = images_in(self.source)
-        return len(names) * in_blocks(len(self._as_jpeg(self._read(names[0]))))
+        return Need(len(names) * in_blocks(len(self._as_jpeg(self._read(names[0])))), len(names))
 
 
 def reduced(frame: Frame, size: int | None) -> Frame:
@@ -91,10 +99,10 @@ def reduced(frame: Frame, size: int | None) -> Frame:
     return cv2.resize(frame, sides, interpolation=cv2.INTER_AREA)  # type: ignore[return-value]
 
 
-def mean_bytes(jobs: Sequence[ClipJob]) -> float:
+def mean_need(jobs: Sequence[ClipJob]) -> Need:
     """Return the mean space that these clips will take."""
-    sizes = []
+    needs = []
     for job in jobs:
         with contextlib.suppress(ValueError, OSError):  # the job reports a damaged clip, after it has done the others
-            sizes.append(job.estimated_bytes())
-    return statistics.fmean(sizes or [0])
+            needs.append(job.estimate())
+    return Need(*map(statistics.fmean, zip(*needs or [Need(0, 0)], strict=True)))

@@ -28,6 +28,7 @@ class Archive:
     addresses: Mapping[str, str]  # direct download addresses by the server's name
     size: int = 0  # in bytes; 0: unknown
     digest: str = ""  # SHA-256; '': unknown
+    files: int = 0  # in it; 0: unknown
 
 
 def fetch_archives(archives: Sequence[Archive], folder: Path, *, server: str, page: str) -> list[Path]:
@@ -61,9 +62,11 @@ def fetch_archives(archives: Sequence[Archive], folder: Path, *, server: str, pa
 
 def announce_downloads(archives: Sequence[Archive], folder: Path) -> None:
     """Log the space for the missing archives whose size is known. Their images take as much again when unpacked."""
-    sizes = [archive.size for archive in archives if archive.size and not (folder / archive.file).is_file()]
-    if sizes:
-        announce_need(folder, 2 * sum(sizes), f"{amount(len(sizes), 'archive')} and their content")
+    missing = [archive for archive in archives if archive.size and not (folder / archive.file).is_file()]
+    if missing:
+        size = 2 * sum(archive.size for archive in missing)
+        files = sum(archive.files for archive in missing)
+        announce_need(folder, size, f"{amount(len(missing), 'archive')} and their content", files=files)
 
 
 def refuse_file_as_root(root: Path) -> None:

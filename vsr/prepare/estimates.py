@@ -26,7 +26,7 @@ def announce_images(
     """
     per_pixel = RAW_BYTES if lmdb == "raw" else _png_bytes_per_pixel(sources)
     unused_ends = images * BLOCK / 2
-    announce_need(target, pixels * per_pixel + unused_ends, f"all its {images:,} images")
+    announce_need(target, pixels * per_pixel + unused_ends, f"all its {images:,} images", files=0 if lmdb else images)
 
 
 def _png_bytes_per_pixel(sources: Sequence[Path]) -> float:

@@ -126,7 +126,7 @@ def generate_flow(
         if dry_run:
             return plan
         _require_room(plan, windows)
-        announce_need(target, plan.bytes, f"all its {plan.flows:,} flows")
+        announce_need(target, plan.bytes, f"all its {plan.flows:,} flows", files=plan.flows)
         for parent in {output.parent for window in windows for _, output in window.neighbours}:
             parent.mkdir(parents=True, exist_ok=True)
         if method == "dis":

@@ -27,6 +27,7 @@ import torch
 from vsr.data.files.folders import is_litter
 from vsr.data.files.roots import absolute, in_order
 from vsr.media.images import IMAGE_SUFFIXES
+from vsr.utils.disk_space import lack_of_files
 from vsr.utils.files import DISK_FULL, way_to
 from vsr.utils.locks import LockedError, holding
 from vsr.utils.parallel_map import map_in
@@ -215,8 +216,9 @@ def images_in(folder: Path) -> tuple[str, ...]:
 
 
 def _disk_full(path: Path, error: OSError) -> str:
+    free = lack_of_files(path, 1) or f"{size_text(shutil.disk_usage(path).free)} are free"
     return (
-        f"{path}: no space left on the disk ({error.strerror}), {size_text(shutil.disk_usage(path).free)} are free. "
+        f"{path}: no space left on the disk ({error.strerror}), {free}. "
         "Earlier files are complete. Free some space and start the same command again"
     )
 

@@ -128,6 +128,8 @@ def prepare_reds(options: RedsOptions, *, workers: int, dry_run: bool = False) -
 def _download(root: Path, subsets: Sequence[str], server: str, *, dry_run: bool) -> bool:
     """Download missing archives, or in a dry run log their addresses. Return whether all exist."""
     archives = [ARCHIVES[subset] for subset in subsets]
+    if server == "snu":
+        log.warning("--server snu: the author of REDS no longer lists this server. If it fails, remove the flag")
     if not dry_run:
         fetch_archives(archives, root, server=server, page=PAGE)
         return True
@@ -249,7 +251,8 @@ def _announce_copies(folder: Path, sets: Mapping[str, Mapping[str, Found]], opti
     clips = [clip for found in sets.values() for clip in found.values()]
     if kinds and all(clip.folder.is_dir() for clip in clips):
         size = sum(clip.frames * (clip.folder / images_in(clip.folder)[0]).stat().st_size for clip in clips)
-        announce_need(folder, len(kinds) * size, " and ".join(kinds))
+        files = sum(clip.frames for clip in clips) if asked["copies"] else 0
+        announce_need(folder, len(kinds) * size, " and ".join(kinds), files=files)
     else:
         for kind in kinds:
             log.info("%s: the %s need about as much space as the unpacked frames", folder, kind)

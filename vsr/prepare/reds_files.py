@@ -30,7 +30,7 @@ SUBSETS = tuple(
 REDS4 = ("000", "011", "015", "020")  # of train, used for testing since Wang et al., EDVR (CVPRW 2019)
 SUPER_RESOLUTION = ("train_sharp", "train_sharp_bicubic", "val_sharp", "val_sharp_bicubic")
 
-SERVERS = ("huggingface", "snu")  # of the author, and of his laboratory at Seoul National University
+SERVERS = ("huggingface", "snu")  # the author's, and his earlier one at Seoul National University
 _SIZES = {  # in bytes, where known
     "train_sharp": 34_261_573_976,
     "train_sharp_bicubic": 2_652_551_733,
@@ -45,6 +45,7 @@ ARCHIVES = {
             "snu": f"http://data.cv.snu.ac.kr:8008/webdav/dataset/REDS/{subset}.zip",
         },
         size=_SIZES.get(subset, 0),
+        files=COUNTS[subset.partition("_")[0]] * FRAMES,
     )
     for subset in SUBSETS
 }

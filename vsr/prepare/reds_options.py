@@ -1,13 +1,30 @@
 """Write the lines of option files for prepared REDS."""
 
 import shlex
+from collections.abc import Iterator
 from pathlib import Path
 
 from vsr.data.files.flow import default_flow_root
-from vsr.prepare.outputs import quoted
+from vsr.data.files.roots import absolute
+from vsr.prepare.outputs import quoted, write_lines
 from vsr.prepare.reds_files import REDS4, Reds
 
+OF_RECIPES = "datasets/REDS/prepared"
+SECTIONS = "option_lines.txt"
 _BLURRED, _CLEAR = "train_blur_bicubic/X4", "train_sharp_bicubic/X4"  # FMA-Net's LQ, and the frames for its flow
+
+
+def write_option_lines(reds: Reds, flow: Path | None) -> Iterator[str]:
+    """Write ``option_lines`` into the prepared folder; yield what the user does next."""
+    yield f"prepared {', '.join(reds.sets)} in {reds.folder}"
+    if flow is not None and _BLURRED not in reds.sets:
+        yield "FMA-Net also needs train_blur_bicubic.zip and val_blur_bicubic.zip: add them, and run this again"
+    if text := option_lines(reds, flow):
+        write_lines(reds.folder / SECTIONS, text.splitlines())
+        if reds.folder == absolute(OF_RECIPES) and not reds.lmdbs:
+            yield "the recipes read this folder"
+        else:
+            yield f"the recipes read the files in {OF_RECIPES}; for these, copy lines from {reds.folder / SECTIONS}"
 
 
 def option_lines(reds: Reds, flow: Path | None = None) -> str:

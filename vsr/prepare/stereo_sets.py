@@ -142,6 +142,8 @@ def prepare_stereo(
         ]
     if role_of(folder.name).side == LQ:
         log.warning("%s: becomes the GT of a test set, but is named like LQ", folder)
+    if kind == "middlebury":
+        log.info("published results are for reduced copies of five scenes, which come with iPASSR: see docs/stereo.md")
     name = name or TEST_NAMES.get(kind) or _without_suffix(absolute(root))
     return [make_test_set(pairs, Path(output) / "test" / name, **how)]
 

@@ -83,7 +83,7 @@ def safe_unpack(
         missing = [member for member in chosen if _size(folder / member.name) != member.size]
         needed = sum(member.size for member in missing)
         if announce and missing:
-            announce_need(folder, needed, f"{len(missing):,} files of {archive.name}")
+            announce_need(folder, needed, f"the content of {archive.name}", files=len(missing))
         if dry_run or (identity in done and not missing):
             return names
         if needed > free_bytes(folder):

@@ -2,7 +2,9 @@
 
 import logging
 import math
+import os
 import shutil
+import sys
 from collections.abc import Sequence
 from pathlib import Path
 from typing import TypeVar
@@ -14,20 +16,45 @@ log = logging.getLogger(__name__)
 Item = TypeVar("Item")
 
 BLOCK = 4096  # bytes; most file systems give each file whole blocks
+USUAL_QUOTA = 1_000_000  # files of one user on a cluster; the file system does not report it
 
 
 def free_bytes(folder: Path) -> int:
     """Return the free space on the disk of a folder, which need not exist yet."""
+    return shutil.disk_usage(_existing(folder)).free
+
+
+def lack_of_files(folder: Path, files: float) -> str:
+    """Return why the disk of a folder cannot take this many new files; '' if it can, or does not say."""
+    if sys.platform == "win32":
+        return ""
+    disk = os.statvfs(_existing(folder))
+    has_limit = disk.f_files > 0  # btrfs and many network drives have none
+    if not has_limit or files <= disk.f_favail:
+        return ""
+    return f"the disk has room for only {disk.f_favail:,} more files (inodes)"
+
+
+def _existing(folder: Path) -> Path:
     folder = folder.absolute()
-    return shutil.disk_usage(next(each for each in (folder, *folder.parents) if each.is_dir())).free
+    return next(each for each in (folder, *folder.parents) if each.is_dir())
 
 
-def announce_need(folder: Path, needed: float, what: str, advice: str = "") -> None:
-    """Log the bytes that ``what`` will take in a folder; warn if the disk has less, since this may be an estimate."""
+def announce_need(folder: Path, needed: float, what: str, advice: str = "", *, files: float = 0) -> None:
+    """Log the bytes that ``what`` will take in a folder; warn if the disk has less, since this may be an estimate.
+
+    Args:
+        files: The number of files that it takes; 0: a few.
+    """
     free = free_bytes(folder)
-    text = f"{folder}: needs about {size_text(round(needed))} for {what}; {size_text(free)} are free"
+    count = f", in {round(files):,} files" if files > 1 else ""
+    text = f"{folder}: needs about {size_text(round(needed))} for {what}{count}; {size_text(free)} are free"
     if needed > free:
         log.warning("%s, so the disk will probably be full before the end. %s", text, advice or "Free some space")
+    elif lack := lack_of_files(folder, files):
+        log.warning("%s, but %s. Remove files, or choose another disk", text, lack)
+    elif files > USUAL_QUOTA:
+        log.warning("%s. The quota of a cluster often allows fewer files%s", text, f". {advice}" if advice else "")
     else:
         log.info("%s%s", text, f". {advice}" if advice else "")
 

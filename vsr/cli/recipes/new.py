@@ -3,8 +3,8 @@
     vsr recipes new mine.yml --data film.mp4 --task x4 --from basicvsr_reds4
     vsr recipes new mine.yml --data photos/ --task denoise
 
---data names your high-quality material. If that folder has the subfolders gt and lq (or hr and lr, sharp and blur,
-clean and noisy, target and input), vsr uses them as pairs. If it has the subfolders train and val, vsr uses that split.
+--data names your high-quality material. If that folder has subfolders such as gt and lq (or hr and lr, sharp and blur,
+target and input), at any depth, vsr uses them as pairs. If it has train, and val or test, vsr uses that split.
 Otherwise vsr keeps some clips or photos for validation. If the list of `vsr data scan` is beside the data, vsr uses
 that list. From long videos vsr takes excerpts, and it reports everything that it does not use.
 
@@ -30,7 +30,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--from", dest="weights", metavar="WEIGHTS",
         help="fine-tune these weights: a checkpoint, a run folder or the name of published weights",
     )  # fmt: skip
-    parser.add_argument("--lq", metavar="FOLDER", help="the same material in low quality; default: made from --data")
+    parser.add_argument(
+        "--lq", metavar="FOLDER", help="the same material in low quality, or one of several kinds of LQ in --data"
+    )
     parser.add_argument(
         "--kind", choices=("videos", "frames", "photos"),
         help="the kind of data to train on; default: the most common kind in --data",

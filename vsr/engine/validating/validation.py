@@ -69,6 +69,8 @@ class Validation:
         self._is_unwritten = False  # True: storing it has failed, so the file is outdated
         self._last: tuple[Evaluator, Results] | None = None  # of the set that selects the best weights
         self._first_frames: dict[str, tuple[str, np.ndarray]] = {}  # key and picture by set, for TensorBoard
+        if options.val.metrics and options.datasets.keys() == {"train"}:
+            log.warning("val.metrics: nothing is measured, as there is no validation set. Add datasets.val")
 
     def due(self, step: int) -> bool:
         """Return whether the run validates after ``step``."""

@@ -14,6 +14,7 @@ from vsr.data.pairing.faults import SMALLEST
 from vsr.media.images import image_size
 from vsr.media.reader import read_header
 from vsr.prepare.align.settings import Settings, default_scale
+from vsr.utils.disk_space import lack_of_files
 from vsr.utils.progress import duration_text, size_text
 
 log = logging.getLogger(__name__)
@@ -48,6 +49,8 @@ class Forecast:
         )  # fmt: skip
         if is_new and self.bytes > free:
             log.warning("%s: only %s are free. %s", output, size_text(free), _ADVICE)
+        elif is_new and (lack := lack_of_files(output, 2 * self.pairs)):
+            log.warning("%s: each pair takes two files, but %s. %s", output, lack, _ADVICE)
         elif is_new and self.core_seconds > 3600:
             log.info("%s", _ADVICE)
 

@@ -426,16 +426,18 @@ def _entries(section: Mapping[str, Any], notes: Mapping[str, str]) -> Iterator[s
 
 def degradations_for(task: str, *, video: bool) -> list[str]:
     """Return the degradations of a task, each stage as a line of YAML."""
-    if task == "denoise":
-        return ["{type: Noise, noise_range: [2, 30], poisson_scale_range: [0.05, 2]}"]
-    if task == "deblur":
-        return ["{type: RandomBlur, blur_sigma: [0.3, 3], sinc_prob: 0}", _GRAIN]
     if task == "decompress":
         return ["{type: VideoCompression, crf_range: [23, 38]}" if video else "{type: JPEG, jpeg_range: [15, 80]}"]
-    codec = "VideoCompression, prob: 0.8, crf_range: [18, 30]" if video else "JPEG, prob: 0.8, jpeg_range: [60, 95]"
+    prob = 0.8 if SCALES[task] > 1 else 0.5  # most videos and photos are compressed, whatever else they suffer from
+    kind, strength = ("VideoCompression", "crf_range: [18, 30]") if video else ("JPEG", "jpeg_range: [60, 95]")
+    codec = f"{{type: {kind}, prob: {prob}, {strength}}}"
+    if task == "denoise":
+        return ["{type: Noise, noise_range: [2, 30], poisson_scale_range: [0.05, 2]}", codec]
+    if task == "deblur":
+        return ["{type: RandomBlur, blur_sigma: [0.3, 3], sinc_prob: 0}", _GRAIN, codec]
     # Kernels of up to 11 pixels hold these blurs, and OpenCV applies them four times as fast as larger ones.
     blur = f"{{type: RandomBlur, prob: 0.7, blur_kernel_size: 11, blur_sigma: [0.2, {SCALES[task] / 2}]}}"
-    return [blur, "{type: Resize}", _GRAIN, f"{{type: {codec}}}"]
+    return [blur, "{type: Resize}", _GRAIN, codec]
 
 
 def _optimisation(chosen: Chosen, steps: int, device: torch.device) -> Iterator[str]:

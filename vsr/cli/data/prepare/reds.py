@@ -41,7 +41,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help=f"any of {', '.join(SUBSETS)}; default: all existing; with --download sharp, sharp_bicubic of train, val",
     )
     parser.add_argument("--download", action="store_true", help="download missing archives, one after another")
-    parser.add_argument("--server", choices=SERVERS, default=SERVERS[0], help="server for downloads (%(default)s)")
+    parser.add_argument(
+        "--server",
+        choices=SERVERS,
+        default=SERVERS[0],
+        help="server for downloads (%(default)s); the author no longer lists snu",
+    )
     parser.add_argument(
         "--regroup",
         choices=REGROUP,
@@ -60,21 +65,25 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def make_flows(reds: "Reds", given: argparse.Namespace) -> dict[str, Path]:
     """Compute the flow of every folder of sharp LQ frames; return the flow folders."""
+    from vsr.data.files.flow import default_flow_root
     from vsr.prepare.generate_flow import generate_flow
+    from vsr.utils.provenance import FolderRecord
 
-    return {
-        name: generate_flow(
-            str(reds.folder / name), method=given.flow, weights=given.flow_weights, workers=given.workers
-        ).folder
-        for name in reds.sets
-        if "sharp_bicubic" in name
-    }
+    folders = {}
+    for name in (name for name in reds.sets if "sharp_bicubic" in name):
+        root = reds.folder / name
+        # FMA-Net's script gives RAFT its frames in BGR. A folder that was begun in RGB is continued so.
+        begun = FolderRecord(default_flow_root(root)).read().get("recipe", {})
+        bgr = begun.get("bgr", given.flow == "raft")
+        plan = generate_flow(str(root), method=given.flow, weights=given.flow_weights, bgr=bgr, workers=given.workers)
+        folders[name] = plan.folder
+    return folders
 
 
 @printing
 def run(given: argparse.Namespace) -> Iterator[str]:
     from vsr.prepare.reds import RedsOptions, prepare_reds
-    from vsr.prepare.reds_options import option_lines
+    from vsr.prepare.reds_options import write_option_lines
 
     if (given.flow == "raft") != (given.flow_weights is not None):
         raise argparse.ArgumentError(None, "--flow raft and --flow_weights must be given together")
@@ -93,4 +102,4 @@ def run(given: argparse.Namespace) -> Iterator[str]:
     reds = prepare_reds(options, workers=given.workers, dry_run=given.dry_run)
     if not given.dry_run:
         flows = make_flows(reds, given) if given.flow else {}
-        yield option_lines(reds, flows.get("train_sharp_bicubic/X4")).removesuffix("\n")
+        yield from write_option_lines(reds, flows.get("train_sharp_bicubic/X4"))

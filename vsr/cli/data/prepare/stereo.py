@@ -6,8 +6,10 @@
     vsr data prepare stereo pairs my/pictures --train --scale 2 4
 
 For KITTI, ROOT has testing/colored_0 and colored_1 (2012), or testing/image_2 and image_3 (2015), with files named
-NNNNNN_10.png. Use --list to select the 20 test pairs. For other data sets, ROOT has one folder per scene (with im0.png
+NNNNNN_10.png. Use --list to select pairs. For other data sets, ROOT has one folder per scene (with im0.png
 and im1.png, view1 and view5, or im2 and im6), or has the images themselves (NAME_L.png and NAME_R.png).
+
+Published results need the test sets of iPASSR instead: see docs/stereo.md.
 
 The command writes the folders hr, lr_x2 and lr_x4 into OUTPUT/test/NAME. It crops the HR images to multiples of 20
 pixels, or of 4 pixels for KITTI. It also copies the disparities of scenes that have disp0.pfm, disp0.npy or a 16-bit
