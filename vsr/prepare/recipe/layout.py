@@ -311,8 +311,7 @@ def _report_unused(top: _Folder, parts: Sequence[Part], left_out: LeftOut) -> No
         elif folder.path not in used:
             yield folder.path.relative_to(top.path).as_posix()
 
-    shown = some([root.as_posix() for root in roots], 4)
-    left_out.add("folder", f"only {shown} {'is' if len(roots) == 1 else 'are'} used", unused(top))
+    left_out.add("folder", "outside the chosen GT and LQ", unused(top))
 
 
 def _skipping(part: Part, top: _Folder, meanings: Sequence[str], used: Sequence[Path], left_out: LeftOut) -> Part:
