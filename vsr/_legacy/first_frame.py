@@ -56,12 +56,10 @@ class FrameCheck:
             return [unchecked_edit(self.edited, "an earlier version has trained the run, without a probe")]
         return []
 
-    def expire_results(self, folders: list[Path]) -> None:
-        """Let the results in these folders be measured again, if a metric gives another value now."""
+    def expire_results(self, folders: list[Path], code: Mapping[str, str]) -> None:
+        """Let the results in these folders be measured again with this code, if a metric gives another value now."""
         for folder in folders if self.different else ():
-            # Its digest of the code equals no other one, and no readings vouch for the metrics.
-            unchecked = {f"val.metrics.{name}": "it gives another value" for name in self.different}
-            write_measuring(folder, Probe(basis=Basis(code=""), unchecked=unchecked))
+            write_measuring(folder, Probe(basis=Basis(code=""), code=dict.fromkeys(code, "of an earlier version")))
 
 
 def fails_first_frame(weights: Path, options: Options) -> bool:

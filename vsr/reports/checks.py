@@ -21,7 +21,7 @@ from vsr.weights.of_run import trades_metric_for_texture
 
 log = logging.getLogger(__name__)
 
-SHORT_TRIAL = "a short trial found no effect, and cannot rule one out"
+NO_PROOF = "found no effect, and cannot rule one out"
 
 
 def differences(runs: Sequence[Run], set_name: str, metric: str) -> list[str]:
@@ -73,28 +73,31 @@ def _of_code(runs: Sequence[Run]) -> list[str]:
     for run in runs:
         trained = run.trained
         checks = trained.checks
-        remarks = [remark_on_edits(run.identity.measuring.edits)] if run.identity.measuring else []
+        accepted = _accepted_edits(trained)
+        edits = run.identity.measuring.edits if run.identity.measuring else CodeEdits()
+        is_covered = not (edits.changed or edits.unchecked) and set(edits.files) <= set(accepted)
+        remarks = [] if is_covered else [remark_on_edits(edits)]
         if checks.overruled:
             remarks.append(f"counted by --keep, although {and_more(checks.overruled, 3)}")
         elif trained.identity.code is None:
             remarks.append(remark_on(trained.identity, is_checked=bool(checks.accepted)) if has_own_code else "")
-        elif files := _accepted_edits(trained):
-            remarks.append(remark_on_edits(CodeEdits(files=files)))
+        elif accepted:
+            remarks.append(f"{and_more(accepted, 4)} changed after the training; a short trial {NO_PROOF}")
         if checks.retrained:
             remarks.append("trained again by --retrain, in place of an earlier run")
-        for remark in dict.fromkeys(filter(None, remarks)):
+        for remark in filter(None, remarks):
             names.setdefault(remark, []).append(run.name)
     return [*(f"{and_more(each, 3)}: {remark}" for remark, each in names.items()), *_of_vsr(runs)]
 
 
 def remark_on_edits(edits: CodeEdits) -> str:
-    """Return what is known of the edits since a training; '' if there were none."""
+    """Return what is known of the edits between a training and a measurement; '' if there were none."""
     files = and_more(edits.files, 4) or "the code"
     if edits.changed:
         return f"edited: not the results of the run, as its network computed something else after a change of {files}"
     if edits.unchecked:
         return f"unchecked: measured after an edit of {files}, whose effect is unknown"
-    return f"{files} changed after the training; {SHORT_TRIAL}" if edits.files else ""
+    return f"measured after an edit of {files}; a short trial of the network {NO_PROOF}" if edits.files else ""
 
 
 def _accepted_edits(trained: Training) -> list[str]:

@@ -111,7 +111,8 @@ def reached_code(options: Options, part: Any) -> dict[str, str]:
     """
     modules = {_module_of(file): text for file, text in user_sources(options).items()}
     statements = {module: _statements(text, module == "__main__") for module, text in modules.items()}
-    words = {kind.__qualname__.partition(".")[0] for kind in named_entries(part) if kind.__module__ in modules}
+    own = [kind for kind in named_entries(part) if kind.__module__ in modules]
+    words = {getattr(kind, "__qualname__", type(kind).__qualname__).partition(".")[0] for kind in own}
     labels: set[str] = set()
     while True:
         found = {

@@ -63,8 +63,6 @@ def measuring_changes(before: Probe, now: Probe, *, is_kept: bool = False) -> li
     topics = [each for each in changed_topics(before.readings, now.readings) if not (is_kept and each == RESTORING)]
     if topics or is_kept or not is_edited:
         return [f"the code of {topic} computes something else now" for topic in topics]
-    if not before.basis.code:
-        return [f"{topic} has changed: {why}" for topic, why in before.unchecked.items()]
     edited = unprobed_edits(before, now, same_options=True)
     return [f"the code of {and_more(edited, 4)} was edited, and cannot be checked"] if edited else []
 

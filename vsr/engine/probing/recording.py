@@ -77,23 +77,23 @@ class RunRecorder:
                 else:
                     write_sources(self._root / names.SOURCE, self._sources)
                     self._write_measuring()
-                folder.identity = self._with_planned_probe(folder.identity)
+                    folder.identity = self._with_probe(folder.identity, self._stored)
                 folder.write_identity()
         dist.wait_for_all()
         # Any process may have to save a state.
         shared = dist.broadcast_json(folder.identity.to_json() if dist.world_size() > 1 else None)
         folder.identity = folder.identity if dist.is_main() else Identity.from_json(shared)
 
-    def _with_planned_probe(self, identity: Identity) -> Identity:
-        """Add the probe that a sweep has left in the folder, if it is of the code and the options that train now."""
+    def _with_probe(self, identity: Identity, earlier: Identity | None) -> Identity:
+        """Add the probe that a sweep has left for this start, or an earlier one, if it is of what trains now."""
         file = self._root / names.PLANNED
         planned = Identity.from_json(read_json(file, dict))
         file.unlink(missing_ok=True)
-        if planned is None or planned.probe is None or planned.probe.basis.vsr != vsr_digest():
-            return identity
-        if differences(replace(planned, probe=None), identity, ("rates", "result")):
-            return identity
-        return replace(identity, probe=planned.probe, data={**identity.data, **planned.data})
+        for source in filter(None, (planned, earlier)):
+            as_text = Identity(options=source.options, code=source.code, data=source.data)
+            if source.probe and not differences(as_text, identity, ("rates", "result")):
+                return replace(identity, probe=source.probe, data={**identity.data, **source.probe.data})
+        return identity
 
     def _compare_with_state(self, step: int, before: Identity, *, has_steps: bool) -> None:
         folder = self._folder
@@ -113,10 +113,7 @@ class RunRecorder:
             log.warning("since the state, %s. Further steps train the new code%s", and_more(of_code), lines)
         versions = read_checks(self._root).versions(before)
         reference = next((version for version in versions if version.code == self._code), versions[0])
-        now = self._with_planned_probe(folder.identity)
-        is_unchanged = reference.code == self._code and not of_code
-        if now.probe is None and is_unchanged and not differences(reference, now, ("rates", "result")):
-            now = replace(now, probe=reference.probe, data={**now.data, **reference.data})
+        now = self._with_probe(folder.identity, None if of_code else reference)
         reference = replace(reference, steps=before.steps, samples=before.samples, start=before.start)
         folder.identity = continued(reference, now, step, of_code)
         folder.after_new_steps = functools.partial(self._replace_records, step)

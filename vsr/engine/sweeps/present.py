@@ -127,7 +127,9 @@ class Present:
     def _ask(self, question: str, options: Options, **details: Any) -> Any:
         """Return the answer of the child; None if it has none."""
         try:
-            self._child = self._child or Child(variables_of_free_gpu())
+            if self._child is None:
+                log.info("checking the code and the data in a separate process")
+                self._child = Child(variables_of_free_gpu())
             return self._child.ask(question, options, self.sources(options), **details)
         except OSError as error:
             log.warning("%s: could not probe its code: %s; the sweep continues", run_root(options), error)
