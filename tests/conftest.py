@@ -103,7 +103,7 @@ def _log_files_are_closed() -> Iterator[None]:
 def _probes_in_forks() -> Iterator[None]:
     """Spare the process of a sweep's probes the seconds that importing torch takes."""
     with pytest.MonkeyPatch.context() as patch:
-        if sys.platform == "linux":
+        if sys.platform == "linux" and not torch.cuda.is_available():  # a fork cannot use the GPU
             patch.setattr("vsr.engine.probing.child.Popen", Fork)
         yield
 
