@@ -1,6 +1,12 @@
 """What states keep of the data sets, and how a change between two starts is put into words."""
 
+import base64
+import hashlib
+import json
+import os
 import shutil
+import zlib
+from dataclasses import replace
 from pathlib import Path
 
 import cv2
@@ -8,8 +14,10 @@ import numpy as np
 import pytest
 from kit import write_frames
 
-from vsr.data import inventory as module
-from vsr.data.inventory import compare_inventories, inventory
+from vsr.data import build_dataset, file_list
+from vsr.data.file_list import FileList, Group
+from vsr.data.inventory import compare_inventories, content_of, files_of, inventory
+from vsr.engine.identities import data_record
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.registry import DATASETS
 
@@ -85,14 +93,84 @@ def test_an_lmdb_counts_by_its_names_and_its_size(clips: Path, tmp_path: Path) -
     )
 
 
-def test_where_the_sizes_take_too_long_the_names_are_compared_alone(
-    clips: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    before = inventory(clips_in(clips / "train"))
-    monkeypatch.setattr(module, "SECONDS", -1.0)
-    found = inventory(clips_in(clips / "train"))
-    assert found != before
-    assert changes(before, found) == ""
+def first_format(dataset: object) -> str:
+    """The inventory that version 0.2.0 stored."""
+    sizes = {name: os.path.getsize(path) for name, path in sorted(files_of(dataset))}
+    return base64.b64encode(zlib.compress(json.dumps({"samples": len(dataset), "files": sizes}).encode())).decode()
+
+
+@pytest.fixture
+def large(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(file_list, "SMALL", 8)
+    monkeypatch.setattr(file_list, "SAMPLED_FILES", 3)
+
+
+@pytest.mark.usefixtures("large")
+def test_a_large_set_keeps_its_clips_and_a_sample_of_its_files(clips: Path) -> None:
+    root = clips / "train"
+    before = inventory(clips_in(root))
+    assert list(content_of(before).files) == ["gt/a/0000.png", "gt/a/0005.png", "gt/b/0004.png"]
+    cv2.imwrite(str(root / "a" / "0000.png"), np.zeros((32, 48, 3), np.uint8))
+    assert changes(before, inventory(clips_in(root))) == "1 file is of another size (gt/a/0000.png)"
+    before = inventory(clips_in(root))
+    (root / "b").rename(root / "c")
+    (root / "a" / "0005.png").unlink()
+    assert changes(before, inventory(clips_in(root))) == (
+        "10 samples now, 11 before; 1 clip is gone (gt/b); 1 clip is new (gt/c); 1 clip is made of other frames (gt/a)"
+    )
+
+
+@pytest.mark.parametrize("is_large", [False, True])
+def test_the_records_of_earlier_runs_are_still_compared(clips: Path, request: pytest.FixtureRequest, is_large) -> None:
+    root = clips / "train"
+    before = first_format(clips_in(root))
+    if is_large:
+        request.getfixturevalue("large")
+    now = inventory(clips_in(root))
+    assert changes(before, now) == ""
+    assert data_record(before).has_same_content(data_record(now))
+    (root / "b").rename(root / "c")
+    now = inventory(clips_in(root))
+    assert ("other names" if is_large else "5 files are gone") in changes(before, now)
+    assert not data_record(before).has_same_content(data_record(now))
+
+
+@pytest.mark.parametrize("nested", ["a/b/", "a b/", 'é"\n/'])
+def test_the_digest_of_the_names_is_that_of_their_sorted_list(nested: str) -> None:
+    names = ("z.png", "10.png", '2"\n.png', "z.png")
+    files = FileList([Group("b/", names, Path()), Group("a/", names, Path()), Group(nested, names, Path())])
+    listed = [*sorted({name for name, _ in files}), "more"]
+    assert files.digest_of_names(["more"]) == (9, hashlib.sha256(json.dumps(listed).encode()).hexdigest())
+
+
+def test_the_files_that_a_set_of_the_user_names_count_by_their_bytes(tmp_path: Path) -> None:
+    class Arrays:
+        def __init__(self, *, folder: str, cache_dir: str) -> None: ...
+
+        def __len__(self) -> int:
+            return 1
+
+        def __getitem__(self, item: int) -> dict:
+            return {"lq": np.zeros((3, 4, 4), np.uint8)}
+
+    def record(folder: str = "data") -> str:
+        option = {"type": "Arrays", "folder": str(tmp_path / folder), "cache_dir": str(tmp_path / "kept")}
+        return inventory(build_dataset(option, scale=1, seed=0, key="val"))
+
+    DATASETS.register(Arrays)
+    for folder in ("data/lq", "kept"):
+        (tmp_path / folder).mkdir(parents=True)
+    np.save(tmp_path / "data/lq/a.npy", np.zeros(9))
+    before = record()
+    for written in ("kept/a.npy", "data/lq/a_cache.npy", "data/calls.txt"):
+        (tmp_path / written).write_text("no data")
+    (tmp_path / "data").rename(tmp_path / "moved")
+    assert record("moved") == before
+    np.save(tmp_path / "moved/lq/a.npy", np.ones(9))
+    np.save(tmp_path / "moved/lq/b.npy", np.ones(9))
+    assert changes(before, record("moved")) == "1 file is new (lq/b.npy); 1 file is changed (lq/a.npy)"
+    assert not data_record(before).has_same_content(data_record(record("moved")))
+    assert replace(data_record(before), named="").has_same_content(data_record(record("moved")))  # an earlier run
 
 
 def test_a_video_counts_by_its_own_size_whatever_the_cache_holds(

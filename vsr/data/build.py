@@ -13,6 +13,7 @@ from vsr.data.grey import GreyDataset, with_grey_noise
 from vsr.data.known_files import known_files, parts_of
 from vsr.data.known_sets import with_advice
 from vsr.data.loading.bad_samples import ReplacingDataset
+from vsr.data.named_files import note_places
 from vsr.data.plain import completed
 from vsr.interfaces import DataSet, with_defaults
 from vsr.network_spec import flow_inputs_of
@@ -95,7 +96,9 @@ def build_dataset(
     )
     log.info("datasets.%s: %s%s, %s", key, options.dataset.type, clips, amount(len(dataset), "sample"))
     dataset = GreyDataset(dataset) if color == "gray" else dataset
-    return ReplacingDataset(dataset, seed=seed) if options.on_bad_sample == "skip" else dataset
+    dataset = ReplacingDataset(dataset, seed=seed) if options.on_bad_sample == "skip" else dataset
+    note_places(dataset, option)
+    return dataset
 
 
 def dataset_of(options: Options, key: str, section: DatasetOptions | None = None) -> Any:

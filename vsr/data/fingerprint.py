@@ -23,8 +23,9 @@ import numpy as np
 
 from vsr.data.augment import Region
 from vsr.data.files.array_parts import strips
+from vsr.data.files.clips import ClipSet
 from vsr.data.files.images import Storage
-from vsr.data.files.pairs import Pair, PairReader
+from vsr.data.files.pairs import ClipPair, Pair, PairReader
 from vsr.data.known_files import known_files, parts_of
 from vsr.data.plain import Wrapper
 from vsr.media.images import natural_key
@@ -89,6 +90,31 @@ def images_of(dataset: Any) -> list[Image]:
             Image(prefix + key, pair, source.reader, in_clip, of_sharp.get(key), sharp.reader if sharp else None)
             for key, pair in source.named_pairs()
         ]
+    return found
+
+
+def some_images(dataset: Any, count: int) -> list[Image]:
+    """Return up to ``count`` images from all over each part of a data set; of clips at most their middle frames.
+
+    Unlike ``images_of``, whose errors it has, it does no work for the other images.
+    """
+    found = []
+    for part in parts_of(dataset).values():
+        files = known_files(part)
+        if isinstance(files.clips, ClipSet):
+            clips = list(spread(files.clips.clips, count))
+            reader = files.clips.reader
+        elif files.reader and files.clips:  # a set for prediction
+            clips = [ClipPair(clip.name, clip, None, files.reader) for clip in spread(files.clips, count)]
+            reader = files.reader
+        elif files.reader and files.views:
+            views = (view for index in spread(range(len(part)), count) for view in files.views(index))
+            found += [Image(view.name, view, files.reader) for view in views]
+            continue
+        else:
+            found += spread(images_of(part), count)
+            continue
+        found += [Image(clip.key(len(clip) // 2), clip.pair(len(clip) // 2), reader, True) for clip in clips]
     return found
 
 

@@ -1,24 +1,55 @@
-"""Record names and sizes of a run's data files in its states, so that a resumed run can report changes."""
+"""Record the files of a run's data sets in its states, so that a resumed run can report changes."""
 
 import base64
+import functools
+import hashlib
 import json
 import os
-import time
 import zlib
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from vsr.data.files.clips import ClipSet
-from vsr.data.files.extras import Extras
-from vsr.data.files.roots import Clip, holds_lmdb
-from vsr.data.known_files import known_files, parts_of
+from vsr.data.file_list import FileList, file_list, marks_of
+from vsr.data.files.listing import facts_of, without_garbage_collection
+from vsr.data.files.roots import holds_lmdb
+from vsr.data.named_files import named_files
+from vsr.utils.progress import Progress
 
-SECONDS = 3.0  # time limit for reading the sizes of a set; sizes that are unknown by then are not compared
+FORMAT = 2  # the first had no number, and the name of every file
 UNKNOWN = -1
 SHOWN = 3  # names in a message
+MOST_CLIPS = 20_000  # of a large set, to keep a checksum for each
 
-Inventory = str  # {"samples": number, "files": {name: bytes}} as JSON, compressed, in base64
+Inventory = str  # its ``Content`` as JSON, compressed, in base64
+
+
+@dataclass(frozen=True, kw_only=True)
+class Content:
+    """What an inventory knows of a data set.
+
+    Args:
+        count: The number of its files.
+        names: The SHA-256 of all their names; see ``FileList.digest_of_names``.
+        files: The size of each file by its name, or UNKNOWN; for a large set only those of a sample.
+        clips: For a large set a checksum of the names in each clip.
+        marks: For a user's own set a digest of the bytes of each file that its arguments name, or of a sample of them.
+        named: The number of those files.
+    """
+
+    format: int = FORMAT
+    samples: int
+    count: int
+    names: str
+    files: Mapping[str, int]
+    clips: Mapping[str, int] = field(default_factory=dict)
+    marks: Mapping[str, str] = field(default_factory=dict)
+    named: int = 0
+
+    @property
+    def is_complete(self) -> bool:
+        return len(self.files) == self.count
 
 
 class Change(NamedTuple):
@@ -33,98 +64,120 @@ def inventories(datasets: Mapping[str, Any]) -> dict[str, Inventory]:
     return {key: inventory(dataset) for key, dataset in datasets.items()}
 
 
+@without_garbage_collection()
 def inventory(dataset: Any) -> Inventory:
-    """Return the number of samples of a data set, and the names and sizes of its files, without opening them.
+    """Return the number of samples of a data set, and the names and sizes of its files; see ``Content``.
 
     Names are relative to the roots, so that a data set may be moved. For an LMDB it is the names of its images and
-    their total size, for a video its own size. If a data set does not list its files, only the samples are counted.
+    their total size, for a video its own size.
     """
-    files = dict(files_of(dataset))
-    names = sorted(files)
-    sizes = dict(zip(names, sizes_of(files[name] for name in names), strict=True))
-    for number, database in enumerate(_databases(path for name, path in files.items() if sizes[name] == UNKNOWN)):
-        sizes[f"data.mdb of LMDB {number + 1}"] = _held(database)
-    text = json.dumps({"samples": len(dataset), "files": sizes})
-    return base64.b64encode(zlib.compress(text.encode())).decode()
+    files = file_list(dataset)
+    paths = files.sample()
+    sizes = dict(sorted(zip(paths, _sizes(paths.values(), len(paths)), strict=True)))
+    databases = _databases(path for name, path in paths.items() if sizes[name] == UNKNOWN)
+    held = {f"data.mdb of LMDB {number}": _held(database) for number, database in enumerate(databases, start=1)}
+    count, names = files.digest_of_names(list(held))
+    named = named_files(dataset)
+    content = Content(
+        samples=len(dataset),
+        count=count + len(held),
+        names=names,
+        files=sizes | held,
+        clips=_checksums_of_clips(files),
+        marks=marks_of(named.sample()),
+        named=len(named),
+    )
+    return base64.b64encode(zlib.compress(json.dumps(vars(content)).encode())).decode()
+
+
+def content_of(found: Inventory) -> Content:
+    """Return what an inventory of this or an earlier version knows."""
+    stored = json.loads(zlib.decompress(base64.b64decode(found)))
+    if "format" not in stored:
+        names = hashlib.sha256(json.dumps(list(stored["files"])).encode()).hexdigest()
+        return Content(format=1, count=len(stored["files"]), names=names, **stored)
+    if stored["format"] > FORMAT:
+        raise ValueError(
+            f"the record of the run's data: expected the format {FORMAT} or lower, got {stored['format']}. Update vsr."
+        )
+    return Content(**stored)
+
+
+def unpacked(found: Inventory) -> tuple[int, Mapping[str, int]]:
+    """Return the number of samples, and ``Content.files``."""
+    content = content_of(found)
+    return content.samples, content.files
+
+
+def files_of(dataset: Any) -> Iterator[tuple[str, str]]:
+    """Yield (name, path) of every file of a data set, with the path used by its storage."""
+    return iter(file_list(dataset))
 
 
 def compare_inventories(before: Inventory, now: Inventory) -> Change | None:
     """Describe how two inventories differ, with examples; None if they are equal."""
     if before == now:
         return None
-    (old_count, old), (new_count, new) = unpacked(before), unpacked(now)
-    resized = [name for name, size in old.items() if UNKNOWN != size != new.get(name, UNKNOWN) != UNKNOWN]
-    found = {
-        "gone": [name for name in old if name not in new],
-        "new": [name for name in new if name not in old],
-        "of another size": resized,
-    }
-    parts = [f"{len(names)} {_noun(len(names))} {what} ({_some(names)})" for what, names in found.items() if names]
-    if old_count != new_count:
-        parts.insert(0, f"{new_count} samples now, {old_count} before")
-    return Change("; ".join(parts), old_count != new_count) if parts else None
+    old, new = content_of(before), content_of(now)
+    resized = [name for name, size in old.files.items() if UNKNOWN != size != new.files.get(name, UNKNOWN) != UNKNOWN]
+    parts = [f"{new.samples} samples now, {old.samples} before"] if old.samples != new.samples else []
+    parts += [*_other_names(old, new), *_described("file", {"of another size": resized}), *_other_marks(old, new)]
+    return Change("; ".join(parts), old.samples != new.samples) if parts else None
 
 
-def _noun(count: int) -> str:
-    return "files are" if count > 1 else "file is"
+def _other_names(old: Content, new: Content) -> list[str]:
+    if old.names == new.names:
+        return []
+    if old.is_complete and new.is_complete:
+        return _described("file", _gone_and_new(old.files, new.files))
+    if old.clips and new.clips:
+        changed = [name for name, checksum in old.clips.items() if new.clips.get(name, checksum) != checksum]
+        if parts := _described("clip", {**_gone_and_new(old.clips, new.clips), "made of other frames": changed}):
+            return parts
+    return ["the files have other names" if old.count == new.count else f"{new.count} files now, {old.count} before"]
 
 
-def _some(names: list[str]) -> str:
-    return ", ".join(names[:SHOWN]) + (" ..." if len(names) > SHOWN else "")
+def _other_marks(old: Content, new: Content) -> list[str]:
+    if not old.named or not new.named:  # earlier versions did not look at these files
+        return []
+    parts = []
+    if (old.named, new.named) == (len(old.marks), len(new.marks)):
+        parts = _described("file", _gone_and_new(old.marks, new.marks))
+    elif old.marks.keys() != new.marks.keys() or old.named != new.named:
+        parts = [f"its folders have other files ({new.named} now, {old.named} before)"]
+    changed = [name for name, mark in old.marks.items() if new.marks.get(name, mark) != mark]
+    return parts + _described("file", {"changed": changed})
 
 
-def unpacked(found: Inventory) -> tuple[int, dict[str, int]]:
-    """Return the number of samples, and the size of each file by its name."""
-    content = json.loads(zlib.decompress(base64.b64decode(found)))
-    return content["samples"], content["files"]
+def _gone_and_new(old: Mapping[str, object], new: Mapping[str, object]) -> dict[str, list[str]]:
+    return {"gone": [name for name in old if name not in new], "new": [name for name in new if name not in old]}
 
 
-def files_of(dataset: Any) -> Iterator[tuple[str, str]]:
-    """Yield (name, path) of the files of a data set, with the path used by its storage."""
-    for part_name, part in parts_of(dataset).items():
-        prefix = f"{part_name}/" if part_name else ""
-        files = known_files(part)
-        if isinstance(files.extras, Extras):
-            yield from ((prefix + name, path) for name, path in files.extras.stored_files().items())
-        clips = files.clips
-        if isinstance(clips, ClipSet):
-            for pair in clips.clips:
-                for kind, clip in (("gt", pair.gt), ("lq", pair.lq)):
-                    if clip is not None:
-                        yield from _of_clip(f"{prefix}{kind}/{pair.name}", clip, clips.videos)
-        elif clips and all(isinstance(clip, Clip) for clip in clips):
-            for clip in clips:
-                yield from _of_clip(f"{prefix}gt/{clip.name}", clip, {})
-        elif files.stored_files:
-            yield from ((prefix + name, path) for name, path in files.stored_files().items())
-        else:
-            for key, path in zip(files.keys, files.gt_files, strict=False):
-                yield f"{prefix}{key}{os.path.splitext(path)[1]}", path
+def _described(noun: str, found: Mapping[str, list[str]]) -> list[str]:
+    """Return '2 files are gone (a, b)' for each kind of change that has names."""
+    parts = []
+    for what, names in found.items():
+        if names:
+            subject = f"{noun}s are" if len(names) > 1 else f"{noun} is"
+            more = " ..." if len(names) > SHOWN else ""
+            parts.append(f"{len(names)} {subject} {what} ({', '.join(names[:SHOWN])}{more})")
+    return parts
 
 
-def _of_clip(name: str, clip: Clip, videos: Mapping[Path, Path]) -> Iterator[tuple[str, str]]:
-    if clip.numbered:  # cached frames, which other versions may write in other sizes
-        is_array = clip.folder.is_file()
-        yield name, str(clip.folder if is_array else videos.get(clip.folder, ""))
-        return
-    folder = str(clip.folder)
-    yield from ((f"{name}/{file}", os.path.join(folder, file)) for file in clip.files)
+def _checksums_of_clips(files: FileList) -> dict[str, int]:
+    if files.is_small or len(files.groups) > MOST_CLIPS:
+        return {}
+    checksum = functools.cache(lambda names: zlib.crc32(json.dumps(names).encode()))
+    return {group.prefix[:-1]: checksum(group.names) for group in files.groups if group.folder is not None}
 
 
-def sizes_of(paths: Iterable[str]) -> Iterator[int]:
-    """Yield the size of each file in bytes; UNKNOWN if it is not a separate file, or the time limit is exceeded."""
-    end, missing = time.monotonic() + SECONDS, ""
+def _sizes(paths: Iterable[str], count: int) -> Iterator[int]:
+    """Yield the size of each file in bytes; UNKNOWN if it is not a separate file."""
+    progress = Progress("reading the sizes of files", count, unit="files")
     for path in paths:
-        folder = os.path.dirname(path)
-        if not path or folder == missing or time.monotonic() > end:
-            yield UNKNOWN
-            continue
-        try:
-            yield os.stat(path).st_size
-        except OSError:
-            if not os.path.isdir(folder) or holds_lmdb(folder):
-                missing = folder  # it is in an LMDB
-            yield UNKNOWN
+        progress.step()
+        facts = facts_of(path)
+        yield UNKNOWN if facts is None else facts.size
 
 
 def _held(database: Path) -> int:
@@ -138,13 +191,8 @@ def _held(database: Path) -> int:
 def _databases(paths: Iterable[str]) -> list[Path]:
     """Return the LMDBs that contain some of the paths, in order."""
     found: dict[Path, None] = {}
-    known: dict[str, None] = {}
-    for path in paths:
-        folder = os.path.dirname(path)
-        if not path or folder in known or any(path.startswith(f"{root}{os.sep}") for root in found):
-            continue
-        known[folder] = None
-        above = next((above for above in Path(path).parents if holds_lmdb(above)), None)
-        if above is not None:
-            found[above] = None
+    is_lmdb = functools.cache(holds_lmdb)
+    for path in filter(None, paths):
+        if not any(path.startswith(f"{root}{os.sep}") for root in found):
+            found |= dict.fromkeys([above for above in Path(path).parents if is_lmdb(above)][:1])
     return list(found)

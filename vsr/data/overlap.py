@@ -6,28 +6,37 @@ import hashlib
 import itertools
 import os
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Hashable, Iterator, Sequence
 from dataclasses import replace
 from itertools import islice
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeAlias, TypeVar
 
 import numpy as np
 
 from vsr.data.files.array_parts import glimpse
 from vsr.data.files.clips import ClipSet
 from vsr.data.files.images import Storage
+from vsr.data.files.listing import facts_of, without_garbage_collection
 from vsr.data.files.picture_files import RGB_BYTES
 from vsr.data.files.roots import Clip, stem
 from vsr.data.files.stereo_layouts import FOLDERS, MARKS
 from vsr.data.known_files import KnownFiles, known_files, parts_of
+from vsr.media.array_files import ARRAY_SUFFIXES
+from vsr.media.images import IMAGE_SUFFIXES, MORE_IMAGE_SUFFIXES
 
 COMPARED = 100  # maximum number of clips or folders with equal names, and of validation pictures, to compare by pixels
 LOOKED_AT = 5000  # maximum number of training pictures to compare with them, whatever their names
+OF_LARGE_SET = 500  # the same if there are more
+OPENED = 400  # of those, to compare by pixels and not only by bytes
 DECODED = 50_000_000  # RGB pixels to decode for this, about a second
 SAMPLED_BYTES = 4096  # of two files of one size, to compare before all others
 # Names that do not distinguish pictures.
 _VIEWS = {mark.strip("_").lower() for marks in (*MARKS, *FOLDERS) for mark in marks}
+_ENDINGS = {"", *(suffix[1:] for suffix in (*IMAGE_SUFFIXES, *MORE_IMAGE_SUFFIXES, *ARRAY_SUFFIXES))}
+
+_Source: TypeAlias = tuple[Storage, str, str | Clip]  # with its name in the set: the path of an image, or a clip
+Item = TypeVar("Item")
 
 
 class _Frames(NamedTuple):
@@ -51,6 +60,7 @@ class _Picture(NamedTuple):
     clip: _Frames | None = None
 
 
+@without_garbage_collection()
 def shared_frames(train_set: Any, val_set: Any) -> str:
     """Describe which frames two data sets share; '' if none.
 
@@ -59,67 +69,93 @@ def shared_frames(train_set: Any, val_set: Any) -> str:
     in any layout, including a single view of a stereo pair. For the last check only a part of a large set is searched.
     Of large arrays only the middle is compared.
     """
-    train, val = _files_by_folder(train_set), _files_by_folder(val_set)
-    shared = [
-        os.path.join(folder, name) for folder in train.keys() & val.keys() for name in train[folder] & val[folder]
-    ]
-    if shared:
+    if shared := _shared_files(train_set, val_set):
         return f"{len(shared)}, such as {min(shared)}"
     for one, other in islice(_of_one_name(train_set, val_set), COMPARED):
         if frames := _equal_frame(one, other):
             where = f"those of '{other.clip.name}': " if other.clip.name else ""
             return f"{where}{frames[1]} has the same pixels as {frames[0]} there"
-    pictures = _spread(list(_pictures(val_set)), COMPARED)
+    pictures = [_picture(source) for source in _spread(_pictures(val_set), COMPARED)]
     names = Counter(stem(os.path.basename(picture.path)) for picture in pictures if picture.clip is not None)
     ((usual, _),) = names.most_common(1) or [("", 0)]
-    if copied := _copied(list(_pictures(train_set, usual)), pictures):
+    if copied := _copied(_pictures(train_set), pictures, usual):
         return f"{copied[1].path} has the same pixels as {copied[0].path} there"
     return ""
 
 
-def _files_by_folder(dataset: Any) -> dict[str, set[str]]:
-    """Return the names of a set's ground truth files by folder, links resolved. A set may have a million."""
-    found: dict[str, set[str]] = defaultdict(set)
-    for part in parts_of(dataset).values():
-        known = known_files(part)
-        clips = known.clips
-        if isinstance(clips, ClipSet) and len(part) == len(clips):  # one item per frame
-            for clip in clips.clips:
-                found[os.path.realpath(clip.main.folder)].update(clip.main.files)
-            continue
-        for file in known.gt_files if known.view_files is None else known.view_files:
-            folder, name = os.path.split(file)
-            found[folder].add(name)
-    return found
+def _shared_files(train_set: Any, val_set: Any) -> set[str]:
+    """Return the ground truth files that both sets use, links resolved."""
+    parts = [known_files(part) for part in parts_of(train_set).values()]
+    val_parts = [known_files(part) for part in parts_of(val_set).values()]
+    if all(map(_clip_folders, parts)):  # then the folders show for most sets that no frame needs a look
+        val_folders = {_identity(folder) for part in val_parts for folder in _clip_folders(part) or _folders_of(part)}
+        if val_folders.isdisjoint(_identity(folder) for part in parts for folder in _clip_folders(part)):
+            return set()
+    val_files = {file for part in val_parts for file in _gt_files(part)}
+    return val_files.intersection(itertools.chain.from_iterable(map(_gt_files, parts)))
+
+
+def _gt_files(part: KnownFiles) -> Sequence[str]:
+    return part.view_files or part.gt_files
+
+
+def _folders_of(part: KnownFiles) -> set[str]:
+    return set(map(os.path.dirname, _gt_files(part)))
+
+
+def _clip_folders(part: KnownFiles) -> list[str]:
+    """Return the folder of each clip of a set; nothing for a set of single images."""
+    if isinstance(part.clips, ClipSet):
+        return [str(clip.main.folder) for clip in part.clips.clips]
+    return [str(clip.folder) for clip in part.clips or () if isinstance(clip, Clip)] if part.storage else []
+
+
+def _identity(folder: str) -> Hashable:
+    """Return what is the same for all paths to a folder, also to one in an LMDB."""
+    if facts := facts_of(folder):
+        return facts.identity
+    above, name = os.path.split(folder)
+    return (_identity(above), name) if name else above
 
 
 def _of_one_name(train_set: Any, val_set: Any) -> Iterator[tuple[_Frames, _Frames]]:
     """Yield frames of both sets, with ground truth, whose folders have the same name, ignoring parent folders."""
+    val = list(_folders(val_set))
     by_name = defaultdict(list)
-    for known in _folders(train_set):
-        by_name[known.clip.name.rpartition("/")[2]].append(known)
-    for found in _folders(val_set):
-        for known in by_name.get(found.clip.name.rpartition("/")[2], ()):
+    for known in _folders(train_set, {_last_name(found.clip.name) for found in val}):
+        by_name[_last_name(known.clip.name)].append(known)
+    for found in val:
+        for known in by_name.get(_last_name(found.clip.name), ()):
             shorter, longer = sorted((f"/{known.clip.name}", f"/{found.clip.name}"), key=len)
             if longer.endswith(shorter):
                 yield known, found
 
 
-def _folders(dataset: Any) -> Iterator[_Frames]:
-    """Yield the ground truth of a set by clip, and single images by folder."""
+def _last_name(name: str) -> str:
+    return name.rpartition("/")[2]
+
+
+def _folders(dataset: Any, names: Container[str] | None = None) -> Iterator[_Frames]:
+    """Yield the ground truth of a set by clip, and single images by folder; those with other ``names`` may lack."""
     for part in map(known_files, parts_of(dataset).values()):
-        yield from _clips(part)
+        for storage, name, clip in _clips(part):
+            if names is None or _last_name(name) in names:
+                yield _Frames(storage, replace(clip, name=name))
         if part.gt_images and part.reader:
-            yield from _folders_of_images(part.gt_images(), part.reader.storage)
+            images = part.gt_images()
+            if names is not None:
+                images = [image for image in images if "/" not in image[0] or image[0].rsplit("/", 2)[-2] in names]
+            yield from _folders_of_images(images, part.reader.storage)
 
 
-def _clips(part: KnownFiles) -> Iterator[_Frames]:
-    """Yield the clips of a set that have ground truth; nothing for a set of single images."""
-    clips = part.clips
+def _clips(part: KnownFiles) -> list[tuple[Storage, str, Clip]]:
+    """Return the clips of a set that have ground truth, with their names; nothing for a set of single images."""
+    clips, storage = part.clips, part.storage
     if isinstance(clips, ClipSet):
-        yield from (_Frames(clips.storage, replace(c.gt, name=c.name)) for c in clips.clips if c.gt is not None)
-    elif clips is not None and part.storage:  # a set for prediction
-        yield from (_Frames(part.storage, clip) for clip in clips if isinstance(clip, Clip))
+        return [(clips.storage, clip.name, clip.gt) for clip in clips.clips if clip.gt is not None]
+    if clips is not None and storage:  # a set for prediction
+        return [(storage, clip.name, clip) for clip in clips if isinstance(clip, Clip)]
+    return []
 
 
 def _folders_of_images(images: Sequence[tuple[str, str]], storage: Storage) -> Iterator[_Frames]:
@@ -160,37 +196,49 @@ def _equal_frame(one: _Frames, other: _Frames) -> tuple[str, str] | None:
 # --- pictures with any name ----------------------------------------------------------------------
 
 
-def _pictures(dataset: Any, frame: str = "") -> Iterator[_Picture]:
-    """Yield every image of a set's ground truth; for a clip the frame with this name, or else the middle one."""
+def _pictures(dataset: Any) -> list[_Source]:
+    """Return every image and every clip of a set's ground truth."""
+    found: list[_Source] = []
     for part in map(known_files, parts_of(dataset).values()):
-        for frames in _clips(part):
-            files = frames.clip.files
-            at = next((i for i, file in enumerate(files) if frame and stem(file) == frame), len(files) // 2)
-            yield _Picture(frames.storage, frames.clip.name, frames.clip.path(at), frames)
+        found += _clips(part)
         if part.gt_images and part.reader:
-            yield from (_Picture(part.reader.storage, name, path) for name, path in part.gt_images())
+            storage = part.reader.storage
+            found += [(storage, name, path) for name, path in part.gt_images()]
+    return found
 
 
-def _copied(train: Sequence[_Picture], val: Sequence[_Picture]) -> tuple[_Picture, _Picture] | None:
+def _picture(source: _Source, frame: str = "") -> _Picture:
+    """Return an image; for a clip the frame with this name, or else the middle one."""
+    storage, name, clip = source
+    if isinstance(clip, str):
+        return _Picture(storage, name, clip)
+    return _Picture(storage, name, clip.path(_position(clip.files, frame)), _Frames(storage, replace(clip, name=name)))
+
+
+@functools.lru_cache(64)
+def _position(files: tuple[str, ...], frame: str) -> int:
+    named = (i for i, file in enumerate(files) if file.startswith(frame) and stem(file) == frame)
+    return next(named, len(files) // 2) if frame else len(files) // 2
+
+
+def _copied(train: list[_Source], val: Sequence[_Picture], frame: str) -> tuple[_Picture, _Picture] | None:
     """Return a training picture that is also a validation picture: compare first the files' bytes, then pixels."""
     if not val:
         return None
-    chosen = list(train)
-    if len(train) > LOOKED_AT:  # first those with similar names
-        wanted = set().union(*map(_words, val))
-        groups: tuple[list[_Picture], list[_Picture]] = [], []
-        for picture in train:
-            groups[wanted.isdisjoint(_words(picture))].append(picture)
-        chosen = _spread(groups[0], LOOKED_AT)
-        chosen += _spread(groups[1], LOOKED_AT - len(chosen))
-    pairs = itertools.chain(_of_equal_bytes(chosen, val), _of_equal_pixels(chosen, val))
+    wanted = {word for picture in val for word in _words(picture.name)} - _VIEWS - _ENDINGS
+    similar = [source for source in train if not wanted.isdisjoint(_words(source[1]))]
+    count = len(train) if len(train) <= LOOKED_AT else min(OF_LARGE_SET, LOOKED_AT)
+    first = _spread(similar, count) if len(train) > min(OPENED, count) else []  # those with similar names
+    chosen = [_picture(source, frame) for source in (*first, *_spread(train, count))]
+    opened = _spread(chosen[: len(first)], OPENED) + _spread(chosen[len(first) :], OPENED)
+    each_once = list({picture.path: picture for picture in opened}.values())
+    pairs = itertools.chain(_of_equal_bytes(chosen, val), _of_equal_pixels(each_once, val))
     return next((pair for pair in pairs if _same_clip(*pair)), None)
 
 
-def _words(picture: _Picture) -> set[str]:
-    """Return the parts of a name that may identify the picture."""
-    parts = {stem(part).lower() for part in picture.name.split("/")}
-    return {part.removesuffix("_l").removesuffix("_r") for part in parts} - _VIEWS
+def _words(name: str) -> list[str]:
+    """Return the parts of a name, of which some may identify the picture."""
+    return f"{name.lower()}/".replace(".", "/").replace("_l/", "/").replace("_r/", "/").split("/")
 
 
 def _of_equal_bytes(train: Sequence[_Picture], val: Sequence[_Picture]) -> Iterator[tuple[_Picture, _Picture]]:
@@ -215,10 +263,8 @@ def _middle_bytes(path: str) -> bytes:
 
 def _file_size(path: str) -> int:
     """Return the size of a file in bytes; -1 if it is not a file, such as an image in an LMDB."""
-    try:
-        return os.stat(path).st_size
-    except OSError:
-        return -1
+    facts = facts_of(path)
+    return -1 if facts is None else facts.size
 
 
 def _of_equal_pixels(train: Sequence[_Picture], val: Sequence[_Picture]) -> Iterator[tuple[_Picture, _Picture]]:
@@ -274,6 +320,6 @@ def _same_clip(one: _Picture, other: _Picture) -> bool:
     return _equal_frame(one.clip, other.clip) is not None
 
 
-def _spread(pictures: list[_Picture], count: int) -> list[_Picture]:
+def _spread(pictures: list[Item], count: int) -> list[Item]:
     """Return up to ``count`` pictures, evenly spaced."""
     return pictures[:: max(1, -(-len(pictures) // count))] if count > 0 else []

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from vsr.config import Options
 from vsr.config.dump import to_data
-from vsr.data.inventory import UNKNOWN, Inventory, unpacked
+from vsr.data.inventory import UNKNOWN, Inventory, content_of
 from vsr.engine.checkpoint import teacher_digest
 from vsr.engine.planning.reference_batch import samples_a_step
 from vsr.models.restoration import RestorationModel
@@ -17,7 +17,7 @@ from vsr.runs.code import present_code
 from vsr.runs.data_record import DataRecord
 from vsr.runs.differences import Difference, changed_code, differences, unchecked_edit
 from vsr.runs.identity import Edit, Identity, Start, start_of
-from vsr.runs.origin import digest_of
+from vsr.runs.origin import DIGITS, digest_of
 from vsr.runs.probe import NETWORK
 from vsr.weights.load import build_network, fits_as_stage, read_weights
 from vsr.weights.network_probe import is_kept_for, network_agrees, unseen_edits
@@ -96,6 +96,12 @@ def _is_ignored_by_resume(change: Difference) -> bool:
 
 def data_record(inventory: Inventory) -> DataRecord:
     """Return what an identity keeps of the files of a set."""
-    samples, files = unpacked(inventory)
-    sizes = [size for size in files.values() if size != UNKNOWN]
-    return DataRecord(samples=samples, names=digest_of(list(files)), sized=len(sizes), sizes=digest_of(sizes))
+    content = content_of(inventory)
+    sizes = [size for size in content.files.values() if size != UNKNOWN]
+    return DataRecord(
+        samples=content.samples,
+        names=content.names[:DIGITS],
+        sized=len(sizes),
+        sizes=digest_of(sizes),
+        named=digest_of([content.named, content.marks]) if content.named else "",
+    )

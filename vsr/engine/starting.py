@@ -8,8 +8,10 @@ from vsr.config import Options
 from vsr.config.effects import differences
 from vsr.config.sections.datasets import validation_keys
 from vsr.config.signatures import arguments
+from vsr.data.files.listing import quick_start
 from vsr.data.inventory import inventories
 from vsr.data.overlap import shared_frames
+from vsr.data.pairing.misnamed import warn_of_misnamed_truth
 from vsr.data.pairing.noisy_truth import warn_of_noisy_truth
 from vsr.data.pairing.report import warn_of_faulty_pairs
 from vsr.engine import checkpoint
@@ -60,7 +62,8 @@ def start_run(options: Options, folder: RunFolder, launch: Launch) -> StartedRun
         _, state = found
         folder.fitted = state.get("fit_batch")
 
-    run = _build(plan, folder, launch)
+    with quick_start():
+        run = _build(plan, folder, launch)
     start_from(run.model, plan.stated, folder, found, force=launch.force, earlier_stage=launch.earlier_stage)
     check_model(run.model)
     check_validation(run.model, run.val_sets, folder, is_finished=plan.start >= plan.last_step)
@@ -80,6 +83,7 @@ def _build(plan: RunPlan, folder: RunFolder, launch: Launch) -> StartedRun:
     folder.data = inventories(datasets)
     warn_of_faulty_pairs(datasets)
     warn_of_noisy_truth(options, data.dataset)
+    warn_of_misnamed_truth(options, data.dataset)
 
     folder.fitted = plan_memory(options, data, launch.device, folder.fitted)
     model = checked_model(options, data, launch.device)

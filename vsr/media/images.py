@@ -7,6 +7,7 @@ called.
 import logging
 import os
 import re
+import stat
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, BinaryIO, TypeVar
@@ -210,15 +211,28 @@ def read_bytes(path: str | Path, limit: int = -1, *, any_size: bool = False) -> 
 
 
 def _opened(path: str | Path, any_size: bool) -> BinaryIO:
-    path = Path(path)
-    if not path.is_file():
-        raise FileNotFoundError(f"{path}: expected an image file, got {'a folder' if path.is_dir() else 'nothing'}")
-    size, most = path.stat().st_size, MOST_BYTES * most_pixels()
-    if size > most and not any_size:
+    """Open an image file. It looks the path up only once, since that takes a millisecond on a network drive."""
+    try:
+        file = open(path, "rb", opener=_without_waiting)  # noqa: SIM115 (the caller closes it)
+    except OSError:
+        if Path(path).is_file():
+            raise
+        got = "a folder" if os.path.isdir(path) else "nothing"
+        raise FileNotFoundError(f"{path}: expected an image file, got {got}") from None
+    state = os.fstat(file.fileno())
+    size, most = state.st_size, MOST_BYTES * most_pixels()
+    if size and (size <= most or any_size):
+        return file
+    file.close()
+    if not stat.S_ISREG(state.st_mode):
+        raise FileNotFoundError(f"{path}: expected an image file, got nothing")
+    if size:
         raise ValueError(f"{path}: expected at most {most} bytes, got {size}. It is not an image")
-    if not size:
-        raise ValueError(f"{path}: expected an image, got an empty file. Copy it again")
-    return path.open("rb")
+    raise ValueError(f"{path}: expected an image, got an empty file. Copy it again")
+
+
+def _without_waiting(path: str, flags: int) -> int:
+    return os.open(path, flags | getattr(os, "O_NONBLOCK", 0))  # a named pipe would wait for its writer
 
 
 def checked_header(data: bytes, name: str | Path, *, most_bits: int = 8, any_size: bool = False) -> Header:

@@ -11,8 +11,9 @@ class DataRecord:
 
     Args:
         names: Digest of their names.
-        sized: How many of them have a known size. On a slow drive the time may not suffice for all.
+        sized: How many of them have a known size: all of a small set, and a sample of a large one.
         sizes: Digest of these sizes.
+        named: For a user's own set a digest of the files that its arguments name; '': unknown.
         blocks: Digest of a sample of their bytes; '': unknown.
         pixels: The fingerprint of the set, which decodes a sample of its images; '': unknown.
         decoded_sizes: Digest of the sizes of those images' files.
@@ -23,19 +24,23 @@ class DataRecord:
     names: str
     sized: int
     sizes: str
+    named: str = ""
     blocks: str = field(default="", compare=False)
     pixels: str = field(default="", compare=False)
     decoded_sizes: str = field(default="", compare=False)
     all_decoded: bool = field(default=False, compare=False)
 
     def __str__(self) -> str:
-        return f"{self.samples:,} samples (files {digest_of([self.names, self.sizes, self.blocks, self.pixels])})"
+        digest = digest_of([self.names, self.sizes, self.blocks + self.named, self.pixels])
+        return f"{self.samples:,} samples (files {digest})"
 
     def has_same_bytes(self, other: "DataRecord") -> bool:
         """Return whether the files are the same, as far as both records show it."""
         same_sizes = self.sized != other.sized or self.sizes == other.sizes
         same_blocks = not (self.blocks and other.blocks) or self.blocks == other.blocks
-        return (self.samples, self.names) == (other.samples, other.names) and same_sizes and same_blocks
+        same_named = not (self.named and other.named) or self.named == other.named
+        same_names = (self.samples, self.names) == (other.samples, other.names)
+        return same_names and same_sizes and same_blocks and same_named
 
     def has_same_content(self, other: "DataRecord") -> bool:
         """Return whether the sets have the same images, though these may be compressed in another way."""

@@ -11,7 +11,9 @@ import numpy as np
 from vsr.data.augment import holds
 from vsr.data.files.affixes import log_pairs
 from vsr.data.files.clip_selection import FoundClips, SelectedClip
+from vsr.data.files.folders import note_change
 from vsr.data.files.images import Roots, open_storage, pair_roots
+from vsr.data.files.listing import is_quick_start, without_garbage_collection
 from vsr.data.files.names import (
     check_template,
     first_duplicate,
@@ -22,15 +24,18 @@ from vsr.data.files.names import (
 )
 from vsr.data.files.pairs import Bars, ClipPair, Pair, PairReader
 from vsr.data.files.roots import Clip, stem
+from vsr.data.files.scenes import scene_ranges
 from vsr.data.files.short_clips import require_frames, require_used
 from vsr.data.files.shots import Shot
 from vsr.data.files.spelling import keyed_as
 from vsr.data.files.video_cache import frames_of_video, list_frames, reserve_videos
-from vsr.utils.text import and_more
+from vsr.utils.progress import Progress
+from vsr.utils.text import and_more, some
 
 log = logging.getLogger(__name__)
 
 SEEK = 1000  # unused frames of a video from which seeking is faster than decoding them
+MEASURED = 300  # clips whose sizes the start of a run reads, if these are all equal
 Deinterlace = Literal["auto", "off", "frames", "fields", "film"]  # see vsr.media.interlacing
 
 
@@ -46,12 +51,14 @@ class ClipSet:
 
     Attributes:
         videos: The video file of each folder with decoded frames.
+        measured: The clips whose sizes are known: all, or at the start of a run a sample of a large, uniform set.
 
     Raises:
         FileNotFoundError: A root or the meta_info_file is missing.
         ValueError: A root has no clip, LQ and GT do not match, a name is unknown ...
     """
 
+    @without_garbage_collection()
     def __init__(
         self,
         *,
@@ -88,6 +95,7 @@ class ClipSet:
         self._look_ahead(selected, frames, is_listed=meta_info_file is not None)
         self.clips = [part for clip in selected for part in self._open(clip, frames)]
         self._count()
+        self._measure()
         if self._unlike:
             log_pairs("dataroot_lq", self._unlike)
         if cut := [clip.name for clip in selected if 0 < (clip.count or 0) < len(clip.versions[-1].files)]:
@@ -113,7 +121,26 @@ class ClipSet:
             whole = _from_frame(whole, clip.first_frame)
         if clip.shots:
             return self._shots(whole, clip.shots, frames)
-        return [self._clip(whole, used_range(clip.name, len(whole), clip.count, frames), part=is_part)]
+        used = used_range(clip.name, len(whole), clip.count, frames)
+        if not self._allow_gaps and (scenes := scene_ranges(whole.main.files)):
+            return self._scenes(whole, scenes, used)
+        return [self._clip(whole, used, part=is_part)]
+
+    def _scenes(self, whole: ClipPair, scenes: Sequence[range], used: slice) -> list[ClipPair]:
+        """Return the used frames of a folder with several scenes as one shot for each."""
+        firsts = some([whole.main.files[scene.start] for scene in scenes])
+        note_change(
+            f"{whole.main.folder}: the names show {len(scenes)} scenes, which begin with {firsts}. Each is a clip; "
+            "allow_gaps: true joins them",
+            is_warning=False,
+        )
+        shots = []
+        for scene in scenes:
+            start, stop = max(scene.start, used.start), min(scene.stop, used.stop)
+            if start < stop:
+                shot = self._clip(whole, slice(start, stop), part=False)
+                shots.append(replace(shot, name=f"{whole.name}@{scene.start}", source=whole.name))
+        return shots
 
     def __len__(self) -> int:
         """Return the total number of frames."""
@@ -157,7 +184,7 @@ class ClipSet:
         """Drop the shots with fewer than ``needed`` frames or too small for an LQ crop, unless that leaves none."""
         size = (crop, crop) if isinstance(crop, int) else crop
         fit = [clip for clip in self.clips if not clip.source or (len(clip) >= needed and holds(clip.size, size))]
-        if fit:
+        if 0 < len(fit) < len(self.clips):
             names = [clip.name for clip in self.clips]
             fit_names = [clip.name for clip in fit]
             log_left_out("num_frame, gt_size", names, fit_names, "shots, which are too short or too small")
@@ -174,9 +201,21 @@ class ClipSet:
             raise ValueError("frames: expected [first, last] within one of the shots, but all are shorter. Lower it.")
         self.lengths = [len(clip) for clip in self.clips]
         self._ends = np.cumsum(self.lengths)
+        self.measured = self.clips
+
+    def _measure(self) -> None:
+        """Read the sizes of the clips from their headers, which raises ValueError if GT and LQ do not match."""
+        sample = self.clips[:: -(-len(self.clips) // MEASURED)]
+        if is_quick_start() and len({clip.size for clip in sample}) == 1:
+            self.measured = sample
+            return
+        progress = Progress("reading the sizes of clips", len(self.clips), unit="clips")
+        for clip in self.clips:
+            _ = clip.size
+            progress.step()
 
     def _paired(self, name: str, gt: Clip | None, lq: Clip | None, *, part: bool) -> ClipPair:
-        """Match the frames of a clip's two versions; its size is not known yet."""
+        """Match the frames of a clip's two versions."""
         gt, lq = (self._opened(clip, part=part) if clip is not None else None for clip in (gt, lq))
         for clip in (gt, lq):
             if clip is not None and (twice := first_duplicate(clip.files)):
@@ -186,14 +225,14 @@ class ClipSet:
                 gt = self._spread(name, gt, lq)
             else:
                 lq = self._matched(name, gt, lq)
-        return ClipPair(name, gt, lq, (0, 0))
+        return ClipPair(name, gt, lq, self.reader)
 
     def _clip(self, whole: ClipPair, used: slice, *, part: bool) -> ClipPair:
-        """Return the used frames of a clip, with their size."""
+        """Return the used frames of a clip, decoded if they are a ``part`` of a video."""
         clip = self._cut(whole, used)
         if part:
             self._decode([clip])
-        return replace(clip, size=self._lq_size(clip))
+        return clip
 
     def _shots(self, whole: ClipPair, shots: Sequence[Shot], frames: Sequence[int] | None) -> list[ClipPair]:
         """Return the shots of a clip, without their bars; ``frames`` selects of each those that it has."""
@@ -208,15 +247,11 @@ class ClipSet:
 
     def _without_bars(self, shot: Shot, clip: ClipPair) -> ClipPair:
         shot.check_size(clip.name, (self.storage if clip.gt else self.reader.lq_storage).size(clip.main.path(0)))
-        frame_size = self._lq_size(clip)
+        frame_size = clip.size
         region = shot.region_in(frame_size)
         size = region.height, region.width
         bars = None if size == frame_size else Bars(frame_size, region.top, region.left)
         return ClipPair(shot.name(clip.name), clip.gt, clip.lq, size, bars, source=clip.name)
-
-    def _lq_size(self, clip: ClipPair) -> tuple[int, int]:
-        first = clip.pair(0)
-        return self.reader.pair(first.gt, first.lq).size
 
     def _cut(self, whole: ClipPair, used: slice) -> ClipPair:
         """Return some frames of a clip; raise ValueError for a gap in them."""
@@ -272,7 +307,7 @@ class ClipSet:
                 )
             return lq
         if gt.files == lq.files and self._tmpl == "{}":
-            return replace(lq, files=gt.files)  # share one list of names to save memory
+            return Clip(lq.name, lq.folder, gt.files)  # share one list of names to save memory
         gt_names = [stem(file) for file in gt.files]
         by_stem = {stem(file): file for file in lq.files}
         wanted = paired_names(gt_names, by_stem, self._tmpl)

@@ -4,16 +4,19 @@ import contextlib
 import logging
 import os
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
+from vsr.data.files.listing import facts_of
+from vsr.data.files.roots import in_order
 from vsr.media.array_files import ARRAY_SUFFIXES, UNREAD_ARRAY_SUFFIXES, unread_array_format
 from vsr.media.images import IMAGE_SUFFIXES, MORE_IMAGE_SUFFIXES, UNREAD_IMAGE_SUFFIXES, VIDEO_SUFFIXES
 from vsr.utils.drives import missing_part, read_again
+from vsr.utils.progress import Progress
 from vsr.utils.text import amount, some
 
 log = logging.getLogger(__name__)
@@ -52,6 +55,7 @@ _USUAL = dict.fromkeys(IMAGE_SUFFIXES, "image") | dict.fromkeys(VIDEO_SUFFIXES, 
 _EVERY = _USUAL | dict.fromkeys(MORE_IMAGE_SUFFIXES, "image") | dict.fromkeys(MORE_VIDEO_SUFFIXES, "video")
 _ARRAYS = {_NPY: "image"}
 _ARCHIVES = (".zip", ".tar", ".gz", ".tgz", ".bz2", ".xz", ".rar", ".7z")
+_TRIED = 300  # first folders of a search in which it tries whether the files can be reached
 _NAMED = 5  # skipped folders named in a message; the others are counted
 
 _notes: ContextVar[list[str] | None] = ContextVar("notes", default=None)
@@ -194,17 +198,36 @@ def kind_of(path: str | Path) -> str:
     return _EVERY.get(_suffix(str(path)), "")
 
 
-def walk(
-    folder: Path,
+class Folder(NamedTuple):
+    """A folder that a search has found.
+
+    Args:
+        below: Its path in the root, with a slash at the end; '' for the root.
+        images: Their names in natural order. Folders with equal names share one tuple.
+    """
+
+    path: str
+    below: str
+    images: tuple[str, ...]
+    videos: tuple[str, ...]
+
+
+def walk(folder: Path, **arguments: Any) -> Iterator[tuple[Path, list[str], list[str]]]:
+    """Yield (folder, names of its images, of its videos) for the folders of ``search``, which has the arguments."""
+    for found in search(folder, **arguments):
+        yield Path(found.path), list(found.images), list(found.videos)
+
+
+def search(
+    root: Path,
     *,
     descend_below_images: bool = True,
-    above: tuple[tuple[int, int], ...] = (),
     every_kind: bool = False,
     more_images: Iterable[str] = (),
     skipped: Skipped | None = None,
     arrays: ArraySearch | None = None,
-) -> Iterator[tuple[Path, list[str], list[str]]]:
-    """Yield (folder, names of its images, of its videos) for a folder and its subfolders; follow links, but no loops.
+) -> Iterator[Folder]:
+    """Yield a folder and its subfolders; follow links, but no loops.
 
     Names that start with a dot and ``SYSTEM_FOLDERS`` are ignored. Unreadable folders and unsupported pictures are
     skipped and reported at the end.
@@ -212,13 +235,12 @@ def walk(
     Args:
         descend_below_images: Also search the subfolders of a folder with images; those of the first folder are always
             searched, because they make it ambiguous what a clip is.
-        above: (device, inode) of folders that are not entered again.
         every_kind: Also yield MORE_IMAGE_SUFFIXES and MORE_VIDEO_SUFFIXES.
         more_images: Further suffixes of images that the caller can read; used with ``every_kind``.
         skipped: Collects what is skipped, for the caller's messages.
         arrays: Also yield .npy files as images, and clip arrays as videos.
     """
-    skipped = Skipped(folder) if skipped is None else skipped
+    skipped = Skipped(root) if skipped is None else skipped
     # The next suffixes are tried only if nothing was found, so that a stray file does not change a data set.
     attempts = [_EVERY | dict.fromkeys(more_images, "image")] if every_kind else [_USUAL, _EVERY]
     if arrays is not None:
@@ -226,8 +248,8 @@ def walk(
     for kinds in attempts:
         skipped.clear()
         used = False
-        for found in _walk(folder, kinds, descend_below_images, above, skipped, arrays):
-            used = used or bool(found[1] or found[2])
+        for found in _Search(kinds, skipped, arrays).folders(root, descend_below_images):
+            used = used or bool(found.images or found.videos)
             yield found
         if used or not any(suffix in attempts[-1] or suffix in _EVERY for suffix in skipped.kinds):
             break
@@ -237,103 +259,157 @@ def walk(
 def folders_with(suffix: str, root: Path) -> list[Path]:
     """Return the folders below a root, including itself, with files of this suffix; skips the same as ``walk``."""
     skipped = Skipped(root)
-    found = [folder for folder, files, _ in _walk(root, {suffix: "image"}, True, (), skipped) if files]
+    found = [Path(each.path) for each in _Search({suffix: "image"}, skipped).folders(root, True) if each.images]
     skipped.kinds.clear()  # do not report pictures beside them
     skipped.report()
     return found
 
 
-def _walk(
-    root: Path,
-    kinds: Mapping[str, str],
-    descend_below_images: bool,
-    above: tuple[tuple[int, int], ...],
-    skipped: Skipped,
-    arrays: ArraySearch | None = None,
-) -> Iterator[tuple[Path, list[str], list[str]]]:
-    pending = [(root, above)]
-    while pending:
-        folder, above = pending.pop()
-        try:
-            listing = read_again(partial(_Listing, folder, kinds, arrays), folder)
-        except OSError as error:
-            if missing_part(str(folder.parent)) and not isinstance(error, PermissionError):
-                raise  # the whole drive is unavailable, not only a folder
-            skipped.folders[str(folder)] = error.strerror or str(error)
-            continue
-        if listing.identity in above:  # a link to a parent folder
-            continue
-        skipped.folders |= listing.unreadable
-        skipped.system.update(listing.system)
-        skipped.kinds.update(listing.others)
-        skipped.others.update(listing.unknown)
-        yield folder, listing.images, listing.videos
-        if not listing.images or not above or descend_below_images:
-            below = (*above, listing.identity)
-            pending += [(folder / name, below) for name in reversed(listing.folders)]
-        else:
-            skipped.below += [folder / name for name in listing.folders]
+class _Files(NamedTuple):
+    """The files of a folder by their kind.
+
+    Args:
+        arrays: Those of the images that may be clip arrays.
+        others: Pictures and videos that are not used, by suffix.
+        unknown: All other files, by suffix.
+    """
+
+    images: tuple[str, ...]
+    videos: tuple[str, ...]
+    arrays: tuple[str, ...]
+    others: Counter[str]
+    unknown: Counter[str]
 
 
-class _Listing:
-    """The content of a folder."""
+class _Search:
+    """One pass through a root. It lists each folder once, and makes no other call for most of them."""
 
-    def __init__(self, folder: Path, kinds: Mapping[str, str], arrays: ArraySearch | None) -> None:
-        self.images: list[str] = []
-        self.videos: list[str] = []
-        self.folders: list[str] = []
-        self.system: list[str] = []
-        self.unreadable: dict[str, str] = {}
-        self.others: Counter[str] = Counter()  # pictures and videos that are not used, by suffix
-        self.unknown: Counter[str] = Counter()  # all other files
-        state = os.stat(folder)
-        self.identity = state.st_dev, state.st_ino
-        with os.scandir(folder) as entries:
+    def __init__(self, kinds: Mapping[str, str], skipped: Skipped, arrays: ArraySearch | None = None) -> None:
+        self._kinds = kinds
+        self._skipped = skipped
+        self._arrays = arrays
+        self._by_names: dict[tuple[str, ...], _Files] = {}  # most folders of a large set have the same names
+        self._listed = 0
+
+    def folders(self, root: Path, descend_below_images: bool) -> Iterator[Folder]:
+        progress = Progress(f"listing {root}", None, unit="folders")
+        pending: list[tuple[str, str, tuple[str, ...]]] = [(str(root), "", ())]  # the last: real paths of its parents
+        while pending:
+            path, below, above = pending.pop()
+            progress.step()
+            try:
+                files, subfolders = read_again(partial(self._list, path), path)
+            except OSError as error:
+                if missing_part(os.path.dirname(path)) and not isinstance(error, PermissionError):
+                    raise  # the whole drive is unavailable, not only a folder
+                self._skipped.folders[path] = error.strerror or str(error)
+                continue
+            if subfolders:  # only then can it be one of its own parents
+                real = _real_path(path, above)
+                if real in above:
+                    continue
+                above = (*above, real)
+            if files.others or files.unknown:
+                self._skipped.kinds.update(files.others)
+                self._skipped.others.update(files.unknown)
+            yield Folder(path, below, files.images, files.videos)
+            if not files.images or not below or descend_below_images:
+                pending += [(entry.path, f"{below}{entry.name}/", above) for entry in reversed(subfolders)]
+            else:
+                self._skipped.below += [Path(entry.path) for entry in subfolders]
+
+    def _list(self, path: str) -> tuple[_Files, list[os.DirEntry[str]]]:
+        """Return the files and the subfolders of a folder."""
+        names, subfolders = [], []
+        with os.scandir(path) as entries:
             for entry in entries:  # there may be a million: keep the calls per file few
-                name = entry.name
-                if name[0] == ".":  # such as .DS_Store, and ._0001.png of macOS
+                if entry.is_file(follow_symlinks=False):
+                    names.append(entry.name)
+                elif entry.name[0] == ".":
                     continue
-                try:
-                    is_folder = entry.is_dir()
-                except OSError:  # a link to itself, or to a place without access
-                    is_folder = False
-                if is_folder:
-                    (self.system if name.lower() in SYSTEM_FOLDERS else self.folders).append(name)
-                    continue
-                suffix = name[name.rfind(".") :]
-                kind = kinds.get(suffix) or kinds.get(suffix := suffix.lower())
-                if kind == "image":
-                    self.images.append(name)
-                elif kind == "video":
-                    self.videos.append(name)
-                elif suffix in _EVERY or suffix in _UNREAD:
-                    self.others[suffix] += 1
-                elif name.lower().endswith(".nii.gz"):
-                    self.others[".nii.gz"] += 1
-                elif entry.is_symlink() and not os.path.isfile(entry.path):
-                    self.unreadable[entry.path] = "a broken or unreadable link"
-                elif "." in name and not is_litter(name):
-                    self.unknown[suffix] += 1
-        if one := next(iter(self.images or self.videos), None):
-            os.lstat(os.path.join(folder, one))  # a folder may be listable although its files cannot be opened
-        if kinds is not _USUAL and not (arrays and arrays.beside_pictures):
-            self._drop_twins()
-        if arrays is not None and (candidates := [n for n in self.images if n.lower().endswith(ARRAY_SUFFIXES)]):
-            self._find_clips(folder, candidates, arrays)
+                elif not self._is_folder(entry):
+                    if self._is_file(entry):
+                        names.append(entry.name)
+                elif entry.name.lower() in SYSTEM_FOLDERS:
+                    self._skipped.system[entry.name] += 1
+                else:
+                    subfolders.append(entry)
+        key = tuple(sorted(names))
+        files = self._by_names.get(key) or self._by_names.setdefault(key, self._by_kind(key))
+        self._listed += 1
+        if self._listed <= _TRIED and (used := files.images or files.videos):
+            os.lstat(os.path.join(path, used[0]))  # a folder may be listable although its files cannot be opened
+        return self._with_clips(Path(path), files) if files.arrays else files, subfolders
 
-    def _find_clips(self, folder: Path, candidates: list[str], arrays: ArraySearch) -> None:
+    def _is_folder(self, entry: os.DirEntry[str]) -> bool:
+        is_link = entry.is_symlink()
+        if is_link and _suffix(entry.name) in IMAGE_SUFFIXES:  # following the link of each frame would take long
+            return False
+        try:
+            if not entry.is_dir():
+                return False
+        except OSError:  # a link to itself, or to a place without access
+            return False
+        if is_link:
+            facts_of(entry.path, entry)  # the entry has them now, and the check for overlap needs them
+        return True
+
+    def _is_file(self, entry: os.DirEntry[str]) -> bool:
+        """Return whether a link or a special file counts as a file. A broken picture is reported when it is read."""
+        suffix = _suffix(entry.name)
+        is_known = suffix in self._kinds or suffix in _EVERY or suffix in _UNREAD
+        if is_known or not entry.is_symlink() or os.path.isfile(entry.path):
+            return True
+        self._skipped.folders[entry.path] = "a broken or unreadable link"
+        return False
+
+    def _by_kind(self, names: Iterable[str]) -> _Files:
+        images, videos = [], []
+        others, unknown = Counter[str](), Counter[str]()
+        for name in names:
+            if name[0] == ".":  # such as .DS_Store, and ._0001.png of macOS
+                continue
+            suffix = name[name.rfind(".") :]
+            kind = self._kinds.get(suffix) or self._kinds.get(suffix := suffix.lower())
+            if kind == "image":
+                images.append(name)
+            elif kind == "video":
+                videos.append(name)
+            elif suffix in _EVERY or suffix in _UNREAD:
+                others[suffix] += 1
+            elif name.lower().endswith(".nii.gz"):
+                others[".nii.gz"] += 1
+            elif "." in name and not is_litter(name):
+                unknown[suffix] += 1
+        if self._kinds is not _USUAL and not (self._arrays and self._arrays.beside_pictures):
+            twins = _twins(images)
+            others.update(map(_suffix, twins))
+            images = [name for name in images if name not in twins]
+        arrays = [name for name in images if name.lower().endswith(ARRAY_SUFFIXES)] if self._arrays else []
+        return _Files(in_order(images), tuple(videos), tuple(arrays), others, unknown)
+
+    def _with_clips(self, folder: Path, files: _Files) -> _Files:
         """Count clip arrays as videos. A folder may have a million frames: if the ends have no clip, none is one."""
-        if any(arrays.is_clip(folder / name) for name in {min(candidates), max(candidates)}):
-            clips = {name for name in candidates if arrays.is_clip(folder / name)}
-            self.videos += sorted(clips)
-            self.images = [name for name in self.images if name not in clips]
+        assert self._arrays is not None
+        is_clip = self._arrays.is_clip
+        if not any(is_clip(folder / name) for name in {files.arrays[0], files.arrays[-1]}):
+            return files
+        clips = {name for name in files.arrays if is_clip(folder / name)}
+        images = tuple(name for name in files.images if name not in clips)
+        return files._replace(images=images, videos=(*files.videos, *sorted(clips)))
 
-    def _drop_twins(self) -> None:
-        """Drop images with a rarer suffix if one with a usual suffix has the same name, such as masks."""
-        usual = {os.path.splitext(name)[0] for name in self.images if _suffix(name) in _USUAL}
-        duplicates = {n for n in self.images if _suffix(n) not in _USUAL and os.path.splitext(n)[0] in usual}
-        self.others.update(map(_suffix, duplicates))
-        self.images = [name for name in self.images if name not in duplicates]
+
+def _real_path(folder: str, above: Sequence[str]) -> str:
+    """Return the path of a folder without links, given those of its parents; ``realpath`` would ask for each again."""
+    if not above or os.name == "nt" or os.path.islink(folder):  # a junction of Windows is no link
+        return os.path.realpath(folder)
+    return os.path.join(above[-1], os.path.basename(folder))
+
+
+def _twins(images: Sequence[str]) -> set[str]:
+    """Return the images with a rarer suffix that have the name of one with a usual suffix, such as masks."""
+    usual = {os.path.splitext(name)[0] for name in images if _suffix(name) in _USUAL}
+    return {name for name in images if _suffix(name) not in _USUAL and os.path.splitext(name)[0] in usual}
 
 
 def _suffix(name: str) -> str:

@@ -9,10 +9,11 @@ from pathlib import Path
 from typing import Any, NamedTuple, Protocol, TypeAlias, TypeVar
 
 from vsr.data.augment import Region
-from vsr.data.files.folders import ArraySearch, Skipped, kind_of, unpack_hint, walk
+from vsr.data.files.folders import ArraySearch, Skipped, kind_of, search, unpack_hint
+from vsr.data.files.listing import once, without_garbage_collection
 from vsr.data.files.picture_files import OrdinaryPictures, PicturesAndArrays, Source, file_and_frame, frame_names
 from vsr.data.files.reading import Reading, current_reading
-from vsr.data.files.roots import Clip, absolute, existing, holds_lmdb, in_order, named_clips
+from vsr.data.files.roots import Clip, absolute, existing, holds_lmdb, in_order, named_clips, stem
 from vsr.data.files.video_cache import read_cached
 from vsr.data.worker_status import note_file
 from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES, Frame
@@ -93,6 +94,7 @@ class DiskStorage:
     """
 
     def __init__(self, reading: Reading | None = None) -> None:
+        self._reading = repr(reading)  # what is found in a root depends on it
         self._files = self._lq_files = OrdinaryPictures()
         if reading is not None:
             self._files, self._lq_files = PicturesAndArrays(reading), PicturesAndArrays(reading, of_lq=True)
@@ -138,14 +140,18 @@ class DiskStorage:
                     f"{argument}: expected a folder or a video file, got the file '{root}'.{unpack_hint(root)}"
                 )
             return {path.stem: clip}
+        found = once(("clips", path, self._reading), partial(self._clips_in, path, root, argument))
+        firsts = (str(clip.folder) if clip.is_video else clip.path(0) for clip in found.values())
+        self.warn_of_unused_range(firsts, argument)
+        return dict(found)
+
+    @without_garbage_collection()
+    def _clips_in(self, path: Path, root: str, argument: str) -> dict[str, Clip]:
         found: dict[str, Clip] = {}
         skipped = Skipped(path)
-        for folder, images, videos in walk(path, descend_below_images=False, skipped=skipped, arrays=self.arrays):
-            clips = [Clip(folder.relative_to(path).as_posix(), folder, in_order(images))] if images else []
-            clips += [
-                self.clip_of((folder / video).relative_to(path).with_suffix("").as_posix(), folder / video)
-                for video in videos
-            ]
+        for _, below, images, videos in search(path, descend_below_images=False, skipped=skipped, arrays=self.arrays):
+            clips = [Clip(below[:-1] or ".", path / below, images)] if images else []
+            clips += [self.clip_of(stem(below + video), path / below / video) for video in videos]
             for clip in clips:
                 if clip.name in found:
                     raise ValueError(
@@ -159,8 +165,6 @@ class DiskStorage:
                 f"({' '.join(VIDEO_SUFFIXES)}) in '{root}', got none.{skipped.reasons()}"
             )
         self._files.check_clips(found.values())
-        firsts = (str(clip.folder) if clip.is_video else clip.path(0) for clip in found.values())
-        self.warn_of_unused_range(firsts, argument)
         return named_clips(found, path, argument)
 
     def warn_of_unused_range(self, files: Iterable[str], argument: str) -> None:
@@ -171,17 +175,30 @@ class DiskStorage:
         path = _folder_or_file(root, argument)
         if path.is_file():
             raise ValueError(f"{argument}: expected a folder of images, got the file '{root}'.{unpack_hint(root)}")
-        skipped, found = Skipped(path), []
-        for folder, names, videos in walk(path, skipped=skipped, arrays=self.arrays):
-            below = "" if folder == path else f"{folder.relative_to(path).as_posix()}/"
-            found += [below + name for name in names]
-            skipped.videos += [below + name for name in videos]
+        found, skipped = self._images_in(path)
+        skipped.report()
         if not found:
             raise ValueError(
                 f"{argument}: expected images ({' '.join(IMAGE_SUFFIXES)}) in '{root}', got none.{skipped.reasons()}"
             )
         self.warn_of_unused_range((str(path / name) for name in found), argument)
-        return list(in_order(found))
+        return list(found)
+
+    def _images_in(self, path: Path) -> tuple[tuple[str, ...], Skipped]:
+        """Return the images below a folder, and what was skipped; its videos are not reported yet."""
+
+        @without_garbage_collection()
+        def find() -> tuple[tuple[str, ...], Skipped]:
+            skipped = Skipped(path)
+            images, videos = [], []
+            for folder in search(path, skipped=skipped, arrays=self.arrays):
+                images += [folder.below + name for name in folder.images]
+                if folder.videos:
+                    videos += [folder.below + name for name in folder.videos]
+            skipped.videos = videos
+            return in_order(images), skipped
+
+        return once(("images", path, self._reading), find)
 
     def listed(self, name: str, root: str | None = None) -> str:
         return name

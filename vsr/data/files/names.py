@@ -73,7 +73,8 @@ def paired_names(gt: Sequence[str], lq: Collection[str], filename_tmpl: str = "{
 
 def first_duplicate(files: Sequence[str]) -> str:
     """Return the first two files that only differ in their suffix, as text; '' if there are none."""
-    if len({file[file.rfind(".") :] for file in files}) == len(set(files)) - len(files) + 1:
+    ending = files[0][files[0].rfind(".") :] + "\0" if files else ""
+    if ("\0".join(files) + "\0").count(ending) == len(files) == len(set(files)):
         return ""  # fast path: all suffixes are equal, and no name is repeated
     seen: dict[str, str] = {}
     for file in files:

@@ -4,6 +4,7 @@ import logging
 from collections import OrderedDict
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
+from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple
 
@@ -70,7 +71,7 @@ class ClipPair:
         name: The name of the clip.
         gt: The high-quality files, or None.
         lq: The low-quality files, in the same order; None: made from gt.
-        size: (height, width) of an LQ frame, without bars.
+        measured: (height, width) of an LQ frame, without bars; or the reader that finds ``size`` when it is needed.
         bars: The bars to remove; None: whole frames are used.
         source: The name of the clip that a shot comes from; else ''.
     """
@@ -78,9 +79,17 @@ class ClipPair:
     name: str
     gt: Clip | None
     lq: Clip | None
-    size: tuple[int, int]
+    measured: "tuple[int, int] | PairReader"
     bars: Bars | None = None
     source: str = ""
+
+    @cached_property
+    def size(self) -> tuple[int, int]:
+        """(height, width) of an LQ frame, without bars."""
+        if not isinstance(self.measured, PairReader):
+            return self.measured
+        gt, lq = (clip.path(0) if clip else None for clip in (self.gt, self.lq))
+        return self.measured.pair(gt, lq).size
 
     @property
     def main(self) -> Clip:
@@ -109,6 +118,8 @@ class ClipPair:
 
     def cut(self, used: slice) -> "ClipPair":
         """Return the clip with only these frames."""
+        if range(len(self))[used] == range(len(self)):
+            return self
         gt, lq = (replace(clip, files=clip.files[used]) if clip else None for clip in (self.gt, self.lq))
         return replace(self, gt=gt, lq=lq)
 

@@ -47,7 +47,7 @@ def named_clips(found: Mapping[str, Clip], path: Path, argument: str) -> dict[st
     """Return clips in natural order of their names; images directly in the root, '.', are one clip with its name."""
     itself = found.get(".")
     if itself is None:
-        return {name: found[name] for name in sorted(found, key=natural_key)}
+        return {name: found[name] for name in in_order(list(found))}
     if len(found) > 1:
         other = next(name for name in found if name != ".")
         raise ValueError(
@@ -97,12 +97,14 @@ def stem(file: str) -> str:
     return os.path.splitext(file)[0]
 
 
-_DIGITS = bytes(48 if 48 <= byte < 58 else 97 for byte in range(256))  # maps digits to 0, all else to a
+_DIGITS = bytes([0, *(48 if 48 <= byte < 58 else 97 for byte in range(1, 256))])  # maps digits to 0, other text to a
 
 
 def in_order(names: list[str]) -> tuple[str, ...]:
     """Sort names in natural order: 2 before 10."""
     # fast path for the common case: digits at the same places in all names, 00000000.png, 000001/hr0.png ...
-    if len({os.fsencode(name).translate(_DIGITS) for name in names}) == 1:
+    patterns = os.fsencode("\0".join(names) + "\0").translate(_DIGITS)
+    first = patterns[: patterns.index(0) + 1]
+    if len(patterns) == len(first) * len(names) and patterns == first * len(names):
         return tuple(sorted(names))
     return tuple(sorted(names, key=natural_key))

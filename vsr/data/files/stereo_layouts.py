@@ -51,9 +51,10 @@ class Views:
 
     def spelled_as(self, known: Sequence[str]) -> "Views":
         """Return the same pairs, named in the spelling of ``known`` (another Unicode form)."""
-        names = dict(zip(self.keys, spelled_as(self.keys, known), strict=True))
-        if all(name == key for key, name in names.items()):
+        spelled = spelled_as(self.keys, known)
+        if spelled == self.keys:
             return self
+        names = dict(zip(self.keys, spelled, strict=True))
         return Views(list(names.values()), files={name: self.of(key) for key, name in names.items()})
 
     def of(self, key: str) -> Files:
@@ -95,7 +96,7 @@ def find_views(names: Sequence[str], official: Files, argument: str, root: str, 
         folders[folder] = None
         if side is not None:
             counts[folder] = counts.get(folder, 0) | side
-            suffixes.setdefault(f".{ending}", name)
+            suffixes.setdefault(ending, name)
     if not counts and (pairs := pairs_among(names, f"{argument}: '{root}'")):
         return Views(list(pairs), files=pairs)
     if not counts and packed:
@@ -121,7 +122,7 @@ def find_views(names: Sequence[str], official: Files, argument: str, root: str, 
         )
     if others := [folder or "." for folder in folders if folder not in counts]:
         log.info("%s: ignored %d folders without %s and %s: %s", argument, len(others), *official, some(others, _NAMED))
-    suffix = next(iter(suffixes))
+    suffix = f".{next(iter(suffixes))}"
     return Views(list(counts), same=(official[0] + suffix, official[1] + suffix))
 
 

@@ -6,8 +6,9 @@ from pathlib import Path
 from typing import Any
 
 from vsr.data.augment import Region
-from vsr.data.files.folders import kind_of, walk
+from vsr.data.files.folders import kind_of
 from vsr.data.files.images import DiskStorage, RootStorage, open_storage
+from vsr.data.files.listing import quick_start
 from vsr.data.files.picture_files import Source
 from vsr.data.files.reading import Reading, current_reading
 from vsr.data.files.roots import existing, in_order
@@ -24,8 +25,9 @@ class VideosAsImages(DiskStorage):
 
     def images(self, root: str, argument: str) -> list[str]:
         path = existing(root, argument)
-        if not self._has_only_videos(path):
-            return super().images(root, argument)
+        with quick_start():  # the two share one listing
+            if not self._has_only_videos(path):
+                return super().images(root, argument)
         clips = self.clips(root, argument).values()
         reserve_videos([clip.folder for clip in clips if clip.is_video])
         found = []
@@ -50,12 +52,8 @@ class VideosAsImages(DiskStorage):
     def _has_only_videos(self, root: Path) -> bool:
         if root.is_file():
             return kind_of(root) == "video" or bool(self.clip_of("", root).files)
-        found = False
-        for _, images, videos in walk(root, arrays=self.arrays):
-            if images:
-                return False
-            found = found or bool(videos)
-        return found
+        images, skipped = self._images_in(root)
+        return bool(skipped.videos) and not images
 
     def _stored(self, path: str) -> str:
         if not self._decoded:

@@ -26,6 +26,7 @@ from vsr.data.files.disparity import find_disparities, read_disparity
 from vsr.data.files.extra_roots import ExtraRoot
 from vsr.data.files.extras import Extra, ExtraOption, Extras
 from vsr.data.files.images import Storage
+from vsr.data.files.listing import without_garbage_collection
 from vsr.data.files.name_lists import read_image_list
 from vsr.data.files.names import log_left_out, pick, same_names
 from vsr.data.files.pairs import Pair, PairReader
@@ -38,6 +39,7 @@ from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked, with_
 from vsr.data.sets.paired_image import CHECKED_AT_START
 from vsr.registry import DATASETS
 
+CHECKED_OF_MANY = 250  # pairs whose sizes are compared, of more than CHECKED_AT_START
 VIEWS = {"dataroot_gt": ("hr0", "hr1"), "dataroot_lq": ("lr0", "lr1")}  # left, right
 
 
@@ -182,26 +184,27 @@ class PairedStereoImageDataset(Dataset[Sample]):
     def view_files(self) -> list[str]:
         """The files of both views, like ``gt_files``: left, right, left ..."""
         root, views = next(iter(self._files.values()))
-        root = os.path.realpath(root)  # another set may use a link
-        return [os.path.join(root, file) for key in self.keys for file in views.of(key)]
+        folder = os.path.join(os.path.realpath(root), "")  # another set may use a link
+        return [folder + file for key in self.keys for file in views.of(key)]
 
     def gt_images(self) -> list[tuple[str, str]]:
         """Return each GT view by its pair and name, with the path used by the storage; empty without GT."""
         if not self.has_gt:
             return []
         root, views = self._files["dataroot_gt"]
-        return [
-            (f"{key}/{os.path.basename(file)}", os.path.join(root, file)) for key in self.keys for file in views.of(key)
-        ]
+        folder = os.path.join(root, "")
+        return [(f"{key}/{file.rpartition('/')[2]}", folder + file) for key in self.keys for file in views.of(key)]
 
     def stored_files(self) -> dict[str, str]:
         """Return every file of the set, with the path used by the storage, by a relative name; does not open them."""
-        return {
-            f"{argument.removeprefix('dataroot_')}/{file}": os.path.join(root, file)
-            for argument, (root, views) in self._files.items()
-            for key in self.keys
-            for file, _ in map(file_and_side, views.of(key))
-        }
+        found = {}
+        for argument, (root, views) in self._files.items():
+            files = [file for key in self.keys for file in views.of(key)]
+            if file_and_side(files[0])[1] is not None:
+                files = [file_and_side(file)[0] for file in files]
+            kind, folder = argument.removeprefix("dataroot_"), os.path.join(root, "")
+            found |= {f"{kind}/{file}": folder + file for file in files}
+        return found
 
     def named_pairs(self) -> list[tuple[str, Pair]]:
         """Return each view's name and its files."""
@@ -283,6 +286,7 @@ class PairedStereoImageDataset(Dataset[Sample]):
             )
         return left, right
 
+    @without_garbage_collection()
     def _find(self, roots: Mapping[str, str | None], meta_info_file: str | None, packing: FramePacking | None) -> None:
         """Set ``keys`` and ``_files``, which has the folder and its views by root."""
         self._files: dict[str, tuple[str, Views]] = {}
@@ -315,10 +319,10 @@ class PairedStereoImageDataset(Dataset[Sample]):
             same_names(self.keys, lq, "pairs", "Complete the folders, or select by meta_info_file.")
 
     def _check_sizes(self) -> dict[tuple[int, int], str]:
-        """Compare the sizes of up to CHECKED_AT_START pairs; return each LQ size of samples with a file that has it."""
+        """Compare the sizes of all pairs, or of a sample; return each LQ size of samples with a file that has it."""
         sizes = {}
         widest = 0
-        for index in range(0, len(self), -(-len(self) // CHECKED_AT_START)):
+        for index in range(0, len(self), 1 if len(self) <= CHECKED_AT_START else len(self) // CHECKED_OF_MANY):
             pair = self.views(index)
             self._check_crop(pair)
             widest = max(widest, pair[0].size[1])

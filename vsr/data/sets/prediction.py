@@ -21,6 +21,7 @@ from vsr.data.files.clips import Deinterlace, check_seed, used_range
 from vsr.data.files.extras import ExtraOption
 from vsr.data.files.folders import note_change
 from vsr.data.files.images import open_storage
+from vsr.data.files.listing import without_garbage_collection
 from vsr.data.files.names import first_duplicate, gaps, log_left_out
 from vsr.data.files.pairs import Pair, PairReader, require_memory
 from vsr.data.files.reading import current_reading
@@ -237,6 +238,7 @@ class _NextFrames(Dataset[Sample]):
         """Return the clips of the partition if there are no lists at all."""
         raise NotImplementedError
 
+    @without_garbage_collection()
     def _chosen(self, dataroot: str, meta_info_file: str | None, io_backend: Mapping[str, Any] | None) -> list[Clip]:
         """Return the partition's clips in natural order of their names, videos decoded."""
         root = existing(_as_written(dataroot), "dataroot")

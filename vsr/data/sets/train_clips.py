@@ -131,8 +131,10 @@ class TrainClips(Dataset[Sample]):
         needed = self.frames_needed({"num_frame": num_frame, "interval_list": interval_list})
         self.clips.drop_shots(needed[0], self.crop)
         self.clips.require(*needed)
-        self._check_sizes(gt_size)
-        self.sample_sizes = {self.crop or clip.size: clip.name for clip in self.clips.clips}
+        self._gt_size = gt_size
+        for clip in self.clips.measured:
+            self._check_size(clip)
+        self.sample_sizes = {self.crop or clip.size: clip.name for clip in self.clips.measured}
         self._drawn_names = self.degradations.extra_names if self.degradations else []
         self.extras = ClipExtras(extra, self.clips, drawn=self._drawn_names, cache_data=cache_data)
         if random_reverse:
@@ -159,14 +161,13 @@ class TrainClips(Dataset[Sample]):
         """Return whether some samples may be transposed."""
         return self.use_rot and (self.crop is None or self.crop[0] == self.crop[1])
 
-    def _check_sizes(self, gt_size: GtSize) -> None:
-        for clip in self.clips.clips:
-            if not holds(clip.size, self.crop):
-                height, width = (self.scale * side for side in clip.size)
-                raise ValueError(
-                    f"gt_size: expected a crop within the GT frames of clip '{clip.name}', {height}x{width}, "
-                    f"got {gt_size}. Lower it, or add the clip to exclude_clips."
-                )
+    def _check_size(self, clip: ClipPair) -> None:
+        if not holds(clip.size, self.crop):
+            height, width = (self.scale * side for side in clip.size)
+            raise ValueError(
+                f"gt_size: expected a crop within the GT frames of clip '{clip.name}', {height}x{width}, "
+                f"got {self._gt_size}. Lower it, or add the clip to exclude_clips."
+            )
 
     def _clip_set(self, **arguments: Any) -> ClipSet:
         """Find the clips; data sets with a special naming override this."""
@@ -191,9 +192,11 @@ class TrainClips(Dataset[Sample]):
         reverse = rng.random() < 0.5  # always drawn, so that the option does not affect the other draws
         if self.random_reverse and reverse:
             positions.reverse()
+        key = clip.key(position)
+        with naming(key):
+            self._check_size(clip)  # the start may have measured only other clips
         region = draw_region(rng, clip.size, self.crop or clip.size)
         flips = self._flips(rng, region)
-        key = clip.key(position)
         centre_only = self.window and not self.all_gt
         with_gt = [self.has_gt and (frame == position or not centre_only) for frame in positions]
         drawn: dict[str, Tensor] = {}

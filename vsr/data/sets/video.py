@@ -56,7 +56,7 @@ class TestClips(Dataset[Sample]):
         self.has_gt = clips.clips[0].gt is not None
         drawn = degradations.extra_names if degradations else []
         self.extras = ClipExtras(extra, clips, drawn=drawn, cache_data=cache_data)
-        area = max(clip.size[0] * clip.size[1] for clip in clips.clips)
+        area = max(clip.size[0] * clip.size[1] for clip in clips.measured)
         self._lq_bytes = area * (clips.reader.lq_bytes + self.extras.bytes_per_lq_pixel)  # of a frame, with its entries
         self._gt_bytes = clips.reader.gt_bytes * area * clips.reader.scale**2 * self.has_gt
         self._flow_bytes = area * FLOW_BYTES if self.flows else 0

@@ -3,13 +3,17 @@
 import contextlib
 import functools
 import logging
-from collections.abc import Iterator, Sequence
+import time
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from torch.utils.data import default_collate
 
+from vsr.data.file_list import file_list
 from vsr.data.files.clips import ClipSet
-from vsr.data.loading.verify import every_sample
+from vsr.data.fingerprint import spread
+from vsr.data.inventory import compare_inventories
+from vsr.data.loading.verify import items_of, read_item
 from vsr.data.sample import prefixed
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.validating.definitions import restores_itself, warn_of_unapplied_methods
@@ -28,11 +32,15 @@ from vsr.utils.seeds import seeded
 
 log = logging.getLogger(__name__)
 
+SECONDS = 3.0  # to read samples in their order; then as long again for samples from all over the rest
+SPREAD = 32  # of those, at most
+LEAST = 4  # of those, however long they take
+
 
 def check_validation(
     model: RestorationModel, sets: Sequence[LoadedSet], folder: RunFolder, *, is_finished: bool
 ) -> None:
-    """Read and check every sample of the sets, and restore and measure one of each. Every process calls it.
+    """Read and check samples of the sets, and restore and measure one of each. Every process calls it.
 
     Args:
         model: The model, with the weights that the run continues from.
@@ -55,9 +63,10 @@ def check_validation(
     except (ValueError, OSError):  # the validation reports it
         state = ValidationState()
     for part in sets:
-        files = folder.data.get(part.key)
-        if not model.validates_itself and (not files or files != state.files.get(part.name)):
-            check_every_sample(part, model)
+        files, validated = folder.data.get(part.key), state.files.get(part.name)
+        is_known = files and validated and not compare_inventories(validated, files)
+        if not model.validates_itself and not is_known:
+            check_samples(part, model)
         dist.wait_for_all()
         try_first_samples(part, model)
 
@@ -79,11 +88,11 @@ def check_val_options(part: LoadedSet, model: RestorationModel) -> None:
         raise ValueError("val.compare_alone: expected a metric in val.metrics to compare by, got none. Add one.")
 
 
-def check_every_sample(part: LoadedSet, model: RestorationModel) -> None:
+def check_samples(part: LoadedSet, model: RestorationModel) -> None:
     """Raise an error, with its name, for a sample of this process's share that cannot be read or does not fit."""
     where = f"datasets.{part.key}"
-    log.info("%s: checking its %d samples", where, len(part.dataset))
-    samples = every_sample(part.dataset, rank=dist.rank(), world_size=dist.world_size())
+    log.info("%s: checking its samples for some seconds; `vsr data check` checks all of a large set", where)
+    samples = samples_to_check(part.dataset, rank=dist.rank(), world_size=dist.world_size())
     while True:
         with prefixed(where):
             sample = next(samples, None)
@@ -91,6 +100,24 @@ def check_every_sample(part: LoadedSet, model: RestorationModel) -> None:
             return
         with prefixed(f"sample {sample['key']}"):
             model.check_sample(sample, where, train=False)
+
+
+def samples_to_check(dataset: Any, *, rank: int = 0, world_size: int = 1) -> Iterator[Mapping[str, Any]]:
+    """Yield every sample of a small set; of a large or slow one as many from all over it as take some seconds."""
+    items = items_of(dataset, rank, world_size)
+    done = 0
+    if file_list(dataset).is_small:
+        end = time.monotonic() + SECONDS
+        while done < len(items) and time.monotonic() < end:
+            yield read_item(dataset, items[done])
+            done += 1
+    rest = list(spread(items[done:], SPREAD))
+    stride = SPREAD // LEAST
+    end = time.monotonic() + SECONDS
+    for first in range(stride):
+        yield from (read_item(dataset, item) for item in rest[first::stride])
+        if time.monotonic() > end:
+            return
 
 
 def try_first_samples(part: LoadedSet, model: RestorationModel) -> None:

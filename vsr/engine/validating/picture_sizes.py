@@ -5,7 +5,7 @@ from typing import Any
 
 import torch
 
-from vsr.data.fingerprint import images_of
+from vsr.data.fingerprint import some_images
 from vsr.utils.memory import free_memory
 from vsr.utils.progress import size_text
 from vsr.utils.text import amount
@@ -14,12 +14,13 @@ from vsr.utils.text import amount
 # GT, 16.6 with GT of 8 bits, and 34.3 with GT of 16 bits.
 BYTES = 13
 BYTES_WITH_DEEP_GT = 28
+MEASURED = 300  # images or clips of a set
 
 
 def check_picture_sizes(dataset: Any, key: str, *, scale: int, colours: int) -> None:
-    """Raise ValueError if the memory cannot hold the largest picture of a set. It reads only headers."""
+    """Raise ValueError if the memory cannot hold the largest picture of a set. It reads only some headers."""
     try:
-        images = images_of(dataset)
+        images = some_images(dataset, MEASURED)
     except (TypeError, ValueError, OSError):  # it lists no files; damaged ones are reported when they are read
         return
     largest = max(images, key=lambda image: math.prod(image.pair.size), default=None)

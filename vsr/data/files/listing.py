@@ -1,0 +1,77 @@
+"""Ask the drive as little as possible: on a network drive each call takes a millisecond, and sets have a million files.
+
+The start of a run builds several data sets of one root, and checks them against each other. In ``quick_start`` they
+share what they have found, and large sets check only a sample of their files.
+"""
+
+import contextlib
+import gc
+import os
+from collections.abc import Callable, Hashable, Iterator
+from contextvars import ContextVar
+from typing import Any, NamedTuple, TypeVar
+
+Found = TypeVar("Found")
+
+_memory: ContextVar[dict[Hashable, Any] | None] = ContextVar("memory", default=None)
+
+
+@contextlib.contextmanager
+def quick_start() -> Iterator[None]:
+    """Assume in this block that no file changes, and leave checks of every file to `vsr data check`."""
+    token = _memory.set({} if (known := _memory.get()) is None else known)
+    try:
+        yield
+    finally:
+        _memory.reset(token)
+
+
+def is_quick_start() -> bool:
+    return _memory.get() is not None
+
+
+def once(key: Hashable, find: Callable[[], Found]) -> Found:
+    """Return ``find()``; in ``quick_start`` its first result for this key, which the caller must not change."""
+    memory = _memory.get()
+    if memory is None:
+        return find()
+    if key not in memory:
+        memory[key] = find()
+    found: Found = memory[key]
+    return found
+
+
+@contextlib.contextmanager
+def without_garbage_collection() -> Iterator[None]:
+    """Pause the collector while a listing grows: it would search all of its objects again and again."""
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        if was_enabled:
+            gc.enable()
+
+
+class Facts(NamedTuple):
+    """The size of a file or folder in bytes, and its (device, inode)."""
+
+    size: int
+    identity: tuple[int, int]
+
+
+def facts_of(path: str, entry: os.DirEntry[str] | None = None) -> Facts | None:
+    """Return the facts of a path, links followed; None if it does not exist, as an image in an LMDB does not.
+
+    Args:
+        entry: Its entry in a listing, which may know them already.
+    """
+
+    def find() -> Facts | None:
+        try:
+            state = entry.stat() if entry and os.name != "nt" else os.stat(path)  # entries have no inode on Windows
+        except OSError:
+            return None
+        return Facts(state.st_size, (state.st_dev, state.st_ino))
+
+    return once(path, find)
