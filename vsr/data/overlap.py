@@ -223,7 +223,11 @@ def _position(files: tuple[str, ...], frame: str) -> int:
 
 def _copied(train: list[_Source], val: Sequence[_Picture], frame: str) -> tuple[_Picture, _Picture] | None:
     """Return a training picture that is also a validation picture: compare first the files' bytes, then pixels."""
-    if not val:
+    parents = {picture.clip.clip.folder.parent if picture.clip else None for picture in val}
+    if len(parents) == 1 and None not in parents:  # ``_same_clip`` would reject those beside them
+        beside = str(parents.pop())
+        train = [each for each in train if isinstance(each[2], str) or os.path.dirname(each[2].folder) != beside]
+    if not val or not train:
         return None
     wanted = {word for picture in val for word in _words(picture.name)} - _VIEWS - _ENDINGS
     similar = [source for source in train if not wanted.isdisjoint(_words(source[1]))]

@@ -4,6 +4,7 @@ import logging
 import os
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
+from pathlib import Path
 from typing import Any, Literal
 
 import numpy as np
@@ -28,9 +29,10 @@ from vsr.data.files.scenes import scene_ranges
 from vsr.data.files.short_clips import require_frames, require_used
 from vsr.data.files.shots import Shot
 from vsr.data.files.spelling import keyed_as
-from vsr.data.files.video_cache import frames_of_video, list_frames, reserve_videos
+from vsr.data.files.stored_video import StoredVideo
+from vsr.data.files.video_cache import frame_size, frames_folder, frames_of_video, list_frames, reserve_videos
 from vsr.utils.progress import Progress
-from vsr.utils.text import and_more, some
+from vsr.utils.text import amount, and_more, some
 
 log = logging.getLogger(__name__)
 
@@ -48,6 +50,7 @@ class ClipSet:
         single_gt: Allow GT clips of one frame, which belongs to the LQ frame at this position; None: do not allow them.
         partition: Returns whether a clip belongs to the set; other clips are ignored even if lists name them.
         most: Use at most this many frames of each clip, from the first; None: all.
+        for_crops: Store the frames of videos as a training reads them; see ``StoredVideo``.
 
     Attributes:
         videos: The video file of each folder with decoded frames.
@@ -80,6 +83,7 @@ class ClipSet:
         allow_gaps: bool = False,
         most: int | None = None,
         deinterlace: Deinterlace | None = None,
+        for_crops: bool = False,
     ) -> None:
         check_roots(dataroot_gt, dataroot_lq, scale)
         self.storage = open_storage(io_backend)
@@ -88,6 +92,7 @@ class ClipSet:
         self.videos = self.reader.videos
         self._tmpl = check_template(filename_tmpl)
         self._single_gt, self._allow_gaps, self._most, self._deinterlace = single_gt, allow_gaps, most, deinterlace
+        self._for_crops = for_crops and not self.storage.keeps_bands  # arrays.range applies before gt_downscale
         self.roots = pair_roots(dataroot_gt, dataroot_lq)
         found = FoundClips(self.roots, self.storage, depth)
         selected = found.select(meta_info_file, clips, exclude_clips, partition)
@@ -105,7 +110,10 @@ class ClipSet:
         """Check the lengths of all clips and reserve cache for all videos, before any of them is decoded."""
         videos = [version.folder for clip in selected for version in clip.versions if version.is_video]
         uses_all_frames = not is_listed and frames is None and self._most is None
-        reserve_videos(videos, whole=uses_all_frames, deinterlace=self._deinterlace)
+        self._factors = dict.fromkeys(videos, 1) if self._for_crops else {}
+        of_gt = (clip.gt.folder for clip in selected if clip.gt and clip.gt.is_video)
+        self._factors |= {video: self.reader.gt_downscale for video in of_gt if self._for_crops}
+        reserve_videos(videos, whole=uses_all_frames, deinterlace=self._deinterlace, factors=self._factors)
         lengths = {}
         for clip in selected:
             counted = clip.versions[0] if self._single_gt is None else clip.versions[-1]  # GT may have a single frame
@@ -174,7 +182,7 @@ class ClipSet:
     def preload(self, *, with_gt: bool) -> None:
         """Keep all frames in memory; see ``PairReader.preload``."""
         pairs = [(clip.pair(i), with_gt) for clip in self.clips for i in range(len(clip))]
-        self.reader.preload(pairs, where=f"{len(self.clips)} clips")
+        self.reader.preload(pairs, where=amount(len(self.clips), "clip"))
 
     def require(self, needed: int, what: str) -> None:
         """Raise an error that names every clip with fewer than ``needed`` frames; see short_clips.py."""
@@ -247,10 +255,9 @@ class ClipSet:
 
     def _without_bars(self, shot: Shot, clip: ClipPair) -> ClipPair:
         shot.check_size(clip.name, (self.storage if clip.gt else self.reader.lq_storage).size(clip.main.path(0)))
-        frame_size = clip.size
-        region = shot.region_in(frame_size)
+        region = shot.region_in(clip.size)
         size = region.height, region.width
-        bars = None if size == frame_size else Bars(frame_size, region.top, region.left)
+        bars = None if size == clip.size else Bars(clip.size, region.top, region.left)
         return ClipPair(shot.name(clip.name), clip.gt, clip.lq, size, bars, source=clip.name)
 
     def _cut(self, whole: ClipPair, used: slice) -> ClipPair:
@@ -271,18 +278,44 @@ class ClipSet:
         """Return a clip with the names of its frames; a video is decoded for this unless only a part is used."""
         if not clip.is_video:
             return clip
-        folder, files = (list_frames if part else frames_of_video)(clip.folder, deinterlace=self._deinterlace)
-        self.videos[folder] = clip.folder
+        video = clip.folder
+        folder = frames_folder(video, self._deinterlace)
+        if folder not in self.videos and video in self._factors:
+            self._store(video, folder)
+        self.videos[folder] = video
+        if part:
+            _, files = list_frames(video, deinterlace=self._deinterlace)
+        else:
+            _, stored = frames_of_video(video, deinterlace=self._deinterlace, factor=self._factor_of(folder))
+            files = tuple(f"{stem(file)}.png" for file in stored)
         return Clip(clip.name, folder, files, numbered=True)
+
+    def _store(self, video: Path, folder: Path) -> None:
+        """Let the storage read the frames with paths in ``folder`` from their form for crops."""
+        factor = self._factors[video]
+        self.storage.disk.videos[str(folder)] = StoredVideo(
+            video=video,
+            deinterlace=self._deinterlace,
+            folder=frames_folder(video, self._deinterlace, factor),
+            factor=factor,
+            size=frame_size(video, deinterlace=self._deinterlace),
+        )
+
+    def _factor_of(self, folder: Path) -> int | None:
+        stored = self.storage.disk.videos.get(str(folder))
+        return stored.factor if stored else None
 
     def _decode(self, parts: Sequence[ClipPair]) -> None:
         """Decode the frames of videos that these parts of one clip use."""
         for clips in ([part.gt for part in parts if part.gt], [part.lq for part in parts if part.lq]):
             if clips and (video := self.videos.get(clips[0].folder)):
                 numbers = np.unique([int(stem(file)) for clip in clips for file in clip.files])
+                factor = self._factor_of(clips[0].folder)
                 for near in np.split(numbers, np.flatnonzero(np.diff(numbers) > SEEK) + 1):
                     only = set(near.tolist())
-                    frames_of_video(video, min(only), max(only), deinterlace=self._deinterlace, only=only)
+                    frames_of_video(
+                        video, min(only), max(only), deinterlace=self._deinterlace, only=only, factor=factor
+                    )
 
     def _spread(self, name: str, gt: Clip, lq: Clip) -> Clip:
         """Expand a GT clip of one frame to the length of LQ; only the frame's own position is ever read."""

@@ -14,6 +14,7 @@ from vsr.data.files.listing import once, without_garbage_collection
 from vsr.data.files.picture_files import OrdinaryPictures, PicturesAndArrays, Source, file_and_frame, frame_names
 from vsr.data.files.reading import Reading, current_reading
 from vsr.data.files.roots import Clip, absolute, existing, holds_lmdb, in_order, named_clips, stem
+from vsr.data.files.stored_video import StoredVideo
 from vsr.data.files.video_cache import read_cached
 from vsr.data.worker_status import note_file
 from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES, Frame
@@ -85,6 +86,9 @@ class Storage(Protocol):
     def source(self, path: str) -> Source:
         """Return the file behind an image."""
 
+    def video_of(self, path: str) -> StoredVideo | None:
+        """Return the video of a frame that is stored for a training; None for all other images."""
+
 
 class DiskStorage:
     """Stores images and videos as files in folders. For the methods see ``Storage``.
@@ -94,6 +98,7 @@ class DiskStorage:
     """
 
     def __init__(self, reading: Reading | None = None) -> None:
+        self.videos: dict[str, StoredVideo] = {}  # by the folder in the paths of their frames; shared with ``for_lq``
         self._reading = repr(reading)  # what is found in a root depends on it
         self._files = self._lq_files = OrdinaryPictures()
         if reading is not None:
@@ -207,10 +212,17 @@ class DiskStorage:
         return self._files.crops(path)
 
     def read(self, path: str, region: Region | None = None) -> Frame:
+        if video := self.video_of(path):
+            return video.original(path, region)
         return _patiently(partial(self._files.read, path, region), path)
 
     def size(self, path: str) -> tuple[int, int]:
+        if video := self.video_of(path):
+            return video.size
         return _patiently(partial(self._files.size, path), path)
+
+    def video_of(self, path: str) -> StoredVideo | None:
+        return self.videos.get(os.path.dirname(path)) if self.videos else None
 
     def is_array(self, path: str) -> bool:
         return self._files.is_array(path)
@@ -297,6 +309,9 @@ class RootStorage:
 
     def source(self, path: str) -> Source:
         return self.disk.source(path) if self._of(path) is self.disk else Source(path)
+
+    def video_of(self, path: str) -> StoredVideo | None:
+        return self.disk.video_of(path)
 
     def _at(self, root: str, argument: str) -> Storage:
         path = existing(root, argument)

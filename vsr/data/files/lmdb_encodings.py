@@ -39,11 +39,13 @@ _RAW, _TILES = 1, 2
 _DEPTHS: dict[int, np.dtype[Any]] = {1: np.dtype(np.uint8), 2: np.dtype("<u2")}  # by version
 # Without searching for matches, decoding a PNG takes half the time; the average filter compensates for the size.
 _QUICK = [cv2.IMWRITE_PNG_STRATEGY, cv2.IMWRITE_PNG_STRATEGY_RLE]
+_SMALL = list(_QUICK)
 if hasattr(cv2, "IMWRITE_PNG_FILTER"):  # OpenCV 4.12
     _QUICK += [cv2.IMWRITE_PNG_FILTER, cv2.IMWRITE_PNG_FILTER_AVG]
+    _SMALL += [cv2.IMWRITE_PNG_FILTER, cv2.IMWRITE_PNG_FILTER_PAETH]
 
 
-def encode(image: Frame, encoding: str, *, tile: int = TILE, level: int | None = None) -> bytes:
+def encode(image: Frame, encoding: str, *, tile: int = TILE, level: int | None = None, small: bool = False) -> bytes:
     """Encode an image as a value.
 
     Args:
@@ -52,18 +54,20 @@ def encode(image: Frame, encoding: str, *, tile: int = TILE, level: int | None =
         tile: Approximate side of a tile: the image is divided into equal ones.
         level: zlib's compression level, 0 to 9; None: only run lengths and Huffman codes, which has about the
             size of level 1 and takes half the time to read.
+        small: Without a level, use a filter that saves about a seventh of the size, and takes a quarter longer to read.
     """
     height, width = image.shape[:2]
     version = image.dtype.itemsize
+    options = (_SMALL if small else _QUICK) if level is None else [cv2.IMWRITE_PNG_COMPRESSION, level]
     if encoding == "png":
-        return _png(image, level)
+        return _png(image, options)
     if encoding == "raw":
         planes = np.ascontiguousarray(image.transpose(2, 0, 1), _DEPTHS[version])
         return _HEAD.pack(_MAGIC, version, _RAW, 0, height, width) + planes.tobytes()
     assert encoding == "tiles", encoding
     tall, wide = _even(height, tile), _even(width, tile)
     pngs = [
-        _png(image[top : top + tall, left : left + wide], level)
+        _png(image[top : top + tall, left : left + wide], options)
         for top in range(0, height, tall)
         for left in range(0, width, wide)
     ]
@@ -201,8 +205,7 @@ def _even(side: int, tile: int) -> int:
     return -(-side // max(1, round(side / tile)))
 
 
-def _png(image: Frame, level: int | None) -> bytes:
-    options = _QUICK if level is None else [cv2.IMWRITE_PNG_COMPRESSION, level]
+def _png(image: Frame, options: list[int]) -> bytes:
     done, data = cv2.imencode(".png", cv2.cvtColor(image, cv2.COLOR_RGB2BGR), options)
     assert done, image.shape
     return data.tobytes()

@@ -19,6 +19,7 @@ from vsr.processes import dist
 from vsr.utils import memory
 from vsr.utils.parallel_map import map_files
 from vsr.utils.resize import Placement, imresize, output_length, taps
+from vsr.utils.text import amount
 
 log = logging.getLogger(__name__)
 
@@ -217,7 +218,9 @@ class PairReader:
         if pair.lq is not None:
             is_reduced = pair.lq == pair.gt and self.gt_downscale > 1
             storage = self.storage_of_lq(pair.gt, pair.lq)
-            if region is not None and not is_reduced and storage.crops(path):
+            if region is not None and is_reduced:
+                return self._gt_part(pair, region)
+            if region is not None and storage.crops(path):
                 self._check_lq(pair, storage.size(path))
                 return _planes(storage.read(path, region))
             return (region or whole).of(self._remembered("lq", path, lambda: self._read_lq(pair)))
@@ -254,7 +257,7 @@ class PairReader:
             pair, with_gt = item
             whole = Region(0, 0, *pair.size)
             if pair.gt is not None and (with_gt or pair.lq is None):
-                gt = _copied(whole.scaled(self.scale).of(self._reduce(self._read_raw(pair))))
+                gt = _copied(whole.scaled(self.scale).of(self._read_reduced(pair)))
                 if with_gt:
                     self._cached["gt", pair.gt] = gt
                 if pair.lq is None:
@@ -264,14 +267,14 @@ class PairReader:
 
         for _ in map_files(load, wanted):
             pass
-        log.info("%s: loaded %d frames into memory, %.0f MB", where, len(wanted), needed / 1e6)
+        log.info("%s: loaded %s into memory, %.0f MB", where, amount(len(wanted), "frame"), needed / 1e6)
 
     # --- frames and their parts ----------------------------------------------------------------
 
     def _read_lq(self, pair: Pair) -> Planes:
         assert pair.lq is not None
         if pair.lq == pair.gt and self.gt_downscale > 1:
-            return self._reduce(self._read_raw(pair))
+            return self._read_reduced(pair)
         frame = self.storage_of_lq(pair.gt, pair.lq).read(pair.lq)
         self._check_lq(pair, frame.shape[:2])
         return _planes(frame)
@@ -287,26 +290,30 @@ class PairReader:
         assert pair.gt is not None
         return self._remembered("raw", pair.gt, lambda: self._read_raw(pair))
 
-    def _reduce(self, raw: Frame) -> Planes:
-        """Apply gt_downscale to a GT file's pixels; the result is not cropped to scale x LQ yet."""
+    def _read_reduced(self, pair: Pair, read_raw: Callable[[Pair], Frame] | None = None) -> Planes:
+        """Return the GT file's pixels after gt_downscale; they are not cropped to scale x LQ yet."""
+        assert pair.gt is not None
+        if video := self.storage.video_of(pair.gt):
+            return _planes(video.reduced(pair.gt))
+        raw = (read_raw or self._read_raw)(pair)
         return _planes(raw if self.gt_downscale == 1 else imresize(raw, 1 / self.gt_downscale))
 
     def _gt_whole(self, pair: Pair, part: Region) -> Planes:
         """Return a part, in GT pixels, of the GT frame, reading and caching the whole frame."""
         assert pair.gt is not None
-        return part.of(self._remembered("gt", pair.gt, lambda: self._reduce(self._remembered_raw(pair))))
+        return part.of(self._remembered("gt", pair.gt, lambda: self._read_reduced(pair, self._remembered_raw)))
 
     def _gt_part(self, pair: Pair, part: Region) -> Planes:
         """Return a part, in GT pixels, of the GT frame, reading only that part if it is faster."""
         assert pair.gt is not None
-        if self.gt_downscale > 1:
+        if self.gt_downscale > 1 and not self.storage.video_of(pair.gt):
             return self._reduced_part(pair, part)
         if not self.storage.crops(pair.gt):
             return self._gt_whole(pair, part)
         return self._gt_read(pair, part)
 
     def _gt_read(self, pair: Pair, part: Region) -> Planes:
-        """Read a part of the GT file's pixels, or reuse the last part, from which LQ was made."""
+        """Read a part of the GT's stored pixels, or reuse the last part, from which LQ was made."""
         assert pair.gt is not None
         if self._part is not None and self._part[0] == pair.gt:
             _, known, pixels = self._part
@@ -314,7 +321,8 @@ class PairReader:
             if min(top, left, known.height - top - part.height, known.width - left - part.width) >= 0:
                 return Region(top, left, part.height, part.width).of(pixels)
         self._check_gt(pair, self._reduced(self.storage.size(pair.gt)))
-        pixels = _planes(self.storage.read(pair.gt, part))
+        video = self.storage.video_of(pair.gt)
+        pixels = _planes(video.reduced(pair.gt, part) if video else self.storage.read(pair.gt, part))
         self._part = (pair.gt, part, pixels)
         return pixels
 

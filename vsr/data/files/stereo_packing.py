@@ -74,6 +74,9 @@ class PackedViews:
     def source(self, path: str) -> Source:
         return self._storage.source(file_and_side(path)[0])
 
+    def video_of(self, path: str) -> None:
+        return None
+
     def size(self, path: str) -> tuple[int, int]:
         file, side = file_and_side(path)
         size = self._storage.size(file)

@@ -2,6 +2,7 @@
 
 import contextlib
 import errno
+import functools
 import itertools
 import logging
 import os
@@ -9,16 +10,17 @@ import re
 import shutil
 import time
 from collections import deque
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
-from typing import TypeVar, cast
+from typing import NamedTuple, TypeVar, cast
 
 import cv2
 import torch
 from filelock import FileLock
 
 from vsr.data.files.cache_leases import lease, make_room, read_record, size_limit, write_record
+from vsr.data.files.frame_encodings import PLAIN_PNG, PNG, for_crops
 from vsr.data.files.video_identity import first_name, identity
 from vsr.media.images import Frame
 from vsr.media.reader import (
@@ -35,6 +37,7 @@ from vsr.media.source import VideoSource, check_options
 from vsr.utils.drives import read_again
 from vsr.utils.files import cache_root, sync_disks, temporary_beside
 from vsr.utils.memory import free_memory
+from vsr.utils.progress import note_progress
 
 log = logging.getLogger(__name__)
 
@@ -48,20 +51,24 @@ BYTES_A_PIXEL = 1.5  # estimated size of a frame as PNG
 BYTES_A_DEEP_PIXEL = 5  # the same with 16 bits per channel
 UNCOMPRESSED = 2  # size of an uncompressed frame, of those estimates at most
 OVERESTIMATE = 3  # frames of cartoons and slides take this much less than those estimates
+FOR_CROPS = ".crops"  # suffix of the frames that are stored with a factor, and of their folders
+LARGE = 1e9  # bytes of frames from which the log names their folder
 _FEWER_FRAMES = "Use shorter or fewer videos, or let `vsr recipes new` choose excerpts."
 
-# Level 1 with the filter UP is twice as fast as the default filters, for writing and reading.
-_PNG = [cv2.IMWRITE_PNG_COMPRESSION, 1]
-_PLAIN_PNG = [cv2.IMWRITE_PNG_COMPRESSION, 0]  # five times as fast again
-if hasattr(cv2, "IMWRITE_PNG_FILTER"):  # OpenCV 4.12
-    _PNG += [cv2.IMWRITE_PNG_FILTER, cv2.IMWRITE_PNG_FILTER_UP]
-    _PLAIN_PNG += [cv2.IMWRITE_PNG_FILTER, cv2.IMWRITE_PNG_FILTER_NONE]
-if hasattr(cv2, "IMWRITE_PNG_ZLIBBUFFER_SIZE"):  # OpenCV 4.13: a frame has few chunks to check, not hundreds
-    _PNG += [cv2.IMWRITE_PNG_ZLIBBUFFER_SIZE, 1 << 20]
-    _PLAIN_PNG += [cv2.IMWRITE_PNG_ZLIBBUFFER_SIZE, 1 << 20]
-
 _uncompressed: set[Path] = set()  # folders of frames
-_Use = tuple[Path, int, int | None, str | None, Collection[int] | None]  # the arguments of frames_of_video
+
+
+class _Use(NamedTuple):
+    """The arguments of ``frames_of_video``."""
+
+    path: Path
+    first: int
+    last: int | None
+    deinterlace: str | None
+    only: Collection[int] | None
+    factor: int | None
+
+
 _asked: dict[str, _Use] = {}  # by folder of frames
 
 
@@ -72,6 +79,7 @@ def frames_of_video(
     *,
     deinterlace: str | None = None,
     only: Collection[int] | None = None,
+    factor: int | None = None,
 ) -> tuple[Path, tuple[str, ...]]:
     """Return a folder with frames of a video as PNG files, and their names in order.
 
@@ -86,12 +94,15 @@ def frames_of_video(
         last: Number of the last one, inclusive; None: the video's last.
         deinterlace: See ``VideoSource``; None: one picture per frame, deinterlaced if it is marked as interlaced.
         only: The required numbers from first to last, best a set; None: all.
+        factor: Store the frames for a training, reduced by this factor, in a folder of their own; None: as PNG files.
+            ``StoredVideo`` reads them.
 
     Raises:
         ValueError: The file cannot be decoded completely.
         OSError: The cache is not writable.
     """
-    folder = _folder(path, deinterlace)
+    folder = frames_folder(path, deinterlace, factor)
+    use = _Use(path, first, last, deinterlace, only, factor)
     try:
         lease(folder.parent, [folder.name])
         names = _present(folder, first, last, only)
@@ -99,12 +110,15 @@ def frames_of_video(
             with FileLock(f"{folder}.lock"):
                 names = _present(folder, first, last, only)
                 if names is None:
-                    names = _complete(path, folder, first, last, deinterlace, only)
+                    names = _complete(use, folder)
     except OSError as error:
         raise _unwritable(folder, path, error) from error
-    _, start, stop, _, before = _asked.get(str(folder), (path, first, last, None, only))
-    ends = None if stop is None or last is None else max(stop, last)
-    _asked[str(folder)] = (path, min(start, first), ends, deinterlace, {*before, *only} if before and only else None)
+    before = _asked.get(str(folder), use)
+    _asked[str(folder)] = use._replace(
+        first=min(before.first, first),
+        last=None if before.last is None or last is None else max(before.last, last),
+        only={*before.only, *only} if before.only and only else None,
+    )
     return folder, names
 
 
@@ -114,8 +128,8 @@ def list_frames(path: Path, *, deinterlace: str | None = None) -> tuple[Path, tu
     Raises:
         ValueError: The file is not a video, or damaged.
     """
-    folder = _folder(path, deinterlace)
-    return folder, tuple(map(_name, range(video_length(path, deinterlace=deinterlace))))
+    folder = frames_folder(path, deinterlace)
+    return folder, _names(folder, range(video_length(path, deinterlace=deinterlace)))
 
 
 def video_length(path: Path, *, deinterlace: str | None = None) -> int:
@@ -124,7 +138,7 @@ def video_length(path: Path, *, deinterlace: str | None = None) -> int:
     Raises:
         ValueError: The file is not a video, or damaged.
     """
-    folder = _folder(path, deinterlace)
+    folder = frames_folder(path, deinterlace)
     known = read_record(folder).get("frames")
     if isinstance(known, int):
         return known
@@ -136,7 +150,29 @@ def video_length(path: Path, *, deinterlace: str | None = None) -> int:
     return count
 
 
-def reserve_videos(paths: Sequence[Path], *, whole: bool = True, deinterlace: str | None = None) -> None:
+def frame_size(path: Path, *, deinterlace: str | None = None) -> tuple[int, int]:
+    """Return (height, width) of the decoded frames of a video, which may be turned or cropped.
+
+    Raises:
+        ValueError: The file is not a video, or damaged.
+    """
+    folder = frames_folder(path, deinterlace)
+    known = read_record(folder).get("size")
+    if isinstance(known, list):
+        return known[0], known[1]
+    decoded = list(video_pictures(path, 0, 0, False, deinterlace))
+    check_count(path, len(decoded), 1)
+    height, width = decoded[0].shape[:2]
+    lease(folder.parent, [folder.name])
+    with contextlib.suppress(OSError):  # a read-only cache: decode it again next time
+        folder.mkdir(parents=True, exist_ok=True)
+        write_record(folder, size=[height, width])
+    return height, width
+
+
+def reserve_videos(
+    paths: Sequence[Path], *, whole: bool = True, deinterlace: str | None = None, factors: Mapping[Path, int] = {}
+) -> None:
     """Protect the cached frames of a set's videos, and warn if the set exceeds the cache's size limit.
 
     Call this before decoding the first of them, which may remove frames of other videos. The frames of a set
@@ -146,20 +182,21 @@ def reserve_videos(paths: Sequence[Path], *, whole: bool = True, deinterlace: st
         paths: The videos.
         whole: Whether all frames will be used; otherwise the size is unknown, and there is no warning.
         deinterlace: See ``frames_of_video``.
+        factors: Its argument ``factor``, for the videos that have one.
 
     Raises:
         ValueError: All frames will be used, and they cannot fit on the disk.
     """
     if not paths:
         return
-    folders = [_folder(path, deinterlace) for path in paths]
+    folders = [frames_folder(path, deinterlace, factors.get(path)) for path in paths]
     root = folders[0].parent
     lease(root, [folder.name for folder in folders])
     if _is_small(map(_size, paths, folders), root):
         _uncompressed.update(folders)
     if not whole:
         return
-    needed = sum(map(_size, paths, folders))
+    needed = sum(map(_size, paths, folders, map(factors.get, paths)))
     if root.is_dir():
         _check_disk(root, needed)
     limit = size_limit(root)
@@ -212,9 +249,9 @@ def read_cached(read: Callable[[], Result], path: str | Path) -> Result:
         folder = os.path.dirname(path)
         if folder not in _asked:
             raise
-    video, first, last, deinterlace, only = _asked[folder]
+    video, first, last, deinterlace, only, factor = _asked[folder]
     log.warning("%s: frames are missing in the cache; decoding %s again", folder, video)
-    found, _ = frames_of_video(video, first, last, deinterlace=deinterlace, only=only)
+    found, _ = frames_of_video(video, first, last, deinterlace=deinterlace, only=only, factor=factor)
     if str(found) != folder:
         raise ValueError(f"{video}: expected the same video as at the start of the run, got another one. Restore it.")
     return read()
@@ -230,7 +267,7 @@ def use_videos(videos: dict[str, _Use]) -> None:
     _asked.update(videos)
 
 
-def _folder(path: Path, deinterlace: str | None = None) -> Path:
+def frames_folder(path: Path, deinterlace: str | None = None, factor: int | None = None) -> Path:
     """Return the cache folder of a video: its name depends on the content and the way of decoding."""
     read_again(path.stat, path)  # report a missing video before any error of the cache
     root = cache_root() / "frames"
@@ -240,7 +277,8 @@ def _folder(path: Path, deinterlace: str | None = None) -> Path:
         check_options(deinterlace=deinterlace)
         way += f"-{deinterlace}"
     readable = re.sub(r"[^A-Za-z0-9._-]+", "_", path.stem)[:60].lstrip(".")
-    return root / first_name(root / ".known" / f"{content}-{way}", f"{readable}-{content}-{way}")
+    name = first_name(root / ".known" / f"{content}-{way}", f"{readable}-{content}-{way}")
+    return root / (name if factor is None else f"{name}-{factor}{FOR_CROPS}")
 
 
 def _has_deep_frames(path: Path) -> bool:
@@ -256,8 +294,13 @@ def _unwritable(folder: Path, path: Path, error: OSError) -> OSError:
     return OSError(error.errno, text)
 
 
-def _name(number: int) -> str:
-    return f"{number:08d}.png"
+def _suffix(folder: Path) -> str:
+    return FOR_CROPS if folder.suffix == FOR_CROPS else ".png"
+
+
+def _names(folder: Path, numbers: Iterable[int]) -> tuple[str, ...]:
+    suffix = _suffix(folder)
+    return tuple(f"{number:08d}{suffix}" for number in numbers)
 
 
 def _present(folder: Path, first: int, last: int | None, only: Collection[int] | None) -> tuple[str, ...] | None:
@@ -267,7 +310,7 @@ def _present(folder: Path, first: int, last: int | None, only: Collection[int] |
         if not isinstance(count, int):
             return None
         last = count - 1
-    wanted = [_name(number) for number in sorted(only or range(first, last + 1))]
+    wanted = _names(folder, sorted(only or range(first, last + 1)))
     try:
         there = set(os.listdir(folder))
     except FileNotFoundError:
@@ -276,34 +319,35 @@ def _present(folder: Path, first: int, last: int | None, only: Collection[int] |
         return None
     with contextlib.suppress(OSError):  # the cache may be read-only
         os.utime(folder)  # the oldest are removed first
-    return tuple(wanted)
+    return wanted
 
 
-def _complete(
-    path: Path, folder: Path, first: int, last: int | None, deinterlace: str | None, only: Collection[int] | None
-) -> tuple[str, ...]:
-    """Decode the missing ones of the frames ``first`` to ``last``; return the names of all."""
+def _complete(use: _Use, folder: Path) -> tuple[str, ...]:
+    """Decode the missing ones of the required frames; return the names of all."""
+    path, first, last, deinterlace, only, factor = use
     count = read_record(folder).get("frames")
     end = last if last is not None else count - 1 if isinstance(count, int) else None
     start, stop = first, end
     if end is not None and folder.is_dir():
         there = set(os.listdir(folder))
         wanted = only or range(first, end + 1)
-        missing = {number for number in wanted if _name(number) not in there}
+        missing = {number for number, name in zip(wanted, _names(folder, wanted), strict=True) if name not in there}
         start, stop = min(missing), max(missing)
         if len(missing) < len(wanted):
             log.warning("%s: %d of %d frames are missing in the cache", folder, len(missing), len(wanted))
     compress = folder not in _uncompressed
-    size = _size(path, folder, None if stop is None else len(only or range(start, stop + 1)))
+    size = _size(path, folder, factor, None if stop is None else len(only or range(start, stop + 1)))
     make_room(folder.parent, size if compress else UNCOMPRESSED * size)
-    log.info("decoding %s into %s (once)", path, folder)
+    part = "" if stop is None else f"frames {start} to {stop} of "
+    log.info("decoding %s%s into %s (once)", part, path.name, folder if size > LARGE else "the cache")
     began = time.monotonic()
     new = folder.with_name(f".new.{folder.name}")
     shutil.rmtree(new, ignore_errors=True)
     try:
         decoded = decode_video(
-            path, new, first=start, last=stop, deep=True, compress=compress, deinterlace=deinterlace, only=only
-        )
+            path, new, suffix=_suffix(folder), factor=factor or 1, first=start, last=stop, deep=True,
+            compress=compress, deinterlace=deinterlace, only=only,
+        )  # fmt: skip
         if stop is not None and decoded < stop - start + 1:
             raise ValueError(f"{path}: expected frames up to {stop}, but the last one is {start + decoded - 1}.")
         _merge(new, folder)
@@ -311,8 +355,8 @@ def _complete(
         shutil.rmtree(new, ignore_errors=True)
     if last is None:
         write_record(folder, frames=start + decoded if end is None else end + 1)
-    log.info("%s: %d frames in %.1f s", path.name, decoded, time.monotonic() - began)
-    return tuple(map(_name, sorted(only or range(first, (start + decoded - 1 if end is None else end) + 1))))
+    log.debug("%s: %d frames in %.1f s", path.name, decoded, time.monotonic() - began)
+    return _names(folder, sorted(only or range(first, (start + decoded - 1 if end is None else end) + 1)))
 
 
 def _merge(new: Path, folder: Path) -> None:
@@ -332,15 +376,16 @@ def _stored(folder: Path) -> int:
     return size if isinstance(size, int) else 0
 
 
-def _size(path: Path, folder: Path, frames: int | None = None) -> float:
+def _size(path: Path, folder: Path, factor: int | None = None, frames: int | None = None) -> float:
     """Estimate the size in bytes of ``frames`` of a video as files; None: of all, by those in the cache if any."""
     if frames is None:
         known = read_record(folder).get("frames")
         frames = known if isinstance(known, int) else estimated_frames(path)
-        if (stored := _stored(folder)) and (present := sum(1 for _ in folder.glob("*.png"))):
+        if (stored := _stored(folder)) and (present := sum(1 for _ in folder.glob(f"*{_suffix(folder)}"))):
             return stored * max(1, frames / present)
     header = read_header(path)
-    return frames * header.width * header.height * (BYTES_A_DEEP_PIXEL if header.deep else BYTES_A_PIXEL)
+    as_png, raw = (BYTES_A_DEEP_PIXEL, 6) if header.deep else (BYTES_A_PIXEL, 3)
+    return frames * header.width * header.height * min(as_png, raw / (factor or 1) ** 2)
 
 
 def decode_video(
@@ -350,6 +395,7 @@ def decode_video(
     digits: int = 8,
     suffix: str = ".png",
     quality: int = 95,
+    factor: int = 1,
     threads: int = 8,
     first: int = 0,
     last: int | None = None,
@@ -367,12 +413,13 @@ def decode_video(
         path: The video file.
         folder: Target; it must not exist.
         digits: The number of digits of the names: with 8, 00000000 is the video's first frame.
-        suffix: .png or .jpg.
+        suffix: .png, .jpg or FOR_CROPS.
         quality: JPEG quality, 1 to 100.
+        factor: See ``for_crops``.
         threads: Number of encoding threads; at most one per core.
         first: Number of the first frame, from 0.
         last: Number of the last one, inclusive; None: the video's last.
-        deep: Write 16 bits per channel if the video has more than 8; only for .png.
+        deep: Write 16 bits per channel if the video has more than 8; not for .jpg.
         compress: Whether to compress the frames. False: PNG files of twice the size, which are much faster to write and
             read.
         deinterlace, only: See ``frames_of_video``.
@@ -385,7 +432,10 @@ def decode_video(
     partial = temporary_beside(folder)
     shutil.rmtree(partial, ignore_errors=True)  # left by a killed process
     partial.mkdir()
-    parameters = (_PNG if compress else _PLAIN_PNG) if suffix == ".png" else [cv2.IMWRITE_JPEG_QUALITY, quality]
+    parameters = (PNG if compress else PLAIN_PNG) if suffix == ".png" else [cv2.IMWRITE_JPEG_QUALITY, quality]
+    write = functools.partial(_write, parameters=parameters)
+    if suffix == FOR_CROPS:
+        write = functools.partial(_write_for_crops, factor=factor, compress=compress)
     logged, count = time.monotonic(), 0
     about = estimated_frames(path) - first if last is None else last - first + 1
     try:
@@ -394,7 +444,8 @@ def decode_video(
             for count, frame in enumerate(video_pictures(path, first, last, deep, deinterlace), start=1):
                 file = partial / f"{first + count - 1:0{digits}d}{suffix}"
                 if only is None or first + count - 1 in only:
-                    writing.append(pool.submit(_write, file, change(frame) if change else frame, parameters))
+                    writing.append(pool.submit(write, file, change(frame) if change else frame))
+                note_progress()
                 if len(writing) > FRAMES_IN_FLIGHT:
                     writing.popleft().result()
                 if time.monotonic() - logged > SECONDS_BETWEEN_LINES:
@@ -439,6 +490,10 @@ def _write(path: Path, frame: Frame, parameters: list[int]) -> None:
     if not cv2.imwrite(str(path), frame, parameters):
         free = shutil.disk_usage(path.parent).free
         raise OSError(errno.EIO, f"{path.name} could not be written, {free / 1e6:.0f} MB are free")
+
+
+def _write_for_crops(path: Path, frame: Frame, factor: int, compress: bool) -> None:
+    path.write_bytes(for_crops(frame, factor, compress=compress))
 
 
 @contextlib.contextmanager

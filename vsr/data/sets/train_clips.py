@@ -59,7 +59,8 @@ class TrainClips(Dataset[Sample]):
             included, and negative numbers count from the end: -1 is the last frame of a clip. null: all frames.
         cache_data: Cache the decoded frames in memory (RAM).
         io_backend: How the frames are stored. {type: disk}: as files. {type: lmdb}: each dataroot is an LMDB.
-        allow_gaps: Accept clips with missing frames, such as a clip whose frames are numbered 7, 8, 10.
+        allow_gaps: Accept clips with missing frames, such as a clip whose frames are numbered 7, 8, 10. Also take
+            a folder as one clip although the names of its frames show several scenes.
         deinterlace: How video files are deinterlaced: auto, off, frames, fields or film, as in `vsr restore`. null:
             videos that are marked as interlaced are deinterlaced, and each frame gives one picture.
         degradations: Degradations that make LQ from GT, instead of bicubic downscaling.
@@ -127,6 +128,7 @@ class TrainClips(Dataset[Sample]):
             dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq, scale=scale, gt_downscale=gt_downscale,
             filename_tmpl=filename_tmpl, meta_info_file=meta_info_file, clips=clips, exclude_clips=exclude_clips,
             frames=frames, io_backend=io_backend, exact=True, allow_gaps=allow_gaps, deinterlace=deinterlace,
+            for_crops=True,
         )  # fmt: skip
         needed = self.frames_needed({"num_frame": num_frame, "interval_list": interval_list})
         self.clips.drop_shots(needed[0], self.crop)

@@ -28,6 +28,7 @@ from vsr.models.restoration import RestorationModel
 from vsr.processes import dist
 from vsr.runs.validations import ValidationState, read_state
 from vsr.utils.memory import out_of_memory
+from vsr.utils.progress import Progress
 from vsr.utils.seeds import seeded
 
 log = logging.getLogger(__name__)
@@ -91,7 +92,7 @@ def check_val_options(part: LoadedSet, model: RestorationModel) -> None:
 def check_samples(part: LoadedSet, model: RestorationModel) -> None:
     """Raise an error, with its name, for a sample of this process's share that cannot be read or does not fit."""
     where = f"datasets.{part.key}"
-    log.info("%s: checking its samples for some seconds; `vsr data check` checks all of a large set", where)
+    progress = Progress(f"{where}: checking", None, unit="samples")
     samples = samples_to_check(part.dataset, rank=dist.rank(), world_size=dist.world_size())
     while True:
         with prefixed(where):
@@ -100,6 +101,7 @@ def check_samples(part: LoadedSet, model: RestorationModel) -> None:
             return
         with prefixed(f"sample {sample['key']}"):
             model.check_sample(sample, where, train=False)
+        progress.step()
 
 
 def samples_to_check(dataset: Any, *, rank: int = 0, world_size: int = 1) -> Iterator[Mapping[str, Any]]:
