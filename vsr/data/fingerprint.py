@@ -94,7 +94,7 @@ def images_of(dataset: Any) -> list[Image]:
 
 
 def some_images(dataset: Any, count: int) -> list[Image]:
-    """Return up to ``count`` images from all over each part of a data set; of clips at most their middle frames.
+    """Return about ``count`` images from all over each part of a data set.
 
     Unlike ``images_of``, whose errors it has, it does no work for the other images.
     """
@@ -114,7 +114,10 @@ def some_images(dataset: Any, count: int) -> list[Image]:
         else:
             found += spread(images_of(part), count)
             continue
-        found += [Image(clip.key(len(clip) // 2), clip.pair(len(clip) // 2), reader, True) for clip in clips]
+        each = count // len(clips)
+        for clip in clips:
+            centres = dict.fromkeys((2 * number + 1) * len(clip) // (2 * each) for number in range(each))
+            found += [Image(clip.key(position), clip.pair(position), reader, True) for position in centres]
     return found
 
 

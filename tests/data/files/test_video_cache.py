@@ -58,7 +58,7 @@ def test_videos_whose_frames_cannot_fit_on_the_disk_are_refused_before_decoding(
 def test_a_video_is_decoded_once_whatever_its_path_and_time(video: Path, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.INFO)
     first, _ = frames_of_video(video)
-    assert f"decoding {video} into {first}" in caplog.text
+    assert "decoding my clip.avi into the cache (once)" in caplog.text
     caplog.clear()
     copy = video.with_name("copy.avi")
     copy.write_bytes(video.read_bytes())

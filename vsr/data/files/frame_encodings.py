@@ -10,6 +10,7 @@ from vsr.utils.resize import imresize
 TILE = 96  # pixels a side; smaller tiles take more space, and are no faster for crops of 256 pixels
 BAND = 32  # rows, of which every BANDS-th band shows how large the PNG of a frame would be
 BANDS = 8
+CERTAIN = 0.8  # share of that estimate which the PNG surely takes
 
 # Level 1 with the filter UP is twice as fast as the default filters, for writing and reading.
 PNG = [cv2.IMWRITE_PNG_COMPRESSION, 1]
@@ -26,21 +27,26 @@ def for_crops(bgr: Frame, factor: int, *, compress: bool) -> bytes:
     """Reduce a frame as gt_downscale does, and encode it as a value of ``vsr.data.files.lmdb_encodings``.
 
     It takes the encoding that is quickest to crop among those that are no larger than the PNG of the whole frame:
-    raw, which suits most halved films, then tiles, then a PNG. Without ``compress`` it is raw.
+    raw, which suits most halved films, then tiles; or else the smaller of tiles and a PNG. Without ``compress`` it is raw.
     """
     reduced: Frame = bgr if factor == 1 else imresize(bgr, 1 / factor)
     rgb: Frame = cv2.cvtColor(reduced, cv2.COLOR_BGR2RGB)  # type: ignore[assignment]
-    if not compress:
+    if not compress or (factor > 1 and rgb.nbytes <= CERTAIN * _estimated_png(bgr)):
         return encode(rgb, "raw")
-    room = _size_as_png(bgr)
-    if rgb.nbytes <= room:
+    whole = _png(bgr)
+    if rgb.nbytes <= len(whole):
         return encode(rgb, "raw")
     tiles = encode(rgb, "tiles", tile=TILE, small=True)
-    return tiles if len(tiles) <= room else min(tiles, cv2.imencode(".png", reduced, PNG)[1].tobytes(), key=len)
+    if len(tiles) <= len(whole):
+        return tiles
+    return whole if factor == 1 else min(tiles, _png(reduced), key=len)
 
 
-def _size_as_png(bgr: Frame) -> float:
-    """Estimate the size of a frame's PNG in bytes."""
+def _png(bgr: Frame) -> bytes:
+    return cv2.imencode(".png", bgr, PNG)[1].tobytes()
+
+
+def _estimated_png(bgr: Frame) -> float:
+    """Estimate the bytes of a frame's PNG from some of its rows, since all take as long as reducing the frame."""
     rows = np.flatnonzero(np.arange(len(bgr)) // BAND % BANDS == 0)
-    # The first row of a band does not continue the row above it, and takes up to twice the space.
-    return len(cv2.imencode(".png", bgr[rows], PNG)[1]) * len(bgr) / len(rows) * BAND / (BAND + 1)
+    return len(_png(bgr[rows])) * len(bgr) / len(rows)

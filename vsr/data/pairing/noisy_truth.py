@@ -13,7 +13,7 @@ from vsr.config import Options
 from vsr.config.dump import to_data
 from vsr.data.channels import in_groups
 from vsr.data.files.array_parts import glimpse
-from vsr.data.fingerprint import images_of, spread
+from vsr.data.fingerprint import Image, some_images
 from vsr.media.images import Frame
 from vsr.utils.levels import in_unit_range
 
@@ -60,10 +60,14 @@ def noisy_truth(options: Options, key: str, dataset: Any) -> str:
     if options.scale != 1 or not _has_noise(to_data(options.datasets[key])):
         return ""
     with contextlib.suppress(TypeError, ValueError, OSError):  # it lists no files; damaged ones are reported elsewhere
-        images = spread([image for image in images_of(dataset) if image.pair.gt], SAMPLED)
-        pictures = ((glimpse(image.reader.storage, str(image.pair.gt)), image.reader.gt_downscale) for image in images)
-        return noise_warning(reduced(*picture) for picture in pictures)
+        return noise_warning(_truth(image) for image in some_images(dataset, SAMPLED) if image.pair.gt)
     return ""
+
+
+def _truth(image: Image) -> Frame:
+    storage, path = image.reader.storage, str(image.pair.gt)
+    video = storage.video_of(path)
+    return video.reduced(path) if video else reduced(glimpse(storage, path), image.reader.gt_downscale)
 
 
 def _has_noise(option: Any) -> bool:
