@@ -27,7 +27,8 @@ def for_crops(bgr: Frame, factor: int, *, compress: bool) -> bytes:
     """Reduce a frame as gt_downscale does, and encode it as a value of ``vsr.data.files.lmdb_encodings``.
 
     It takes the encoding that is quickest to crop among those that are no larger than the PNG of the whole frame:
-    raw, which suits most halved films, then tiles; or else the smaller of tiles and a PNG. Without ``compress`` it is raw.
+    raw, which suits most halved films, then tiles. If neither is, it takes the smaller of tiles and a PNG. Without
+    ``compress`` it is raw.
     """
     reduced: Frame = bgr if factor == 1 else imresize(bgr, 1 / factor)
     rgb: Frame = cv2.cvtColor(reduced, cv2.COLOR_BGR2RGB)  # type: ignore[assignment]
