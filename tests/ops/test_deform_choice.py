@@ -74,6 +74,25 @@ def test_a_faulty_kernel_costs_a_warning_and_not_the_other_implementations(fault
     assert reason in warning
 
 
+def test_an_error_in_one_precision_leaves_the_others(monkeypatch, capsys):
+    def without_bfloat16(x, *arguments):
+        if x.dtype == torch.bfloat16:
+            raise RuntimeError("not implemented for 'BFloat16'\nand many more lines")
+        return deform_trial.definition(x, *arguments)
+
+    partial = deform_trial.Implementation(without_bfloat16, deform_trial.definition_backward)
+    monkeypatch.setitem(deform_trial.IMPLEMENTATIONS, "kernel", partial)
+    smallest = deform_trial.samples(CPU)[-1:]
+    monkeypatch.setattr(deform_trial, "samples", lambda _: smallest)
+    with tf32(False):  # the trial changes the setting
+        deform_trial.main("cpu", "", "kernel")
+    found = {"kernel": json.loads(capsys.readouterr().out)}
+    assert [names[0] for names in deform_choice.rankings_of(found).values()] == [*["kernel"] * 3, "definition"] * 2
+    assert deform_choice.faults(found) == [
+        "the trial of 'kernel' failed: in bfloat16 it raised RuntimeError: not implemented for 'BFloat16'"
+    ]
+
+
 def test_the_fastest_right_one_is_chosen_for_each_precision_once(monkeypatch, caplog):
     trials = []
     monkeypatch.setattr(deform_choice, "_trial", lambda *_: trials.append(1) or TIMES)

@@ -14,11 +14,13 @@ import pytest
 import torch
 import torch.nn.functional as F
 from golden.verify import deform_conv_cases
-from torch import Tensor
+from torch import Tensor, nn
 from torch.library import opcheck
 
 from vsr.ops import build, deform_conv, library, modulated_deform_conv2d
 from vsr.ops.deform_conv import ModulatedDeformConv2d, ModulatedDeformConv2dPack
+from vsr.ops.deform_definition import format_of
+from vsr.weights.load import build_network
 
 CASES = list(deform_conv_cases())
 INPUTS = ("input", "offset", "mask", "weight", "bias")
@@ -59,6 +61,45 @@ class Definition(torch.autograd.Function):
         grads = deform_conv.definition_backward(grad, *ctx.saved_tensors, *ctx.settings)
         mask = None if ctx.saved_tensors[2] is None else grads[2]
         return *grads[:2], mask, grads[3], grad.sum((0, 2, 3)) if ctx.has_bias else None, *[None] * 5
+
+
+LAYOUTS = pytest.mark.parametrize("layout", [torch.contiguous_format, torch.channels_last], ids=["rows", "last"])
+WHOLE_NETWORKS = {
+    "EDVR": ({"num_feat": 8, "num_frame": 3, "deformable_groups": 2, "num_extract_block": 1}, (1, 3, 3, 8, 8)),
+    "BasicVSRPlusPlus": ({"mid_channels": 16, "num_blocks": 1}, (1, 2, 3, 64, 64)),
+}
+
+
+def gradients_of_network(name: str, layout: torch.memory_format, device: torch.device) -> dict[str, Tensor]:
+    """Run a network that activates each deformable convolution in place, as BasicSR's EDVR does; return gradients."""
+    arguments, shape = WHOLE_NETWORKS[name]
+    torch.manual_seed(0)
+    network = build_network({"type": name, **arguments}).to(device, memory_format=layout)
+    formats = set()
+
+    def activate(_: nn.Module, inputs: tuple[Tensor, ...], out: Tensor) -> Tensor:
+        formats.add(format_of(out))
+        return F.leaky_relu_(out, 0.1)
+
+    for layer in network.modules():
+        if isinstance(layer, ModulatedDeformConv2d):
+            layer.register_forward_pre_hook(lambda _, x: (x[0].contiguous(memory_format=layout), *x[1:]))
+            layer.register_forward_hook(activate)
+    out = network(torch.rand(shape).to(device))
+    out.square().mean().backward()
+    assert formats == {layout}
+    gradients = {key: value.grad.cpu() for key, value in network.named_parameters() if value.grad is not None}
+    return {"out": out.detach().cpu(), **gradients}
+
+
+def assert_like_the_definition(name: str, layout: torch.memory_format, device: torch.device, limit: float) -> None:
+    got = gradients_of_network(name, layout, device)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(deform_conv, "modulated_deform_conv2d_op", Definition.apply)
+        wanted = gradients_of_network(name, torch.contiguous_format, device)
+    largest = max(float(gradient.abs().max()) for key, gradient in wanted.items() if key != "out")
+    torch.testing.assert_close(got.pop("out"), wanted.pop("out"), rtol=0, atol=limit)
+    torch.testing.assert_close(got, wanted, rtol=0, atol=limit * largest)
 
 
 PATHS = ["definition", "definition by rows", "portable", "avx2", "avx512"]
@@ -433,3 +474,10 @@ def test_a_module_refuses_groups_that_do_not_divide_its_channels() -> None:
         ModulatedDeformConv2d(4, 4, 3, deform_groups=3)
     with pytest.raises(ValueError, match="groups: expected a divisor of 4 and 6 channels, got 4"):
         ModulatedDeformConv2d(4, 6, 3, groups=4)
+
+
+@LAYOUTS
+@pytest.mark.usefixtures("path")
+@pytest.mark.parametrize("name", ["EDVR", pytest.param("BasicVSRPlusPlus", marks=[pytest.mark.slow, pytest.mark.long])])
+def test_a_whole_network_may_activate_in_place(name: str, layout: torch.memory_format) -> None:
+    assert_like_the_definition(name, layout, torch.device("cpu"), 1e-3)

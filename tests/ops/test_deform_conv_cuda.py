@@ -13,7 +13,7 @@ import pytest
 import torch
 import torch.nn.functional as F
 from golden.verify import deform_conv_cases
-from ops.test_deform_conv import INPUTS, Definition, random_inputs, random_shape
+from ops.test_deform_conv import INPUTS, LAYOUTS, Definition, assert_like_the_definition, random_inputs, random_shape
 from ops.test_dynamic_filter import peak
 from torch import Tensor
 from torch.library import opcheck
@@ -123,6 +123,17 @@ def test_the_compact_tiling_gives_the_outputs_of_the_definition(device: torch.de
         arguments = (*sample.tensors, sample.bias, *sample.settings)
         got = deform_trial.IMPLEMENTATIONS["compact kernel"].forward(*arguments)
         compare({"out": got}, {"out": deform_conv.definition(*arguments).cpu()}, LIMITS[torch.float32])
+
+
+@LAYOUTS
+@pytest.mark.parametrize("design", deform_trial.IMPLEMENTATIONS, indirect=True)
+@pytest.mark.parametrize("name", ["EDVR", pytest.param("BasicVSRPlusPlus", marks=[pytest.mark.slow, pytest.mark.long])])
+def test_a_whole_network_may_activate_in_place(
+    device: torch.device, design: str, name: str, layout: torch.memory_format
+) -> None:
+    if design == "torchvision":
+        pytest.importorskip("torchvision", exc_type=ImportError)
+    assert_like_the_definition(name, layout, device, 50 * LIMITS[torch.float32])
 
 
 # b, c, o, h, w, kernel, stride, padding, dilation, groups, deform_groups

@@ -154,7 +154,7 @@ def _remembered(file: Path) -> Verdict | None:
 
 def _is_conclusive(found: Verdict) -> bool:
     """Return whether each failure is the implementation's own, so that another trial would end the same way."""
-    if faults({"definition": found["definition"]}):  # the GPU is full, or admits one process only
+    if isinstance(found["definition"].get("float32"), str):  # the GPU is full, or admits one process only
         return False
     passing = (INTERRUPTED, "out of memory", "MemoryError", "ALLOC_FAILED")
     return not any(cause in fault for fault in faults(found) for cause in passing)

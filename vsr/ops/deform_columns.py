@@ -67,14 +67,16 @@ def forward(
     height, width = Settings(*settings).output_size(x.shape[2:], weight.shape[2:])
     inputs = (x.contiguous(memory_format=torch.channels_last), offset, mask, weight, *settings)
     matrices = _matrices(weight, groups)
-    out = x.new_empty(len(x), height, width, len(weight))
+    # The result must not be a view: autograd would refuse an activation that changes it in place.
+    shape = (len(x), len(weight), height, width)
+    out = torch.empty(shape, dtype=x.dtype, device=x.device, memory_format=torch.channels_last)
+    by_pixel = out.permute(0, 2, 3, 1).view(-1, len(weight))
     for part in slices(x, weight, height, width):
         torch.ops.vsr.deform_gather_cuda(*inputs, part.first_row, part.columns)
-        out_of_slice = out.flatten(0, 2)[part.pixels]
-        torch.bmm(_by_group(part.columns, groups), matrices.mT, out=_by_group(out_of_slice, groups))
+        torch.bmm(_by_group(part.columns, groups), matrices.mT, out=_by_group(by_pixel[part.pixels], groups))
     if bias is not None:
-        out += bias
-    return out.permute(0, 3, 1, 2).contiguous(memory_format=format_of(x))
+        by_pixel += bias
+    return out.contiguous(memory_format=format_of(x))
 
 
 def backward(grad: Tensor, x: Tensor, offset: Tensor, mask: Tensor | None, weight: Tensor, *settings: Any) -> Gradients:

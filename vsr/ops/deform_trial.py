@@ -176,6 +176,16 @@ def examine(name: str, precision: str, given: list[Sample]) -> Result:
     }
 
 
+def _examine_or_fault(name: str, precision: str, given: list[Sample]) -> Result:
+    """Return ``examine``'s result, or its error: a GPU may lack one precision, and be good at the others."""
+    try:
+        return examine(name, precision, given)
+    except Exception as error:
+        given[0].bias.sum().item()  # raises if the error has broken the GPU: a new process then tries the other names
+        first_line = str(error).strip().partition("\n")[0]
+        return f"in {precision} it raised {type(error).__name__}: {first_line}"
+
+
 def _milliseconds(
     run: Callable[[Sample, Implementation], list[Tensor]], implementation: Implementation, given: list[Sample]
 ) -> float:
@@ -189,7 +199,7 @@ def _milliseconds(
 
 
 def main(device: str, library: str, *names: str) -> None:
-    """Print a line ``{precision: result of examine}`` for each name. No error is caught: it may have broken the GPU."""
+    """Print a line ``{precision: result of examine}`` for each name."""
     if device.startswith("cuda"):
         torch.cuda.set_device(device)
     given = samples(torch.device(device))
@@ -198,6 +208,6 @@ def main(device: str, library: str, *names: str) -> None:
             torch.ops.load_library(library)
         precisions = [p for p, (dtype, _) in PRECISIONS.items() if name != "compact kernel" or dtype == torch.float32]
         with torch.no_grad():
-            results = {precision: examine(name, precision, given) for precision in precisions}
+            results = {precision: _examine_or_fault(name, precision, given) for precision in precisions}
         sys.stdout.write(f"\n{json.dumps(results)}\n")
         sys.stdout.flush()
