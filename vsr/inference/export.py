@@ -11,6 +11,7 @@ import functools
 import inspect
 import io
 import logging
+import math
 import operator
 import warnings
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -24,6 +25,7 @@ from torch.export import ExportedProgram, ShapesCollection
 from torch.utils._pytree import tree_leaves
 
 from vsr.inference.export_forms import Form, FreeForm
+from vsr.inference.export_sizes import pooled_for_any_size, turns_of
 from vsr.inference.inputs import evaluating, frames_first
 from vsr.interfaces import outputs_of, spec_of
 from vsr.ops.deform_definition import by_grid_sample
@@ -36,6 +38,7 @@ log = logging.getLogger(__name__)
 DEFORM_CONV_OPSET = 19  # the first opset with DeformConv
 LEAST_OPSET = 18  # minimum of torch's exporter
 HALF_TOLERANCE = 0.05  # of float16 against float32: above its rounding, and far below an overflow
+MOST_CHECKED_PIXELS = 1 << 20  # a larger frame may take minutes and all memory
 
 Run = Callable[[Sequence[Tensor]], Any]  # runs a network or its export on the inputs of a form
 
@@ -52,6 +55,8 @@ class Exported:
         difference: Largest |result - network| over all comparisons, relative to the largest |network|, or to 1 if that
             is smaller.
         outputs: Names of the outputs of an ONNX model whose network returns a dict or a list.
+        limits: Conditions on the size, such as 'height*width <= 4000000'. Without them the network computes in another
+            way than the export, and such frames are too large for a comparison.
     """
 
     inputs: tuple[str, ...]
@@ -60,13 +65,15 @@ class Exported:
     checked_by: str
     difference: float
     outputs: tuple[str, ...] = ()
+    limits: tuple[str, ...] = ()
 
     def __str__(self) -> str:
         kind = f"ONNX opset {self.opset}" if self.opset else "torch.export program"
         outputs = f", outputs {', '.join(self.outputs)}" if self.outputs else ""
+        limits = f"; use it only if {' and '.join(self.limits)}: the network has such a limit" if self.limits else ""
         return (
             f"{kind}, input {' and '.join(self.inputs)}{outputs}, differs from the network by {self.difference:.1e} "
-            f"(run by {self.checked_by})"
+            f"(run by {self.checked_by}){limits}"
         )
 
 
@@ -116,11 +123,13 @@ def export_program(
         if form.spec.extra_inputs:
             network = _WithNamedInputs(network, form.argument_names, only_tensors=False)
         program = _trace(network, form)
+        run = functools.partial(form.call, program.module())
         try:
-            difference = _compare(functools.partial(form.call, program.module()), form, tolerance, "the program")
+            difference = _compare(run, form, form.checks(), tolerance, "the program")
         except AssertionError as error:  # a condition on sizes that only fails at run time
             raise UntraceableError(form, error) from error
-    return program, Exported(form.names(), form.step, 0, "torch", difference)
+        difference = max(difference, _compare_at_turns(run, form, tolerance, "the program"))
+    return program, Exported(form.names(), form.step, 0, "torch", difference, limits=_limits(form))
 
 
 def save_program(program: ExportedProgram, path: str | Path) -> None:
@@ -204,7 +213,9 @@ def write_onnx(form: Form, path: str | Path, *, opset: int, precision: str, defo
         if half:  # on a CPU onnxruntime computes float16 in float32, so only PyTorch shows an overflow
             network = copy.deepcopy(network).half()
             tolerance = max(tolerance, HALF_TOLERANCE)
-            _compare(functools.partial(form.call, network), form, tolerance, "its float16 form", half=True)
+            _compare(
+                functools.partial(form.call, network), form, form.checks(), tolerance, "its float16 form", half=True
+            )
         outputs: tuple[str, ...] = ()
         result = _try_out(form)
         if form.output_names is None and (form.spec.extra_inputs or not isinstance(result, Tensor)):
@@ -225,14 +236,16 @@ def write_onnx(form: Form, path: str | Path, *, opset: int, precision: str, defo
         form.name_axes(model)
         content = model.SerializeToString()
         run, runner = _onnx_runner(content)
+        what = f"the ONNX model in {runner}"
         try:
-            difference = _compare(run, form, tolerance, f"the ONNX model in {runner}", half=half)
+            difference = _compare(run, form, form.checks(), tolerance, what, half=half)
         except Exception as error:  # also pybind types of onnxruntime
             if isinstance(form, FreeForm):  # the trace holds a decision that is only right for some sizes
                 raise UntraceableError(form, error) from error
             raise
+        difference = max(difference, _compare_at_turns(run, form, tolerance, what, half=half))
     _write(path, content)
-    return Exported(form.names(), form.step, opset, runner, difference, outputs)
+    return Exported(form.names(), form.step, opset, runner, difference, outputs, _limits(form))
 
 
 def onnx_translations() -> dict[Callable[..., Any], Callable[..., Any]]:
@@ -294,18 +307,24 @@ def _try_out(form: Form) -> Any:
 
 
 def _trace(network: nn.Module, form: Form, *, half: bool = False) -> ExportedProgram:
+    """Trace a network, and note in the form at which sizes it computes in other ways."""
     form.find_step()
+    if form.step:
+        network, form.turns = pooled_for_any_size(network, form.dynamic_side)
     inputs = _in_half(form.traced()) if half else form.traced()
     shapes: Any = ShapesCollection()  # type: ignore[no-untyped-call]
     for tensor, axes in zip(inputs, form.shapes(), strict=True):
         shapes[tensor] = axes
     try:
         with _quiet():
-            return torch.export.export(
+            program = torch.export.export(
                 network, *form.arguments(inputs), dynamic_shapes=shapes if form.dynamic else None
             )
     except Exception as error:  # torch raises many types, few of which are public
         raise UntraceableError(form, error) from error
+    if form.step:
+        form.turns += turns_of(program, form.dynamic_side)
+    return program
 
 
 def _in_half(inputs: Sequence[Tensor]) -> tuple[Tensor, ...]:
@@ -375,10 +394,30 @@ def _by_name(session: Any, names: list[str]) -> Run:
     return run
 
 
-def _compare(run: Run, form: Form, tolerance: float, what: str, *, half: bool = False) -> float:
+def _compare_at_turns(run: Run, form: Form, tolerance: float, what: str, *, half: bool = False) -> float:
+    """Like ``_compare``, beyond each size at which the network changes its computation; raise UntraceableError."""
+    largest = 0.0
+    for (height, width), condition in form.turns:
+        if height * width > MOST_CHECKED_PIXELS:
+            continue
+        try:
+            largest = max(largest, _compare(run, form, [form.shaded((height, width))], tolerance, what, half=half))
+        except Exception as error:  # also pybind types of onnxruntime
+            reason = f"its trace holds only if {condition}, and not for {height} rows and {width} columns"
+            raise UntraceableError(form, ValueError(reason)) from error
+    return largest
+
+
+def _limits(form: Form) -> tuple[str, ...]:
+    return tuple(turn.condition for turn in form.turns if math.prod(turn.size) > MOST_CHECKED_PIXELS)
+
+
+def _compare(
+    run: Run, form: Form, inputs: Sequence[Sequence[Tensor]], tolerance: float, what: str, *, half: bool = False
+) -> float:
     """Return the largest relative difference; raise RuntimeError if it is above ``tolerance``."""
     largest = 0.0
-    for given in form.checks():
+    for given in inputs:
         results = _tensors(run(_in_half(given) if half else given))
         expected = _tensors(form.call(form.network, given))
         for got, wanted in zip(results.values(), expected.values(), strict=True):

@@ -10,6 +10,7 @@ from torch import Tensor, nn
 from torch.export import Dim
 
 from vsr.inference.complexity import input_channels
+from vsr.inference.export_sizes import Turn
 from vsr.interfaces import NetworkSpec, example_extras, size_factor, spec_of
 
 AXES = ("batch", "size")
@@ -53,6 +54,7 @@ class Form:
         self.channels = channels or input_channels(network)
         self.count = 2 if spec.kind == "flow" else 1  # of the inputs that are pictures
         self.step = 0  # step of dynamic sides; 0: they are fixed
+        self.turns: list[Turn] = []  # the trace finds them
 
     @property
     def argument_names(self) -> list[str]:
@@ -117,6 +119,16 @@ class Form:
             return [self.tensors()]
         larger = (self.size[0] + self.step, self.size[1] + 2 * self.step)
         return [self.tensors(), self.tensors(larger, more=int("batch" in self.dynamic))]
+
+    def dynamic_side(self, side: int) -> int:
+        """Round a side up to one that the export accepts."""
+        return math.ceil(max(side, self.spec.min_size, 2 * self.step) / self.step) * self.step
+
+    def shaded(self, size: Sequence[int]) -> tuple[Tensor, ...]:
+        """Return inputs that darken towards one corner: in plain noise every large window has the same mean."""
+        inputs = self.tensors(size)
+        rows, columns = (torch.linspace(0, 0.5, side).to(inputs[0]) for side in size)
+        return (*(x * (rows[:, None] + columns) for x in inputs[: self.count]), *inputs[self.count :])
 
     def shapes(self) -> tuple[dict[int, Any], ...]:
         """Return the dynamic axes of each input for torch.export."""
