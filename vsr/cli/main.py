@@ -129,7 +129,13 @@ def run_command(name: str, arguments: Sequence[str] | None = None, *, prog: str 
 
 
 class _Parser(argparse.ArgumentParser):
-    """A parser whose errors name invisible characters and typographic dashes."""
+    """A parser whose errors name invisible characters and typographic dashes, and that refuses a stray -opt."""
+
+    def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
+        words = sys.argv[1:] if args is None else args
+        if "-opt" not in self._option_string_actions and any(word.partition("=")[0] == "-opt" for word in words):
+            self.error("-opt: this command has no such flag. See --help")  # argparse would read it as ``-o pt``
+        return super().parse_known_args(args, namespace)
 
     def error(self, message: str) -> NoReturn:
         hint = pasted_hint(message)

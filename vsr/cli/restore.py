@@ -24,12 +24,14 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from vsr.cli.arguments import add_option_file
 from vsr.cli.main import STOPPED as STOPPED_STATUS
 from vsr.cli.main import importing
 
 if TYPE_CHECKING:
     import torch
 
+    from vsr.config import Options
     from vsr.jobs.default_weights import WeightsChoice
     from vsr.jobs.inputs import Inputs
     from vsr.jobs.job import RestoreJob
@@ -56,6 +58,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "-w", "--weights", metavar="WEIGHTS", action="append",
         help="a checkpoint, a run folder, a published name (`vsr weights list`), a URL or hf://owner/repo/file; "
         f"default: {VIDEO_WEIGHTS} for videos, {PHOTO_WEIGHTS} for photos, and builtin_x4 if you are offline",
+    )  # fmt: skip
+    add_option_file(
+        parser, "an option file or a recipe's name: its network, by default with the weights that `vsr test` would use",
+        required=False,
     )  # fmt: skip
     parser.add_argument(
         "--then", metavar="WEIGHTS", action="append",
@@ -92,6 +98,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     network.add_argument(
         "--tile", type=int, default=0, help="tile size in pixels; default: as large as the memory (VRAM) allows"
     )
+    network.add_argument(
+        "--pooling", choices=["local", "plain"],
+        help="for NAFNet and similar networks: average over a window around each pixel, as NAFNetLocal does, or over "
+        "the whole picture; default: as the options of the weights say, else plain for NAFNet",
+    )  # fmt: skip
     network.add_argument(
         "--self-ensemble", action="store_true",
         help="average the results of 8 flips and rotations; this takes 8 times as long",
@@ -245,8 +256,6 @@ def _jobs(given: argparse.Namespace, inputs: "Inputs", device: "torch.device") -
     """Return the job for each of the weights by a short label; there are several only in a preview."""
     from vsr.inference import Settings, Tiling
     from vsr.jobs.job import OPTIONS, RestoreJob
-    from vsr.weights.find import find_weights
-    from vsr.weights.load import load_network
 
     settings = Settings(
         device=device,
@@ -258,10 +267,13 @@ def _jobs(given: argparse.Namespace, inputs: "Inputs", device: "torch.device") -
     )
     options = {name: vars(given)[name] for name in OPTIONS if name != "weights"}
     options["extra"] = _extra_inputs(given.extra or [])
-    names, choice = _choose_weights(given, inputs)
-    further = given.then or []
-    networks = {name: load_network(find_weights(name), device=device) for name in [*names, *further]}
-    then = [networks[name] for name in further]
+    option_file = _option_file(given)
+    if option_file and not given.weights:
+        names, choice = [str(option_file.path.pretrain_network_g)], None
+    else:
+        names, choice = _choose_weights(given, inputs)
+    networks = _load_networks(given, names, option_file, device)
+    then = [networks[name] for name in given.then or []]
     labels = [Path(name).name for name in names]
     if len(set(labels)) < len(names):
         labels = names
@@ -269,6 +281,41 @@ def _jobs(given: argparse.Namespace, inputs: "Inputs", device: "torch.device") -
         label: RestoreJob.of(networks[name], settings, then=then, choice=choice, weights=name, **options)
         for label, name in zip(labels, names, strict=True)
     }
+
+
+def _option_file(given: argparse.Namespace) -> "Options | None":
+    """Load ``-opt``. Without ``--weights``, path.pretrain_network_g of the result names the weights."""
+    if given.opt is None:
+        if given.overrides:
+            raise argparse.ArgumentError(None, "--set and --basicsr change an option file: add -opt FILE")
+        return None
+    from vsr.config import load_options
+    from vsr.engine.stages import for_test
+    from vsr.weights.tested import names_weights
+
+    options = load_options(given.opt, given.overrides)
+    return options if given.weights else for_test(options, named=names_weights(given.opt, given.overrides))
+
+
+def _load_networks(
+    given: argparse.Namespace, names: list[str], option_file: "Options | None", device: "torch.device"
+) -> dict[str, "torch.nn.Module"]:
+    """Load the weights of ``names``, which the option file describes, and those of ``--then``."""
+    from vsr.jobs.pooling import set_pooling, training_crop
+    from vsr.weights.find import find_weights
+    from vsr.weights.load import load_network
+
+    networks, crops = {}, {}
+    for name in dict.fromkeys([*names, *(given.then or [])]):
+        file = find_weights(name)
+        options = option_file if name in names else None
+        param_key = options.path.param_key_g if options and not given.weights else None
+        networks[name] = load_network(file, options, device, param_key=param_key)
+        if given.pooling:
+            crops[name] = training_crop(file, options)
+    if given.pooling:
+        set_pooling(networks, given.pooling, crops)
+    return networks
 
 
 def _extra_inputs(pairs: list[tuple[str, str]]) -> dict[str, str] | None:

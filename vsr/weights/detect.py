@@ -264,7 +264,8 @@ def _nafnet(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
         option["ffn_expand"] = shapes[f"{block}conv4.weight"][0] // channels
     assume(
         f"{name}Local has the same tensors, and averages over windows of 1.5 times its train_size instead of the whole "
-        "image: the published results on GoPro and REDS belong to it. Pass options to use it",
+        "image: the published results on GoPro and REDS belong to it. `vsr restore --pooling local` uses it, and so "
+        "do options with that type",
         type=name,
     )
     return option

@@ -1,0 +1,63 @@
+"""``vsr restore --pooling``: let a network average over the whole picture, or over a window around each pixel."""
+
+import logging
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+from torch import nn
+
+from vsr.archs.local import LocalAvgPool2d, localize
+from vsr.config import Options
+from vsr.config.dump import to_data
+from vsr.inference.complexity import input_channels
+from vsr.interfaces import spec_of
+from vsr.runs.folder import read_options
+
+log = logging.getLogger(__name__)
+
+USUAL_CROP = (256, 256)  # of the published NAFNets
+
+
+def set_pooling(networks: Mapping[str, nn.Module], pooling: str, crops: Mapping[str, Sequence[int]]) -> None:
+    """Change the pooling of those networks that have any, in place.
+
+    Args:
+        networks: The networks by the names of their weights.
+        pooling: 'local' or 'plain'.
+        crops: The size of each network's inputs in its training, see ``training_crop``.
+
+    Raises:
+        ValueError: None of the networks has such a pooling.
+    """
+    if not any(_is_plain(layer) or _is_local(layer) for each in networks.values() for layer in each.modules()):
+        found = " and ".join(type(network).__name__ for network in networks.values())
+        raise ValueError(f"--pooling: expected a network with average pooling, such as NAFNet, got {found}. Remove it.")
+    for name, network in networks.items():
+        if pooling == "plain":
+            for path in [path for path, layer in network.named_modules() if _is_local(layer)]:
+                network.set_submodule(path, nn.AdaptiveAvgPool2d(1))
+        elif any(map(_is_plain, network.modules())):
+            spec = spec_of(network)
+            height, width = map(spec.valid_side, crops[name])
+            frames = () if spec.temporal == "image" else (spec.num_frame or 2,)
+            localize(network, (1, *frames, input_channels(network), height, width))
+            log.info("%s: pools locally, over 1.5 times a training crop of %dx%d", name, width, height)
+
+
+def training_crop(weights: Path, options: Options | None) -> Sequence[int]:
+    """Return (height, width) of the LQ crops in the options, or in those of the weights' run; else the usual size."""
+    stated = to_data(options) if options and options.train else read_options(weights.parent.parent)
+    section = (stated.get("datasets") or {}).get("train") or {}
+    size = section.get("gt_size") or [section.get("gt_size_h"), section.get("gt_size_w")]
+    sides = size if isinstance(size, list) else [size, size]
+    if not all(isinstance(side, int) for side in sides):  # such as 'whole'
+        return USUAL_CROP
+    return [side // stated.get("scale", 1) for side in sides]
+
+
+def _is_plain(layer: nn.Module) -> bool:
+    return isinstance(layer, nn.AdaptiveAvgPool2d) and layer.output_size in (1, (1, 1))
+
+
+def _is_local(layer: nn.Module) -> bool:
+    return isinstance(layer, LocalAvgPool2d)
