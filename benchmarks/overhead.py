@@ -31,9 +31,10 @@ sys.path.insert(0, str(ROOT))
 
 from vsr.config import LoggerOptions, Options, load_options  # noqa: E402
 from vsr.engine import checkpoint  # noqa: E402
+from vsr.engine.evaluation.methods import network_of  # noqa: E402
+from vsr.engine.evaluation.sets import LoadedSet  # noqa: E402
 from vsr.engine.guards.soak import read_use  # noqa: E402
 from vsr.engine.run_folder import RunFolder  # noqa: E402
-from vsr.engine.validating.evaluate import Evaluator  # noqa: E402
 from vsr.media.images import write_image  # noqa: E402
 from vsr.models.restoration import RestorationModel  # noqa: E402
 from vsr.registry import MODELS  # noqa: E402
@@ -187,9 +188,9 @@ def main() -> None:
         share = 100 * (said + saved) / ours
         print(f"| log and checkpoints, ms a step | | {1000 * said:.3f} + {1000 * saved:.3f} | {share:.2f} % | 2 % |")
 
-        val_set, before = Evaluator("val", options), read_use(os.getpid(), 0).children
+        val_set, before = LoadedSet("val", options), read_use(os.getpid(), 0).children
         for _ in range(3):
-            val_set.measure(model)
+            network_of(model).measure(val_set)
         left = read_use(os.getpid(), 0).children - before
         print(f"| worker processes after 3 validations with 2 each | | {left} | | 0 |")
 

@@ -10,9 +10,11 @@ from kit import assert_same_run, validations
 from prediction_sets import write_humaneva
 
 from vsr.config import load_options
+from vsr.engine.evaluation.frame_pictures import pictures_of
+from vsr.engine.evaluation.methods import input_of
+from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
-from vsr.engine.validating.evaluate import Evaluator
 from vsr.media.images import write_image
 from vsr.models.restoration import RestorationModel
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
@@ -70,13 +72,13 @@ def test_a_run_stopped_and_continued_equals_one_that_was_not(
 def test_the_baseline_of_a_prediction_is_that_nothing_moves(option: Path) -> None:
     options = load_options(option, WINDOWS)
     model = MODELS.build({"type": "VideoModel"}, options=options, device=torch.device("cpu"))
-    val_set = Evaluator("val", options)
-    records = val_set.baseline(model)
+    val_set = LoadedSet("val", options)
+    records = input_of(model, val_set).measure(val_set)
     assert records is not None
     for record, sample in zip(records, (val_set.dataset[i] for i in range(3)), strict=True):
         error = (sample["lq"][-1].double() - sample["gt"].double()).square().mean().item()
         assert record.metrics["psnr"] == pytest.approx(10 * np.log10(255**2 / error), abs=1e-6)
-        shown, _, target = val_set.pictures(model, record.key)
+        shown, _, target = pictures_of(val_set, model, record.key)
         assert np.array_equal(shown, sample["lq"][-1].permute(1, 2, 0))
         assert np.array_equal(target, sample["gt"].permute(1, 2, 0))
 

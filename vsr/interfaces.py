@@ -119,15 +119,25 @@ class WindowNetwork(Network):
         return self.reconstruct(pyramid, center, **extras_for(self.reconstruct, extras, after=2))
 
 
-def frames_if_guided(extract: Extract) -> Extract:
-    """Decorate ``extract``: in a ``flow_guided`` network the frames themselves follow their features.
+class AdjustableLevels:
+    """A window network whose subclasses can change each level of a frame's features, without overriding ``extract``."""
 
-    Written into the method, this would change the identity of unguided networks, by which restore jobs continue.
+    def adjust_level(self, level: Tensor, index: int) -> Tensor:
+        """Return the features (n, c, h, w) of one level of the pyramid, in the same shape; level 0 is the finest."""
+        return level
+
+
+def frames_if_guided(extract: Extract) -> Extract:
+    """Decorate ``extract``: its levels pass ``adjust_level``, and in a ``flow_guided`` network the frames follow them.
+
+    Written into the method, this would change the identity of the network, by which restore jobs continue.
     """
 
     @functools.wraps(extract)
     def with_frames(self: WindowNetwork, frames: Tensor) -> list[Tensor]:
         features = extract(self, frames)
+        if isinstance(self, AdjustableLevels):
+            features = [self.adjust_level(level, index) for index, level in enumerate(features)]
         return [*features, frames] if self.flow_guided else features
 
     return cast(Extract, with_frames)
@@ -302,6 +312,9 @@ class Metric:
     # Whether the metric also takes grey images (h, w, 1), and floats in [0, 255] for finer GT.
     any_picture: bool = False
     takes_unclamped: bool = False  # Whether predicted frames come as floats with white at 255, not clamped or rounded.
+    thread_safe: bool = (
+        False  # Whether ``measure`` may run in other threads, while the network restores further frames.
+    )
 
     # For metrics of a whole data set, such as FID: returns the value for all frames since the last call, on all
     # processes, which must call it together; None if there were none. The results of ``measure`` are ignored then.

@@ -58,6 +58,7 @@ train:
   ema_decay: 0.99
 
 val:
+  batch_size: 32
   val_freq: 200
   metrics:
     l1: {type: calculate_l1}

@@ -10,10 +10,11 @@ from kit import final_state, run, validations
 from test_end_to_end import interrupted, options_of
 
 from vsr.config import load_options
+from vsr.engine.evaluation.methods import alone_of, network_of
+from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.test import measure_restored
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
-from vsr.engine.validating.evaluate import Evaluator
 from vsr.interfaces import Network
 from vsr.media.images import write_image
 from vsr.models.alone import check_alone, restore_alone
@@ -70,7 +71,7 @@ def test_the_flows_between_copies_of_a_frame_are_zero(tmp_path, network, val, ov
     text = flow_lab.OPTIONS.format(root=tmp_path, roots=roots, network=network, train="VideoTrainDataset", val=val)
     (tmp_path / "run.yml").write_text(text)
     options = load_options(tmp_path / "run.yml", [ALONE, *overrides])
-    records = Evaluator("val", options).alone(model_of(options))
+    records = alone_of(model_of(options)).measure(LoadedSet("val", options))
     assert [record.metrics["l1"] for record in records] == [0] * 7
 
 
@@ -124,10 +125,10 @@ def test_the_values_alone_are_those_of_clips_that_stand_still(tiny, tmp_path, ov
     model = model_of(options("moving"))
     for parameter in model.inference_network.parameters():
         torch.nn.init.normal_(parameter, std=0.1)
-    moving = Evaluator("val", options("moving"))
-    alone = values(moving.alone(model))
-    assert alone == pytest.approx(values(Evaluator("val", options("still")).measure(model))[::3], abs=1e-4)
-    assert alone != values(moving.measure(model))
+    moving = LoadedSet("val", options("moving"))
+    alone = values(alone_of(model).measure(moving))
+    assert alone == pytest.approx(values(network_of(model).measure(LoadedSet("val", options("still"))))[::3], abs=1e-4)
+    assert alone != values(network_of(model).measure(moving))
 
 
 @pytest.mark.slow

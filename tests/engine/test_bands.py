@@ -14,9 +14,11 @@ from torch import nn
 import vsr
 from vsr.cli.main import main
 from vsr.config import load_options
+from vsr.engine.evaluation.definitions import definitions
+from vsr.engine.evaluation.frame_pictures import pictures_of
+from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
-from vsr.engine.validating.evaluate import Evaluator, definitions
 from vsr.interfaces import Network
 from vsr.registry import MODELS, NETWORKS
 from vsr.reports.pages.pictures import shown_picture
@@ -157,7 +159,7 @@ def test_grey_data_name_the_range_only_where_it_applies(name, words, caplog):
     write_options({**NAFNET, "img_channel": 1}, color="gray", arrays={"range": [0, 4095]})
     options = load_options("run.yml")
     model = MODELS.build({"type": "ImageModel"}, options=options, device=torch.device("cpu"), train=False)
-    assert definitions(model, [Evaluator("val", options)]) == {"psnr": f"PSNR, grey, crop 0{words}"}
+    assert definitions(model, [LoadedSet("val", options)]) == {"psnr": f"PSNR, grey, crop 0{words}"}
     assert ("arrays.range: not applied to ordinary pictures" in caplog.text) == (name == "a.png")
 
 
@@ -168,7 +170,7 @@ def test_reports_show_the_chosen_bands_and_saved_arrays_are_measured_again():
     run_with_random_weights("val.show_bands=[4, 0, 2]")
     options = load_options("run.yml", ["val.show_bands=[4, 0, 2]"])
     model = MODELS.build({"type": "ImageModel"}, options=options, device=torch.device("cpu"), train=False)
-    lq, _, gt = Evaluator("val", options).pictures(model, "a")
+    lq, _, gt = pictures_of(LoadedSet("val", options), model, "a")
     saved = Path("results/run/visualization/val/a.npy")
     restored = shown_picture(read_run(Path("results/run")), saved)
     for picture, file in ((lq, "lq/a.npy"), (gt, "gt/a.npy"), (restored, saved)):

@@ -14,10 +14,10 @@ from kit import validations
 
 from vsr.cli.main import main
 from vsr.config import Options, load_options
+from vsr.engine.evaluation.frame_pictures import frame_writer
 from vsr.engine.stages import for_test
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
-from vsr.engine.validating.evaluate import frame_writer
 from vsr.models.restoration import RestorationModel
 from vsr.reports.runs import read_run
 from vsr.reports.tables.table import make_table

@@ -4,8 +4,11 @@ import pytest
 import torch
 from test_end_to_end import options_of
 
+from vsr.engine.evaluation.definitions import origin_of
+from vsr.engine.evaluation.evaluate import evaluate
+from vsr.engine.evaluation.methods import network_of
+from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.test import measure_restored
-from vsr.engine.validating.evaluate import Evaluator, evaluate
 from vsr.registry import MODELS
 
 CLIPS = "datasets.val={type: VideoRecurrentTestDataset, dataroot_gt: %s/val, num_worker_per_gpu: 0}"
@@ -14,8 +17,9 @@ MIDDLE = ["c/0001", "c/0002", "c/0003", "d/0001", "d/0002"]  # the clips have 5 
 
 def measured(options, on_frame=None):
     model = MODELS.build({"type": "VideoModel"}, options=options, device=torch.device("cpu"))
-    [(part, results)] = evaluate(model, [Evaluator("val", options)], lambda _: on_frame)
-    return results, part.origin(model, "")
+    part = LoadedSet("val", options)
+    results = evaluate(network_of(model), part, on_frame)
+    return results, origin_of(part, model, "")
 
 
 @pytest.mark.parametrize("of_clips", [False, True])
@@ -39,7 +43,7 @@ def test_the_frames_of_another_program_are_cropped_too(tiny, clips):
 
 def test_a_clip_without_a_frame_left_and_single_images_are_refused(tiny, clips):
     with pytest.raises(ValueError, match=r"more than 4 frames, got 4 in d of datasets\.val"):
-        Evaluator("val", options_of(tiny, "val.crop_frames=2"))
+        LoadedSet("val", options_of(tiny, "val.crop_frames=2"))
     images = f"datasets.val={{type: PairedImageDataset, dataroot_gt: {clips}/val/c}}"
     with pytest.raises(ValueError, match="not the frames of clips"):
-        Evaluator("val", options_of(tiny, images, "val.crop_frames=1"))
+        LoadedSet("val", options_of(tiny, images, "val.crop_frames=1"))

@@ -8,7 +8,11 @@ import torch
 
 from vsr import interfaces
 from vsr.config import load_options
-from vsr.engine.validating.evaluate import Evaluator, evaluate, frame_writer
+from vsr.engine.evaluation.definitions import origin_of
+from vsr.engine.evaluation.evaluate import evaluate
+from vsr.engine.evaluation.frame_pictures import frame_writer
+from vsr.engine.evaluation.methods import network_of
+from vsr.engine.evaluation.sets import LoadedSet
 from vsr.registry import DATASETS, METRICS, MODELS
 
 SAMPLES = {}  # by the name of a set: its pairs (lq, gt)
@@ -58,8 +62,11 @@ def results_of(**sets):
     sections = [f"datasets.{name}={{type: GivenPairs, which: {name}, num_worker_per_gpu: 0}}" for name in sets]
     options = load_options("run.yml", sections)
     model = MODELS.build({"type": "ImageModel"}, options=options, device=torch.device("cpu"), train=False)
-    parts = [Evaluator(name, options) for name in sets]
-    found = evaluate(model, parts, lambda part: frame_writer(Path(part.name), None, part))
+    parts = [LoadedSet(name, options) for name in sets]
+    found = [
+        (part, evaluate(network_of(model), part, frame_writer(Path(part.name), None, part), among=parts))
+        for part in parts
+    ]
     return model, parts, [results for _, results in found]
 
 
@@ -112,7 +119,7 @@ def test_a_set_that_mixes_depths_says_so():
 def test_a_table_of_several_sets_names_those_that_are_not_rounded():
     model, parts, found = results_of(test=[LEVELS], test_2=[FINE])
     assert found[0].definitions["psnr"] == "PSNR, grey, crop 0; unrounded on test_2"
-    stored = [part.origin(model, "").definitions["psnr"] for part in parts]
+    stored = [origin_of(part, model, "").definitions["psnr"] for part in parts]
     assert stored == ["PSNR, grey, crop 0", "PSNR, grey, crop 0, unrounded"]
 
 

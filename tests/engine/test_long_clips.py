@@ -16,8 +16,10 @@ from vsr.archs.head import OutputLayers
 from vsr.archs.spynet import SpyNet
 from vsr.config import load_options
 from vsr.data.sets.video import VideoRecurrentTestDataset
-from vsr.engine.validating import evaluate
-from vsr.engine.validating.evaluate import Evaluator
+from vsr.engine.evaluation import progress
+from vsr.engine.evaluation.frame_pictures import pictures_of
+from vsr.engine.evaluation.methods import network_of
+from vsr.engine.evaluation.sets import LoadedSet
 from vsr.inference import restore_part
 from vsr.inference.complexity import allocated_by
 from vsr.jobs.clips import parts_of
@@ -39,7 +41,7 @@ def read(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
     return found
 
 
-def build(tiny: Path, clips: Path, network: str, *overrides: str) -> tuple[Evaluator, VideoModel]:
+def build(tiny: Path, clips: Path, network: str, *overrides: str) -> tuple[LoadedSet, VideoModel]:
     options = load_options(
         tiny,
         [
@@ -49,12 +51,12 @@ def build(tiny: Path, clips: Path, network: str, *overrides: str) -> tuple[Evalu
             *overrides,
         ],
     )
-    return Evaluator("val", options), VideoModel(options=options, device=torch.device("cpu"), train=False)
+    return LoadedSet("val", options), VideoModel(options=options, device=torch.device("cpu"), train=False)
 
 
-def measure(tiny: Path, clips: Path, network: str, *overrides: str) -> tuple[Evaluator, VideoModel, Any, Any]:
+def measure(tiny: Path, clips: Path, network: str, *overrides: str) -> tuple[LoadedSet, VideoModel, Any, Any]:
     (part, model), frames = build(tiny, clips, network, *overrides), dict[str, np.ndarray]()
-    return part, model, part.measure(model, frames.__setitem__), frames
+    return part, model, network_of(model).measure(part, frames.__setitem__), frames
 
 
 @pytest.mark.parametrize(("network", "chunk"), [(EDVR, 0), (BASICVSR, 100)])
@@ -62,15 +64,15 @@ def test_frame_by_frame_the_results_are_the_same(
     tiny: Path, clips: Path, network: str, chunk: int, read: list[Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     counts: list[int] = []  # the frames that the progress is shown of
-    monkeypatch.setattr(evaluate, "with_progress", lambda items, name, count: (counts.append(count), items)[1])
+    monkeypatch.setattr(progress.SetProgress, "of", lambda _, items, name, count: (counts.append(count), items)[1])
     part, model, records, frames = measure(tiny, clips, network, f"val.chunk={chunk}")
     each_frame = [(clip, i) for clip, length in enumerate(part.dataset.clips.lengths) for i in range(length)]
     assert read == [(0, 0), *each_frame]  # the depth of the first frame decides the rounding
     read.clear()
     key = records[2].key
-    pictures = part.pictures(model, key, frames[key])
+    pictures = pictures_of(part, model, key, frames[key])
     assert read == [(0, 2)]
-    again = part.pictures(model, key)  # restored once more, from the frames around it
+    again = pictures_of(part, model, key)  # restored once more, from the frames around it
     read.clear()
     monkeypatch.setattr(VideoModel, "streams", False)
     part, model, expected, whole = measure(tiny, clips, network)
@@ -80,7 +82,7 @@ def test_frame_by_frame_the_results_are_the_same(
     for one, other in zip(records, expected, strict=True):
         assert one.metrics == pytest.approx(other.metrics, abs=1e-4)
         assert abs(frames[one.key].astype(int) - whole[one.key]).max() <= 1
-    for one, other, third in zip(pictures, part.pictures(model, key, whole[key]), again, strict=True):
+    for one, other, third in zip(pictures, pictures_of(part, model, key, whole[key]), again, strict=True):
         assert abs(one.astype(int) - other).max() <= 1
         assert abs(one.astype(int) - third).max() <= 1
 
@@ -153,7 +155,7 @@ def test_measuring_400_frames_takes_as_much_memory_as_40(tiny: Path, tmp_path: P
         write_frames(tmp_path / f"{frames}/val/a", frames, (32, 32), seed=0)
         options = ("val.chunk=20", "val.metrics={psnr: {type: calculate_psnr}}")
         part, model = build(tiny, tmp_path / f"{frames}", network, *options)
-        return allocated_by(lambda: part.measure(model), torch.device("cpu"))
+        return allocated_by(lambda: network_of(model).measure(part), torch.device("cpu"))
 
     peak(21)  # the first use of a fast path compares it with the written code, which takes memory once
     assert peak(400) <= 1.05 * peak(40)

@@ -9,7 +9,8 @@ from kit import ROOT, run_in_processes, write_frames
 from stereo_pairs import made_pair, write_pair
 
 from vsr.config import load_options
-from vsr.engine.validating.evaluate import Evaluator
+from vsr.engine.evaluation.methods import network_of
+from vsr.engine.evaluation.sets import LoadedSet
 from vsr.registry import MODELS
 
 pytestmark = [pytest.mark.slow, pytest.mark.fault]
@@ -22,7 +23,8 @@ import torch
 torch.set_num_threads(1)
 sys.path.append(TESTS)
 from vsr.config import load_options
-from vsr.engine.validating.evaluate import Evaluator
+from vsr.engine.evaluation.methods import network_of
+from vsr.engine.evaluation.sets import LoadedSet
 from vsr.registry import MODELS
 from vsr.processes import dist
 dist.init(60)
@@ -32,7 +34,7 @@ for file in KINDS:
     model = MODELS.build({"type": options.model_type}, options=options, device=torch.device("cpu"), train=False)
     for key in options.datasets:
         if key != "train":
-            records = Evaluator(key, options).measure(model)
+            records = network_of(model).measure(LoadedSet(key, options))
             found[f"{file}: {key}"] = [[record.key, dict(record.metrics)] for record in records]
 children = Path(f"/proc/{os.getpid()}/task/{os.getpid()}/children").read_text().split()
 assert not children, "validation left workers behind"
@@ -101,7 +103,7 @@ def alone(files: list[str]) -> dict[str, list[list[object]]]:
         options = load_options(file)
         model = MODELS.build({"type": options.model_type}, options=options, device=torch.device("cpu"), train=False)
         for key in options.datasets:
-            records = Evaluator(key, options).measure(model)
+            records = network_of(model).measure(LoadedSet(key, options))
             found[f"{file}: {key}"] = [[record.key, dict(record.metrics)] for record in records]
     return json.loads(json.dumps(found))
 

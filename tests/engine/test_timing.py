@@ -6,11 +6,11 @@ import pytest
 import torch
 
 from vsr.config import load_options
+from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.planning import hours_to_steps as hours
 from vsr.engine.planning import speed_trial as timing
 from vsr.engine.planning.speed_trial import Timing
 from vsr.engine.steps import StepBatches
-from vsr.engine.validating.evaluate import Evaluator
 
 NO_WORKERS = ["datasets.train.num_worker_per_gpu=0", "datasets.val.num_worker_per_gpu=0"]
 LONG = ["train.total_iter=800", "train.scheduler.periods=[800]", "datasets.train.batch_size_per_gpu=1", *NO_WORKERS]
@@ -36,7 +36,7 @@ def measure(options, root):
 @pytest.mark.parametrize(("again", "step", "cold"), [(0, 1, 9), (9, 10, 0)])
 def test_only_first_reads_that_are_slower_count_as_cold(tiny, tmp_path, clock, monkeypatch, again, step, cold):
     options = load_options(tiny, LONG)
-    train_set, val_set = StepBatches(options, 0, 0).dataset, Evaluator("val", options).dataset
+    train_set, val_set = StepBatches(options, 0, 0).dataset, LoadedSet("val", options).dataset
     cached = set()
 
     def slowed(read):
@@ -72,7 +72,7 @@ def test_a_validation_is_timed_with_its_pictures(tiny, tmp_path, clock, monkeypa
         path.touch()
         clock.now += 4
 
-    monkeypatch.setattr("vsr.engine.validating.frame_pictures.write_image", write_image)
+    monkeypatch.setattr("vsr.engine.evaluation.frame_pictures.write_image", write_image)
     root = tmp_path / "run"
     root.mkdir()
     assert measure(load_options(tiny, [*LONG, f"val.save_img={save_img}"]), root).validation == seconds

@@ -13,10 +13,11 @@ from kit import validations, write_frames
 from test_end_to_end import interrupted, options_of
 
 from vsr.config import OptionError
+from vsr.engine.evaluation import progress
+from vsr.engine.evaluation.methods import network_of
+from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
-from vsr.engine.validating import evaluate
-from vsr.engine.validating.evaluate import Evaluator
 from vsr.media.images import read_image
 from vsr.models.restoration import RestorationModel
 from vsr.models.video import VideoModel
@@ -217,7 +218,7 @@ def test_tiles_asked_for_in_the_options_give_what_whole_frames_give(
     monkeypatch.setattr(
         torch.nn.Conv2d, "forward", lambda self, x: (called.add(tuple(x.shape[-2:])), forward(self, x))[1]
     )
-    monkeypatch.setattr("vsr.engine.test.cost_to_store", lambda *_: None)  # it calls the network, too
+    monkeypatch.setattr("vsr.engine.test_report.cost_to_store", lambda *_: None)  # it calls the network, too
     whole = run_test(options)["val"]
     assert called == {(16, 24)}
     called.clear()
@@ -230,12 +231,16 @@ def test_tiles_asked_for_in_the_options_give_what_whole_frames_give(
 
 def test_a_long_validation_logs_its_progress(monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture) -> None:
     clock = itertools.count(0, 25.0)
-    monkeypatch.setattr(evaluate.time, "perf_counter", lambda: next(clock))
+    monkeypatch.setattr(progress, "SECONDS_BETWEEN_LINES", 90)
+    monkeypatch.setattr(progress.time, "perf_counter", lambda: next(clock))
     with caplog.at_level(logging.INFO):
-        assert list(evaluate.with_progress(range(6), "REDS4", 6)) == list(range(6))
+        of_set = progress.SetProgress()
+        assert list(of_set.of(range(6), "REDS4", 6)) == list(range(6))
+        list(of_set.of(range(2), "REDS4, input", 2))
     assert [record.getMessage() for record in caplog.records] == [
-        "REDS4: 3 of 6 frames, about 75 s left", "REDS4: 6 of 6 frames, about 0 s left",
-    ]  # fmt: skip
+        "REDS4: 3 of 6 frames, about 75 s left",
+        "REDS4, input: 1 of 2 frames, about 25 s left",  # the time runs on from the pass before
+    ]
 
 
 def test_the_table_lists_infinite_and_missing_values() -> None:
@@ -270,7 +275,7 @@ def test_frames_that_are_not_consecutive_are_not_compared_over_time(tiny: Path, 
     of_set = f"{{type: {kind}, dataroot_gt: {tmp_path}/gaps, num_frame: 3, allow_gaps: true, padding: replicate}}"
     options = options_of(tiny, f"datasets.val={of_set}", "val.metrics={tof: {type: calculate_tof}}")
     model = MODELS.build({"type": "VideoModel"}, options=options, device=torch.device("cpu"), train=False)
-    records = Evaluator("val", options).measure(model)
+    records = network_of(model).measure(LoadedSet("val", options))
     assert len(records) == 8
     measured = [record.key for record in records if "tof" in record.metrics]
     assert measured == ["a/008", "a/009", "a/012", "b/001", "b/002"]

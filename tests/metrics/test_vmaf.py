@@ -10,7 +10,8 @@ import torch
 from kit import run
 
 from vsr import build_network, load_options, metrics
-from vsr.engine.validating.evaluate import Evaluator
+from vsr.engine.evaluation.methods import network_of
+from vsr.engine.evaluation.sets import LoadedSet
 from vsr.media.images import write_image
 from vsr.processes import dist
 from vsr.registry import MODELS, NETWORKS
@@ -119,7 +120,7 @@ def test_a_clip_that_is_split_has_the_same_values(file: Path, processes: int, mo
     windows = ["datasets.test.type=VideoTestDataset", "datasets.test.num_frame=3", "network_g={type: Middle}"]
     options = load_options(file, windows)
     model = MODELS.build({"type": "VideoModel"}, options=options, device=torch.device("cpu"), train=False)
-    part = Evaluator("test", options)
+    part = LoadedSet("test", options)
     sent: list[list[Any]] = [[], []]  # by each process: its records, and its values of clips
 
     def gather(value: Any) -> list[Any]:
@@ -132,7 +133,7 @@ def test_a_clip_that_is_split_has_the_same_values(file: Path, processes: int, mo
     monkeypatch.setattr(dist, "world_size", lambda: processes)
     for rank in range(processes):  # one after the other; the last one gets what all have sent
         monkeypatch.setattr(dist, "rank", lambda rank=rank: rank)
-        records = part.measure(model)
+        records = network_of(model).measure(part)
     assert [record.metrics["vmaf"] for record in records] == pytest.approx(2 * FFMPEG[False], abs=0.01)
 
 

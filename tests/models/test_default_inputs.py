@@ -8,7 +8,7 @@ from kit import write_frames
 from vsr.config import load_options
 from vsr.data import build_dataset, to_device
 from vsr.data.sample import collated
-from vsr.engine.validating.evaluate import Evaluator
+from vsr.engine.evaluation.sets import LoadedSet
 from vsr.registry import MODELS
 
 OPTIONS = """
@@ -46,7 +46,7 @@ def checked(root, *overrides):
     model = MODELS.build({"type": options.model_type}, options=options, device=torch.device("cpu"))
     dataset = build_dataset(options.datasets["train"], scale=1, seed=0, key="train")
     model.check_sample(dataset[0, 0], "datasets.train", train=True)
-    val = Evaluator("val", options)
+    val = LoadedSet("val", options)
     model.check_sample(val.first_sample(model), "datasets.val", train=False)
     return model, collated([dataset[0, 0], dataset[1, 1]]), val
 

@@ -13,8 +13,8 @@ from vsr.data import build_dataset, to_device
 from vsr.data.batch_augment import BatchAugment, RGBShuffle, augment_batch
 from vsr.data.files.flow import chained
 from vsr.data.sample import collated
+from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.train import train
-from vsr.engine.validating.evaluate import Evaluator
 from vsr.media.images import read_image, write_image
 from vsr.ops.warp import flow_warp
 from vsr.registry import MODELS
@@ -51,7 +51,7 @@ def errors_of(file, *overrides):
     """Return the error of each frame in validation."""
     options = load_options(file, overrides)
     model = MODELS.build({"type": options.model_type}, options=options, device=torch.device("cpu"))
-    val = Evaluator("val", options)
+    val = LoadedSet("val", options)
     model.check_sample(val.first_sample(model), "datasets.val", train=False)
     return [record.metrics["l1"] for record in val.measure(model)]
 

@@ -9,7 +9,8 @@ from vsr.archs.fmanet import FMANet
 from vsr.config import load_options
 from vsr.data import build_dataset
 from vsr.data.sample import collated
-from vsr.engine.validating.evaluate import Evaluator
+from vsr.engine.evaluation.methods import network_of
+from vsr.engine.evaluation.sets import LoadedSet
 from vsr.interfaces import example_extras
 from vsr.media.images import read_image, write_image
 from vsr.registry import MODELS, NETWORKS
@@ -76,7 +77,7 @@ def test_both_stages_train_and_validate_in_tiles_with_extra_inputs(root, stage):
     assert model.network_g.gain != 0
 
     CheckingFMANet.sizes.clear()
-    assert len(Evaluator("val", model.options).measure(model)) == 1
+    assert len(network_of(model).measure(LoadedSet("val", model.options))) == 1
     assert CheckingFMANet.sizes == [((16, 16), True)] * (2 if stage == 1 else 16)
 
 

@@ -11,10 +11,11 @@ from prediction_sets import write_humaneva
 
 from vsr.config import load_options
 from vsr.data import build_dataset
+from vsr.engine.evaluation.methods import network_of
+from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.test import measure_restored
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
-from vsr.engine.validating.evaluate import Evaluator
 from vsr.media.images import read_image
 from vsr.models.prediction import READS_TRUTH
 from vsr.models.prediction_rollout import Rollout
@@ -112,8 +113,8 @@ def test_a_sample_of_a_clip_has_the_targets_and_flows_of_the_following_samples(t
 )
 def test_the_training_loss_is_the_mean_of_the_losses_of_the_steps_ahead(tmp_path, overrides):
     options = load_options(write_humaneva(tmp_path), [*THREE_AHEAD, *overrides])
-    model, part = model_of(options), Evaluator("val", options)
-    records = part.measure(model)[:3]
+    model, part = model_of(options), LoadedSet("val", options)
+    records = network_of(model).measure(part)[:3]
     assert [record.ahead for record in records] == [1, 2, 3]
     batch = model.prepare(torch.utils.data.default_collate([part.dataset[0]]))
     loss = model.losses(model.forward(batch), batch, 1)["pixel"].item()
@@ -136,7 +137,7 @@ def test_results_have_each_step_beside_copy_last_and_say_what_was_measured(digit
     train(options)
     caplog.clear()
     records = run_test(options)["val"]
-    model, dataset = model_of(options), Evaluator("val", options).dataset
+    model, dataset = model_of(options), LoadedSet("val", options).dataset
     model.load_pretrained(str(tmp_path / "experiments/digits/models/net_g_2.pth"))
     lq, gt = (torch.stack([dataset[index][entry] for index in range(3)]) / 255 for entry in ("lq", "gt"))
     with torch.no_grad():
@@ -209,8 +210,8 @@ def test_a_run_of_ten_frames_ahead_killed_and_resumed_in_two_processes_ends_with
 
 
 def test_the_progress_counts_every_predicted_frame(digits, monkeypatch, caplog):
-    monkeypatch.setattr("vsr.engine.validating.evaluate.SECONDS_BETWEEN_LINES", 0)
+    monkeypatch.setattr("vsr.engine.evaluation.progress.SECONDS_BETWEEN_LINES", 0)
     options = load_options(digits)
     with caplog.at_level("INFO", logger="vsr"):
-        Evaluator("val", options).measure(model_of(options))
+        network_of(model_of(options)).measure(LoadedSet("val", options))
     assert "30 of 30 frames, about 0 s left" in caplog.text

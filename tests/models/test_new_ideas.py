@@ -15,9 +15,11 @@ from test_end_to_end import interrupted
 from torch.utils.data import default_collate
 
 from vsr.config import OptionError, load_options
+from vsr.engine.evaluation.frame_pictures import pictures_of
+from vsr.engine.evaluation.methods import network_of
+from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
-from vsr.engine.validating.evaluate import Evaluator
 from vsr.media.images import read_image, write_image
 from vsr.registry import MODELS
 
@@ -63,7 +65,7 @@ def test_extra_inputs_and_targets_stay_in_place_under_augmentation_tiles_and_sel
     losses = ALL_LOSSES if kind != "window" else ALL_LOSSES.partition(", hole")[0] + "}"  # patch has three frames
     inference = ["val.tile=12", "val.tile_overlap=4", "val.self_ensemble=true", "val.chunk=3", "val.chunk_overlap=1"]
     model = model_of(file, *KINDS[kind], losses, AUGMENTS, *inference)
-    records = Evaluator("val", model.options).measure(model)
+    records = network_of(model).measure(LoadedSet("val", model.options))
     assert {record.metrics["l1"] for record in records} == {0}
     data = model.options.datasets["train"].dataset.args["layout"]
     terms = model.train_step([batch_of(data), batch_of(data, 2)], 1)
@@ -99,9 +101,9 @@ def test_clips_from_folders_stream_with_their_extra_inputs(file, tmp_path) -> No
     model = model_of(
         file, *KINDS["each frame"], f"datasets.val={{type: VideoRecurrentTestDataset, {roots}, num_worker_per_gpu: 0}}"
     )
-    part = Evaluator("val", model.options)
+    part = LoadedSet("val", model.options)
     assert part.reads_by_frame(model)
-    assert [record.metrics["l1"] for record in part.measure(model)] == [0] * idea_lab.FRAMES
+    assert [record.metrics["l1"] for record in network_of(model).measure(part)] == [0] * idea_lab.FRAMES
 
 
 @pytest.mark.slow
@@ -164,8 +166,8 @@ def test_lq_may_have_a_fourth_channel(file) -> None:
     train(options)
     run_test(options)
     sample = idea_lab.make_sample(10, "image")
-    part = Evaluator("val", options)
-    shown, _, _ = part.pictures(model_of(file, *data, "network_g={type: Stages, channels: 4}"), "10")
+    part = LoadedSet("val", options)
+    shown, _, _ = pictures_of(part, model_of(file, *data, "network_g={type: Stages, channels: 4}"), "10")
     np.testing.assert_array_equal(shown, sample["lq"].permute(1, 2, 0))
 
 
@@ -224,7 +226,7 @@ def test_results_name_no_method_that_a_restore_of_the_users_has_not_applied(file
 def test_the_network_of_a_model_keeps_the_layers_of_pytorch(file) -> None:
     model = model_of(file, STAGES)
     model.train_step([batch_of()], 1)
-    Evaluator("val", model.options).measure(model)
+    network_of(model).measure(LoadedSet("val", model.options))
     assert type(model.network_g.second) is torch.nn.Conv2d
 
 

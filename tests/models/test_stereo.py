@@ -15,9 +15,10 @@ from torch import Tensor, nn
 
 from vsr import metrics
 from vsr.config import OptionError, Options, load_options
+from vsr.engine.evaluation.frame_pictures import pictures_of
+from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
-from vsr.engine.validating.evaluate import Evaluator
 from vsr.inference.tiles import flip_pairs
 from vsr.media.images import read_image
 from vsr.models.restoration import RestorationModel
@@ -260,8 +261,8 @@ def test_metrics_of_pairs_are_refused_of_single_images(official: Path) -> None:
 
 def test_the_picture_of_a_pair_shows_both_views(official: Path) -> None:
     options = options_of(official)
-    val_set = Evaluator("val", options)
-    before, restored, target = val_set.pictures(model_of(official), "0002")
+    val_set = LoadedSet("val", options)
+    before, restored, target = pictures_of(val_set, model_of(official), "0002")
     assert before.shape == restored.shape == target.shape == (40, 240, 3)
     views = [read_image(official.parent / "hr" / "0002" / f"hr{number}.png") for number in range(2)]
     np.testing.assert_array_equal(target, np.concatenate(views, axis=1))

@@ -45,10 +45,8 @@ def test_a_step_of_minutes_does_not_keep_the_log_silent(monkeypatch):
     spoke = threading.Event()
     monkeypatch.setattr(signs_of_life, "LONGEST_SILENCE", 0.01)
     monkeypatch.setattr(signs_of_life.log, "info", lambda *_: spoke.set())
-    signs = SignsOfLife(0, 10, has_bar=False)
-    signs.watch()
-    assert spoke.wait(60)
-    signs.close()
+    with signs_of_life.breaking_silence(SignsOfLife(0, 10, has_bar=False).what_is_going_on):
+        assert spoke.wait(60)
 
 
 def test_the_device_comes_first_warnings_are_marked_and_the_file_keeps_its_interval(tiny, capsys, monkeypatch):

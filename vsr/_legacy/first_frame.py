@@ -12,7 +12,8 @@ from vsr.config.effects import differences as option_differences
 from vsr.config.sections.datasets import validation_keys
 from vsr.config.traits import trait_at
 from vsr.data.sample import collated
-from vsr.engine.validating.evaluate import Evaluator
+from vsr.engine.evaluation.sets import LoadedSet
+from vsr.models.restorer import on_set
 from vsr.registry import METRICS, MODELS
 from vsr.reports.measured import read_measured
 from vsr.runs import names
@@ -101,7 +102,7 @@ def check_frame(options: Options, trained: Identity, root: Path) -> FrameCheck:
         weights = numbered_weights(root / names.MODELS).get(measured.step or 0) if measured else None
         if measured is None or weights is None or any(each.startswith(f"datasets.{key}.") for each in changes):
             continue
-        part = Evaluator(key, options)
+        part = LoadedSet(key, options)
         if measured.data and measured.data != part.fingerprint:
             continue
         before = {record.key: record.metrics for record in measured.records}
@@ -118,7 +119,7 @@ def check_frame(options: Options, trained: Identity, root: Path) -> FrameCheck:
 
 
 def _first_frame(
-    options: Options, part: Evaluator, weights: Path, definitions: Mapping[str, str]
+    options: Options, part: LoadedSet, weights: Path, definitions: Mapping[str, str]
 ) -> tuple[str, dict[str, float]]:
     """Return the key of the first frame, and its values by the metrics that still have these definitions.
 
@@ -126,12 +127,10 @@ def _first_frame(
     """
     model = MODELS.build({"type": options.model_type}, options=options, device=choose_device(None), train=False)
     model.load_pretrained(str(weights))
-    model.set_key = part.key
-    sample = part.dataset[0]  # of a clip all frames, as they are restored together
-    model.check_sample(sample, f"datasets.{part.key}", train=False)
-    model.rounding = part.rounding(model)
-    batches = [collated([sample])]
-    record = model.validate(batches, restore=model.restore_at_precision if model.streams else None)[0]
+    with on_set(model, replace(part.rules(model), left_out=())):
+        sample = part.dataset[0]  # of a clip all frames, as they are restored together
+        model.check_sample(sample, f"datasets.{part.key}", train=False)
+        record = model.validate([collated([sample])], restore=model.restore_at_precision if model.streams else None)[0]
     same = [name for name, metric in model.metrics.items() if definitions.get(name, "").startswith(metric.definition)]
     return record.key, {name: value for name, value in record.metrics.items() if name in same}
 

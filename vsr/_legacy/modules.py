@@ -22,6 +22,15 @@ _WEIGHTS = (
     "wheels",
     "zoo",
 )
+_EVALUATION = (
+    "definitions",
+    "frame_pictures",
+    "memory_pictures",
+    "picture_sizes",
+    "restored_frames",
+    "restored_names",
+    "time_shift",
+)
 _REPORTS = (
     "chart",
     "comparison",
@@ -47,6 +56,7 @@ _ROOMS = {  # new package: {old name: new name in that package}
         "vsr.models.weights": "weights",
     },
     "vsr._legacy": {
+        "vsr.engine.validating.evaluate": "evaluator",
         "vsr.engine.probing.earlier_runs": "first_frame",
         "vsr._moved": "finder",
         "vsr._old_functions": "functions",
@@ -135,6 +145,10 @@ _ROOMS = {  # new package: {old name: new name in that package}
         "vsr.engine.frame_pictures": "frame_pictures",
         "vsr.engine.memory_pictures": "memory_pictures",
         "vsr.engine.restored_frames": "restored_frames",
+    },
+    "vsr.engine.evaluation": {
+        "vsr.engine.validating.loaded_set": "sets",
+        **{f"vsr.engine.validating.{name}": name for name in _EVALUATION},
     },
     "vsr.engine.sweeps": {
         "vsr.engine.sweep": "sweep",
@@ -233,6 +247,8 @@ _ROOMS = {  # new package: {old name: new name in that package}
         "vsr.media.writer": "writer",
     },
     "vsr.metrics": {
+        "vsr.models.rounding": "rounding",
+        "vsr.models.clip_values": "clip_values",
         "vsr.metrics.following": "previous_frame",
     },
     "vsr.models": {

@@ -1,5 +1,7 @@
 """The old names of functions, classes and constants that have moved or were renamed."""
 
+_OF_TEST_REPORT = ("facts", "pictures_of", "saves", "write_more", "write_table", "write_totals")
+
 RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or ':name' in the same module}
     "vsr.archs.basicvsr": {
         "FADE": "vsr.propagation:FADE",
@@ -81,16 +83,20 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
         "KEYS": "vsr.engine.sweeps.sweep_file:KEYS",
         "LONGEST": "vsr.engine.sweeps.sweep_file:LONGEST",
     },
-    "vsr.engine.test": {"with_weights": "vsr.engine.stages:with_weights"},
+    "vsr.engine.test": {
+        "examples_of": "vsr.engine.evaluation.frame_pictures:examples_of",
+        "with_weights": "vsr.engine.stages:with_weights",
+        **{name: f"vsr.engine.test_report:{name}" for name in _OF_TEST_REPORT},
+    },
     "vsr.engine.train": {"grouped": "vsr.engine.steps:grouped"},
-    "vsr.engine.validating.evaluate": {
-        "ClipFrames": "vsr.engine.validating.loaded_set:ClipFrames",
+    "vsr._legacy.evaluator": {
+        "ClipFrames": "vsr.engine.evaluation.sets:ClipFrames",
         "EvaluationSet": ":Evaluator",
         "METHOD": "vsr._legacy.stored_definitions:METHOD",
         "PLACES": "vsr._legacy.stored_definitions:PLACES",
         "frame_file": "vsr.reports.file_names:frame_file",
-        "frame_writer": "vsr.engine.validating.frame_pictures:frame_writer",
-        "side_by_side": "vsr.engine.validating.frame_pictures:side_by_side",
+        "frame_writer": "vsr.engine.evaluation.frame_pictures:frame_writer",
+        "side_by_side": "vsr.engine.evaluation.frame_pictures:side_by_side",
         "told": ":with_progress",
     },
     "vsr.inference.chunks": {"chunks": "vsr._legacy.functions:chunks"},
@@ -184,9 +190,11 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
     },
     "vsr.models.restoration": {
         "OnFrame": "vsr.models.restorer:OnFrame",
-        "Pictures": "vsr.models.restorer:Pictures",
+        "Pictures": "vsr.metrics.meter:Pictures",
         "Restorer": "vsr.models.restorer:Restorer",
     },
+    "vsr.models.restorer": {"Pictures": "vsr.metrics.meter:Pictures"},
+    "vsr.models.samples": {name: f"vsr.metrics.rounding:{name}" for name in ("as_measured", "plain", "to_floats")},
     "vsr.ops.deform_conv": {
         "ARGUMENTS": "vsr.ops.deform_definition:ARGUMENTS",
         "BLOCK_BYTES": "vsr.ops.deform_definition:BLOCK_BYTES",

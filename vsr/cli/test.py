@@ -82,7 +82,7 @@ def _load_with_any_network(given: argparse.Namespace) -> "Options":
 
 def _named_after(restored: Path, options: "Options", given: argparse.Namespace) -> "Options":
     """Name the results after the frames, unless --set names them; the results of a network stay in place."""
-    from vsr.engine.validating.restored_names import results_name
+    from vsr.engine.evaluation.restored_names import results_name
 
     if any(re.match(r"name\s*=", text) for text in given.overrides):
         return options

@@ -16,6 +16,7 @@ from vsr.data.pairing.noisy_truth import warn_of_noisy_truth
 from vsr.data.pairing.report import warn_of_faulty_pairs
 from vsr.engine import checkpoint
 from vsr.engine.building import checked_model, plan_memory
+from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.guards.sanity_checks import warn_of_idle_steps, warn_of_random_frozen
 from vsr.engine.guards.unreached import warn_of_unreached
 from vsr.engine.machines.checks import check_data, check_model
@@ -25,7 +26,6 @@ from vsr.engine.run_folder import RunFolder
 from vsr.engine.states import set_aside
 from vsr.engine.steps import StepBatches
 from vsr.engine.validating.checks import check_validation
-from vsr.engine.validating.evaluate import Evaluator
 from vsr.models.restoration import RestorationModel
 from vsr.optim.schedules import open_ended
 from vsr.processes import dist
@@ -50,7 +50,7 @@ class StartedRun:
     plan: RunPlan
     model: RestorationModel
     data: StepBatches
-    val_sets: list[Evaluator]
+    val_sets: list[LoadedSet]
 
 
 def start_run(options: Options, folder: RunFolder, launch: Launch) -> StartedRun:
@@ -77,7 +77,7 @@ def _build(plan: RunPlan, folder: RunFolder, launch: Launch) -> StartedRun:
     options = plan.options
     set_tf32(options.training.tf32)
     data = StepBatches(options, plan.start, plan.draw)
-    val_sets = [Evaluator(key, options) for key in validation_keys(options.datasets)]
+    val_sets = [LoadedSet(key, options) for key in validation_keys(options.datasets)]
     datasets = {"train": data.dataset, **{part.key: part.dataset for part in val_sets}}
     check_data(datasets)
     folder.data = inventories(datasets)
@@ -89,18 +89,17 @@ def _build(plan: RunPlan, folder: RunFolder, launch: Launch) -> StartedRun:
     model = checked_model(options, data, launch.device)
     for val_set in val_sets:
         model.check_sample(val_set.first_sample(model), f"datasets.{val_set.key}", train=False)
-        val_set.check_memory(model)
         _check_disjoint(data.dataset, val_set, options)
     _check_held_out(data.dataset, val_sets, options)
     dist.wait_for_all()
     return StartedRun(plan=plan, model=model, data=data, val_sets=val_sets)
 
 
-def _check_held_out(train_set: Any, val_sets: list[Evaluator], options: Options) -> None:
+def _check_held_out(train_set: Any, val_sets: list[LoadedSet], options: Options) -> None:
     """Check that the sets with test_only are untouched: now, not after the training. Their data may be missing yet."""
     for key in [key for key, section in options.datasets.items() if section.test_only]:
         try:
-            test_set = Evaluator(key, options)
+            test_set = LoadedSet(key, options)
         except (ValueError, OSError) as error:
             log.warning("%s. Training does not need datasets.%s, but `vsr test` will", str(error).rstrip("."), key)
             continue
@@ -113,7 +112,7 @@ def _check_held_out(train_set: Any, val_sets: list[Evaluator], options: Options)
                 )  # fmt: skip
 
 
-def _check_disjoint(train_set: Any, val_set: Evaluator, options: Options) -> None:
+def _check_disjoint(train_set: Any, val_set: LoadedSet, options: Options) -> None:
     """Raise ValueError if validation and training share frames."""
     shared = shared_frames(train_set, val_set.dataset)
     if not shared:

@@ -32,6 +32,7 @@ from vsr.models.algorithms import deterministic
 from vsr.processes import dist, hangs, logs
 from vsr.reports.ema_lag import warn_of_lagging_average
 from vsr.reports.tracking.log import TrainLog
+from vsr.reports.tracking.signs_of_life import breaking_silence
 from vsr.runs.names import BAD_SAMPLES, TRAIN_LOG
 from vsr.utils.devices import describe_device
 
@@ -108,13 +109,13 @@ def _train(run: StartedRun, folder: RunFolder, recorder: RunRecorder, launch: La
         closing(StopRequest()) as stop,
         closing(BadSamples(folder.root / BAD_SAMPLES, options.datasets["train"].max_bad_samples)) as bad_samples,
         closing(TrainLog(options.logger, folder.root, step, plan.last_step)) as progress,
+        breaking_silence(progress.signs_of_life.what_is_going_on),
         closing(data.steps(model, bad_samples, progress)) as steps,
         EmergencyCheckpoint(checkpoint.Saver(folder, model, plan.stated), step, data.draw_after) as checkpoints,
     ):
         faults = FaultWatch(model, folder, data.read_again)
         validation = Validation(options, model, run.val_sets, folder, progress, stop, Callback(launch.callback))
         ending = Ending(plan, stop, FinishRequest(options, folder.root), validation, faults, checkpoints)
-        progress.signs_of_life.watch()
         validation.catch_up(step, force=launch.force)
         if faults.needs_state(step):
             checkpoints.save(step, last=False)

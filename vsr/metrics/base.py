@@ -15,6 +15,14 @@ LEFT_MARGIN = 64  # columns at the left of the left view that the right view doe
 _LUMA = np.array([[65.481, 128.553, 24.966]]) / 255.0
 
 
+class OnHost(Metric):
+    """A metric of vsr that computes on the CPU and keeps nothing of a frame. A user's subclass may do either."""
+
+    @property
+    def thread_safe(self) -> bool:  # type: ignore[override]
+        return type(self).__module__.startswith("vsr.metrics.") and "measure" not in vars(self)
+
+
 class ImageMetric(Metric):
     """Compares a restored image with its target; a stereo pair is the mean of its views.
 

@@ -8,13 +8,14 @@ import torch
 
 from vsr.interfaces import Array
 from vsr.media.optical_flow import Flow, dis_flow
+from vsr.metrics.base import OnHost
 from vsr.metrics.previous_frame import FollowingMetric, checked
 from vsr.registry import METRICS
 from vsr.utils.perceptual_networks import named, perceptual_judge
 from vsr.utils.precision import tf32
 
 
-class WarpingError(FollowingMetric):
+class WarpingError(FollowingMetric, OnHost):
     """Mean squared difference to the frame before, moved onto this one by the flow, where nothing was hidden; x 1000.
 
     The flow is found in the ground truth, and in the restored frames where there is none. A pixel counts as hidden

@@ -6,11 +6,11 @@ import numpy as np
 from torch import Tensor
 
 from vsr.interfaces import Array
-from vsr.metrics.base import ImageMetric, describe, luma
+from vsr.metrics.base import ImageMetric, OnHost, describe, luma
 from vsr.registry import METRICS
 
 
-class L1(ImageMetric):
+class L1(ImageMetric, OnHost):
     """Mean absolute difference of images in [0, 1]; 0 for equal ones, and lower is better."""
 
     higher_is_better = False

@@ -4,11 +4,11 @@ import numpy as np
 from torch import Tensor
 
 from vsr.interfaces import Array
-from vsr.metrics.base import ImageMetric, describe
+from vsr.metrics.base import ImageMetric, OnHost, describe
 from vsr.registry import METRICS
 
 
-class SummedError(ImageMetric):
+class SummedError(ImageMetric, OnHost):
     """The sum of |difference| to a power over all values of images in [0, 1]; lower is better."""
 
     higher_is_better = False

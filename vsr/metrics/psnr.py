@@ -8,13 +8,13 @@ import numpy as np
 from torch import Tensor
 
 from vsr.interfaces import Array
-from vsr.metrics.base import ImageMetric, describe, luma
+from vsr.metrics.base import ImageMetric, OnHost, describe, luma
 from vsr.registry import METRICS
 
 _ROWS = 32  # of luma computed at once, so that the arrays stay in the cache
 
 
-class PSNR(ImageMetric):
+class PSNR(ImageMetric, OnHost):
     """10 log10(255^2 / mean squared error) in dB; infinite for equal images.
 
     On tensors it is the official form for them, 10 log10(1 / (mse + 1e-8)), which ends at 80 dB.

@@ -7,7 +7,7 @@ import numpy as np
 from torch import Tensor
 
 from vsr.interfaces import Array
-from vsr.metrics.base import ImageMetric, describe, luma
+from vsr.metrics.base import ImageMetric, OnHost, describe, luma
 from vsr.registry import METRICS
 
 _SIDE = 7  # of the window; all its pixels have the same weight
@@ -15,7 +15,7 @@ _SAMPLE = _SIDE**2 / (_SIDE**2 - 1)  # sample variances, divided by n - 1
 _C1, _C2 = (0.01 * 255) ** 2, (0.03 * 255) ** 2
 
 
-class SkimageSSIM(ImageMetric):
+class SkimageSSIM(ImageMetric, OnHost):
     """Mean structural similarity over all windows that lie inside, and over the channels; 1 for equal images."""
 
     window = _SIDE

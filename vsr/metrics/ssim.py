@@ -10,7 +10,7 @@ import torch.nn.functional as F
 from torch import Tensor
 
 from vsr.interfaces import Array
-from vsr.metrics.base import ImageMetric, describe, luma
+from vsr.metrics.base import ImageMetric, OnHost, describe, luma
 from vsr.registry import METRICS
 
 Values = TypeVar("Values", Array, Tensor)
@@ -29,7 +29,7 @@ def _gaussian() -> Array:
 _WINDOW = _gaussian()
 
 
-class SSIM(ImageMetric):
+class SSIM(ImageMetric, OnHost):
     """Mean structural similarity; 1 for equal images.
 
     Args:

@@ -26,7 +26,7 @@ from torch import Tensor
 
 from vsr.interfaces import Array
 from vsr.media.images import to_uint8
-from vsr.metrics.base import ImageMetric, rgb_arrays
+from vsr.metrics.base import ImageMetric, OnHost, rgb_arrays
 from vsr.registry import METRICS
 
 MOST = 128  # default number of disparities to search, in pixels
@@ -35,7 +35,7 @@ _BLOCK, _SMOOTH = 5, (200, 800)  # blockSize; P1 and P2, 8 and 32 times its area
 _RIGHT = 1.0  # pixels of the left view this close in the right view count as the same place
 
 
-class PairMetric(ImageMetric):
+class PairMetric(ImageMetric, OnHost):
     """Measures the two views of a restored pair together, with the true disparity if it is known.
 
     Args:

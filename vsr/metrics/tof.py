@@ -6,6 +6,7 @@ import cv2
 import numpy as np
 
 from vsr.interfaces import Array
+from vsr.metrics.base import OnHost
 from vsr.metrics.previous_frame import FollowingMetric, checked
 from vsr.registry import METRICS
 
@@ -13,7 +14,7 @@ _UNIT, _RIM = 32, 16  # compared sides are multiples of the first and exclude at
 _FARNEBACK = (0.5, 3, 15, 3, 5, 1.2, 0)  # scale, levels, window, iterations, poly_n, poly_sigma, flags
 
 
-class TOF(FollowingMetric):
+class TOF(FollowingMetric, OnHost):
     """Mean length of the difference of two flows, in pixels: of the restored frames, and of the ground truth.
 
     Both lead from the frame before to the frame itself, by Farneback's method (SCIA 2003) on grey frames, as in Chu et

@@ -22,7 +22,7 @@ def check_alone(model: RestorationModel, sample: Batch, where: str) -> None:
     """Raise ValueError unless ``restore_alone`` has a meaning for this model, and this sample of the set ``where``."""
     spec = spec_of(model.network_g)
     network = model.options.network_g.type
-    if model.validates_itself or replaces(model, "restored"):
+    if replaces(model, "restored"):
         reason = f"{model.options.model_type}, which runs its own validation"
     elif "interval" in sample:
         reason = "frame prediction, where no input is the frame itself"

@@ -1,7 +1,8 @@
 """Predict what follows a sequence: the next frames, the differences to them, or the optical flow to them."""
 
 import inspect
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections import deque
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -12,6 +13,7 @@ from torch import Tensor
 
 from vsr.config import Options, PredictionOptions
 from vsr.interfaces import Array, Metric, spec_of
+from vsr.models.batching import is_for_batches, takes_batches
 from vsr.models.prediction_options import check_prediction
 from vsr.models.prediction_results import PredictionResults, write_pictures
 from vsr.models.prediction_rollout import Forecast, Rollout, as_frame, with_time
@@ -26,6 +28,7 @@ from vsr.utils.records import Record, names_ahead
 
 SUPERVISED = "wsupervised"  # name of the loss term for the memory's weights
 READS_TRUTH = "reads_truth"  # entry of a training batch: whether each true frame replaces its prediction as an input
+UNROUNDED = "unrounded"  # entry of a validation batch: for each sample its ``Unrounded`` frames, by key
 OF_INPUTS = "of_inputs"  # output with the predictions of the input frames
 DEFINITIONS = {
     "nextframe": "mean |predicted - true frame| in [0, 1], neither clamped nor rounded",
@@ -129,7 +132,6 @@ class PredictionModel(RestorationModel):
         self.item_loss = ItemLoss(definition)
         self.metrics = {LOSS: self.item_loss, **self.metrics}
         self._flow: Tensor | None = None  # of the last prediction
-        self._unrounded: dict[str, Unrounded] = {}  # the frames of the sample that is being measured, by key
         self._is_blank: dict[str, bool] = {}  # by the name of a set, from its validation until ``compare``
 
     def check_sample(self, sample: Batch, where: str, *, train: bool) -> None:
@@ -325,6 +327,7 @@ class PredictionModel(RestorationModel):
             return write_pictures(self, dataset, root / "Results" / name)
         return PredictionResults(self, dataset, root).write(name, step, best)
 
+    @takes_batches
     def mean_of_memory(self, batch: Batch) -> Tensor:
         """Predict the mean of the frames in the memory, as a baseline."""
         kept: int = getattr(self.network_g, "used", batch["lq"].shape[1])
@@ -342,27 +345,36 @@ class PredictionModel(RestorationModel):
     ) -> list[Record]:
         predict = restore or self.restore_at_precision
         contrast = Contrast()
+        waiting = deque[dict[str, Unrounded | None]]()  # for the prediction of their samples
 
-        def predict_and_keep(batch: Batch) -> Tensor:
+        def with_places(batches: Iterable[Batch]) -> Iterator[Batch]:
+            for batch in batches:
+                waiting.append(dict.fromkeys(frame_keys(batch)))
+                yield {**batch, UNROUNDED: [waiting[-1]]}
+
+        def predict_and_pass_on(batch: Batch) -> Tensor:
             self._flow = None
             frames = predict(batch)
-            self._unrounded = self._unrounded_frames(frames, batch) if "gt" in batch else {}
-            for each in self._unrounded.values() if restore is None else ():
-                contrast.add(each.frame, each.target)
+            places = [waiting.popleft() for _ in range(len(batch["lq"]))]
+            for place, unrounded in zip(places, self._unrounded_frames(frames, batch), strict=False):
+                place.update(zip(list(place), unrounded, strict=True))
+                for each in unrounded if restore is None else ():
+                    contrast.add(each.frame, each.target)
             return frames
 
-        try:
-            records = super().validate(
-                loader, restore=predict_and_keep, on_frame=on_frame, lead=lead, after_gaps=after_gaps
-            )
-        finally:
-            self._unrounded = {}
+        if is_for_batches(predict):
+            takes_batches(predict_and_pass_on)
+        records = super().validate(
+            with_places(loader), restore=predict_and_pass_on, on_frame=on_frame, lead=lead, after_gaps=after_gaps
+        )
         if restore is None and (section := self.options.datasets.get(self.set_key)):
             self._is_blank.setdefault(section.name or self.set_key, contrast.is_blank())
         return records
 
-    def _unrounded_frames(self, frames: Tensor, batch: Batch) -> dict[str, Unrounded]:
-        """Return the predicted frames of a batch of one; for frames that were not made from flows, assume zero flow."""
+    def _unrounded_frames(self, frames: Tensor, batch: Batch) -> Iterator[list[Unrounded]]:
+        """Yield the predicted frames of each sample with GT; if they were not made from flows, assume zero flow."""
+        if "gt" not in batch:
+            return
         gt = batch["gt"]
         frames = frames.to(gt.device).reshape(gt.shape)
         if self.test_type == "opticalflow":
@@ -371,19 +383,23 @@ class PredictionModel(RestorationModel):
             errors = (out - target) / self._unit(target)
         else:
             errors = frames - gt  # also for differences, where x cancels out
-        losses = torch.stack([error.abs().mean() for error in with_time(errors)[0]]).tolist()
-        unrounded = map(Unrounded, with_time(frames)[0].cpu(), with_time(gt)[0].cpu(), losses)
-        return dict(zip(frame_keys(batch), unrounded, strict=True))
+        on_host = [with_time(each).cpu() for each in (frames, gt, errors)]
+        for predicted, true, of_frames in zip(*on_host, strict=True):
+            losses = [float(error.abs().mean()) for error in of_frames]
+            yield list(map(Unrounded, predicted, true, losses))
 
     def measured(self, metric: Metric, restored: np.ndarray, target: np.ndarray | None, batch: Batch) -> float:
-        unrounded = self._unrounded.get(batch["key"][0])  # None in the trial before the first step
+        # The trial before the first step does not go through ``validate``.
+        unrounded = batch[UNROUNDED][0].get(batch["key"][0]) if UNROUNDED in batch else None
         if unrounded is not None:
-            self.item_loss.value = unrounded.loss
+            if not metric.thread_safe:  # as ``item_loss``, which other threads must not change
+                self.item_loss.value = unrounded.loss
             if metric.takes_unclamped:
                 restored, target = (255 * each.permute(1, 2, 0).double().numpy() for each in unrounded[:2])
         return super().measured(metric, restored, target, batch)
 
 
+@takes_batches
 def constant_frame(batch: Batch) -> Tensor:
     """Predict the median of each channel of the input frames for all pixels, as a baseline."""
     lq = batch["lq"]

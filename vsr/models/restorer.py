@@ -1,9 +1,7 @@
-"""The inference half of a model class: restore and measure frames. Sufficient for testing."""
+"""The inference half of a model class: restore frames, and pass them to a meter. Sufficient for testing."""
 
 import contextlib
 import dataclasses
-import logging
-import math
 from collections import UserDict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from pathlib import Path
@@ -17,23 +15,19 @@ from vsr.config import Options
 from vsr.data.sample import collated, to_device
 from vsr.inference import AnyNetwork, Runner, Settings, Tiling
 from vsr.interfaces import Metric, Model, with_defaults
+from vsr.metrics.meter import Frame, Meter
+from vsr.metrics.meter import OnFrame as OnFrame
+from vsr.metrics.rounding import Rounding
 from vsr.models.bands import check_network_g, check_restored_bands
-from vsr.models.clip_values import ClipValues
+from vsr.models.batching import in_batches, is_for_batches, takes_batches
 from vsr.models.gradients import autocast
 from vsr.models.own_code import replaces
-from vsr.models.rounding import Rounding
-from vsr.models.samples import as_measured, named_frames, plain, to_floats
-from vsr.processes import dist
-from vsr.utils.levels import to_levels
+from vsr.models.samples import frame_keys
 from vsr.utils.precision import tf32
 from vsr.utils.records import Record
 
-log = logging.getLogger(__name__)
-
 Batch = Mapping[str, Any]
 Restore = Callable[[Batch], Tensor]  # a prepared batch -> its restored frames
-OnFrame = Callable[[str, np.ndarray], None]  # (key, restored frame (h, w, c): uint8, uint16 or float32, as the data)
-Pictures = tuple[np.ndarray, np.ndarray | None]  # restored frame and ground truth, see ``as_measured``
 Totals = Mapping[str, float]  # of one set, by metric
 
 
@@ -159,6 +153,7 @@ class Restorer(Model):
         settings = dataclasses.replace(self._settings, self_ensemble=self_ensemble)
         return Runner(network or self.inference_network, settings).run(x, extras=extras)
 
+    @takes_batches
     def restore_at_precision(self, batch: Batch) -> Tensor:
         """Restore a prepared batch in the precision of val.precision; return float32."""
         precision: str = self.options.val.precision
@@ -173,8 +168,11 @@ class Restorer(Model):
 
     def restored(self, batches: Iterable[Batch]) -> Iterator[tuple[Batch, Tensor]]:
         """Restore this process's share of an evaluation set; yield each batch with its restored frames."""
-        for batch in batches:
-            yield batch, self.restore_at_precision(self._on_demand(batch))
+        return self._restored_by(self.restore_at_precision, batches)
+
+    def _restored_by(self, restore: Restore, batches: Iterable[Batch]) -> Iterator[tuple[Batch, Tensor]]:
+        size = self.options.val.batch_size if is_for_batches(restore) else 1
+        return in_batches(lambda batch: restore(self._on_demand(batch)), batches, size)
 
     def uncompiled(self) -> contextlib.AbstractContextManager[Any]:
         """Run a compiled network uncompiled: compiling it for each frame size would take minutes."""
@@ -182,7 +180,6 @@ class Restorer(Model):
 
     # ---------------------------------------------------------------- measuring
 
-    @torch.inference_mode()
     def validate(
         self,
         loader: Iterable[Batch],
@@ -206,69 +203,7 @@ class Restorer(Model):
             One record per frame that is not ``left_out``, in the set's order: the same list on every process, for any
             number of processes.
         """
-        self.inference_network.eval()
-        records: list[Record] = []
-        clips = ClipValues(self.metrics, bands=self.of_bands)
-        previous_clip = ""
-        previous: Pictures | None = None  # of the last frame, unless that was not finite or not counted
-        if restore is None:
-            results = self.restored(loader)
-        else:
-            results = ((batch, restore(self._on_demand(batch))) for batch in loader)
-        with self._validating():
-            for number, (batch, frames) in enumerate(results):
-                is_image = batch["lq"].dim() == 4
-                is_predicted = "interval" in batch  # such frames are not consecutive
-                named = named_frames(self.arranged(batch), self.rounding)
-                for (key, target), frame in zip(named, frames.reshape(-1, *frames.shape[-3:]), strict=True):
-                    picture, truth = as_measured(frame, target, bands=self.of_bands)
-                    is_finite = bool(torch.isfinite(frame).all())
-                    clip = key.rpartition("/")[0]
-                    starts_anew = is_image or key in after_gaps
-                    before = None if starts_anew or clip != previous_clip else previous
-                    previous_clip = clip
-                    is_counted = key not in self.left_out
-                    previous = (picture, truth) if is_finite and is_counted else None
-                    clips.add(key, picture, truth, first=starts_anew or is_predicted)
-                    if number < lead:
-                        continue
-
-                    if on_frame:
-                        on_frame(key, self._to_save(frame, picture, target, batch))
-                    if not is_counted:
-                        continue
-                    if is_finite:
-                        values = self._measure(picture, truth, before, {**batch, "key": [key]})
-                    else:  # uint8 has no NaN: the frame would be measured as black
-                        log.warning("%s: the restored frame has non-finite values; its metrics are NaN", key)
-                        values = dict.fromkeys(self._measurable(truth, before), math.nan)
-                    records.append(Record(key, values, is_image, self.options.val.totals == "frames"))
-        return self._gather(records, clips, lead)
-
-    def _to_save(self, frame: Tensor, measured: np.ndarray, target: np.ndarray | None, batch: Batch) -> np.ndarray:
-        """Return a restored frame in the depth in which it was measured; without GT, in that of LQ."""
-        if target is None:
-            has_16_bits = batch["lq"].dtype == torch.uint16
-            has_floats = self.rounding is not None and self.rounding.floats == "unrounded"
-        else:
-            has_16_bits = target.dtype == np.uint16
-            has_floats = target.dtype.kind == "f"
-        if has_16_bits:
-            return to_levels(frame, 16)
-        return to_floats(frame) if has_floats else measured
-
-    def _gather(self, records: list[Record], clips: ClipValues, lead: int) -> list[Record]:
-        """Return the records of all processes, with the values of metrics that measure clips or the whole set."""
-        dist.wait_for_all()  # shares have the same size, but not the same duration
-        shares = dist.gather_json([dataclasses.astuple(record) for record in records])
-        totals = {name: metric.total() for name, metric in self.metrics.items() if metric.total is not None}
-        of_set = {name: value for name, value in totals.items() if value is not None}
-        of_clips = clips.gathered(lead)
-        return [
-            Record(key, {**of_set, **of_clips.get(key, {}), **values}, *rest)
-            for share in shares
-            for key, values, *rest in share
-        ]
+        return measure(self, loader, restore=restore, on_frame=on_frame, lead=lead, after_gaps=after_gaps)
 
     @contextlib.contextmanager
     def _validating(self) -> Iterator[None]:
@@ -278,40 +213,6 @@ class Restorer(Model):
                 yield
         finally:
             self._runners = None
-
-    def _measurable(self, target: np.ndarray | None, before: Pictures | None) -> list[str]:
-        """Return the metrics that apply to a frame: most need ground truth, some also the frame before."""
-        return [
-            name
-            for name, metric in self.metrics.items()
-            if (before or not metric.follows) and (target is not None or not metric.needs_gt)
-        ]
-
-    def _measure(
-        self, restored: np.ndarray, target: np.ndarray | None, before: Pictures | None, batch: Batch
-    ) -> dict[str, float]:
-        """Return the values of a finite frame; metrics of whole sets only collect it, and have no value yet."""
-        values = {}
-        for name in self._measurable(target, before):
-            metric = self.metrics[name]
-            if metric.start_clip is not None:  # see ``ClipValues``
-                continue
-            frame, truth, last = restored, target, before
-            if not metric.any_picture:
-                frame, truth = plain(frame, truth, bands=self.of_bands)
-                last = last and plain(*last, bands=self.of_bands)
-            if metric.follows:
-                value = float(metric.measure(frame, truth, before=last))  # type: ignore[arg-type]
-            else:
-                value = self.measured(metric, frame, truth, batch)
-            if metric.total is not None:
-                continue
-            if math.isnan(value):  # such as NIQE of a black frame; it would make the total NaN for good
-                what = "pair" if self.of_pairs else "frame"
-                log.warning("%s: %s is nan; the %s is excluded from its mean", batch["key"][0], name, what)
-            else:
-                values[name] = value
-        return values
 
     def measured(self, metric: Metric, restored: np.ndarray, target: np.ndarray | None, batch: Batch) -> float:
         """Return the value of a metric for a restored frame; ``batch`` is the data set's item."""
@@ -363,3 +264,85 @@ class Restorer(Model):
             Pictures for TensorBoard, uint8 (h, w, 3) RGB, by their tags.
         """
         return {}
+
+
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class SetRules:
+    """How the frames of one set are measured; see the attributes of ``Restorer`` with these names."""
+
+    key: str
+    rounding: Rounding | None = None
+    left_out: Collection[str] = ()
+
+
+@contextlib.contextmanager
+def on_set(model: Restorer, rules: SetRules) -> Iterator[None]:
+    """Let a model work on a set in this block. A measurement changes the model nowhere else.
+
+    Afterwards no frame is left out. The key and the rounding stay for the hooks that follow a validation.
+    """
+    model.set_key = rules.key
+    model.rounding = rules.rounding
+    model.left_out = rules.left_out
+    try:
+        yield
+    finally:
+        model.left_out = ()
+
+
+def meter_of(model: Restorer) -> Meter:
+    """Return the meter for the metrics of a model, and the set that it works on."""
+    return Meter(
+        model.metrics,
+        rounding=model.rounding,
+        left_out=model.left_out,
+        bands=model.of_bands,
+        pairs=model.of_pairs,
+        pooled=model.options.val.totals == "frames",
+        value_of=model.measured,
+        threads=not replaces(model, "measured"),
+    )
+
+
+@torch.inference_mode()
+def measure(
+    model: Restorer,
+    batches: Iterable[Batch],
+    *,
+    restore: Restore | None = None,
+    meter: Meter | None = None,
+    on_frame: OnFrame | None = None,
+    lead: int = 0,
+    after_gaps: Collection[str] = (),
+) -> list[Record]:
+    """Restore batches and measure their frames, as ``Restorer.validate`` describes; by ``meter``, if there is one.
+
+    Trials and checks call this function, and not that method: a subclass may count its validations.
+    """
+    model.inference_network.eval()
+    with model._validating():
+        results = model.restored(batches) if restore is None else model._restored_by(restore, batches)
+        frames = (frame for batch, restored in results for frame in _frames(model, batch, restored, after_gaps))
+        return (meter or meter_of(model)).read(frames, on_frame, lead)
+
+
+def _frames(model: Restorer, batch: Batch, restored: Tensor, after_gaps: Collection[str]) -> Iterator[Frame]:
+    """Yield each restored frame of a batch of one, with its name and its ground truth."""
+    arranged = model.arranged(batch)
+    keys = frame_keys(arranged)
+    targets = _each_frame(arranged["gt"]) if "gt" in arranged else [None] * len(keys)
+    for key, frame, target in zip(keys, _each_frame(restored), targets, strict=True):
+        yield Frame(
+            key=key,
+            restored=frame,
+            target=target,
+            is_image=batch["lq"].dim() == 4,
+            is_after_gap=key in after_gaps,
+            is_predicted="interval" in batch,
+            has_16_bits=batch["lq"].dtype == torch.uint16,
+            sample={**batch, "key": [key]},
+        )
+
+
+def _each_frame(frames: Tensor) -> Tensor:
+    return frames.reshape(-1, *frames.shape[-3:])

@@ -1,15 +1,11 @@
-"""Check the sizes of samples, and name and convert the frames of a batch."""
+"""Check the sizes of samples, and name the frames of a batch."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from typing import Any
 
-import numpy as np
 from torch import Tensor, nn
 
 from vsr.interfaces import spec_of
-from vsr.media.images import to_uint8
-from vsr.models.rounding import Rounding
-from vsr.utils.levels import to_levels
 
 
 def check_sizes(
@@ -61,49 +57,3 @@ def frame_keys(batch: Mapping[str, Any]) -> list[str]:
     if "frames" not in batch:  # only whole clips have them
         return [key]
     return [f"{key}/{frame[0]}" for frame in batch["frames"]]  # the loader has put each name into a list
-
-
-def named_frames(batch: Mapping[str, Any], rounding: Rounding | None = None) -> Iterator[tuple[str, np.ndarray | None]]:
-    """Name each output frame of a validation batch of one, with its GT (h, w, c); see ``Rounding.target``."""
-    keys = frame_keys(batch)
-    if "gt" not in batch:
-        yield from ((key, None) for key in keys)
-        return
-    rounding = rounding or Rounding()
-    frames = batch["gt"].reshape(-1, *batch["gt"].shape[-3:])
-    for key, gt in zip(keys, frames, strict=True):
-        yield key, rounding.target(gt).permute(1, 2, 0).contiguous().numpy()
-
-
-def as_measured(
-    frame: Tensor, target: np.ndarray | None, *, bands: bool = False
-) -> tuple[np.ndarray, np.ndarray | None]:
-    """Convert a restored frame (c, h, w) in [0, 1] and its GT from ``named_frames`` to the format of metrics.
-
-    That is (h, w, c): uint8, or unrounded float64 in [0, 255] if the ground truth is finer than 8 bits.
-    """
-    if target is None or target.dtype == np.uint8:
-        is_grey_pair = len(frame) == 2
-        return to_levels(frame, 8) if bands or is_grey_pair else to_uint8(frame), target
-    restored = 255 * frame.detach().cpu().double().clamp(0, 1)
-    truth = 255 * target if target.dtype.kind == "f" else target / 257
-    return restored.permute(1, 2, 0).contiguous().numpy(), truth
-
-
-def to_floats(frame: Tensor) -> np.ndarray:
-    """Return a restored frame (c, h, w) as float32 (h, w, c), clamped to [0, 1]; NaN becomes 0, as in pictures."""
-    return frame.detach().float().clamp(0, 1).nan_to_num_(0).permute(1, 2, 0).contiguous().cpu().numpy()
-
-
-def plain(
-    restored: np.ndarray, target: np.ndarray | None, *, bands: bool = False
-) -> tuple[np.ndarray, np.ndarray | None]:
-    """Convert pictures of ``as_measured`` to uint8, which every metric accepts; grey becomes RGB, but bands stay."""
-    return _plain(restored, bands), None if target is None else _plain(target, bands)
-
-
-def _plain(picture: np.ndarray, bands: bool) -> np.ndarray:
-    if picture.dtype != np.uint8:
-        picture = np.rint(np.nan_to_num(picture)).astype(np.uint8)
-    is_grey = not bands and picture.shape[2] in (1, 2)  # an image, or the views of a stereo pair
-    return picture.repeat(3, axis=2) if is_grey else picture

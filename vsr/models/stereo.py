@@ -1,7 +1,5 @@
 """Restoration of stereo pairs."""
 
-import logging
-import math
 from typing import Any
 
 import numpy as np
@@ -12,10 +10,7 @@ from vsr.config import Options
 from vsr.interfaces import Metric, outputs_of
 from vsr.models.extra_inputs import per_view
 from vsr.models.restoration import Batch, RestorationModel
-from vsr.models.restorer import Pictures
 from vsr.registry import MODELS
-
-log = logging.getLogger(__name__)
 
 
 @MODELS.register
@@ -59,16 +54,6 @@ class StereoModel(RestorationModel):
     def prepare(self, batch: Batch) -> dict[str, Any]:
         """Prepare a batch as in the base class, but keep the true disparity on the host, where metrics read it."""
         return super().prepare({name: part for name, part in batch.items() if name != "disparity"})
-
-    def _measure(
-        self, restored: np.ndarray, target: np.ndarray | None, before: Pictures | None, batch: Batch
-    ) -> dict[str, float]:
-        """Return the values of a pair; non-finite values of pair metrics are removed with a warning."""
-        values = super()._measure(restored, target, before, batch)
-        for name in [name for name in values if self.metrics[name].of_pairs]:
-            if not math.isfinite(values[name]):
-                log.warning("%s: %s is %s; the pair is excluded from its mean", batch["key"][0], name, values.pop(name))
-        return values
 
     def measured(self, metric: Metric, restored: np.ndarray, target: np.ndarray | None, batch: Batch) -> float:
         known = batch.get("disparity")

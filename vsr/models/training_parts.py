@@ -295,7 +295,7 @@ class TrainingParts(Restorer):
     def restoring_output(self, name: str) -> Iterator[None]:
         """Let ``restored`` yield this output of the network in the block, instead of the restored frames."""
         has_used_runner = "tile" in self.applied_methods
-        if self.validates_itself or (replaces(self, "restore", "restored", "test") and not has_used_runner):
+        if replaces(self, "restore", "restored", "test") and not has_used_runner:
             raise ValueError(
                 f"val.save_outputs: expected none, because {type(self).__name__} restores without vsr's runner, which "
                 "selects an output. Call super().restore(batch), or remove the option."

@@ -165,9 +165,8 @@ class VideoModel(RestorationModel):
         for clip_name, group in itertools.groupby(batches, _clip_of_one_frame):
             if clip_name is not None and self.streams:
                 yield from self._stream(group)
-                continue
-            for batch in group:
-                yield batch, self.restore_at_precision(self._on_demand(batch))
+            else:
+                yield from super().restored(group)
 
     def _stream(self, batches: Iterator[Batch]) -> Iterator[tuple[Batch, Tensor]]:
         """Restore a clip from batches of one frame each, and keep only those that the runner still needs."""

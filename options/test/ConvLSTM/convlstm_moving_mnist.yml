@@ -22,6 +22,7 @@ network_g:
   patch_size: 4
 
 val:
+  batch_size: 16
   save_img: false # they would be 100,000 files
   metrics:
     mse: {type: calculate_frame_mse}

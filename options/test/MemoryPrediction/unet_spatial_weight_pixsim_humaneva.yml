@@ -29,6 +29,7 @@ network_g:
   embedding: sep1by1
 
 val:
+  batch_size: 32
   metrics:
     l1: {type: calculate_l1}
     psnr: {type: calculate_psnr}

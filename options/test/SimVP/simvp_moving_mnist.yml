@@ -23,6 +23,7 @@ network_g:
   N_T: 8
 
 val:
+  batch_size: 16
   save_img: false # they would be 100,000 files
   metrics:
     mse: {type: calculate_frame_mse}

@@ -51,6 +51,7 @@ train:
   scheduler: {type: WarmupStableDecayLR, decay: 0.9}
 
 val:
+  batch_size: 16
   val_freq: 1000
   save_img: false # a test would write 100,000 files
   best: {metric: mse}

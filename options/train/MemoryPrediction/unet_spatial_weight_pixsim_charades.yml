@@ -53,6 +53,7 @@ train:
   optim_g: {type: Adam, lr: 1e-3, weight_decay: 0, betas: [0.9, 0.999]}
 
 val:
+  batch_size: 32
   val_freq: 1000 # a validation takes as long as several hundred steps
   metrics:
     l1: {type: calculate_l1}

@@ -48,6 +48,7 @@ train:
   scheduler: {type: OneCycleLR, total_iter: 125000}
 
 val:
+  batch_size: 16
   val_freq: 2500
   best: {metric: mse}
   metrics:

@@ -63,7 +63,7 @@ class DatasetOptions:
     # Expected fingerprint of the images, as `vsr data check` prints it. vsr warns if the images have another
     # fingerprint. null: no check.
     fingerprint: str | None = option(None, "logs")
-    # Batch size of each process (GPU). Validation always uses a batch size of 1.
+    # Batch size of each process (GPU). For validation, see val.batch_size.
     batch_size_per_gpu: int = option(1, "result", least=1)
     # Progressive training: phases of the run with another patch size, clip length or batch size. You choose the names
     # of the phases: {large: {from_step: 100001, gt_size: 256}}.

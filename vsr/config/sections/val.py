@@ -52,6 +52,9 @@ class ValOptions:
     weights: Literal["ema", "raw"] = option("ema", "measurement")
     # Precision of validation and tests. Published results use float32.
     precision: Literal["float32", "tf32", "bfloat16", "float16"] = option("float32", "measurement")
+    # Number of neighbouring samples of equal size that are restored together. Small samples keep a GPU busy only in
+    # batches. The values may differ in their last digits. Whole clips are always restored one at a time.
+    batch_size: int = option(1, "speed", least=1)
     # Save all restored frames. null: tests save them, and validations during training do not.
     save_img: bool | None = option(None, "logs", basicsr=True, in_step=True)
     # Names of further outputs of the network to save as images, such as [mask].

@@ -2,8 +2,8 @@
 
 import logging
 import math
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
@@ -12,10 +12,11 @@ import torch.nn.functional as F
 from torch import Tensor
 
 from vsr.data.sample import collated
+from vsr.engine.evaluation.methods import network_of
+from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.guards.stopping import StopRequest
-from vsr.engine.validating.evaluate import Evaluator
 from vsr.models.restoration import RestorationModel
-from vsr.models.restorer import Restorer
+from vsr.models.restorer import measure, meter_of
 from vsr.reports.results import totals
 from vsr.reports.summary import Results
 
@@ -36,7 +37,7 @@ class Comparison:
 
 
 def warn_if_below_input(
-    model: RestorationModel, last: tuple[Evaluator, Results] | None, train_set: Any, stop: StopRequest
+    model: RestorationModel, last: tuple[LoadedSet, Results] | None, train_set: Any, stop: StopRequest
 ) -> None:
     """Compare the last weights with the input, and warn if they are far worse. Every process calls it.
 
@@ -46,10 +47,11 @@ def warn_if_below_input(
         train_set: The training set; None: it is not used.
         stop: Ends the comparison.
     """
-    if model.validates_itself:
+    bicubic = network_of(model).bicubic
+    if bicubic is None:
         return
     try:
-        found = (last and _on_validation_set(model, *last, stop)) or _on_training_samples(model, train_set)
+        found = (last and _on_validation_set(model, *last, bicubic, stop)) or _on_training_samples(model, train_set)
     except Exception as error:  # whatever a user's classes raise: the run is complete, and must not fail now
         log.info("could not compare the last weights with the input: %s", error)
         return
@@ -64,7 +66,7 @@ def warn_if_below_input(
 
 
 def _on_validation_set(
-    model: RestorationModel, part: Evaluator, results: Results, stop: StopRequest
+    model: RestorationModel, part: LoadedSet, results: Results, bicubic: Callable[..., Tensor], stop: StopRequest
 ) -> Comparison | None:
     kinds = {name: entry.metric.type for name, entry in model.options.val.metrics.items()}
     name = next((name for name in results.totals if kinds.get(name) in _PSNR_TYPES), None)
@@ -74,14 +76,10 @@ def _on_validation_set(
     if baseline is None:
         if not part.compares_input(model):  # LQ has other bands than GT
             return None
-        enlarge = partial(part.bicubic, scale=model.enlarges, of_pairs=model.of_pairs)
-        metrics = model.metrics
-        model.metrics = {name: metrics[name]}  # others may take minutes
-        try:
-            with part.batches(model, stop=stop) as batches:  # not model.validate: a subclass may count validations
-                baseline = Restorer.validate(model, batches, restore=enlarge)
-        finally:
-            model.metrics = metrics
+        enlarge = partial(bicubic, part, scale=model.enlarges)
+        with part.batches(model, f"{part.name}, input", stop=stop) as batches:
+            meter = replace(meter_of(model), metrics={name: model.metrics[name]})  # others may take minutes
+            baseline = measure(model, batches, restore=enlarge, meter=meter)
     return Comparison(part.name, results.totals[name], totals(baseline, [name]).get(name, math.nan))
 
 

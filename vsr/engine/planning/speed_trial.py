@@ -18,12 +18,14 @@ from vsr.config import Options
 from vsr.config.sections.datasets import validation_keys
 from vsr.config.steps import step_options
 from vsr.engine.building import checked_model, plan_memory
+from vsr.engine.evaluation.evaluate import save_outputs
+from vsr.engine.evaluation.frame_pictures import frame_writer
+from vsr.engine.evaluation.methods import network_of
+from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.guards.memory import memory_advice
 from vsr.engine.guards.stopping import StopRequest
 from vsr.engine.planning.size_schedule import Phase
 from vsr.engine.steps import StepBatches
-from vsr.engine.validating.evaluate import Evaluator
-from vsr.engine.validating.frame_pictures import frame_writer
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.restorer import OnFrame
 from vsr.processes import dist, logs
@@ -94,11 +96,12 @@ def measure_speed(options: Options, weights: str | None, device: torch.device, r
     began = time.perf_counter()
     with logs.muted(logging.WARNING):  # the run logs all this again
         data = StepBatches(options, 0, 0)
-        val_sets = [Evaluator(key, options) for key in validation_keys(options.datasets)]
+        val_sets = [LoadedSet(key, options) for key in validation_keys(options.datasets)]
         plan_memory(options, data, device)
         model = checked_model(options, data, device)
         for val_set in val_sets:
             model.check_sample(val_set.first_sample(model), f"datasets.{val_set.key}", train=False)
+            network_of(model).check(val_set)
         if weights:
             model.load_pretrained(weights)
         start = time.perf_counter() - began
@@ -240,7 +243,7 @@ class _Deadline(StopRequest):
             self.has_waited |= waited > MUCH_WAITING * (last_done - first_done)
 
 
-def _time_validations(model: RestorationModel, val_set: Evaluator, folder: Path, seconds: float) -> tuple[float, float]:
+def _time_validations(model: RestorationModel, val_set: LoadedSet, folder: Path, seconds: float) -> tuple[float, float]:
     """Return the seconds of the first validation on a set, and of a later one, which may find its files in a cache."""
     seconds /= 1 + len(model.options.val.save_outputs)  # each output takes another pass
     deadline = _Deadline(seconds)
@@ -250,7 +253,7 @@ def _time_validations(model: RestorationModel, val_set: Evaluator, folder: Path,
     return first, _time_validation(model, val_set, folder, _Deadline(seconds, deadline.fewest_items))
 
 
-def _time_validation(model: RestorationModel, val_set: Evaluator, folder: Path, deadline: _Deadline) -> float:
+def _time_validation(model: RestorationModel, val_set: LoadedSet, folder: Path, deadline: _Deadline) -> float:
     """Return the seconds of a whole validation on a set, with the pictures that it saves; these go into ``folder``."""
 
     def writer_of(name: str) -> OnFrame:
@@ -266,8 +269,8 @@ def _time_validation(model: RestorationModel, val_set: Evaluator, folder: Path, 
     on_frame = None
     if model.options.val.save_img:
         on_frame = writer_of(val_set.name)
-    val_set.measure(model, on_frame, stop=deadline)
-    val_set.save_outputs(model, writer_of, stop=deadline)
+    network_of(model).measure(val_set, on_frame, deadline)
+    save_outputs(model, val_set, writer_of, stop=deadline)
     return time.perf_counter() - began + deadline.seconds_left
 
 

@@ -8,13 +8,13 @@ from torch import Tensor
 
 from vsr.config import Options
 from vsr.data.sample import collated
+from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.probing.samples import evaluation_samples, sample_readings, small
 from vsr.engine.probing.training import SIDE, Findings, build_model
-from vsr.engine.validating.loaded_set import LoadedSet
 from vsr.interfaces import spec_of
 from vsr.models.own_code import replaces
 from vsr.models.restoration import Batch, RestorationModel
-from vsr.models.restorer import Restorer
+from vsr.models.restorer import SetRules, measure, on_set
 from vsr.registry import METRICS
 from vsr.runs.code import named_entries, reached_code
 from vsr.runs.differences import unprobed_edits
@@ -75,14 +75,13 @@ def probe_measuring(options: Options, sets: Sequence[LoadedSet], device: str) ->
         if model.validates_itself:
             raise NotImplementedError(f"{options.model_type} runs its own validation")
         for part in sets:
-            with found.trying(f"datasets.{part.key}"):
+            with found.trying(f"datasets.{part.key}"), on_set(model, SetRules(key=part.key)):  # no rounding
                 _probe_set(model, part, found)
     return found
 
 
 def _probe_set(model: RestorationModel, part: LoadedSet, found: Findings) -> None:
     torch.manual_seed(0)
-    model.set_key = part.key
     sample = part.first_sample(model)
     model.check_sample(sample, f"datasets.{part.key}", train=False)
     length = FRAMES if "frames" in sample else None
@@ -92,7 +91,7 @@ def _probe_set(model: RestorationModel, part: LoadedSet, found: Findings) -> Non
     crops = [measured, *(small(each, SIDE, part.scale, length) for each in others)]
     found.readings[f"datasets.{part.key}"] = sample_readings(crops)
 
-    validate = type(model).validate if replaces(model, "validate") else Restorer.validate
+    validate = type(model).validate if replaces(model, "validate") else measure
     records = validate(model, [collated([measured])], restore=lambda batch: _with_error(batch, part.scale))
     for record in records:
         for name, value in record.metrics.items():

@@ -10,11 +10,11 @@ import torch
 from vsr.config import Options
 from vsr.config.dump import to_data
 from vsr.config.effects import chosen_values
+from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.planning.size_schedule import phases_of
 from vsr.engine.probing.measuring import for_measuring, probe_measuring
 from vsr.engine.probing.samples import record_of, stamp_of
 from vsr.engine.probing.training import for_probing, probe_training
-from vsr.engine.validating.loaded_set import LoadedSet
 from vsr.registry import DATASETS
 from vsr.runs.code import vsr_digest
 from vsr.runs.data_record import DataRecord

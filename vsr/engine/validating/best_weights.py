@@ -11,11 +11,13 @@ from torch import Tensor, nn
 
 from vsr.data.inventory import compare_inventories
 from vsr.engine import checkpoint
+from vsr.engine.evaluation.definitions import higher_is_better, origin_of
+from vsr.engine.evaluation.evaluate import evaluate
+from vsr.engine.evaluation.methods import network_of
+from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.machines.run_files import weights_of_rank_0
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.states import abandoned
-from vsr.engine.validating.definitions import higher_is_better
-from vsr.engine.validating.evaluate import Evaluator, evaluate
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist
 from vsr.reports.results import Best, format_bests
@@ -52,7 +54,7 @@ class BestWeights:
     measured again before they compete.
     """
 
-    def __init__(self, model: RestorationModel, sets: Sequence[Evaluator], folder: RunFolder) -> None:
+    def __init__(self, model: RestorationModel, sets: Sequence[LoadedSet], folder: RunFolder) -> None:
         self.model = model
         self.sets = sets
         self.folder = folder
@@ -61,7 +63,7 @@ class BestWeights:
         self._default_metric = self.first_metric
 
     @property
-    def selecting_set(self) -> Evaluator:
+    def selecting_set(self) -> LoadedSet:
         key = self.model.options.val.best.set
         return next(part for part in self.sets if key in (None, part.key))
 
@@ -92,7 +94,7 @@ class BestWeights:
                 state.uncounted.pop(part.name, None)
             state.files[part.name] = now
 
-    def comparable(self, state: ValidationState, part: Evaluator, results: Results) -> Results:
+    def comparable(self, state: ValidationState, part: LoadedSet, results: Results) -> Results:
         """Return the results with their origin, and without the values of frames that were infinite before.
 
         So all validations of a run are totals of the same frames: a black frame cannot select the best weights.
@@ -105,8 +107,8 @@ class BestWeights:
             origin = self._origin(state, part, weights_digest(self.model.inference_network.state_dict()))
         return replace(results, records=records, alone=alone, origin=origin)
 
-    def _origin(self, state: ValidationState, part: Evaluator, weights: str) -> Origin:
-        origin = part.origin(self.model, weights, state.revisions.get(part.name, 0))
+    def _origin(self, state: ValidationState, part: LoadedSet, weights: str) -> Origin:
+        origin = origin_of(part, self.model, weights, state.revisions.get(part.name, 0))
         uncounted = {metric: len(keys) for metric, keys in state.uncounted.get(part.name, {}).items()}
         return replace(origin, uncounted=uncounted)
 
@@ -131,8 +133,9 @@ class BestWeights:
         if dist.any_process(_shapes(weights) != _shapes(network.state_dict())):
             return None
         with _swapped(network, weights):
-            ((part, results),) = evaluate(self.model, [self.selecting_set], lambda _: None, with_alone=False)
-            return self.comparable(state, part, results)
+            results = evaluate(network_of(self.model), self.selecting_set, with_alone=False)
+            assert results is not None, "nothing stops it"
+            return self.comparable(state, self.selecting_set, results)
 
     # ---------------------------------------------------------------- before new results compete
 

@@ -9,6 +9,7 @@ from vsr.config import Options
 from vsr.config.dump import to_data
 from vsr.config.sections.datasets import validation_keys
 from vsr.data.inventory import inventories
+from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.guards.stopping import StopRequest
 from vsr.engine.machines.checks import check_data, check_model
 from vsr.engine.machines.run_files import weights_of_rank_0
@@ -16,7 +17,6 @@ from vsr.engine.planning.plan import as_planned, as_planned_on_rank_0
 from vsr.engine.probing.recording import RunRecorder
 from vsr.engine.run_folder import RunFolder, write_options
 from vsr.engine.validating.checks import check_validation
-from vsr.engine.validating.evaluate import Evaluator
 from vsr.engine.validating.validation import Validation
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist
@@ -65,7 +65,7 @@ def _last_step(options: Options, folder: RunFolder) -> int | None:
 
 def _validate(options: Options, folder: RunFolder, step: int, device: torch.device, recorder: RunRecorder) -> None:
     """Validate the weights of ``step`` and the best ones, unless their stored results still hold."""
-    sets = [Evaluator(key, options) for key in validation_keys(options.datasets)]
+    sets = [LoadedSet(key, options) for key in validation_keys(options.datasets)]
     datasets = {part.key: part.dataset for part in sets}
     check_data(datasets)
     folder.data = inventories(datasets)

@@ -11,6 +11,10 @@ import numpy as np
 
 from vsr.config import Options
 from vsr.config.sections.datasets import validation_keys
+from vsr.engine.evaluation.evaluate import evaluate, save_outputs
+from vsr.engine.evaluation.frame_pictures import frame_writer, pictures_of
+from vsr.engine.evaluation.methods import network_of
+from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.guards.below_input import warn_if_below_input
 from vsr.engine.guards.stopping import StopRequest
 from vsr.engine.machines.folders import collect_pictures
@@ -18,8 +22,6 @@ from vsr.engine.run_folder import RunFolder
 from vsr.engine.validating import verdict
 from vsr.engine.validating.best_weights import BestWeights, Remeasured, note_infinite_values
 from vsr.engine.validating.callback import Callback, Validated
-from vsr.engine.validating.evaluate import Evaluator, evaluate
-from vsr.engine.validating.frame_pictures import frame_writer
 from vsr.models.restoration import RestorationModel
 from vsr.models.restorer import OnFrame
 from vsr.processes import dist
@@ -49,7 +51,7 @@ class Validation:
         self,
         options: Options,
         model: RestorationModel,
-        sets: Sequence[Evaluator],
+        sets: Sequence[LoadedSet],
         folder: RunFolder,
         progress: TrainLog,
         stop: StopRequest,
@@ -67,7 +69,7 @@ class Validation:
         self._best = BestWeights(model, sets, folder)
         self._state = ValidationState()  # as it was last read or stored
         self._is_unwritten = False  # True: storing it has failed, so the file is outdated
-        self._last: tuple[Evaluator, Results] | None = None  # of the set that selects the best weights
+        self._last: tuple[LoadedSet, Results] | None = None  # of the set that selects the best weights
         self._first_frames: dict[str, tuple[str, np.ndarray]] = {}  # key and picture by set, for TensorBoard
         if options.val.metrics and options.datasets.keys() == {"train"}:
             log.warning("val.metrics: nothing is measured, as there is no validation set. Add datasets.val")
@@ -80,9 +82,12 @@ class Validation:
         """Validate on every set; log, show and save the results. If the run is asked to stop, discard them."""
         state = self._load_state()
         self._best.note_changed_files(state)
-        on_frame = functools.partial(self._on_frame, step=step)
         found = []
-        for part, measured in evaluate(self.model, self.sets, on_frame, stop=self.stop):
+        for part in self.sets:
+            on_frame = self._on_frame(part, step)
+            measured = evaluate(network_of(self.model), part, on_frame, stop=self.stop, among=self.sets)
+            if measured is None:
+                break
             note_infinite_values(state, measured)
             results = self._best.comparable(state, part, measured)
             found.append(results)
@@ -90,7 +95,7 @@ class Validation:
                 self._last = (part, results)
             log.info("step %d\n%s", step, results.table())
             self._show_first_frame(part, step)
-            part.save_outputs(self.model, functools.partial(self._writer, step=step), stop=self.stop)
+            save_outputs(self.model, part, functools.partial(self._writer, step=step), stop=self.stop)
             collect_pictures(self.folder.root, required=False)
             dist.wait_for_all()  # rank 0 needs minutes for the fingerprint of large sets
         # A budget chooses the decay for the last step, so the user can do nothing about an earlier one.
@@ -238,30 +243,32 @@ class Validation:
     def _cost(self) -> Cost:
         return cost_to_store(self.options.network_g.as_option(), self.model.network_g)
 
-    def _on_frame(self, part: Evaluator, *, step: int) -> OnFrame:
+    def _on_frame(self, part: LoadedSet, step: int) -> OnFrame | None:
         """Return the function to call with each restored frame: it keeps rank 0's first one, and saves all if asked."""
-        save = self._writer(part.name, step=step, part=part)
         self._first_frames.pop(part.name, None)
+        save = self._writer(part.name, step=step, part=part) if self.options.val.save_img else None
+        if not (save or self.progress.shows_pictures):
+            return None
 
         def on_frame(key: str, restored: np.ndarray) -> None:
             if self.progress.shows_pictures:
                 self._first_frames.setdefault(part.name, (key, restored))
-            if self.options.val.save_img:
+            if save:
                 save(key, restored)
 
         return on_frame
 
-    def _writer(self, name: str, *, step: int, part: Evaluator | None = None) -> OnFrame:
+    def _writer(self, name: str, *, step: int, part: LoadedSet | None = None) -> OnFrame:
         """Return a function that saves pictures in visualization/NAME/STEP; a failure does not stop the run."""
         write = frame_writer(self.folder.visualization / name / str(step), self.options.val.suffix, part)
         return lambda key, picture: self.progress.guarded("a picture of validation", write, key, picture, again=True)
 
-    def _show_first_frame(self, part: Evaluator, step: int) -> None:
+    def _show_first_frame(self, part: LoadedSet, step: int) -> None:
         """Show a frame in TensorBoard and trackers: input upsampled, restored, ground truth, side by side."""
         if part.name not in self._first_frames:
             return
         key, restored = self._first_frames.pop(part.name)
-        pictures = [picture for picture in part.pictures(self.model, key, restored) if picture is not None]
+        pictures = [picture for picture in pictures_of(part, self.model, key, restored) if picture is not None]
         tag = f"val/{part.name}/{key} (input, restored, ground truth)"
         self.progress.image(tag, np.concatenate(pictures, axis=1), step)
 

@@ -264,7 +264,6 @@ class TrainLog:
         return dist.is_main() and (self.options.use_tb_logger or bool(self._trackers))
 
     def close(self) -> None:
-        self.signs_of_life.close()
         self._bar.close()
         if self._writer is not None:
             self.guarded("TensorBoard", self._writer.close)

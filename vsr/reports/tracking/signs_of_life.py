@@ -1,8 +1,11 @@
-"""Show that a training is alive and how long it will take, also where no terminal has a progress bar."""
+"""Show that a training or a test is alive, and how long it will take, also where no terminal has a progress bar."""
 
+import contextlib
 import logging
+import sys
 import threading
 import time
+from collections.abc import Callable, Iterator
 
 from vsr.processes import logs
 from vsr.utils.progress import duration_text
@@ -16,7 +19,7 @@ WEEKS = 14 * 24 * 3600.0  # seconds
 
 
 class SignsOfLife:
-    """Logs the first step with the expected duration, and then a line at least once a minute. They wait for no device.
+    """Logs the first step with the expected duration, and then further steps. These lines wait for no device.
 
     Args:
         start: Steps done before; total: steps of the whole run.
@@ -32,12 +35,6 @@ class SignsOfLife:
         self._lines = 0
         self._line_at = self._step_at = time.monotonic()
         self._has_advised = False
-        self._closed = threading.Event()
-
-    def watch(self) -> None:
-        """From now on, also log a line during a step or a validation that takes longer than a minute."""
-        if not self._has_bar:
-            threading.Thread(target=self._break_silence, name="signs of life", daemon=True).start()
 
     def step(self, step: int, seconds: float, *, rate: float, steps_left: float, is_logged: bool) -> None:
         """Count a step that took ``seconds``; ``is_logged``: it has a line with its losses already."""
@@ -73,14 +70,27 @@ class SignsOfLife:
                 duration_text(seconds_left),
             )
 
-    def _break_silence(self) -> None:
-        spoke_at = time.monotonic()
-        while not self._closed.wait(LONGEST_SILENCE / 20):
-            now = time.monotonic()
-            if min(logs.seconds_of_silence(), now - spoke_at) >= LONGEST_SILENCE:
-                spoke_at = now
-                done = "it began" if self._step == self._start else f"it finished step {self._step} of {self._total}"
-                log.info("the run is still working; %s %s ago", done, duration_text(now - self._step_at))
+    def what_is_going_on(self) -> str:
+        """Return the line for ``breaking_silence``."""
+        done = "it began" if self._step == self._start else f"it finished step {self._step} of {self._total}"
+        return f"the run is still working; {done} {duration_text(time.monotonic() - self._step_at)} ago"
 
-    def close(self) -> None:
-        self._closed.set()
+
+@contextlib.contextmanager
+def breaking_silence(line: Callable[[], str]) -> Iterator[None]:
+    """Log a line whenever this block was silent for a minute, unless it runs on a terminal, which has bars."""
+    ended = threading.Event()
+
+    def watch() -> None:
+        spoke_at = time.monotonic()
+        while not ended.wait(LONGEST_SILENCE / 20):
+            if min(logs.seconds_of_silence(), time.monotonic() - spoke_at) >= LONGEST_SILENCE:
+                spoke_at = time.monotonic()
+                log.info("%s", line())
+
+    if sys.stderr is None or not sys.stderr.isatty():
+        threading.Thread(target=watch, name="signs of life", daemon=True).start()
+    try:
+        yield
+    finally:
+        ended.set()

@@ -9,8 +9,8 @@ import torch
 from torch import Tensor, nn
 from torch.utils.data import default_collate
 
-from vsr.engine.validating.frame_pictures import to_show
-from vsr.engine.validating.loaded_set import LoadedSet
+from vsr.engine.evaluation.frame_pictures import to_show
+from vsr.engine.evaluation.sets import LoadedSet
 from vsr.models.restoration import RestorationModel
 from vsr.models.weight_pictures import arrow_picture, drawn_indices, slot_pictures
 from vsr.network_spec import spec_of

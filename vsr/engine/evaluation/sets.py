@@ -1,7 +1,8 @@
-"""The data of a validation or test set, and how it is loaded. ``evaluate`` measures a model on it."""
+"""One validation or test set: its batches, the rules by which its frames are measured, and its files."""
 
 import itertools
 from collections.abc import Collection, Iterator, Sequence
+from contextlib import closing, contextmanager
 from functools import cached_property
 from typing import Any
 
@@ -17,14 +18,18 @@ from vsr.data.grey import GreyDataset
 from vsr.data.loading.loader import build_val_loader, share_of
 from vsr.data.loading.workers import WatchedLoader
 from vsr.data.sources import Sources, sources_of
-from vsr.engine.validating.picture_sizes import check_picture_sizes
+from vsr.engine.evaluation.picture_sizes import check_picture_sizes
+from vsr.engine.evaluation.progress import SetProgress
+from vsr.engine.guards.stopping import StopRequest
 from vsr.interfaces import with_defaults
 from vsr.media.tiff_marks import TiffMarks, marks_of_picture
+from vsr.metrics.rounding import Rounding, rounding_of
 from vsr.models.own_code import replaces
 from vsr.models.restoration import RestorationModel
-from vsr.models.rounding import Rounding, rounding_of
+from vsr.models.restorer import Batch, SetRules, on_set
 from vsr.processes import dist
 from vsr.reports.saved_frames import reading_of_results, source_for_result
+from vsr.utils.records import Record
 from vsr.utils.seeds import seeded
 
 
@@ -47,10 +52,48 @@ class LoadedSet:
         check_picture_sizes(self.dataset, key, scale=self.scale, colours=self.colours)
         self.facts = with_defaults(self.dataset, interfaces.EvaluationSet)
         self.results_reading = reading_of_results(options.color, options.arrays)
-        self.compare_bicubic = options.val.compare_bicubic
+        self.progress = SetProgress()
+        self.fixed_records: dict[str, list[Record]] = {}  # of the methods without weights, by name
+        self.has_noted_bands = False  # see ``baselines_of``
         self.methods_checked = False  # see ``warn_of_unapplied_methods``
         self._rounding: Rounding | None = None
         self.left_out = self._cropped_frames(options.val.crop_frames)
+
+    def rules(self, model: RestorationModel) -> SetRules:
+        """Return how the frames are measured."""
+        with on_set(model, SetRules(key=self.key)):  # a model class may arrange the samples of each set in another way
+            return SetRules(key=self.key, rounding=self.rounding(model), left_out=self.left_out)
+
+    @contextmanager
+    def batches(
+        self, model: RestorationModel, title: str, *, stop: StopRequest | None = None, lead: int = 0
+    ) -> Iterator[Iterator[Batch]]:
+        """Load this process's share, and the ``lead`` samples before it, in batches of one, under the set's rules.
+
+        Args:
+            title: Names this pass in the display of the progress.
+            stop: Ends the batches when this process is asked to stop.
+        """
+        with on_set(model, self.rules(model)), closing(self.loader(model, lead)) as loader:
+            batches = loader if stop is None else stop.until(loader)
+            yield self.progress.of(dist.while_others_answer(batches), title, self.count_frames(loader))
+
+    def lead(self, model: RestorationModel) -> int:
+        """Return how many frames before this process's share, from the same clip, the metrics need."""
+        share = share_of(len(self.dataset), dist.rank(), dist.world_size())
+        needed = max(map(_frames_before, model.metrics.values()), default=0)
+        if not needed or not share or share.start == 0 or not self.facts.consecutive:
+            return 0
+        keys = self.dataset.keys[max(0, share.start - needed) : share.start + 1]
+        *clips_before, first_clip = [key.rpartition("/")[0] for key in keys]
+        return clips_before.count(first_clip)
+
+    def check_memory(self, model: RestorationModel) -> None:
+        """Raise ValueError if ``batches`` would find too little shared memory for its workers."""
+        try:
+            self.loader(model, self.lead(model))
+        except ValueError as error:
+            raise ValueError(f"datasets.{self.key}: {error}") from error
 
     def first_sample(self, model: RestorationModel) -> Any:
         """Return the first sample as the model gets it; for a clip that is read frame by frame, one frame."""
@@ -64,6 +107,12 @@ class LoadedSet:
             with seeded(0):  # a user's data set may draw from the global random numbers
                 self._rounding = self._find_rounding(model)
         return self._rounding
+
+    def share_rounding(self, model: RestorationModel) -> None:
+        """After a pass, tell all processes which depths of GT the others have met: a set may mix them."""
+        rounding = self.rounding(model)
+        rounding.some_rounded = dist.any_process(rounding.some_rounded)
+        rounding.some_unrounded = dist.any_process(rounding.some_unrounded)
 
     def _find_rounding(self, model: RestorationModel) -> Rounding:
         if model.validates_itself:
@@ -218,6 +267,13 @@ class LoadedSet:
         if self.facts.baseline_frame is not None:
             return "copy"
         return "bicubic" if self.scale > 1 else "input"
+
+
+def _frames_before(metric: interfaces.Metric) -> int:
+    """Return how many frames a metric needs before the first one that it measures; for two, see ``ClipValues``."""
+    if metric.start_clip:
+        return 2
+    return 1 if metric.follows else 0
 
 
 class ClipFrames(Dataset[Any]):

@@ -11,7 +11,7 @@ from vsr.config.dump import to_data
 from vsr.config.fields import key_of, trait_of
 from vsr.config.sections.val import ValOptions
 from vsr.config.traits import top_level
-from vsr.engine.validating.loaded_set import LoadedSet
+from vsr.engine.evaluation.sets import LoadedSet
 from vsr.interfaces import Metric, spec_of
 from vsr.models.own_code import replaces
 from vsr.models.restoration import RestorationModel

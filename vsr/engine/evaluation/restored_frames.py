@@ -13,8 +13,8 @@ from vsr.data.files.folders import is_litter, kind_of
 from vsr.data.files.picture_files import PicturesAndArrays, frame_names
 from vsr.data.grey import luma, studio_luma
 from vsr.data.sample import to_float
-from vsr.engine.validating.evaluate import Evaluator
-from vsr.engine.validating.time_shift import ShiftWatch
+from vsr.engine.evaluation.sets import LoadedSet
+from vsr.engine.evaluation.time_shift import ShiftWatch
 from vsr.media.array_files import ARRAY_SUFFIXES
 from vsr.media.arrays import ArrayRules, Axes, array_header
 from vsr.media.images import Frame, natural_key, quick_header
@@ -64,7 +64,7 @@ class RestoredFrames:
         ValueError, FileNotFoundError: A frame is missing, or the names are ambiguous.
     """
 
-    def __init__(self, root: Path, test_set: Evaluator, *, stereo: bool) -> None:
+    def __init__(self, root: Path, test_set: LoadedSet, *, stereo: bool) -> None:
         self.scale = test_set.scale
         self.views = VIEWS if stereo else ("",)
         self.to_grey = studio_luma if test_set.section.dataset.args.get("color") == "y" else luma
@@ -151,7 +151,7 @@ class RestoredFrames:
             self._video.close()
 
 
-def find_restored(root: Path, test_sets: Sequence[Evaluator], *, stereo: bool) -> dict[str, RestoredFrames]:
+def find_restored(root: Path, test_sets: Sequence[LoadedSet], *, stereo: bool) -> dict[str, RestoredFrames]:
     """Return the frames of each set that ``root`` has, by the key of its section.
 
     Raises:
@@ -187,7 +187,7 @@ def _names_by_clip(dataset: Any) -> dict[str, list[str]]:
     return names
 
 
-def _named(folder: Path, name: str, test_set: Evaluator) -> Path | None:
+def _named(folder: Path, name: str, test_set: LoadedSet) -> Path | None:
     """Return the subfolder, the video or the array with this name."""
     path = folder / name
     if path.is_dir():
@@ -214,7 +214,7 @@ def _is_clip_array(file: Path, axes: Axes) -> bool:
         return False
 
 
-def _source_of(root: Path, clip: str, test_set: Evaluator, *, is_only_clip: bool) -> Path:
+def _source_of(root: Path, clip: str, test_set: LoadedSet, *, is_only_clip: bool) -> Path:
     source = _named(root, clip, test_set) if clip else root
     if source is None and is_only_clip:
         return root

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 
 from vsr.interfaces import Array, ClipMeasure, Metric
-from vsr.models.samples import plain
+from vsr.metrics.rounding import plain
 from vsr.processes import dist
 
 

@@ -1,14 +1,17 @@
-"""Decide whether the frames of a set are rounded to 8 bits before they are measured."""
+"""Decide whether the frames of a set are rounded to 8 bits before they are measured, and round them."""
 
 import logging
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Literal
 
+import numpy as np
 import torch
 from torch import Tensor
 
 from vsr.interfaces import Metric
+from vsr.media.images import to_uint8
+from vsr.utils.levels import to_levels
 
 log = logging.getLogger(__name__)
 
@@ -84,3 +87,37 @@ def is_on_grid(gt: Tensor) -> bool:
 
 def _levels(gt: Tensor) -> Tensor:
     return gt.float().clamp(0, 1).mul_(255).round_()
+
+
+def as_measured(
+    frame: Tensor, target: np.ndarray | None, *, bands: bool = False
+) -> tuple[np.ndarray, np.ndarray | None]:
+    """Convert a restored frame (c, h, w) in [0, 1], and its GT (h, w, c) from ``Rounding.target``, for metrics.
+
+    That is (h, w, c): uint8, or unrounded float64 in [0, 255] if the ground truth is finer than 8 bits.
+    """
+    if target is None or target.dtype == np.uint8:
+        is_grey_pair = len(frame) == 2
+        return to_levels(frame, 8) if bands or is_grey_pair else to_uint8(frame), target
+    restored = 255 * frame.detach().cpu().double().clamp(0, 1)
+    truth = 255 * target if target.dtype.kind == "f" else target / 257
+    return restored.permute(1, 2, 0).contiguous().numpy(), truth
+
+
+def to_floats(frame: Tensor) -> np.ndarray:
+    """Return a restored frame (c, h, w) as float32 (h, w, c), clamped to [0, 1]; NaN becomes 0, as in pictures."""
+    return frame.detach().float().clamp(0, 1).nan_to_num_(0).permute(1, 2, 0).contiguous().cpu().numpy()
+
+
+def plain(
+    restored: np.ndarray, target: np.ndarray | None, *, bands: bool = False
+) -> tuple[np.ndarray, np.ndarray | None]:
+    """Convert pictures of ``as_measured`` to uint8, which every metric accepts; grey becomes RGB, but bands stay."""
+    return _plain(restored, bands), None if target is None else _plain(target, bands)
+
+
+def _plain(picture: np.ndarray, bands: bool) -> np.ndarray:
+    if picture.dtype != np.uint8:
+        picture = np.rint(np.nan_to_num(picture)).astype(np.uint8)
+    is_grey = not bands and picture.shape[2] in (1, 2)  # an image, or the views of a stereo pair
+    return picture.repeat(3, axis=2) if is_grey else picture

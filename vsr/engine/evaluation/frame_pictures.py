@@ -1,6 +1,7 @@
 """Pictures of validations and tests: restored frames, further outputs, and a frame beside its input and its GT."""
 
 from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -11,18 +12,22 @@ from torch.utils.data import default_collate
 
 from vsr.config import Options
 from vsr.data.sample import prefixed
-from vsr.engine.validating.loaded_set import LoadedSet
+from vsr.engine.evaluation.sets import LoadedSet
 from vsr.inference import AHEAD, BEHIND
 from vsr.media.images import write_image
 from vsr.models.restoration import Batch, RestorationModel
-from vsr.models.restorer import OnFrame
+from vsr.models.restorer import OnFrame, on_set
 from vsr.models.samples import frame_keys
 from vsr.reports.file_names import frame_file
-from vsr.reports.saved_frames import save_frame
+from vsr.reports.pages.report import pick_examples
+from vsr.reports.saved_frames import read_saved, save_frame, saved_file
+from vsr.reports.summary import Example, Results
+from vsr.utils.background import handing_over
 from vsr.utils.levels import three_bands, to_levels
 from vsr.utils.resize import imresize
 
 PAIR_CHANNELS = (2, 6)  # of a picture with two grey or two RGB views
+WAITING_PICTURES = 4  # for the thread that writes them
 
 
 def frame_writer(root: Path, suffix: str | None, part: LoadedSet | None = None) -> OnFrame:
@@ -32,6 +37,8 @@ def frame_writer(root: Path, suffix: str | None, part: LoadedSet | None = None) 
         part: The set whose restored frames they are: they get the format of its files. None: pictures of 8 bits.
     """
     of_bands = part is not None and part.options.color == "bands"
+    if part is not None:
+        part.source("")  # it lists the files once, and a user's data set must not do that in the thread that writes
 
     def write(key: str, image: np.ndarray) -> None:
         views = {key: image}
@@ -47,6 +54,18 @@ def frame_writer(root: Path, suffix: str | None, part: LoadedSet | None = None) 
                 save_frame(path, view, part.source(key), part.results_reading, part.marks(key, *view.shape[:2]))
 
     return write
+
+
+@contextmanager
+def beside(write: OnFrame) -> Iterator[OnFrame]:
+    """Give the block a function that lets a thread call ``write``. The block ends when all frames are written."""
+
+    def write_all(frames: Iterator[tuple[str, np.ndarray]]) -> None:
+        for key, frame in frames:
+            write(key, frame)
+
+    with handing_over(write_all, WAITING_PICTURES, "pictures") as hand_over:
+        yield lambda key, frame: hand_over((key, frame.copy()))  # a user's metric may change the original
 
 
 def output_pictures(model: RestorationModel, batches: Iterable[Batch], name: str) -> Iterator[tuple[str, np.ndarray]]:
@@ -102,6 +121,32 @@ def _colour_channels(lq: Tensor, views: int, colours: int) -> Tensor:
     return of_views[..., :colours, :, :].flatten(-4, -3)
 
 
+def examples_of(part: LoadedSet, model: RestorationModel, results: Results, pictures: Path) -> list[Example]:
+    """Return the pictures of a set's best, median and worst frame by the first metric.
+
+    Saved frames are read back; frames that were not saved, which is rare, are restored again.
+    """
+    values = {record.key: record.metrics for record in results.records}
+    first = next(iter(results.definitions), None)
+    if not first:
+        return []
+    examples = []
+    for label, key in pick_examples(results.records, first, results.higher_is_better[first]):
+        restored = _read_saved(pictures, part, key)
+        before, after, target = pictures_of(part, model, key, restored)
+        examples.append(Example(label=label, key=key, metrics=values[key], before=before, after=after, target=target))
+    return examples
+
+
+def _read_saved(pictures: Path, part: LoadedSet, key: str) -> np.ndarray | None:
+    """Return a saved frame, or both views of a saved pair as six channels; None if it was not saved."""
+    for names in ([key], [f"{key}_L", f"{key}_R"]):
+        files = [file for name in names if (file := saved_file(pictures, part.options.val.suffix, name))]
+        if len(files) == len(names):
+            return np.concatenate([read_saved(file, part.results_reading) for file in files], axis=2)
+    return None
+
+
 @torch.inference_mode()
 def pictures_of(
     part: LoadedSet, model: RestorationModel, key: str, restored: np.ndarray | None = None
@@ -117,7 +162,13 @@ def pictures_of(
     Returns:
         Three pictures from ``to_show``; the last is None without ground truth.
     """
-    model.set_key = part.key
+    with on_set(model, part.rules(model)):
+        return _pictures_of(part, model, key, restored)
+
+
+def _pictures_of(
+    part: LoadedSet, model: RestorationModel, key: str, restored: np.ndarray | None
+) -> tuple[np.ndarray, np.ndarray, np.ndarray | None]:
     samples = _samples_of(part, model, key, with_neighbours=restored is None)
     batches = (default_collate([sample]) for sample in samples)
     if restored is None:

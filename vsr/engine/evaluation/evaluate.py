@@ -1,0 +1,81 @@
+"""Join sets and methods: ``evaluate`` serves validations and tests, and returns ``Results`` to write."""
+
+import time
+from collections.abc import Callable, Sequence
+
+from vsr.engine.evaluation.definitions import definitions, higher_is_better
+from vsr.engine.evaluation.frame_pictures import beside, output_pictures
+from vsr.engine.evaluation.memory_pictures import memory_pictures
+from vsr.engine.evaluation.methods import INPUT, Method, alone_of, baselines_of
+from vsr.engine.evaluation.sets import LoadedSet
+from vsr.engine.guards.stopping import StopRequest
+from vsr.models.alone import describe_alone
+from vsr.models.restoration import RestorationModel
+from vsr.models.restorer import OnFrame
+from vsr.processes import dist
+from vsr.reports.summary import Results
+
+
+def evaluate(
+    method: Method,
+    part: LoadedSet,
+    on_frame: OnFrame | None = None,
+    *,
+    stop: StopRequest | None = None,
+    among: Sequence[LoadedSet] = (),
+    with_alone: bool = True,
+) -> Results | None:
+    """Measure a method and its baselines on a set. Every process calls it, and gets the same results.
+
+    Args:
+        method: Usually the network, from ``network_of``.
+        on_frame: Saves each frame that ``method`` restores.
+        stop: Ends this early if a process is asked to stop; the result is None then.
+        among: All sets that are measured together. The definitions of the metrics say in what these differ.
+        with_alone: Whether to follow val.compare_alone.
+    """
+    model = method.model
+    began = time.perf_counter()
+    part.progress.begin()
+    records = method.measure(part, on_frame, stop)
+    seconds_of_all_processes = (time.perf_counter() - began) * dist.world_size()
+    baselines = {name: baseline.measure(part, stop=stop) for name, baseline in baselines_of(model, part).items()}
+    alone = alone_of(model).measure(part, stop=stop) if with_alone and model.options.val.compare_alone else None
+    if stop is not None and stop.asked():
+        return None
+    return Results(
+        name=part.name,
+        records=records,
+        baseline=baselines.pop(INPUT, None),
+        beside=part.beside,
+        others=baselines,
+        alone=alone,
+        alone_means=describe_alone(model) if alone is not None else "",
+        reference=part.reference(model),
+        definitions=definitions(model, among or [part]),
+        higher_is_better={name: higher_is_better(model.options, model, name) for name in model.metrics},
+        seconds=seconds_of_all_processes / max(len(records), 1),
+    )
+
+
+def save_outputs(
+    model: RestorationModel, part: LoadedSet, writer_of: Callable[[str], OnFrame], *, stop: StopRequest | None = None
+) -> None:
+    """Save the pictures of val.save_outputs and val.draw_memory; every process calls it.
+
+    Each output takes another pass over the set, with the tiles, chunks and self-ensemble of the restored frames.
+
+    Args:
+        writer_of: Returns the function that saves the pictures of an output, given the name of their folder.
+        stop: A process that is asked to stop skips the rest.
+    """
+    for name in model.options.val.save_outputs:
+        saving = beside(writer_of(f"{part.name}_{name}"))
+        with part.batches(model, f"{part.name}, {name}", stop=stop) as batches, saving as write:
+            for key, picture in output_pictures(model, batches, name):
+                write(key, picture)
+        dist.wait_for_all()
+    if model.options.val.draw_memory and dist.is_main():
+        write = writer_of(f"{part.name}_memory")
+        for key, picture in memory_pictures(part, model):
+            write(key, picture)

@@ -1,0 +1,179 @@
+"""The methods that restore a set: the network, and what it is compared with. A new baseline needs only this file."""
+
+import logging
+from collections.abc import Callable
+from contextlib import nullcontext
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+
+from torch import Tensor
+
+from vsr.engine.evaluation import trials
+from vsr.engine.evaluation.definitions import warn_of_unapplied_methods
+from vsr.engine.evaluation.frame_pictures import beside, enlarged_input, examples_of
+from vsr.engine.evaluation.sets import LoadedSet
+from vsr.engine.guards.stopping import StopRequest
+from vsr.models.alone import restore_alone
+from vsr.models.batching import takes_batches
+from vsr.models.restoration import RestorationModel
+from vsr.models.restorer import OnFrame, Restore, SetRules, on_set
+from vsr.processes import dist
+from vsr.reports.summary import Example, Results
+from vsr.runs.origin import listed
+from vsr.utils.records import Record
+
+log = logging.getLogger(__name__)
+
+NETWORK, INPUT, ALONE = "network", "input", "alone"  # names of methods
+
+
+@dataclass(frozen=True)
+class Method:
+    """A way to restore the samples of a set.
+
+    Args:
+        restore: Maps a prepared batch to its frames; None: the model's network.
+        is_fixed: Its results do not depend on the weights, so a run measures it only once.
+    """
+
+    name: str
+    model: RestorationModel
+    restore: Restore | None = None
+    is_fixed: bool = False
+
+    def measure(
+        self, part: LoadedSet, on_frame: OnFrame | None = None, stop: StopRequest | None = None
+    ) -> list[Record]:
+        """Restore and measure the whole set, split over the processes; every process returns all records.
+
+        Args:
+            on_frame: Saves a restored frame; it runs in a thread.
+            stop: A process that is asked to stop skips the rest of its share.
+        """
+        if self.is_fixed and self.name in part.fixed_records:
+            return part.fixed_records[self.name]
+        model = self.model
+        lead = part.lead(model)
+        title = part.name if self.name == NETWORK else f"{part.name}, {self.name}"
+        saving = beside(on_frame) if on_frame else nullcontext()
+        with part.batches(model, title, stop=stop, lead=lead) as batches, saving as hand_over:
+            records = model.validate(
+                batches, restore=self.restore, on_frame=hand_over, lead=lead, after_gaps=part.after_gaps()
+            )
+        dist.wait_for_all()  # for their last pictures
+        part.share_rounding(model)
+        if self.is_fixed and (stop is None or not stop.asked()):
+            part.fixed_records[self.name] = records
+        return records
+
+
+class Network(Method):
+    """The network of a model class, in vsr's validation."""
+
+    def measure(
+        self, part: LoadedSet, on_frame: OnFrame | None = None, stop: StopRequest | None = None
+    ) -> list[Record]:
+        self.model.share_statistics()
+        records = super().measure(part, on_frame, stop)
+        warn_of_unapplied_methods(self.model, part)
+        return records
+
+    def check(self, part: LoadedSet) -> None:
+        """Raise ValueError if the options of val have no meaning on a set, or its workers would lack memory."""
+        trials.check_alone_on(part, self.model)
+        part.check_memory(self.model)
+
+    def check_samples(self, part: LoadedSet) -> None:
+        """Raise an error, with its name, for a sample that cannot be read or does not fit."""
+        trials.check_samples(part, self.model)
+
+    def try_out(self, part: LoadedSet) -> None:
+        """Restore and measure the first samples, so that errors show before the first step."""
+        trials.try_first_samples(part, self.model)
+
+    @property
+    def bicubic(self) -> Callable[..., Tensor] | None:
+        """``enlarged_input`` for the samples of this model; None: vsr cannot compare the model with its input."""
+        return partial(enlarged_input, of_pairs=self.model.of_pairs)
+
+    def check_replaceable(self) -> None:
+        """Raise ValueError unless the frames of another program can be measured in place of the network's."""
+
+    def examples(self, part: LoadedSet, results: Results, pictures: Path) -> list[Example]:
+        """Return pictures of a set for a report; ``pictures`` is the folder of its saved frames."""
+        return examples_of(part, self.model, results, pictures)
+
+
+class OwnValidation(Network):
+    """The network of a model class that loads and measures whole sets itself, so that vsr sees no frame."""
+
+    def measure(
+        self, part: LoadedSet, on_frame: OnFrame | None = None, stop: StopRequest | None = None
+    ) -> list[Record]:
+        self.model.share_statistics()
+        with on_set(self.model, SetRules(key=part.key)):
+            return self.model.validate_set(part.dataset, part.key, stop=lambda: stop is not None and stop.asked())
+
+    def check(self, part: LoadedSet) -> None:
+        val = self.model.options.val
+        for key, unset in (("crop_frames", "0"), ("compare_alone", "false"), ("save_outputs", "none")):
+            if value := getattr(val, key):
+                raise ValueError(f"val.{key}: expected {unset} for {self._described}, got {listed(value)}. Remove it.")
+
+    def check_samples(self, part: LoadedSet) -> None:
+        """Leave the samples to the class."""
+
+    def try_out(self, part: LoadedSet) -> None:
+        with on_set(self.model, SetRules(key=part.key)):
+            trials.try_memory_pictures(part, self.model)
+            self.model.validate_set(part.dataset, part.key, stop=lambda: False, trial=True)
+
+    @property
+    def bicubic(self) -> None:
+        return None
+
+    def check_replaceable(self) -> None:
+        raise ValueError(
+            f"--restored: expected a model class of vsr, got {self._described}. Use an option file with ImageModel, "
+            "VideoModel or StereoModel."
+        )
+
+    def examples(self, part: LoadedSet, results: Results, pictures: Path) -> list[Example]:
+        return []
+
+    @property
+    def _described(self) -> str:
+        return f"{self.model.options.model_type}, which runs its own validation"
+
+
+def network_of(model: RestorationModel) -> Network:
+    """Return the method of a model's network."""
+    return OwnValidation(NETWORK, model) if model.validates_itself else Network(NETWORK, model)
+
+
+def baselines_of(model: RestorationModel, part: LoadedSet) -> dict[str, Method]:
+    """Return the methods without a network that a model is compared with; ``INPUT`` has a column of the table."""
+    baselines = {}
+    if (model.options.val.compare_bicubic or model.compares_input) and (enlarged := input_of(model, part)):
+        if INPUT in part.fixed_records or part.compares_input(model):
+            baselines[INPUT] = enlarged
+        elif not part.has_noted_bands:
+            part.has_noted_bands = True
+            log.info("%s: val.compare_bicubic is ignored, as there is no GT with the bands of LQ", part.name)
+    for name, restore in model.baselines().items():
+        baselines[name] = Method(name, model, restore, is_fixed=True)
+    return baselines
+
+
+def input_of(model: RestorationModel, part: LoadedSet) -> Method | None:
+    """Return the method that only enlarges the input, by antialiased bicubic; None: it cannot be measured."""
+    bicubic = network_of(model).bicubic
+    if bicubic is None:
+        return None
+    return Method(INPUT, model, takes_batches(partial(bicubic, part, scale=part.scale)), is_fixed=True)
+
+
+def alone_of(model: RestorationModel) -> Method:
+    """Return the network without neighbours, or without the other view."""
+    return Method(ALONE, model, partial(restore_alone, model))

@@ -1,0 +1,249 @@
+"""Write the results of a test: the values of each set as soon as it is measured, and at the end the report."""
+
+import datetime
+import logging
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+import torch
+
+from vsr import __version__
+from vsr.config import Options
+from vsr.config.published_match import match_recipe
+from vsr.data.pairing.report import keeps_first_pixel
+from vsr.engine.evaluation.definitions import origin_of
+from vsr.engine.evaluation.frame_pictures import frame_writer
+from vsr.engine.evaluation.methods import input_of, network_of
+from vsr.engine.evaluation.restored_frames import RestoredFrames
+from vsr.engine.evaluation.sets import LoadedSet
+from vsr.engine.machines.folders import collect_pictures, pictures_folder
+from vsr.models.restoration import RestorationModel
+from vsr.models.restorer import OnFrame
+from vsr.processes import dist
+from vsr.reports.checks import remark_on_edits
+from vsr.reports.costs import Cost, cost_to_store
+from vsr.reports.measured import write_about
+from vsr.reports.pages.report import common_baseline, write_report
+from vsr.reports.published import (
+    format_published,
+    notes_on_bicubic,
+    notes_on_conditions,
+    published_fact,
+    with_bicubic,
+    with_data,
+    with_shifted_lq,
+)
+from vsr.reports.results import decimals_of, format_sets, totals, write_csv, write_sets_csv
+from vsr.reports.summary import Results
+from vsr.reports.trainings import budget_note
+from vsr.runs.checkpoints import step_of
+from vsr.runs.folder import root_of
+from vsr.runs.names import BEST_WEIGHTS, PICTURES, REPORT, TOTALS, values_name
+from vsr.runs.origin import weights_digest
+from vsr.runs.probe import CodeEdits
+from vsr.utils.devices import device_name
+
+log = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Subject:
+    """What a test measures: a checkpoint, or the frames of another program.
+
+    Args:
+        digest: The digest of the weights, or of the place of the frames.
+        step: The step of the weights; None: unknown.
+        budget: How their training was shortened or stretched.
+        frames: The other program's, by the key of each set.
+        restored_by: The place of the other program's frames, and whether they are shifted in time; for captions.
+        edits: What was edited since the training, if the weights are a run's.
+    """
+
+    digest: str
+    weights: Path | None = None
+    step: int | None = None
+    cost: Cost | None = None
+    budget: str = ""
+    frames: Mapping[str, RestoredFrames] = field(default_factory=dict)
+    restored_by: str = ""
+    edits: CodeEdits = field(default_factory=CodeEdits)
+
+
+def subject_of(model: RestorationModel, weights: Path) -> Subject:
+    """Return the subject of a test of a checkpoint, which the model has loaded."""
+    step = step_of(weights)
+    return Subject(
+        digest=weights_digest(model.inference_network.state_dict()),
+        weights=weights,
+        step=step,
+        cost=cost_to_store(model.options.network_g.as_option(), model.network_g),
+        budget="" if step is None else budget_note(root_of(weights)),
+    )
+
+
+class Report:
+    """The files in the folder of a test. Every process calls the methods; rank 0 writes."""
+
+    def __init__(self, model: RestorationModel, subject: Subject, root: Path) -> None:
+        self._model = model
+        self._subject = subject
+        self._root = root
+        self._sets: list[LoadedSet] = []
+        self._results: list[Results] = []  # on rank 0, with their pictures and origins
+        self._published: list[str] = []
+
+    def frame_writer(self, part: LoadedSet) -> OnFrame | None:
+        """Return the function that saves the restored frames of a set; None: they are not saved."""
+        options = self._model.options
+        return frame_writer(pictures_of(part, self._root), options.val.suffix, part) if saves(options) else None
+
+    def output_writer(self, name: str) -> OnFrame:
+        """Return the function that saves further pictures into the folder of this name."""
+        return frame_writer(pictures_folder(self._root) / name, self._model.options.val.suffix)
+
+    def show(self, part: LoadedSet, results: Results) -> None:
+        """Log the table of a set, and what the user should know to read it."""
+        log.info("\n%s", results.table())
+        subject = self._subject
+        if subject.weights:
+            self._published.append(_compare_with_published(self._model, part, results))
+        elif shift := subject.frames[part.key].shift_watch.warn(results.name):
+            self._subject = replace(subject, restored_by=f"{subject.restored_by} (shifted in time: {shift})")
+
+    def add(self, part: LoadedSet, results: Results) -> None:
+        """Write the values of a set's frames, once its pictures are saved."""
+        collect_pictures(self._root)
+        self._model.compare(results.name, results.totals, results.baselines)
+        self._sets.append(part)
+        if not dist.is_main():
+            return
+        subject = self._subject
+        log.debug("data of %s: %s", results.name, part.fingerprint)
+        write_table(self._root / values_name(results.name), results, part.fingerprint)
+        examples = network_of(self._model).examples(part, results, pictures_of(part, self._root))
+        origin = origin_of(part, self._model, subject.digest)
+        if subject.frames:
+            origin = replace(origin, method="", auto_tile=None)
+        self._results.append(replace(results, examples=examples, origin=origin))
+        write_about(
+            self._root, self._results, device=device_name(self._model.device), step=subject.step, cost=subject.cost,
+            checkpoint=subject.weights.name if subject.weights else "",
+            restored_by=subject.restored_by, budget=subject.budget,
+        )  # fmt: skip
+
+    def finish(self) -> None:
+        """Write the totals of all sets, and the page."""
+        if dist.is_main():
+            self._write_page()
+        dist.wait_for_all()  # rank 0 needs minutes for the fingerprint of large sets
+
+    def _write_page(self) -> None:
+        model = self._model
+        root = self._root
+        write_totals(root / TOTALS, self._results)
+        shown = _facts(model, self._subject, self._results, {part.name: part.fingerprint for part in self._sets})
+        if any(self._published):
+            shown["Published"] = ". ".join(filter(None, self._published))
+        write_report(root / REPORT, title=model.options.name, facts=shown, sets=self._results)
+        if self._subject.weights:
+            write_more(model, self._sets, root)
+        if saves(model.options):
+            log.info("pictures: %s", root / PICTURES)
+        log.info("report: %s", root / REPORT)
+
+
+def _compare_with_published(model: RestorationModel, part: LoadedSet, results: Results) -> str:
+    """Log the published results of the recipe that this test repeats, and return them. Every process calls it."""
+    options = model.options
+    match = match_recipe(options, part.key)
+    if match is None or not results.totals:
+        return ""
+    match = with_data(match, results)
+    notes = notes_on_conditions(match, options.val, auto_tile=model.tiling.tile != options.val.tile)
+    if match.bicubic and (bicubic := input_of(model, part)):
+        of_bicubic = totals(bicubic.measure(part), results.definitions)
+        notes += notes_on_bicubic(match.bicubic, of_bicubic)
+        match = with_bicubic(match, of_bicubic)
+    if match.results and dist.is_main() and keeps_first_pixel(part.dataset):
+        match = with_shifted_lq(match)
+    log.info("\n%s", format_published(results.name, match, results.totals, notes))
+    return published_fact(results.name, match, results.totals, notes)
+
+
+def write_table(path: Path, results: Results, data: str | None) -> None:
+    """Write the values of every frame of a set; ``data`` is the fingerprint of its files."""
+    write_csv(
+        path, results.records, results.baseline, beside=results.beside, fingerprint=data, reference=results.reference
+    )
+
+
+def write_totals(path: Path, sets: Sequence[Results]) -> None:
+    """Log and write one table of the totals of several sets; nothing for a single set."""
+    rows = [results.row for results in sets]
+    if len(sets) > 1 and any(row.restored for row in rows):
+        beside = common_baseline(sets)
+        log.info("\n%s", format_sets(rows, sets[0].definitions, beside))
+        write_sets_csv(path, rows, beside)
+
+
+def write_more(model: RestorationModel, test_sets: Sequence[LoadedSet], root: Path) -> None:
+    """Let the model class write additional results; a failure is logged and does not stop the test."""
+    try:
+        for part in test_sets:
+            model.write_results(root, part.name, part.dataset)
+    except Exception as error:  # disk errors, and errors in the user's own classes
+        name = type(model).__name__
+        log.warning("%s: could not write results of %s: %s; the test continues", root, name, error)
+
+
+def saves(options: Options) -> bool:
+    """Return whether to save restored frames: yes, unless val.save_img is false."""
+    return options.val.save_img is not False
+
+
+def pictures_of(part: LoadedSet, root: Path) -> Path:
+    """Return the folder of a set's restored frames."""
+    return pictures_folder(root) / part.name
+
+
+def facts(
+    model: RestorationModel, weights: str, sets: Sequence[Results], data: Mapping[str, str | None]
+) -> dict[str, str]:
+    """Return the facts at the top of the report on a checkpoint."""
+    return _facts(model, subject_of(model, Path(weights)), sets, data)
+
+
+def _alone_fact(results: Results) -> str:
+    values = ", ".join(f"{name} {value:.{decimals_of([value])}f}" for name, value in results.totals_alone.items())
+    return f"{results.name}: {values} with {results.alone_means}"
+
+
+def _facts(
+    model: RestorationModel, subject: Subject, sets: Sequence[Results], fingerprints: Mapping[str, str | None]
+) -> dict[str, str]:
+    """Return the facts at the top of the report; those that do not apply are left out."""
+    found = {"Frames of another program": subject.restored_by}
+    if subject.weights is not None and subject.cost is not None:
+        chosen = ", chosen by validation while training" if subject.weights.name == BEST_WEIGHTS else ""
+        seconds = [f"{results.name}: {results.seconds:.3f} s per frame (restored, measured, saved)" for results in sets]
+        processes = "1 process" if dist.world_size() == 1 else f"{dist.world_size()} processes"
+        found = {
+            "Network": model.options.network_g.type,
+            "Parameters": f"{subject.cost.parameters:,}",
+            "Checkpoint": f"{subject.weights}{chosen}",
+            "Training": subject.budget,
+            "Code": remark_on_edits(subject.edits),
+            "Digest of the weights": subject.digest,
+            "Inference": sets[0].origin.inference if sets[0].origin else "",
+            "Alone": "; ".join(_alone_fact(results) for results in sets if results.alone is not None),
+            "Device": f"{device_name(model.device)}, {processes}",
+            "Time": ", ".join(seconds),
+        }
+    found |= {
+        "Scale": f"x{model.options.scale}",
+        "Data": ", ".join(f"{name}: {fingerprint}" for name, fingerprint in fingerprints.items() if fingerprint),
+        "Versions": f"vsr {__version__}, torch {torch.__version__}",
+        "Date": datetime.datetime.now().strftime("%Y-%m-%d %H:%M"),
+    }
+    return {name: text for name, text in found.items() if text}

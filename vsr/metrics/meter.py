@@ -1,0 +1,246 @@
+"""``Meter``: turn restored frames into records. It knows no network, no model class and no option file."""
+
+import copy
+import dataclasses
+import logging
+import math
+from collections import deque
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from concurrent.futures import Future, ThreadPoolExecutor
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
+
+import numpy as np
+import torch
+from torch import Tensor
+
+from vsr.interfaces import Metric
+from vsr.metrics.clip_values import ClipValues
+from vsr.metrics.rounding import Rounding, as_measured, plain, to_floats
+from vsr.processes import dist
+from vsr.utils.levels import to_levels
+from vsr.utils.parallel_map import processors
+from vsr.utils.records import Record
+
+log = logging.getLogger(__name__)
+
+OnFrame = Callable[[str, np.ndarray], None]  # (key, restored frame (h, w, c): uint8, uint16 or float32, as the data)
+Pictures = tuple[np.ndarray, np.ndarray | None]  # restored frame and ground truth, see ``as_measured``
+ValueOf = Callable[[Metric, np.ndarray, np.ndarray | None, Mapping[str, Any]], float]  # the last: ``Frame.sample``
+
+MOST_THREADS = 4
+WAITING_FRAMES = 2  # for each thread
+FEWEST_PIXELS = 128 * 128  # a smaller frame is measured sooner than it is handed to a thread
+
+
+@dataclass(frozen=True, kw_only=True)
+class Frame:
+    """A restored frame with its ground truth.
+
+    Args:
+        key: 'CLIP/FRAME', or the name of an image.
+        restored: (c, h, w), floats in [0, 1], neither clamped nor rounded.
+        target: (c, h, w) on the CPU: uint8, uint16, or floats in [0, 1]. None: there is no GT.
+        is_image: It belongs to no clip.
+        is_after_gap: The frame before it in its clip is missing.
+        is_predicted: It is a forecast, which metrics of whole clips take by itself.
+        has_16_bits: Its LQ has; without GT, that is the depth in which it is saved.
+        sample: What the data set has returned for it, for ``Meter.value_of``.
+    """
+
+    key: str
+    restored: Tensor
+    target: Tensor | None = None
+    is_image: bool = False
+    is_after_gap: bool = False
+    is_predicted: bool = False
+    has_16_bits: bool = False
+    sample: Mapping[str, Any] = field(default_factory=dict)
+
+
+class _Task(NamedTuple):
+    """What the metrics get of one frame. ``before`` is the previous frame, if they may compare the two."""
+
+    pictures: Pictures
+    before: Pictures | None
+    sample: Mapping[str, Any]
+    is_finite: bool
+
+    def copy(self) -> "_Task":
+        return self._replace(pictures=copy.deepcopy(self.pictures), before=copy.deepcopy(self.before))
+
+
+class _Pending(NamedTuple):
+    """The record of a frame. It is complete if ``names`` is empty; else a thread may still compute some of those."""
+
+    record: Record
+    names: list[str]
+    of_thread: "Future[dict[str, float]] | None" = None
+
+
+def _measured_plainly(metric: Metric, restored: np.ndarray, target: np.ndarray | None, _: Mapping[str, Any]) -> float:
+    return float(metric.measure(restored, target))  # type: ignore[arg-type]  # None: the metric takes it
+
+
+@dataclass(frozen=True)
+class Meter:
+    """Rounds frames, measures them, and gathers the records of all processes. Start at ``read``.
+
+    Args:
+        metrics: The metrics, by name.
+        rounding: How the frames are rounded; None: the GT of each frame decides.
+        left_out: Keys of the frames that are not measured.
+        bands, pairs: The channels are bands; or the two views of a stereo pair.
+        pooled: The totals are means over all frames, not over clips.
+        value_of: Returns the value of a metric that needs no other frame.
+        threads: Whether metrics that are ``thread_safe`` may run beside the next frames, and ``value_of`` with them.
+        warns: Whether to warn of frames without a value.
+    """
+
+    metrics: Mapping[str, Metric]
+    _: dataclasses.KW_ONLY
+    rounding: Rounding | None = None
+    left_out: Collection[str] = ()
+    bands: bool = False
+    pairs: bool = False
+    pooled: bool = False
+    value_of: ValueOf = _measured_plainly
+    threads: bool = True
+    warns: bool = True
+
+    def read(self, frames: Iterable[Frame], on_frame: OnFrame | None = None, lead: int = 0) -> list[Record]:
+        """Return a record for each frame of all processes that is not ``left_out``, in order. All processes call it.
+
+        Args:
+            frames: This process's share of a set.
+            on_frame: Called with every restored frame of that share, in the caller's thread.
+            lead: The number of first frames that belong to the share before. Metrics only compare others with them.
+        """
+        clips = ClipValues(self.metrics, bands=self.bands)
+        records = []
+        waiting = deque[_Pending]()
+        threads = max(1, min(MOST_THREADS, processors() // dist.local_world_size() - 1))
+        pool = ThreadPoolExecutor(threads, "metrics")
+        try:
+            for frame, task in self._rounded(frames, clips, on_frame, lead):
+                waiting.append(self._begin(frame, task, pool))
+                if len(waiting) > WAITING_FRAMES * threads or not waiting[0].of_thread:
+                    records.append(self._complete(waiting.popleft()))
+            records += map(self._complete, waiting)
+        finally:
+            pool.shutdown(cancel_futures=True)
+        return self._gather(records, clips, lead)
+
+    def _rounded(
+        self, frames: Iterable[Frame], clips: ClipValues, on_frame: OnFrame | None, lead: int
+    ) -> Iterator[tuple[Frame, _Task]]:
+        """Round and save each frame; yield those that count."""
+        rounding = self.rounding or Rounding()
+        previous_clip = ""
+        previous: Pictures | None = None  # of the last frame, unless that was not finite or not counted
+        for number, frame in enumerate(frames):
+            target = None
+            if frame.target is not None:
+                target = rounding.target(frame.target).permute(1, 2, 0).contiguous().numpy()
+            pictures = as_measured(frame.restored, target, bands=self.bands)
+            is_finite = bool(torch.isfinite(frame.restored).all())  # uint8 has no NaN: it would be measured as black
+            is_counted = frame.key not in self.left_out
+
+            clip = frame.key.rpartition("/")[0]
+            starts_anew = frame.is_image or frame.is_after_gap
+            before = None if starts_anew or clip != previous_clip else previous
+            previous_clip = clip
+            previous = pictures if is_finite and is_counted else None
+            clips.add(frame.key, *pictures, first=starts_anew or frame.is_predicted)
+            if number < lead:
+                continue
+
+            if on_frame:
+                on_frame(frame.key, _to_save(frame, pictures[0], target, rounding))
+            if is_counted:
+                yield frame, _Task(pictures, before, frame.sample, is_finite)
+
+    def _begin(self, frame: Frame, task: _Task, pool: ThreadPoolExecutor) -> _Pending:
+        """Measure a frame by the metrics that need this thread, and leave the others to the pool."""
+        picture, truth = task.pictures
+        names = [  # most metrics need ground truth, some also the frame before
+            name
+            for name, metric in self.metrics.items()
+            if (task.before or not metric.follows) and (truth is not None or not metric.needs_gt)
+        ]
+        if not task.is_finite:
+            self._warn("%s: the restored frame has non-finite values; its metrics are NaN", frame.key)
+            return _Pending(Record(frame.key, dict.fromkeys(names, math.nan), frame.is_image, self.pooled), [])
+
+        names = [name for name in names if self.metrics[name].start_clip is None]  # see ``ClipValues``
+        is_worth_a_thread = self.threads and picture.shape[0] * picture.shape[1] >= FEWEST_PIXELS
+        beside = [name for name in names if is_worth_a_thread and self.metrics[name].thread_safe]
+        here = [name for name in names if name not in beside]
+        # A user's metric may change the arrays that it gets, while a thread reads them.
+        values = self._values(here, task.copy() if beside and here else task)
+        of_thread = pool.submit(self._values, beside, task) if beside else None
+        return _Pending(Record(frame.key, values, frame.is_image, self.pooled), names, of_thread)
+
+    def _values(self, names: Iterable[str], task: _Task) -> dict[str, float]:
+        values = {}
+        for name in names:
+            metric = self.metrics[name]
+            pictures = task.pictures
+            before = task.before
+            if not metric.any_picture:
+                pictures = plain(*pictures, bands=self.bands)
+                before = before and plain(*before, bands=self.bands)
+            if metric.follows:
+                values[name] = float(metric.measure(*pictures, before=before))  # type: ignore[arg-type]
+            else:
+                values[name] = self.value_of(metric, *pictures, task.sample)
+        return values
+
+    def _complete(self, pending: _Pending) -> Record:
+        """Wait for the values of a frame; return its record, without those values that would spoil a total."""
+        record = pending.record
+        if not pending.names:
+            return record
+        measured = {**record.metrics, **(pending.of_thread.result() if pending.of_thread else {})}
+        values = {}
+        for name in pending.names:
+            metric = self.metrics[name]
+            value = measured[name]
+            if metric.total is not None:  # a metric of the whole set has only collected the frame
+                continue
+            if math.isnan(value) or (metric.of_pairs and math.isinf(value)):  # such as NIQE of a black frame
+                what = "pair" if self.pairs else "frame"
+                self._warn("%s: %s is %s; the %s is excluded from its mean", record.key, name, value, what)
+            else:
+                values[name] = value
+        return dataclasses.replace(record, metrics=values)
+
+    def _gather(self, records: list[Record], clips: ClipValues, lead: int) -> list[Record]:
+        """Return the records of all processes, with the values of metrics that measure clips or the whole set."""
+        dist.wait_for_all()  # shares have the same size, but not the same duration
+        shares = dist.gather_json([dataclasses.astuple(record) for record in records])
+        totals = {name: metric.total() for name, metric in self.metrics.items() if metric.total is not None}
+        of_set = {name: value for name, value in totals.items() if value is not None}
+        of_clips = clips.gathered(lead)
+        return [
+            Record(key, {**of_set, **of_clips.get(key, {}), **values}, *rest)
+            for share in shares
+            for key, values, *rest in share
+        ]
+
+    def _warn(self, text: str, *values: object) -> None:
+        if self.warns:
+            log.warning(text, *values)
+
+
+def _to_save(frame: Frame, measured: np.ndarray, target: np.ndarray | None, rounding: Rounding) -> np.ndarray:
+    """Return a restored frame in the depth in which it was measured; without GT, in that of LQ."""
+    if target is None:
+        has_16_bits = frame.has_16_bits
+        has_floats = rounding.floats == "unrounded"
+    else:
+        has_16_bits = target.dtype == np.uint16
+        has_floats = target.dtype.kind == "f"
+    if has_16_bits:
+        return to_levels(frame.restored, 16)
+    return to_floats(frame.restored) if has_floats else measured
