@@ -21,7 +21,7 @@ from vsr.archs.blocks import (
 )
 from vsr.archs.head import OutputLayers
 from vsr.archs.matching_flow import matching_flow
-from vsr.interfaces import WindowNetwork, frames_if_guided
+from vsr.interfaces import AdjustableLevels, WindowNetwork, frames_if_guided
 from vsr.ops.deform_conv import ModulatedDeformConv2dPack
 from vsr.ops.pooling import padded_avg_pool
 from vsr.ops.warp import flow_warp
@@ -273,7 +273,7 @@ class AlignedFeatures(nn.Module):
 
 
 @NETWORKS.register
-class EDVR(AlignedFeatures, OutputLayers, WindowNetwork):
+class EDVR(AlignedFeatures, OutputLayers, AdjustableLevels, WindowNetwork):
     """Video restoration of one frame of a window: super-resolution, or deblurring at its size with hr_in.
 
     Args:
