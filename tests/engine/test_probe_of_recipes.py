@@ -6,8 +6,12 @@ from test_option_files import RUNS, place, reduced, save_pretrained, tree  # noq
 
 from vsr.config import load_options
 from vsr.config.sections.datasets import validation_keys
+from vsr.data.build import dataset_of
 from vsr.engine.probing.prober import Prober
+from vsr.engine.probing.training import input_shapes
 from vsr.runs import probe
+from vsr.weights.load import build_network
+from vsr.weights.network_probe import seeded_readings
 
 TRAININGS = [file for file in RUNS if "/test/" not in file]
 
@@ -27,6 +31,9 @@ def test_a_recipe_is_probed_wholly_and_alike_by_other_kernels_and_threads(file, 
     first = probes(options)
     assert [each.unchecked for each in first] == [{}, {}]
     assert {probe.SAMPLES, probe.NETWORK, probe.SCHEDULE, probe.OPTIMIZER, probe.STEP} <= set(first[0].readings)
+    network = build_network(options.network_g.as_option())
+    inputs = input_shapes(network, dataset_of(options, "train")[0, 0], options.scale)
+    assert seeded_readings(network, inputs)  # as a training reads it, without the model class
     torch.set_num_threads(2)
     torch.backends.mkldnn.enabled = False
     try:
