@@ -73,7 +73,7 @@ class StageOptions:
 
     # Option file of the earlier stage, relative to the current folder or to this file, or the name of a recipe. If you
     # have no such file, vsr takes the recipe that has this file name.
-    stage: str = option(REQUIRED, "result")
+    stage: str = option(REQUIRED, "result", locates="recorded")
     # Which weights of that stage to load: those of its last step, or those with the best validation result.
     weights: Literal["last", "best"] = option("last", "result")
 
@@ -88,7 +88,7 @@ class PathOptions:
     results_root: str = option("results", "place")
     # Checkpoint (pretrained weights) of network_g, to start training from or to test. {stage: FILE} takes the weights
     # of an earlier training stage.
-    pretrain_network_g: str | StageOptions | None = option(None, "result", per_stage=True)
+    pretrain_network_g: str | StageOptions | None = option(None, "result", per_stage=True, locates="recorded")
     # Fail if the parameter names or shapes in the checkpoint differ from those of network_g. false: load only the
     # tensors that fit.
     strict_load_g: bool = option(True, "result", per_stage=True)
@@ -100,7 +100,7 @@ class PathOptions:
     # published files, and RGB for all other files. Files that vsr has written are always RGB.
     bgr_g: bool | None = option(None, "result", per_stage=True)
     # Checkpoint of network_d to start training from.
-    pretrain_network_d: str | None = option(None, "result", needs_d=True, basicsr=True)
+    pretrain_network_d: str | None = option(None, "result", needs_d=True, basicsr=True, locates="recorded")
     # Fail if the parameter names or shapes in the checkpoint differ from those of network_d.
     strict_load_d: bool = option(True, "result", per_stage=True)
     # Entry of the checkpoint of network_d that holds the weights. null: vsr chooses it as for param_key_g.
@@ -178,9 +178,9 @@ class Options:
     imports: list[str] = option(list, "result", basicsr=True)
     # Folder of a fork of BasicSR. vsr runs the fork's code, and the fork's classes replace vsr's classes of the same
     # name.
-    basicsr: str | None = option(None, "result", basicsr=True)
+    basicsr: str | None = option(None, "result", basicsr=True, locates="recorded")
     # Allow parameters that get no gradient. This makes training with several processes (DDP) slower.
-    find_unused_parameters: bool = option(False, "speed", basicsr=True)
+    find_unused_parameters: bool = option(False, "speed", basicsr=True, in_step=True)
     # Data sets: train, val, val_2, test ...
     datasets: Mapping[str, DatasetOptions] = option(dict, "result", basicsr=True)
     # The network that restores the images (the generator).

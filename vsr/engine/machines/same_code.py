@@ -11,7 +11,7 @@ from pathlib import Path
 from vsr.config import Options
 from vsr.engine.machines.same_options import SHOWN, place_mark
 from vsr.processes import dist, machines
-from vsr.runs.code import Sources, user_sources
+from vsr.runs.code import Sources, user_sources, without_docstrings
 from vsr.runs.origin import digest_of
 from vsr.utils.text import some
 
@@ -72,13 +72,10 @@ def _sources_of_vsr() -> dict[str, str]:
 def _code_lines(text: str) -> list[Line]:
     """Return the lines of a file in one layout, without comments and docstrings."""
     try:
-        tree = ast.parse(text)
-    except (SyntaxError, ValueError):  # it was edited after the import
+        tree = without_docstrings(text)
+        as_written = ast.unparse(tree)
+    except (SyntaxError, ValueError, RecursionError):  # it was edited after the import
         return [(line, line) for line in text.splitlines()]
-    for node in ast.walk(tree):
-        if isinstance(node, ast.Module | ast.ClassDef | ast.FunctionDef) and ast.get_docstring(node) is not None:
-            del node.body[0]
-    as_written = ast.unparse(tree)
     endings = {ending for node in ast.walk(tree) for ending in _endings(node)}
     for node in ast.walk(tree):
         if not isinstance(node, ast.Constant) or not isinstance(node.value, str):

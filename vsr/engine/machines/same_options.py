@@ -9,32 +9,13 @@ from typing import Any
 from vsr.config import Options, dump_options
 from vsr.config.dump import stored_options
 from vsr.config.effects import Difference, differences
+from vsr.config.traits import trait_at
 from vsr.processes import dist
 from vsr.runs.origin import listed
 from vsr.utils.provenance import content_mark
 
 SHOWN = 100  # characters of a value in a message
 
-# They do not change the weights, but the processes must agree on them: they decide what is exchanged, and when.
-_IN_STEP = (
-    "logger.print_freq",
-    "logger.save_checkpoint_freq",
-    "logger.on_save_error",
-    "val.save_img",
-    "val.save_outputs",
-    "val.suffix",
-    "find_unused_parameters",
-    "train.channels_last",
-)
-# They name files whose content is compared when it has been loaded.
-_PLACES = (
-    "*.dataroot*",
-    "*.meta_info_file",
-    "path.pretrain_network_?",
-    "path.pretrain_network_g.stage",
-    "train.teacher.weights",
-    "basicsr",
-)
 _ONLY_FOR_TRAINING = ("train", "train.*", "datasets.train", "datasets.train.*", "network_d*", "logger.*")
 
 
@@ -50,7 +31,7 @@ def option_differences(options: Options, *, trains: bool) -> list[str]:
     found = [
         f"{change.key} is {_shown(change.now)}, but {_shown(change.before)} on rank 0"
         for change in differences(first, own)
-        if _matters(change, trains=trains) and not _is_other_place(change, first_places)
+        if _matters(change, trains=trains) and not _is_other_place(change, own, first_places)
     ]
     return found or list(_other_orders(first, own))
 
@@ -85,15 +66,15 @@ def _has_separator(name: str) -> bool:
 def _matters(change: Difference, *, trains: bool) -> bool:
     if not trains and _matches(change.key, _ONLY_FOR_TRAINING):
         return False
-    return change.affects not in ("speed", "logs", "place") or change.key in _IN_STEP
+    return change.affects not in ("speed", "logs", "place") or trait_at(change.key).in_step
 
 
-def _is_other_place(change: Difference, first_places: Mapping[str, str | None]) -> bool:
+def _is_other_place(change: Difference, options: Mapping[str, Any], first_places: Mapping[str, str | None]) -> bool:
     """Return whether an option only names the same thing by another path."""
     before, now = (value if isinstance(value, list) else [value] for value in (change.before, change.now))
     if len(before) != len(now) or not all(isinstance(name, str) for name in (*before, *now)):
         return False
-    if _matches(change.key, _PLACES):
+    if trait_at(change.key, options).locates:  # their content is compared when it has been loaded
         return True
     pairs = [(first, own) for first, own in zip(before, now, strict=True) if first != own]
     if change.key.startswith("datasets.") and ".degradations." not in change.key:  # the data are compared later

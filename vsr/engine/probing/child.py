@@ -97,7 +97,7 @@ def _answer(prober: Prober, request: Mapping[str, Any], folder: str) -> Any:
         return asdict(check_run(options, root))
     wanted = Basis(**request["wanted"])
     known = list(filter(None, map(Probe.from_json, request["known"])))
-    if question == "training":
+    if "train" in request["keys"]:
         return prober.training(options, wanted, known).to_json()
     return prober.measuring(options, request["keys"], wanted, known).to_json()
 

@@ -1,7 +1,7 @@
 """``Prober``: what the code and the data would give a run today, to compare it with a stored one."""
 
 import logging
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any, TypeVar
 
@@ -40,20 +40,17 @@ class Prober:
 
     def training(self, options: Options, wanted: Basis, known: Sequence[Probe] = ()) -> Probe:
         """Return the probe of a training."""
+        found = self.look_up(options, ["train"], wanted, known)
+        if found.readings:
+            return found
         probed = for_probing(options, wanted.steps)
-        record, stamp = self.data(probed, "train", known)
-        data = {"train": record} if record else {}
-        basis = _basis(probed, wanted, stamp, ("rates", "result"))
-        for stored in known:
-            if stored.basis == basis and (stored.readings or not record):
-                return replace(stored, data=data)
+        basis = found.basis
         device = device_of(basis).type
 
         def compute() -> Probe:
-            found = probe_training(probed, self._dataset(probed, "train"), device, basis.frames)
-            return Probe(basis=basis, data=data, **vars(found))
+            return replace(found, **vars(probe_training(probed, self._dataset(probed, "train"), device, basis.frames)))
 
-        probe = attempt(compute) if record else None
+        probe = attempt(compute) if found.data else None
         if probe is None:
             return Probe(basis=basis, unchecked={SAMPLES: "its data cannot be read"})
         earlier = [other.readings for other in known if other.basis.is_taken_like(basis)]
@@ -62,28 +59,44 @@ class Prober:
             return _without(probe, changed, f"it differs from the probe on {basis.device}, which is not at hand")
         is_own_set = options.datasets["train"].dataset.type not in DATASETS.table
         if is_own_set:
-            self._open = None  # it may shuffle its files when it is built
+            self.release()  # it may shuffle its files when it is built
         again = attempt(compute) if changed or is_own_set else None
         random = changed_topics(probe.readings, again.readings) if again else []
         return _without(probe, random, "it draws random numbers that no seed fixes")
 
-    def measuring(self, options: Options, keys: Iterable[str], wanted: Basis, known: Sequence[Probe] = ()) -> Probe:
+    def measuring(self, options: Options, keys: Sequence[str], wanted: Basis, known: Sequence[Probe] = ()) -> Probe:
         """Return the probe of a measurement on these sets."""
+        found = self.look_up(options, keys, wanted, known)
         probed = for_measuring(options)
-        found = {key: self.data(probed, key, known) for key in keys}
-        data = {key: record for key, (record, _) in found.items() if record}
-        basis = _basis(probed, wanted, digest_of([stamp for _, stamp in found.values()]), ["measurement"])
-        for stored in known:
-            if stored.basis == basis:
-                return replace(stored, data=data)
 
         def compute() -> Probe:
-            sets = [self._dataset(probed, key) for key in data]
-            return Probe(basis=basis, data=data, **vars(probe_measuring(probed, sets, device_of(basis).type)))
+            sets = [self._dataset(probed, key) for key in found.data]
+            return replace(found, **vars(probe_measuring(probed, sets, device_of(found.basis).type)))
 
-        return attempt(compute) or Probe(basis=basis, data=data)
+        return found if found.readings or found.unchecked else attempt(compute) or found
 
-    def data(self, options: Options, key: str, known: Sequence[Probe]) -> tuple[DataRecord | None, str]:
+    def look_up(self, options: Options, keys: Sequence[str], wanted: Basis, known: Sequence[Probe]) -> Probe:
+        """Read the data of a probe. Return one of ``known`` with the same basis, or else a probe without readings."""
+        trains = "train" in keys
+        probed = for_probing(options, wanted.steps) if trains else for_measuring(options)
+        found = {key: self._data(probed, key, known) for key in keys}
+        stamps = [stamp for _, stamp in found.values()]
+        chosen = chosen_values(probed, ("rates", "result") if trains else ["measurement"])
+        basis = replace(
+            wanted,
+            vsr=vsr_digest(),
+            options=digest_of({key: value for key, value in chosen.items() if not key.startswith("path.")}),
+            data=stamps[0] if trains else digest_of(stamps),
+            device=wanted.device or device_of(wanted).type,
+        )
+        stored = next((each for each in known if each.basis == basis), Probe(basis=basis))
+        return replace(stored, data={key: record for key, (record, _) in found.items() if record})
+
+    def release(self) -> None:
+        """Free the memory of the data set that was read last."""
+        self._open = None
+
+    def _data(self, options: Options, key: str, known: Sequence[Probe]) -> tuple[DataRecord | None, str]:
         """Return the record of a set's files, and a digest that changes with them; None if they cannot be read."""
         before = next((probe.data[key] for probe in known if key in probe.data), None)
 
@@ -102,7 +115,7 @@ class Prober:
         """Return the training set of the first phase, or the ``LoadedSet`` of another key."""
         what = _described(options, key)
         if self._open is None or self._open[0] != what:
-            self._open = None
+            self.release()
             is_train = key == "train"
             opened = phases_of(options)[0].dataset(options, cached=False) if is_train else LoadedSet(key, options)
             self._open = (what, opened)
@@ -117,12 +130,6 @@ def attempt(find: Callable[[], Found]) -> Found | None:
     except (Exception, SystemExit) as error:  # the user's code may raise anything; a run reports it
         log.debug("a probe has failed: %r", error)
         return None
-
-
-def _basis(options: Options, wanted: Basis, data: str, effects: Any) -> Basis:
-    chosen = {key: value for key, value in chosen_values(options, effects).items() if not key.startswith("path.")}
-    device = wanted.device or device_of(wanted).type
-    return replace(wanted, vsr=vsr_digest(), options=digest_of(chosen), data=data, device=device)
 
 
 def _without(probe: Probe, topics: Sequence[str], why: str) -> Probe:

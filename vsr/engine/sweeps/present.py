@@ -11,13 +11,11 @@ from vsr.config.dump import to_data
 from vsr.data.build import dataset_of
 from vsr.data.inventory import Inventory, inventory
 from vsr.engine.probing.child import Child
-from vsr.engine.probing.measuring import for_measuring
 from vsr.engine.probing.prober import Prober, attempt
 from vsr.engine.probing.recording import text_of_measurement
-from vsr.engine.probing.training import for_probing
 from vsr.engine.sweeps.processes import variables_of_free_gpu
 from vsr.runs.checks import read_checks
-from vsr.runs.code import all_sources, present_code, read_texts_again
+from vsr.runs.code import all_sources, present_code, reached_code, read_texts_again, vsr_digest
 from vsr.runs.differences import differences
 from vsr.runs.folder import best_weights, newest_weights, run_root
 from vsr.runs.identity import Identity, Start, read_identity, start_of
@@ -29,6 +27,8 @@ from vsr.weights.find import is_download, local_path
 log = logging.getLogger(__name__)
 
 Found = TypeVar("Found")
+
+NO_PROBE = Probe(basis=Basis(code=""))
 
 
 class Present:
@@ -49,7 +49,7 @@ class Present:
         self._found: dict[str, Any] = {}
         self._texts: dict[str, Any] = {}  # what follows from the text of the files alone
         self._child: Child | None = None
-        self._files = Prober()  # for tables, which only list the files
+        self._files = Prober()  # it only looks probes up, in this process
 
     def code(self, options: Options) -> dict[str, str]:
         """Return the digests of the user's definitions."""
@@ -71,51 +71,63 @@ class Present:
             known: Versions of a stored run. Its probe is repeated as it was taken, though the run may be trained on.
         """
         probes = [version.probe for version in known if version.probe]
-        if not self.probes:
-            record, _ = self._files.data(for_probing(options, options.training.total_iter), "train", probes)
-            return Identity(options=to_data(options), data={"train": record} if record else {}, edits=())
         was_on_cpu = any(version.network and version.network.basis.device == "cpu" for version in known)
-        wanted = Basis(code="", steps=options.training.total_iter, device="cpu" if was_on_cpu else "")
-        probe = self._probe("training", options, probes[0].basis if probes else wanted, probes)
-        return Identity(options=to_data(options), code=self.code(options), data=probe.data, probe=probe, edits=())
+        new = Basis(code="", steps=options.training.total_iter, device="cpu" if was_on_cpu else "")
+        probe = self._probe(options, ["train"], probes[0].basis if probes else new, probes)
+        asked = Identity(options=to_data(options), data=probe.data, edits=())
+        return replace(asked, code=self.code(options), probe=probe) if self.probes else asked
 
     def planned(self, options: Options, root: Path) -> Identity:
         """Return ``asked`` for the steps that are about to be trained in a folder. Another seed may have that probe."""
+        known = [version.probe for version in self._seeds(options, root) if version.probe]
+        probe = self._probe(options, ["train"], Basis(code="", steps=options.training.total_iter), known)
+        return Identity(options=to_data(options), code=self.code(options), data=probe.data, probe=probe)
+
+    def _seeds(self, options: Options, root: Path) -> list[Identity]:
+        """Return the versions of the stored runs that were trained with these options, with any seed."""
         roots = dict.fromkeys([root, *self.roots])
         versions = [version for each in roots for version in read_checks(each).versions(read_identity(each))]
         stated = Identity(options=to_data(options))
-        alike = [each for each in versions if each.options and not differences(each, stated, ("rates", "result"))]
-        known = [each.probe for each in alike if each.probe]
-        probe = self._probe("training", options, Basis(code="", steps=options.training.total_iter), known)
-        return Identity(options=to_data(options), code=self.code(options), data=probe.data, probe=probe)
+        return [each for each in versions if each.options and not differences(each, stated, ("rates", "result"))]
 
     def measuring(self, options: Options, keys: Sequence[str], stored: Probe | None) -> Probe:
         """Return the probe of a measurement on these sets, taken like the ``stored`` one and with its edits."""
         known = [stored] if stored else []
         if not self.probes:
-            records = {key: self._files.data(for_measuring(options), key, known)[0] for key in keys}
-            data = {key: record for key, record in records.items() if record}
-            return replace(stored or Probe(basis=Basis(code="")), data=data)
+            return replace(stored or NO_PROBE, data=self._probe(options, keys, NO_PROBE.basis, known).data)
+        if keys and not known:
+            known = [each.measuring for each in self._seeds(options, run_root(options)) if each.measuring]
         what = f"the measurement of {keys} by {_variant(options)}"
-        text = _once(self._texts, what, lambda: text_of_measurement(options, keys)) or Probe(basis=Basis(code=""))
+        text = _once(self._texts, what, lambda: text_of_measurement(options, keys)) or NO_PROBE
         wanted = stored.basis if stored and stored.readings else text.basis
-        probe = self._probe("measuring", options, wanted, known, keys=list(keys)) if keys else text
+        probe = self._probe(options, keys, wanted, known) if keys else text
         return replace(probe, code=text.code, edits=stored.edits if stored else text.edits)
 
-    def _probe(self, kind: str, options: Options, like: Basis, known: Sequence[Probe], **details: Any) -> Probe:
-        """Return a probe that is taken like another; one of ``known`` if nothing has changed since."""
+    def _probe(self, options: Options, keys: Sequence[str], like: Basis, known: Sequence[Probe]) -> Probe:
+        """Return a probe of these sets that is taken like another; one of ``known`` if nothing has changed since."""
         wanted = Basis(code=digest_of(self.code(options)), steps=like.steps, device=like.device, frames=like.frames)
-        sources = self.sources(options)
-        what = f"{kind} {_variant(options)} {details} {digest_of(sources)}"
+        if not self.probes:
+            return self._files.look_up(options, keys, wanted, known)
+        what = f"{list(keys)} {_variant(options)} {digest_of(self.sources(options))}"
         taken: list[Probe] = self._found.setdefault(what, [])
         probe = next((each for each in taken if _serves(each, wanted)), None)
         if probe is None:
-            given = [each.to_json() for each in known]
-            probe = Probe.from_json(self._ask(kind, options, wanted=asdict(wanted), known=given, **details))
-            probe = probe or Probe(basis=wanted, unchecked={STEP: "the process of the probe has failed"})
+            probe = self._take(options, keys, wanted, known)
             taken.append(probe)
         same = (replace(each, data=probe.data) for each in known if each.basis == probe.basis and each.readings)
         return next(same, probe)
+
+    def _take(self, options: Options, keys: Sequence[str], wanted: Basis, known: Sequence[Probe]) -> Probe:
+        """Ask the child, unless a known probe serves, and no code of the user's has to run to find that out."""
+        may_serve = any((each.basis.code, each.basis.vsr) == (wanted.code, vsr_digest()) for each in known)
+        if may_serve and not reached_code(options, [options.datasets[key] for key in keys]):
+            found = self._files.look_up(options, keys, wanted, known)
+            self._files.release()
+            if found.readings:
+                return found
+        given = [each.to_json() for each in known]
+        answer = self._ask("probe", options, keys=list(keys), wanted=asdict(wanted), known=given)
+        return Probe.from_json(answer) or Probe(basis=wanted, unchecked={STEP: "the process of the probe has failed"})
 
     def of_run(self, question: str, options: Options) -> Any:
         """Return the answer of the child to a question about the stored run of these options."""
