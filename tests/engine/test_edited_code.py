@@ -326,6 +326,21 @@ def test_a_later_stage_stops_at_an_edited_network_and_goes_on_after_other_edits(
     assert "own_loss.OwnLoss" in lab.text
 
 
+def test_a_file_of_the_network_may_move_but_not_change(one_run):
+    load = "        self.first.bias.data += float(Path(file).read_text())\n"
+    edit("own_net.py", "(self, *, ", "(self, *, file: str, ")
+    edit("own_net.py", "        self.last =", f"        from pathlib import Path\n{load}        self.last =")
+    edit("x.yml", "type: OwnNet", "type: OwnNet, file: a.txt")
+    Path("a.txt").write_text("1")
+    one_run.sweep()
+    Path("a.txt").rename("b.txt")
+    edit("x.yml", "a.txt", "b.txt")
+    assert [one_run.sweep(), list(one_run.table())] == [[], ["plain_seed=0"]]
+    Path("b.txt").rename("c.txt").write_text("2")
+    edit("x.yml", "b.txt", "c.txt")
+    assert "network_g.file was" in one_run.refusal()
+
+
 def test_published_weights_come_without_the_source(one_run):
     one_run.sweep()
     assert one_run.run("publish", str(ROOT), "shared", "--license", "mit") == 0, one_run.text

@@ -107,6 +107,8 @@ def _is_spelling(option: Difference, before: Identity, now: Identity) -> bool:
         return True
     if section == "datasets" and len(path) > 1 and _is_moved(option, path[0], before, now):
         return True
+    if section in ("network_g", "network_d", "train") and has_moved(option):  # such as the weights of a flow network
+        return _agree(before.probe, now.probe, probe.STEP)
     if before.code == now.code:
         return False
     if option.affects == "measurement":
@@ -116,6 +118,12 @@ def _is_spelling(option: Difference, before: Identity, now: Identity) -> bool:
         return False
     is_class = option.key in ("model_type", "basicsr") or option.key.endswith(".type")
     return is_class or _is_renamed_argument(option, before, now)  # last, because it walks through all options
+
+
+def has_moved(option: Difference) -> bool:
+    """Return whether an option has named a path that is gone, and now names one that exists."""
+    are_texts = isinstance(option.before, str) and isinstance(option.now, str)
+    return are_texts and os.path.exists(option.now) and not os.path.exists(option.before)
 
 
 def _is_moved(option: Difference, key: str, before: Identity, now: Identity) -> bool:

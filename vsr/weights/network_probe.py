@@ -165,7 +165,7 @@ def unseen_edits(root: Path, trained: Identity, options: Options, build: Build, 
     if versions[0].code is None:
         with unnoticed():
             return old_edits(trained, options, build)
-    if any(version.code == code for version in versions):
+    if any(version.code == code for version in (*versions, trained)):
         return []
     return edited_definitions(versions[0].code, code, same_options=same_options)
 

@@ -9,7 +9,7 @@ from vsr.engine.identities import code_changes
 from vsr.processes import dist
 from vsr.runs.checks import read_checks
 from vsr.runs.code import named_entries
-from vsr.runs.differences import Difference, differences
+from vsr.runs.differences import Difference, differences, has_moved
 from vsr.runs.folder import run_root
 from vsr.runs.identity import TRAINING, Identity
 
@@ -31,11 +31,9 @@ def stage_changes(trained: Identity, asked: Options) -> list[Difference]:
 
 def _may_be_renamed(change: Difference) -> bool:
     """Return whether an option names a class or data that are gone, so that the new name may stand for the same."""
-    if not (isinstance(change.before, str) and isinstance(change.now, str)):
-        return False
     if change.key == "model_type" or change.key.endswith(".type"):
-        return not named_entries(change.before)
-    return change.key.startswith("datasets.train.") and os.path.exists(change.now) and not os.path.exists(change.before)
+        return change.before is not None and not named_entries(change.before)
+    return change.key.startswith("datasets.train.") and has_moved(change)
 
 
 def is_the_same(change: Difference) -> bool:
