@@ -28,12 +28,14 @@ from vsr.media.images import Frame, write_image
 from vsr.models.prediction_rollout import Forecast, with_time
 from vsr.models.weight_pictures import drawn_indices, slot_pictures
 from vsr.optim import state_by_name
+from vsr.utils.background import handing_over
 from vsr.utils.files import atomic_write
 from vsr.utils.levels import three_bands, to_levels
 
 DATASETS = {"HumanEvaDataset": "Humaneva", "CharadesDataset": "Charades_v1_480"}
 ROWS = "rows"  # the picture of several frames ahead
 GAP, GAP_LEVEL = 2, 128  # pixels between its frames, and their grey
+WAITING_PICTURES = 64  # for the thread that writes them; about those of two samples
 Pictures = dict[str, Frame]
 
 
@@ -142,14 +144,19 @@ class PredictionResults:
 def write_pictures(model: Predictor, dataset: Any, folder: Path) -> Pictures:
     """Write pictures of samples and of their weights to ``folder``; return the first one's weights and rows."""
     shown: Pictures = {}
-    for number, (images, weights) in enumerate(_samples(model, dataset)):
-        shown = shown or {**weights, **({ROWS: images[ROWS]} if ROWS in images else {})}
-        for kind, pictures in (("out_image", images), ("weight_image", weights)):
-            place = folder / kind / str(number)
-            for stem, picture in pictures.items():
-                place.mkdir(parents=True, exist_ok=True)
-                write_image(place / f"{stem}.{'png' if stem == ROWS else 'jpg'}", picture)
+    with handing_over(_write_all, WAITING_PICTURES, "pictures") as write:
+        for number, (images, weights) in enumerate(_samples(model, dataset)):
+            shown = shown or {**weights, **({ROWS: images[ROWS]} if ROWS in images else {})}
+            for kind, pictures in (("out_image", images), ("weight_image", weights)):
+                for stem, picture in pictures.items():
+                    write((folder / kind / str(number) / f"{stem}.{'png' if stem == ROWS else 'jpg'}", picture))
     return shown
+
+
+def _write_all(pictures: Iterator[tuple[Path, Frame]]) -> None:
+    for path, picture in pictures:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        write_image(path, picture)
 
 
 def _samples(model: Predictor, dataset: Any) -> Iterator[tuple[Pictures, Pictures]]:
