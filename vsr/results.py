@@ -96,7 +96,7 @@ def history_of(entries: Iterable[dict[str, Any]]) -> list[dict[str, Any]]:
         step = entry["step"]
         while history and history[-1]["step"] > step:
             history.pop()
-        of_this_step = []
+        of_this_step: list[dict[str, Any]] = []
         while history and history[-1]["step"] == step:
             of_this_step.insert(0, history.pop())
         if "val" in entry:  # otherwise the step was trained again, and its validations are outdated, too

@@ -28,7 +28,7 @@ def of_images(tiny, clips):
 def test_the_file_of_a_run_takes_the_network_that_overrides_have_trained(of_images, change, capsys):
     run = vsr.train(of_images, SHORT | change)
     assert vsr.test(of_images).metrics["val"] == pytest.approx(run.metrics["val"])
-    assert f"testing the network of this run, which has {next(iter(change))}" in capsys.readouterr().err
+    assert f"using the network of this run, which has {next(iter(change))}" in capsys.readouterr().err
 
 
 def test_the_windows_of_the_test_follow_the_network(tiny):
@@ -83,3 +83,9 @@ def test_a_stage_that_loads_what_fits_warns_of_it_first(tiny, capsys):
     vsr.train(second_stage(tiny, {"width": 4}, strict_load_g=False), SHORT, all_stages=True)
     shown = capsys.readouterr().err
     assert shown.index("another shape") < shown.index("stage 1 of 2")
+
+
+def test_weights_of_another_width_are_explained_by_the_option(of_images):
+    run = vsr.train(of_images, SHORT | {"network_g.num_feat": 6})
+    with pytest.raises(ValueError, match=r"trained with network_g\.num_feat: 6 instead of 4\. .* --weights \S+tiny "):
+        vsr.test(of_images, {"name": "other", "path.pretrain_network_g": run})

@@ -85,7 +85,7 @@ def run(given: argparse.Namespace) -> int:
     from vsr.weights.files import ENTRY
     from vsr.weights.find import find_weights
     from vsr.weights.load import load_network
-    from vsr.weights.tested import names_weights
+    from vsr.weights.tested import names_weights, with_trained_network
     from vsr.weights.trained_with import TrainedWith
 
     logs.setup()
@@ -106,6 +106,8 @@ def run(given: argparse.Namespace) -> int:
     weights = _digest("".join(map(sha256, files)).encode())
     if target.exists() and any(map(target.samefile, files)):
         raise ValueError(f"{target}: expected another file for the export, got its checkpoint. Name another one.")
+    if options is not None and given.checkpoint is None:
+        options = with_trained_network(options, source, given.overrides)
     _check_target(target, place, weights, overwrite=given.overwrite)
     network = load_network(source, options, param_key=param_key)
     trained = TrainedWith(arrays=array_settings_of(network), prediction=getattr(network, "prediction_settings", None))

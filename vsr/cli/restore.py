@@ -291,10 +291,13 @@ def _option_file(given: argparse.Namespace) -> "Options | None":
         return None
     from vsr.config import load_options
     from vsr.engine.stages import for_test
-    from vsr.weights.tested import names_weights
+    from vsr.weights.tested import names_weights, with_trained_network
 
     options = load_options(given.opt, given.overrides)
-    return options if given.weights else for_test(options, named=names_weights(given.opt, given.overrides))
+    if given.weights:
+        return options
+    options = for_test(options, named=names_weights(given.opt, given.overrides))
+    return with_trained_network(options, Path(str(options.path.pretrain_network_g)), given.overrides)
 
 
 def _load_networks(

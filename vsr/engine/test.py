@@ -38,6 +38,7 @@ from vsr.utils.records import Record
 from vsr.weights.find import find_checkpoint
 from vsr.weights.published import TABLE
 from vsr.weights.tested import advice_on_runs, with_trained_network
+from vsr.weights.trained_network import naming_other_network
 
 log = logging.getLogger(__name__)
 
@@ -79,7 +80,8 @@ def run_test(options: Options, *, named: bool | None = None, overrides: Sequence
     options, weights = _with_weights(options, named, overrides)
     with contextlib.closing(ResultsFolder(options)) as folder, breaking_silence(lambda: "the test is still working"):
         model = build_model(options, device, train=False)
-        model.load_pretrained(str(weights))
+        with naming_other_network(weights, options):
+            model.load_pretrained(str(weights))
         warn_of_other_pooling(options.network_g.type, weights)
         edits = edits_since_training(weights, options) if dist.is_main() else CodeEdits()
         dist.wait_for_all()

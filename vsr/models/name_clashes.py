@@ -59,7 +59,7 @@ def check_model(model: object, given: dict[str, object], *, train: bool) -> None
                 raise ValueError(_refusal(kind, name, fault))
             if doubt := fault or _doubt(model, own, name):
                 log.warning(
-                    "model_type %s: warning: the class has its own %s, %s. Rename it unless you mean that; %s",
+                    "model_type %s: the class has its own %s, %s. Rename it unless you mean that; %s",
                     kind.__name__, name, doubt, _SEE,
                 )  # fmt: skip
 

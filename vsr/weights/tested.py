@@ -110,7 +110,7 @@ def with_trained_network(options: Options, weights: Path, overrides: Sequence[st
         except OptionError as error:  # an argument of the user's class may have been renamed
             log.debug("the options of the run cannot be loaded: %s", error)
         else:
-            log.warning("%s: testing the network of this run, which has %s", root_of(weights), described(unasked))
+            log.warning("%s: using the network of this run, which has %s", root_of(weights), described(unasked))
     warn_of_other_network(weights, options, _OF_THE_RESULT)
     return options
 

@@ -1,7 +1,9 @@
 """Compare the network that options describe with the one that a run's weights were trained in."""
 
+import contextlib
 import logging
-from collections.abc import Sequence
+import shlex
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from vsr.config import Options
@@ -11,6 +13,7 @@ from vsr.runs.differences import Difference, differences
 from vsr.runs.folder import is_of_run, root_of
 from vsr.runs.identity import TRAINING, Identity, read_identity
 from vsr.runs.origin import listed
+from vsr.weights.trained_with import PARTS_FROM
 
 log = logging.getLogger(__name__)
 
@@ -24,6 +27,22 @@ def warn_of_other_network(weights: Path, options: Options, keys: Sequence[str] =
         )  # fmt: skip
 
 
+@contextlib.contextmanager
+def naming_other_network(weights: Path, options: Options) -> Iterator[None]:
+    """If this block cannot load the weights of a run, name the options that differ, and not each tensor."""
+    try:
+        yield
+    except ValueError as error:
+        changes = changes_since_run(weights, options, ["network_g"]) if is_of_run(weights) else []
+        if not changes:
+            raise
+        run = shlex.quote(str(root_of(weights)))
+        raise ValueError(
+            f"{weights}: expected weights for network_g, got tensors of another shape or name: they were trained with "
+            f"{described(changes)}. To test them in their own network, use --weights {run} in place of these options."
+        ) from error
+
+
 def changes_since_run(weights: Path, options: Options, keys: Sequence[str]) -> list[Difference]:
     """Return the differences from the run, or from a later version for which a sweep has counted it."""
     root = root_of(weights)
@@ -31,6 +50,7 @@ def changes_since_run(weights: Path, options: Options, keys: Sequence[str]) -> l
     found = []
     for version in read_checks(root).versions(read_identity(root)):
         changes = [change for change in differences(version, stated, TRAINING) if is_within(change.key, keys)]
+        changes = [change for change in changes if change.key.removeprefix("network_g.") not in PARTS_FROM]
         found.append([] if _differs_in_pooling(changes) else changes)
     return min(found, key=len)
 
