@@ -5,6 +5,8 @@ import dataclasses
 import inspect
 import types
 import typing
+from collections import Counter, defaultdict
+from collections.abc import Iterable
 from typing import Any
 
 from vsr.config import schema
@@ -17,6 +19,7 @@ from vsr.config.traits import sections
 from vsr.utils.text import markdown_table
 
 _COLUMNS = ("value", "default", "meaning")
+FEWEST_SHARING = 3  # components with the same argument, which then stands in a table for all of them
 TABLES = (
     "MODELS",
     "NETWORKS",
@@ -55,11 +58,49 @@ def options_page() -> str:
         if common := COMMON_KEYS.get(table):
             keys = ", ".join(f"`{key}` ({_in_words(hint)})" for key, hint in common.items())
             lines += ["", f"Each one also takes these keys: {keys}."]
-        for name in sorted(registry.table):
-            lines += ["", f"### {name}", "", first_paragraph(registry.get(name))]
-            if table != "MODELS" and (rows := component_rows(table, name)):
-                lines += ["", *_table(["argument", *_COLUMNS], rows)]
+        lines += _components(table)
     return "\n".join(lines) + "\n"
+
+
+def _components(table: str) -> list[str]:
+    """Return the entries of a registry. Each argument that several of them have in the same way is described once."""
+    registry = table_named(table)
+    rows = {name: [] if table == "MODELS" else component_rows(table, name) for name in sorted(registry.table)}
+    shared = _shared_rows(row for of_entry in rows.values() for row in of_entry)
+    title = f"Shared {registry.kind} arguments"
+    lines = ["", f"### {title}", "", *_table(["argument", *_COLUMNS], shared)] if shared else []
+
+    described_in = {tuple(row): title for row in shared}
+    for name, of_entry in rows.items():
+        lines += ["", f"### {name}", "", first_paragraph(registry.get(name))]
+        own = []
+        elsewhere = defaultdict(list)  # the names of arguments, by the heading that describes them
+        for row in of_entry:
+            heading = described_in.setdefault(tuple(row), name)
+            if heading == name:
+                own.append(row)
+            else:
+                elsewhere[heading].append(row[0])
+        if own:
+            lines += ["", *_table(["argument", *_COLUMNS], own)]
+        if elsewhere:
+            lines += ["", " ".join(_reference(heading, keys, title) for heading, keys in elsewhere.items())]
+    return lines
+
+
+def _shared_rows(rows: Iterable[list[str]]) -> list[list[str]]:
+    """Return the commonest row of each argument, if enough components have it."""
+    by_key: dict[str, list[str]] = {}
+    for row, count in Counter(map(tuple, rows)).most_common():
+        if count >= FEWEST_SHARING:
+            by_key.setdefault(row[0], list(row))
+    return [by_key[key] for key in sorted(by_key)]
+
+
+def _reference(heading: str, keys: list[str], shared_title: str) -> str:
+    anchor = heading.lower().replace(" ", "-")
+    where = f"[Shared](#{anchor})" if heading == shared_title else f"As in [{heading}](#{anchor})"
+    return f"{where}: {', '.join(keys)}."
 
 
 def section_rows(cls: Any) -> list[list[str]]:
