@@ -7,8 +7,10 @@ import pytest
 
 import vsr
 from vsr.cli.main import COMMANDS, make_parser
+from vsr.config.schema import Component
 from vsr.data import known_sets
 from vsr.data.build import dataset_of
+from vsr.data.known_sets import with_advice
 
 
 @pytest.fixture(autouse=True)
@@ -61,3 +63,16 @@ def test_a_set_that_may_be_missing_is_skipped_unless_an_override_names_its_root(
     assert capsys.readouterr().err.count("datasets.val: skipped, as nowhere does not exist") == 1
     with pytest.raises(FileNotFoundError, match="mistyped"):
         vsr.train(options, {"datasets.val.dataroot_gt": "mistyped"})
+
+
+@pytest.mark.parametrize(
+    ("root", "wanted"),
+    [
+        ("datasets/REDS/prepared/train_blur_bicubic/X4", "must include train_blur_bicubic.zip, val_blur_bicubic.zip"),
+        ("datasets/UDM10/BDx4", "degradations: [{type: BlurDown}]"),
+    ],
+)
+def test_missing_lq_is_named_with_its_source(tmp_path, monkeypatch, root, wanted):
+    monkeypatch.chdir(tmp_path)
+    dataset = Component(type="VideoTestDataset", args={"dataroot_lq": root})
+    assert wanted in with_advice(FileNotFoundError("missing."), dataset)

@@ -104,6 +104,10 @@ def test_a_test_prints_the_differences_and_that_other_data_have_another_bicubic_
         assert "has 171 frames (calendar, city, foliage, walk), and this one has 2" in caplog.text
         assert "27.28" not in caplog.text
         monkeypatch.setitem(published().sets, "Vid4", PublishedSet(count=2, unit="frame"))
+        run_test(load_options(VID4, overrides))
+        assert "Bicubic has psnr 23.78 on the published set" in caplog.text
+        assert "27.28" not in caplog.text
+        monkeypatch.setattr("vsr.reports.published.OTHER_DATA", 10)
         records = run_test(load_options(VID4, overrides))["test"]
 
     psnr = sum(record.metrics["psnr"] for record in records) / 2

@@ -13,6 +13,7 @@ from kit import write_frames
 from stereo_pairs import made_pair
 from videos import write_video
 
+from vsr.jobs import forecast
 from vsr.media.images import image_size, write_image
 from vsr.prepare.charades_humaneva import prepare_charades, prepare_humaneva
 from vsr.prepare.gopro_sidd import prepare_gopro
@@ -140,3 +141,10 @@ def test_the_lq_of_ntire_does_not_become_gt(caplog):
     assert "skipped LR_x4, named like LQ" in caplog.text
     with pytest.raises(ValueError, match="got only LR_x4, named like LQ"):
         prepare_flickr1024("ntire", "out", parts=["test"])
+
+
+def test_a_restoration_into_frames_counts_them(caplog, monkeypatch):
+    monkeypatch.setattr(forecast, "lack_of_files", lambda _, files: "there is no room" * (files > 5))
+    for files in (5, 6):
+        forecast.log_forecast("out", "frames", 1, forecast.Space(Path(), 1, 1, files))
+    assert [text for text in caplog.messages if "files" in text] == ["out: needs 6 files, but there is no room"]

@@ -24,7 +24,7 @@ from vsr.media.reader import read_pictures
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.prepare.recipe import network as choosing
 from vsr.prepare.recipe import split
-from vsr.prepare.recipe.option_file import SCALES, write_recipe
+from vsr.prepare.recipe.option_file import SCALES, degradations_for, write_recipe
 from vsr.prepare.scan.folder import scan, scan_folder
 from vsr.weights.load import read_weights
 
@@ -341,11 +341,18 @@ def test_a_new_recurrent_network_ends_on_long_samples_or_is_not_chosen(lengths, 
     assert len(train.clip_names) == clips
 
 
-def test_short_clips_for_validation_do_not_stop_the_command() -> None:
+def test_short_clips_for_validation_do_not_stop_the_command(capsys) -> None:
     images("data/train/a", pan(0, 45))
     images("data/val/b", pan(1, 7))
     options, _, val = new("data", None)
     assert (options.network_g.type, val.clip_names) == ("EDVR", ["b"])
+    assert "the network is EDVR, as the clips allow samples of only 7 frames" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("task", SCALES)
+def test_every_task_trains_with_compression(task: str) -> None:
+    assert "VideoCompression" in degradations_for(task, video=True)[-1]
+    assert "JPEG" in degradations_for(task, video=False)[-1]
 
 
 @pytest.mark.slow

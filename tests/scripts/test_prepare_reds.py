@@ -1,3 +1,4 @@
+import argparse
 import os
 import runpy
 import shutil
@@ -5,6 +6,7 @@ import subprocess
 import sys
 import zipfile
 from pathlib import Path
+from unittest import mock
 
 import cv2
 import numpy as np
@@ -13,6 +15,8 @@ from faultkit import make_read_only, tmpfs
 from killing import kill_and_repeat, run_script, tree
 from kit import ROOT
 
+from vsr.cli.data.prepare.reds import make_flows
+from vsr.prepare.reds_files import Reds
 from vsr.processes import logs
 
 SCRIPT = str(ROOT / "scripts" / "prepare_reds.py")
@@ -51,18 +55,21 @@ def root(tmp_path: Path) -> Path:
 
 
 @pytest.mark.slow
-def test_the_script_ends_with_the_lines_for_an_option_file(root: Path) -> None:
+def test_the_script_writes_the_lines_for_an_option_file(root: Path) -> None:
     before = tree(root)
     dry = run("--root", root, "--allow_incomplete", "--dry_run")
     assert dry.returncode == 0, dry.stderr
-    assert "for 300 files of " in dry.stderr
+    assert "train_sharp.zip, in 300 files" in dry.stderr
     assert "train_sharp_bicubic: 4 clips" in dry.stderr.replace("/X4", "")
     assert tree(root) == before
     done = run("--root", root, "--allow_incomplete", "--lmdb", "png", "--flow", "dis", "--workers", "0")
     assert done.returncode == 0, done.stderr
-    assert f'dataroot_gt: "{root}/prepared/train_sharp_with_val.lmdb"' in done.stdout
-    assert "meta_info_file: " in done.stdout
-    assert f'dataroot_flow: "{root}/prepared/train_flow_bicubic/X4"' in done.stdout
+    assert len(done.stdout.splitlines()) == 3
+    assert "FMA-Net also needs train_blur_bicubic.zip" in done.stdout
+    lines = (root / "prepared" / "option_lines.txt").read_text(encoding="utf-8")
+    assert f'dataroot_gt: "{root}/prepared/train_sharp_with_val.lmdb"' in lines
+    assert "meta_info_file: " in lines
+    assert f'dataroot_flow: "{root}/prepared/train_flow_bicubic/X4"' in lines
     flow = np.load(root / "prepared" / "train_flow_bicubic" / "X4" / "240" / "00000001_00000000.npy")
     assert flow.shape == (12, 16, 2)
     assert sorted(os.listdir(root / "prepared" / "train_sharp_bicubic" / "X4")) == ["000", "001", "002", "240"]
@@ -91,6 +98,16 @@ def test_flow_by_raft_needs_its_weights(
     status, printed = run_here(monkeypatch, capsys, "--root", tmp_path, "--flow", "raft")
     assert status == 2
     assert "--flow raft and --flow_weights" in printed
+
+
+@pytest.mark.parametrize(("record", "bgr"), [({}, True), ({"recipe": {"bgr": False}}, False)])
+def test_raft_gets_bgr_as_in_fmanets_script_unless_the_flows_were_begun_in_rgb(tmp_path, monkeypatch, record, bgr):
+    generate = mock.Mock()
+    monkeypatch.setattr("vsr.prepare.generate_flow.generate_flow", generate)
+    monkeypatch.setattr("vsr.utils.provenance.FolderRecord.read", lambda _: record)
+    reds = Reds(tmp_path, {"train_sharp_bicubic/X4": {}}, {})
+    make_flows(reds, argparse.Namespace(flow="raft", flow_weights="raft.pth", workers=0))
+    assert generate.call_args.kwargs["bgr"] is bgr
 
 
 def test_errors_are_reported_in_one_line(

@@ -25,7 +25,10 @@ TASKS = ("x2", "x3", "x4", "denoise", "deblur", "decompress")
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("file", type=Path, metavar="FILE", help="the new option file; the run is named after it")
     parser.add_argument("--data", required=True, metavar="FOLDER", help="a video, or a folder of videos or images")
-    parser.add_argument("--task", required=True, choices=TASKS, help="what the network shall learn")
+    parser.add_argument(
+        "--task", required=True, choices=TASKS,
+        help="what the network shall learn; without pairs, deblur learns the blur of a lens, and no motion blur",
+    )  # fmt: skip
     parser.add_argument(
         "--from", dest="weights", metavar="WEIGHTS",
         help="fine-tune these weights: a checkpoint, a run folder or the name of published weights",

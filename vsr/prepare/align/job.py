@@ -13,6 +13,7 @@ from vsr.data.files.images import DiskStorage
 from vsr.data.files.names import first_duplicate
 from vsr.data.files.roots import Clip, absolute
 from vsr.data.pairing.aligned import BLENDED, KEPT, REJECTED_FOLDER, SHORT, AlignedShot, Fit
+from vsr.data.pairing.roles import LQ, role_of
 from vsr.prepare.align.clip import ClipAligner, read_or_make
 from vsr.prepare.align.edition import clips_digest
 from vsr.prepare.align.forecast import forecast
@@ -62,6 +63,8 @@ def align(lq: str, gt: str, output: str, settings: Settings) -> list[AlignedShot
 def _paired_clips(lq_root: str, gt_root: str) -> dict[str, tuple[Clip, Clip]]:
     lq = DiskStorage().clips(lq_root, "LQ")
     gt = DiskStorage().clips(gt_root, "GT")
+    if role_of(absolute(gt_root).stem).side == LQ:
+        log.warning("%s: becomes GT, but is named like LQ. The order of the arguments is LQ GT OUT", gt_root)
     if len(gt) == 1:
         gt = dict.fromkeys(lq, *gt.values())
     if missing := [name for name in lq if name not in gt]:
