@@ -125,6 +125,14 @@ def test_blur_gamma_is_taken_only_on_request():
     assert {Path(lq).parent.name for _, lq in new(lq="data/0/blur_gamma")[1]} == {"blur_gamma"}
 
 
+def test_numbered_clips_that_are_named_like_a_test_keep_their_partners():
+    for side in ("gt", "lq"):
+        write(f"{side}/test{{clip}}/{{frame}}", range(3))
+    said, train, val = new()
+    assert sorted(train + val) == expected("gt/test{clip}/{frame}", "lq/test{clip}/{frame}", range(3))
+    assert "warning: all GT is named like a test set" in said
+
+
 def test_two_named_roots_are_split_too():
     for side in "ab":
         write(f"{side}/train/{{clip}}/{{frame}}", (0, 1))

@@ -394,7 +394,8 @@ def _look(reading: Reading, image: Image) -> _Look:
                 if fault := look.values[side].fault:
                     look.faults.append(fault)
                     continue
-            frames.append(glimpse(storage, path))
+            video = storage.video_of(path)  # its frames at their own size would take a seek each
+            frames.append(video.reduced(path) if video else glimpse(storage, path))
             is_whole = is_whole and (side not in look.values or frames[-1].shape[:2] == storage.size(path))
         except (ValueError, OSError) as error:
             look.faults.append(str(error))

@@ -62,6 +62,7 @@ def role_of(name: str) -> Role:
         bare = _SCALE.sub("", word).rstrip("0123456789")
         if bare in _SPLIT_OF:
             splits.add(_SPLIT_OF[bare])
+            others |= {word.removeprefix(bare)} - {""}  # test1 and test2 are two clips
         elif bare in _SIDE_OF or bare in _SIDE_ALONE_OF or (not bare and not word.isdecimal()):
             variant |= {bare, word.removeprefix(bare)} - {""}
         elif word not in _FILLERS:
