@@ -1,6 +1,6 @@
 """Which network should `vsr recipes new` write for video? The candidates train for the same processor time.
 
-python benchmarks/default_network.py footage --davis DAVIS/JPEGImages/480p --film battle.webm     once; see RESULTS.md
+python benchmarks/default_network.py footage --davis DAVIS/JPEGImages/480p --film battle.webm     once; see its study
 python benchmarks/default_network.py tune x4                     rates, in a quarter of the time; enter them in RATES
 python benchmarks/default_network.py race x4 --networks EDVR GatedLKVSR          two seeds on both kinds of footage
 python benchmarks/default_network.py race x4 --networks EDVR GatedLKVSR --minutes 40 --rate 1e-3 --seeds 1
@@ -153,7 +153,7 @@ def option_file(run: Run, output: Path) -> dict[str, Any]:
     network = {"type": run.network, **arguments}
     takes_window = spec_of(build_network(network)).temporal == "window"
     stages = [yaml.safe_load(stage) for stage in degradations_for(run.task, video=True)]
-    if run.task in ("denoise", "deblur"):  # RESULTS.md compares the networks without compression
+    if run.task in ("denoise", "deblur"):  # examples/studies/default compares the networks without compression
         stages = [stage for stage in stages if stage["type"] != "VideoCompression"]
     shared = {
         "degradations": stages,
