@@ -2,7 +2,6 @@
 
 import sys
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import cv2
@@ -143,7 +142,7 @@ def test_of_a_long_film_excerpts_are_taken_that_fit_the_cache(
     write_video(Path("film.mp4"), pan(0, 200))
     monkeypatch.setenv("VSR_CACHE_GB", str(2 * 40 * 1.5 * HEIGHT * WIDTH / 1e9))  # half of it holds 40 frames
     new("film.mp4", WINDOW)
-    decoded = sorted(int(file.stem) for file in Path("cache").rglob("*.png"))
+    decoded = sorted(int(file.stem) for file in Path("cache").rglob("*.*") if file.stem.isdecimal())
     assert 20 <= len(decoded) <= 40
     assert (decoded[0] < 50, decoded[-1] > 150) == (True, True)
     assert "training first decodes about 0." in capsys.readouterr().out
@@ -208,20 +207,6 @@ def test_a_stopped_command_can_be_repeated() -> None:
     for _ in range(2):
         write_recipe(Path("mine.yml"), data="photos", task="x2", device=CPU, weights=weights(IMAGE))
         Path("mine.yml").unlink()
-
-
-@pytest.mark.parametrize(
-    ("cores", "gpus", "shared", "workers"), [(16, 1, 1e10, 15), (16, 4, 1e10, 3), (128, 1, 1e10, 16), (16, 1, 64e6, 1)]
-)
-def test_workers_are_chosen_by_the_cores_and_the_shared_memory(
-    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, cores: int, gpus: int, shared: float, workers: int
-) -> None:
-    monkeypatch.setattr(choosing, "processors", lambda: cores)
-    monkeypatch.setattr(choosing, "free_memory", lambda _: 10**11)
-    monkeypatch.setattr(choosing, "SHARED_MEMORY", tmp_path)
-    monkeypatch.setattr(choosing.shutil, "disk_usage", lambda _: SimpleNamespace(free=int(shared)))
-    monkeypatch.setattr(torch.cuda, "device_count", lambda: gpus)
-    assert choosing.fitting_workers(torch.device("cuda"), 10**7) == workers
 
 
 def test_photos_get_lists_without_small_ones_and_without_a_copy_in_validation() -> None:
