@@ -10,8 +10,9 @@ from typing import Any
 
 from vsr.config import Options
 from vsr.data.loading.bad_samples import BadSamples
-from vsr.data.loading.loader import build_train_loader
+from vsr.data.loading.loader import batch_bytes, build_train_loader
 from vsr.data.loading.sampler import TrainSampler
+from vsr.data.loading.worker_count import advice_for_slow_data
 from vsr.data.sample import prefixed
 from vsr.engine.planning.size_schedule import Phase, phases_of, values_of
 from vsr.models.restoration import Batch, RestorationModel
@@ -135,6 +136,8 @@ class StepBatches:
                 progress.pause()
             terms = model.loss_terms(values_of(sample, "gt") * phase.recipe_batch)
             progress.begin_phase(phase.last, self._work_after(number), terms, phase.samples)
+            size = batch_bytes(self.dataset, phase.section.batch_size_per_gpu)
+            progress.data_advice = advice_for_slow_data(phase.section, size, on_gpu=model.device.type == "cuda")
             steps = self._steps(phase)
             with closing(self._groups(model, phase, steps, bad)) as groups, hangs.in_steps():
                 for step, group in enumerate(groups, steps.start):

@@ -19,6 +19,7 @@ from vsr.data.files.images import list_roots
 from vsr.data.files.pairs import Pair
 from vsr.data.files.roots import stem
 from vsr.data.known_files import known_files
+from vsr.data.loading.worker_count import worker_count
 from vsr.media.images import write_image
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.utils.files import link_or_copy
@@ -146,9 +147,10 @@ def advice(found: Comparison, *, free_memory: int, cores: int) -> list[str]:
         lines.append("and set io_backend: {type: lmdb} and the dataroots to the .lmdb folders.")
     section = found.section
     batch = section.batch_size_per_gpu
-    workers = max(1, min(section.num_worker_per_gpu, cores))
+    started = worker_count(section, 0, on_gpu=True)
+    workers = max(1, min(started, cores))
     lines.append(
-        f"With {best.storage}, {section.num_worker_per_gpu} workers on {cores} cores prepare a batch of {batch} in "
+        f"With {best.storage}, {started} workers on {cores} cores prepare a batch of {batch} in "
         f"about {1000 * batch * best.seconds / workers:.0f} ms: training steps that take longer never wait for data."
     )
     return lines

@@ -76,11 +76,18 @@ def imresize(
     first, last = int(sources.min()), int(sources.max()) + 1
     source_rows = vertical[0][top : top + rows] - place.top
     result = _resample_rows(image[:, first:last], source_rows, vertical[1][top : top + rows])
-    turned = np.ascontiguousarray(result.swapaxes(0, 1))  # so that both passes read contiguous rows
-    result = _resample_rows(turned, sources - first, horizontal[1][left : left + columns]).swapaxes(0, 1)
+    turned = _turned(result)  # so that both passes read contiguous rows
+    result = _resample_rows(turned, sources - first, horizontal[1][left : left + columns])
     if whole:
         result = np.rint(result).clip(0, np.iinfo(image.dtype).max)
-    return np.ascontiguousarray(result, dtype=image.dtype)
+    return _turned(result.astype(image.dtype, copy=False))
+
+
+def _turned(image: Array) -> Array:
+    """Return a contiguous copy with rows and columns exchanged. numpy copies whole pixels faster than their values."""
+    pixel = np.dtype((np.void, image.itemsize * math.prod(image.shape[2:])))
+    pixels = image.reshape(len(image), -1).view(pixel)
+    return np.ascontiguousarray(pixels.T).view(image.dtype).reshape(image.shape[1], len(image), *image.shape[2:])
 
 
 def output_length(length: int, scale: float) -> int:
@@ -126,8 +133,9 @@ def _resample_rows(image: Array, indices: Array, weights: Array) -> Array:
     from scipy.sparse import csr_array  # takes 0.1 s, and most commands resize nothing
 
     row_length = math.prod(image.shape[1:])
-    result = np.empty((len(indices), row_length))
     step = max(1, _BLOCK_BYTES // (8 * row_length))
+    shape = len(indices), *image.shape[1:]
+    result = np.empty((len(indices), row_length))
     for begin in range(0, len(indices), step):
         block = slice(begin, begin + step)
         sources = indices[block]
@@ -136,5 +144,8 @@ def _resample_rows(image: Array, indices: Array, weights: Array) -> Array:
         # A sparse product adds the taps in their order, whatever the size of the block; BLAS would not.
         starts = np.arange(0, sources.size + 1, sources.shape[1])
         matrix = csr_array((weights[block].flatten(), (sources - first).ravel(), starts), (len(sources), len(rows)))
-        result[block] = matrix @ rows
-    return result.reshape(len(indices), *image.shape[1:])
+        product = matrix @ rows
+        if len(sources) == len(indices):  # a crop, for which another copy would count
+            return product.reshape(shape)
+        result[block] = product
+    return result.reshape(shape)

@@ -24,7 +24,7 @@ datasets:
     use_hflip: true
     use_rot: true
     batch_size_per_gpu: 4
-    num_worker_per_gpu: 6
+    num_worker_per_gpu: auto
     dataset_enlarge_ratio: 200
   val:
     name: REDS4

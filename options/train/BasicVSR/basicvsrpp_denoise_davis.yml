@@ -22,7 +22,7 @@ datasets:
     use_hflip: true
     use_rot: true
     batch_size_per_gpu: 1
-    num_worker_per_gpu: 6
+    num_worker_per_gpu: auto
     degradations:
       - {type: Noise, gaussian_noise_prob: 1, gray_noise_prob: 0, noise_range: [0, 50], clip: false}
   val:

@@ -20,7 +20,7 @@ datasets:
     input_size: 10
     frames_ahead: 10
     batch_size_per_gpu: 16
-    num_worker_per_gpu: 2
+    num_worker_per_gpu: auto
   val:
     name: MovingMNIST-val
     type: MovingMNISTDataset

@@ -21,7 +21,7 @@ datasets:
     use_hflip: true
     use_rot: true
     batch_size_per_gpu: 64
-    num_worker_per_gpu: 8
+    num_worker_per_gpu: auto
     degradations:
       - {type: Noise, gaussian_noise_prob: 1, noise_range: [25, 25], clip: false} # blind: [0, 55], with nb: 20
   val:

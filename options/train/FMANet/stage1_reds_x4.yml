@@ -25,7 +25,7 @@ datasets:
     use_hflip: true
     use_vflip: true
     batch_size_per_gpu: 8
-    num_worker_per_gpu: 6
+    num_worker_per_gpu: auto
   val:
     name: REDS4-inner # 98 of 100 frames per clip, without the first and the last
     type: FMANetTestDataset

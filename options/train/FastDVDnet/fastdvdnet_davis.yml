@@ -23,7 +23,7 @@ datasets:
     use_hflip: true
     use_rot: true
     batch_size_per_gpu: 64
-    num_worker_per_gpu: 8
+    num_worker_per_gpu: auto
     degradations: # extra: hands the drawn level to the network's argument of that name
       - {type: Noise, gaussian_noise_prob: 1, gray_noise_prob: 0, noise_range: [5, 55], clip: false, extra: noise_map}
   val:

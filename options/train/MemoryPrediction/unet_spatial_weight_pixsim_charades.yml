@@ -21,7 +21,7 @@ datasets:
     H: 64
     random_interval: false
     batch_size_per_gpu: 1
-    num_worker_per_gpu: 4
+    num_worker_per_gpu: auto
   val:
     name: Charades-val
     type: CharadesDataset

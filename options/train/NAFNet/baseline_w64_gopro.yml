@@ -22,7 +22,7 @@ datasets:
     use_hflip: true
     use_rot: true
     batch_size_per_gpu: 8
-    num_worker_per_gpu: 8
+    num_worker_per_gpu: auto
   val:
     name: GoPro-test
     type: PairedImageDataset

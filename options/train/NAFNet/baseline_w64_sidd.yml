@@ -21,7 +21,7 @@ datasets:
     use_hflip: false
     use_rot: false
     batch_size_per_gpu: 8
-    num_worker_per_gpu: 8
+    num_worker_per_gpu: auto
   val:
     name: SIDD-test
     type: PairedImageDataset

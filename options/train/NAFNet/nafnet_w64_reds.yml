@@ -24,7 +24,7 @@ datasets:
     use_hflip: true
     use_rot: true
     batch_size_per_gpu: 8
-    num_worker_per_gpu: 8
+    num_worker_per_gpu: auto
   val:
     name: REDS-test
     type: PairedImageDataset

@@ -23,7 +23,7 @@ datasets:
     use_vflip: true
     flip_RGB: true
     batch_size_per_gpu: 4
-    num_worker_per_gpu: 4
+    num_worker_per_gpu: auto
   val: # selects the best weights
     name: Flickr1024-val
     type: PairedStereoImageDataset

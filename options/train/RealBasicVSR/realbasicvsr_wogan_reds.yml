@@ -25,7 +25,7 @@ datasets:
     use_hflip: true
     use_rot: true
     batch_size_per_gpu: 2
-    num_worker_per_gpu: 6
+    num_worker_per_gpu: auto
     dataset_enlarge_ratio: 1
     degradations: # drift: parameters vary from frame to frame; 1: as the authors
       - {type: USM, gt: true} # GT of the losses is sharpened, too

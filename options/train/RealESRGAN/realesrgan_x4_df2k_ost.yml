@@ -22,7 +22,7 @@ datasets:
     use_hflip: true
     use_rot: false
     batch_size_per_gpu: 12
-    num_worker_per_gpu: 5
+    num_worker_per_gpu: auto
     degradations: # each sample has its own random values, so the authors' queue is not needed
       - {type: USM, gt: false} # LQ is made from sharpened GT
       - {type: RandomBlur, sinc_prob: 0.1, blur_sigma: [0.2, 3]}

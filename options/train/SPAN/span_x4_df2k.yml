@@ -26,7 +26,7 @@ datasets:
     use_hflip: true
     use_rot: true
     batch_size_per_gpu: 16
-    num_worker_per_gpu: 6
+    num_worker_per_gpu: auto
     dataset_enlarge_ratio: 1
   val:
     name: Set5

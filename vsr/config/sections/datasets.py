@@ -74,8 +74,9 @@ class DatasetOptions:
     gt_sizes: list[int] = option(list, "result", least=1)
     # With iters: the batch size of each phase. batch_size_per_gpu is the upper limit.
     mini_batch_sizes: list[int] = option(list, "result", least=1)
-    # Number of data loader workers of each process (GPU). 0: the training process loads the data itself.
-    num_worker_per_gpu: int = option(2, "speed", least=0)
+    # Number of data loader workers of each process (GPU). auto: as many as the cores and the memory of the machine
+    # allow. 0: the training process loads the data itself.
+    num_worker_per_gpu: int | Literal["auto"] = option(2, "speed", least=0)
     # Number of times that an epoch repeats the data set.
     dataset_enlarge_ratio: int = option(1, "result", least=1)
     # Number of batches that each worker loads in advance (prefetches).

@@ -8,6 +8,7 @@ from torch.utils.data import Dataset, Subset
 
 from vsr.config.schema import DatasetOptions
 from vsr.data.loading.sampler import TrainSampler
+from vsr.data.loading.worker_count import worker_count
 from vsr.data.loading.worker_start import start_method
 from vsr.data.loading.workers import SHARE, WatchedLoader
 from vsr.data.sample import collated, prefixed
@@ -21,12 +22,19 @@ def build_train_loader(
     """Return a loader of the batches, lists of (index, draw), that ``sampler`` yields.
 
     Its workers run as long as it exists. ``check_shared_memory`` raises ValueError if they would need too much.
+    ``pin_memory`` also says that a GPU trains, which leaves more cores to the workers.
     """
+    workers = worker_count(options, batch_bytes(dataset, sampler.batch_size), on_gpu=pin_memory)
     return _loader(
-        dataset, dataset, options, key="train", workers=options.num_worker_per_gpu, batch_size=sampler.batch_size,
+        dataset, dataset, options, key="train", workers=workers, batch_size=sampler.batch_size,
         prefetch=options.num_prefetch_queue, batch_sampler=sampler, pin_memory=pin_memory,
-        persistent_workers=options.num_worker_per_gpu > 0,
+        persistent_workers=workers > 0,
     )  # fmt: skip
+
+
+def batch_bytes(dataset: Any, batch_size: int) -> int:
+    """Return the size of the largest batch of a data set; 0: unknown."""
+    return batch_size * with_defaults(dataset, DataSet).sample_bytes
 
 
 def share_of(total: int, rank: int, world_size: int) -> range:
@@ -45,7 +53,7 @@ def build_val_loader(
     """
     share = share_of(len(dataset), rank, world_size)  # type: ignore[arg-type]
     share = range(share.start - lead, share.stop)
-    workers = min(options.num_worker_per_gpu, len(share))
+    workers = min(worker_count(options, batch_bytes(dataset, 1), on_gpu=pin_memory), len(share))
     if options.dataset.args.get("cache_data") and start_method(options.worker_start_method) != "fork":
         workers = 0  # each would get a copy of all frames, which are already decoded
     return _loader(
@@ -80,9 +88,8 @@ def _loader(
     prefetch: int, **arguments: Any,
 ) -> WatchedLoader:  # fmt: skip
     """Return a loader of a part of the data set, after checking the memory for its workers."""
-    batch_bytes = batch_size * with_defaults(dataset, DataSet).sample_bytes
     with prefixed(f"datasets.{key}"):
-        check_shared_memory(batch_bytes, workers, prefetch, processes=dist.local_world_size())
+        check_shared_memory(batch_bytes(dataset, batch_size), workers, prefetch, processes=dist.local_world_size())
     if "batch_sampler" not in arguments:
         arguments["batch_size"] = batch_size
     # Time out before the other processes do, because this one can name the sample.

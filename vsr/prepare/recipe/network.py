@@ -1,20 +1,16 @@
-"""Choose a network for a task or take that of a checkpoint, and the batch and workers that suit the machine."""
+"""Choose a network for a task or take that of a checkpoint, and the batch that suits the machine."""
 
-import os
-import shutil
 from typing import Any, NamedTuple
 
 import torch
 from torch import nn
 
-from vsr.config.schema import DatasetOptions
 from vsr.inference.complexity import allocated_by
 from vsr.inference.descriptor import has_default
 from vsr.inference.inputs import frames_first
 from vsr.interfaces import NetworkSpec, outputs_of, spec_of
 from vsr.ops import accelerated
 from vsr.utils.memory import free_memory
-from vsr.utils.parallel_map import processors
 from vsr.weights.find import find_weights
 from vsr.weights.load import build_network, find_option
 from vsr.weights.published import TABLE
@@ -25,9 +21,6 @@ TRIED_FRAMES = 3  # of a clip
 # Frames of the samples on which a new recurrent network must end its training. With 5, its errors grew from frame to
 # frame, until stripes filled a clip of 20: see "The default on a film" in benchmarks/RESULTS.md.
 LONG_CLIP = 15
-MOST_WORKERS = 16  # they feed any GPU
-WORKER_MEMORY = 2**30  # bytes that a worker may take
-SHARED_MEMORY = "/dev/shm"  # through which workers hand over their batches
 
 
 class Sizes(NamedTuple):
@@ -203,22 +196,3 @@ def _bytes_per_pixel(network: nn.Module, device: torch.device) -> float:
     step()  # allocates the gradients
     per_pixel = allocated_by(step, device) / side**2
     return per_pixel / TRIED_FRAMES if spec.temporal == "clip" else per_pixel
-
-
-def fitting_workers(device: torch.device, batch_bytes: int) -> int:
-    """Return the number of loader workers for each process, by the cores and the memory at hand."""
-    processes = torch.cuda.device_count() if device.type == "cuda" else 1
-    workers = max(1, processors() // processes - 1)  # one core drives the GPU
-    if device.type == "cpu":
-        workers = max(1, processors() // 4)  # the network needs the other cores
-    by_memory = free_memory(torch.device("cpu")) // 2 // WORKER_MEMORY // processes
-    workers = min(workers, MOST_WORKERS, max(1, by_memory))
-    return min(workers, workers_in_shared_memory(batch_bytes * processes))
-
-
-def workers_in_shared_memory(batch_bytes: int) -> int:
-    """Return how many workers have room for their batches in half of the shared memory: Docker gives only 64 MB."""
-    if not os.path.isdir(SHARED_MEMORY):
-        return MOST_WORKERS
-    batches = shutil.disk_usage(SHARED_MEMORY).free // 2 // batch_bytes
-    return max(0, (batches - 1) // DatasetOptions.num_prefetch_queue)

@@ -19,6 +19,7 @@ from vsr.config.dump import TextDumper
 from vsr.config.rules import plain_name
 from vsr.data.files.images import list_roots
 from vsr.data.files.shots import scanned_line
+from vsr.data.loading.worker_count import workers_in_shared_memory
 from vsr.data.pairing.noisy_truth import noise_warning
 from vsr.prepare.recipe.left_out import LeftOut
 from vsr.prepare.recipe.material import Item, Material, find_material, sample_pictures
@@ -28,8 +29,6 @@ from vsr.prepare.recipe.network import (
     Sizes,
     choose_network,
     fitting_sizes,
-    fitting_workers,
-    workers_in_shared_memory,
 )
 from vsr.prepare.recipe.split import (
     Split,
@@ -43,6 +42,7 @@ from vsr.prepare.recipe.split import (
 from vsr.registry import NETWORKS
 from vsr.utils.devices import device_name
 from vsr.utils.files import atomic_write
+from vsr.utils.precision import half_precision
 from vsr.utils.progress import size_text
 from vsr.utils.text import amount, some
 
@@ -62,7 +62,7 @@ _NOTES = {
     "num_frame": "frames of a sample",
     "schedule": "without long samples at the end, stripes grow in long videos",
     "gt_size": "side of the crops; with the batch it determines the memory",
-    "num_worker_per_gpu": "processes that make samples; chosen by the cores of this machine",
+    "num_worker_per_gpu": "processes that make samples: as many as the cores and the memory allow",
 }
 
 
@@ -155,7 +155,7 @@ def write_recipe(
     texts[file] = [
         f"# Written by vsr recipes new: {task}, sized for {device_name(device)}. `vsr options KEY` explains each key.",
         *_top(_run_name(file), chosen, types, scale),
-        *_datasets(split, types, phases, steps, task, device),
+        *_datasets(split, types, phases, steps, task),
         *_training(chosen, steps, device),
     ]
     _write_all(texts, force=force)
@@ -372,15 +372,12 @@ def _top(name: str, chosen: Chosen, types: _Types, scale: int) -> Iterator[str]:
         yield f"path: {{pretrain_network_g: {_flow(chosen.weights)}}} # the weights to fine-tune"
 
 
-def _datasets(
-    split: Split, types: _Types, phases: _Phases, steps: int, task: str, device: torch.device
-) -> Iterator[str]:
+def _datasets(split: Split, types: _Types, phases: _Phases, steps: int, task: str) -> Iterator[str]:
     scale = SCALES[task]
     sizes = phases.first
     has_frames = types.model != "ImageModel"
     num_frame = sizes.frames if has_frames else None
     gt_size = sizes.crop * scale
-    batch_bytes = max(phase.batch * phase.frames for phase in phases) * 3 * (sizes.crop**2 + gt_size**2)
     train = {
         "type": types.train,
         **split.train.arguments,
@@ -388,7 +385,7 @@ def _datasets(
         "gt_size": gt_size,
         "batch_size_per_gpu": sizes.batch,
         "schedule": _schedule(phases, steps),
-        "num_worker_per_gpu": fitting_workers(device, batch_bytes),
+        "num_worker_per_gpu": "auto",
     }
     val = {"type": types.val, **split.val.arguments}
     if types.val in ("PhotoClipTestDataset", "FMANetTestDataset"):
@@ -467,6 +464,8 @@ train:
   total_iter: &steps {steps}
   losses: {_flow(losses)} # results are faithful and smooth; GAN losses add texture
   ema_decay: {ema_decay} # of the moving average of the weights, which is used"""
+    if device.type == "cuda" and half_precision(device) == "float16":
+        yield "  precision: float16 # this GPU has no TF32, so float32 would take several times as long"
     yield from _optimisation(chosen, steps, device)
     if any("spynet" in name for name, _ in chosen.network.named_parameters()):
         yield "  lr_mul: {spynet: 0.25} # the optical flow needs little change"

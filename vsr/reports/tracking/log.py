@@ -58,6 +58,7 @@ class TrainLog:
         self.begin_phase(total, 0, terms or {})
         self._begin_interval()
         self._step_end = self._since
+        self.data_advice = ""  # for a loop that waits; it depends on the loader
         self._warned_of_data = False
         self._writer: Any = None
         self._failed: set[str] = set()
@@ -169,11 +170,8 @@ class TrainLog:
     def _warn_of_waiting(self, data_seconds: float, seconds: float) -> None:
         if data_seconds > 0.1 * seconds and not self._warned_of_data:
             self._warned_of_data = True
-            log.warning(
-                "the loop waits for data %.0f%% of the time: raise datasets.train.num_worker_per_gpu, or set "
-                "cache_data: true if its type has that option",
-                100 * data_seconds / seconds,
-            )
+            share = 100 * data_seconds / seconds
+            log.warning("the loop waits for data %.0f%% of the time. %s", share, self.data_advice)
 
     def _format_numbers(self, numbers: Mapping[str, float], read: Mapping[str, Mapping[str, float]]) -> str:
         """Return the losses with their readings for the log line, and the largest offset if it is remarkable."""
