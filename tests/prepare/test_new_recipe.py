@@ -8,6 +8,7 @@ import cv2
 import numpy as np
 import pytest
 import torch
+import yaml
 from edited_film import BAR, HEIGHT, WIDTH, pan, with_bars
 from kit import ROOT, validations
 from videos import write_video
@@ -23,7 +24,7 @@ from vsr.media.reader import read_pictures
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.prepare.recipe import network as choosing
 from vsr.prepare.recipe import split
-from vsr.prepare.recipe.option_file import SCALES, degradations_for, write_recipe
+from vsr.prepare.recipe.option_file import SCALES, _training, degradations_for, write_recipe
 from vsr.prepare.scan.folder import scan, scan_folder
 from vsr.weights.load import read_weights
 
@@ -296,6 +297,14 @@ def test_clips_are_deblurred_frame_by_frame_at_the_tuned_rate(pairs: bool) -> No
     options, train, _ = new("data", None, "deblur")
     assert (options.network_g.type, options.train.optim_g.args["lr"]) == ("NAFNet", 9e-3)
     assert len(train[0]["lq"]) == 1
+
+
+@pytest.mark.parametrize(("capability", "precision"), [((7, 5), "float16"), ((8, 9), None)])
+def test_a_gpu_without_tf32_trains_in_float16(monkeypatch: pytest.MonkeyPatch, capability, precision) -> None:
+    monkeypatch.setattr(torch.cuda, "get_device_capability", lambda _: capability)
+    chosen = choosing.choose_network(4, photos=True, weights=None)
+    sections = yaml.safe_load("\n".join(_training(chosen, 100, torch.device("cuda"))))
+    assert sections["train"].get("precision") == precision
 
 
 def test_a_gpu_gets_the_network_of_the_long_recipe_and_a_cpu_a_smaller_one() -> None:

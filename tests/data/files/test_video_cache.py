@@ -55,6 +55,12 @@ def test_videos_whose_frames_cannot_fit_on_the_disk_are_refused_before_decoding(
         video_cache.reserve_videos([video], whole=False)
 
 
+def test_a_disk_with_too_few_inodes_for_the_frames_is_reported(video: Path, caplog: pytest.LogCaptureFixture) -> None:
+    with mock.patch.object(video_cache, "lack_of_files", lambda _, files: f"{files} are too many"):
+        video_cache.reserve_videos([video])
+    assert "each frame is a file, but 10 are too many" in caplog.text
+
+
 def test_a_video_is_decoded_once_whatever_its_path_and_time(video: Path, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.INFO)
     first, _ = frames_of_video(video)

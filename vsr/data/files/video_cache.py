@@ -34,6 +34,7 @@ from vsr.media.reader import (
     read_pictures,
 )  # fmt: skip
 from vsr.media.source import VideoSource, check_options
+from vsr.utils.disk_space import lack_of_files
 from vsr.utils.drives import read_again
 from vsr.utils.files import cache_root, sync_disks, temporary_beside
 from vsr.utils.memory import free_memory
@@ -199,6 +200,9 @@ def reserve_videos(
     needed = sum(map(_size, paths, folders, map(factors.get, paths)))
     if root.is_dir():
         _check_disk(root, needed)
+        new = (path for path, folder in zip(paths, folders, strict=True) if not _stored(folder))
+        if lack := lack_of_files(root, sum(map(estimated_frames, new))):
+            log.warning("%s: each frame is a file, but %s. %s", root, lack, _FEWER_FRAMES)
     limit = size_limit(root)
     if needed > limit:
         log.warning(
