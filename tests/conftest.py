@@ -7,6 +7,7 @@ import shutil
 import signal
 import socket
 import sys
+from collections import Counter
 from collections.abc import Generator, Iterator
 from fnmatch import fnmatchcase
 from pathlib import Path
@@ -56,6 +57,7 @@ settings.load_profile("seeded")
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--simulated-gpu", action="store_true", help="simulate a GPU with support/second_device.py")
+    parser.addoption("--part", metavar="K/N", help="run the K-th of N parts of the selected tests")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -70,14 +72,30 @@ def pytest_sessionfinish(session: pytest.Session, exitstatus: int) -> None:
         atexit.register(second_device.leave, exitstatus)
 
 
-@pytest.hookimpl(tryfirst=True)
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+@pytest.hookimpl(wrapper=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> Generator[None]:
     for item in items:
         if sys.platform == "win32" and item.get_closest_marker("posix"):
             item.add_marker(pytest.mark.skip("needs POSIX"))
         for marker in item.iter_markers("long_cases"):
             if any(fnmatchcase(item.callspec.id, pattern) for pattern in marker.args):
                 item.add_marker("long")
+    yield  # -m and -k select tests here
+    if part := config.getoption("--part"):  # neighbours stay together, as they share fixtures
+        number, count = map(int, part.split("/"))
+        items[:] = items[(number - 1) * len(items) // count : number * len(items) // count]
+
+
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
+    """Say in one line what was skipped, and why."""
+    reasons = Counter(_reason_of(report) for report in terminalreporter.stats.get("skipped", ()))
+    if reasons:
+        terminalreporter.line("skipped: " + "; ".join(f"{count} x {reason}" for reason, count in reasons.most_common()))
+
+
+def _reason_of(report: pytest.TestReport) -> str:
+    reason = str(report.longrepr[2] if isinstance(report.longrepr, tuple) else report.longrepr)
+    return reason.removeprefix("Skipped: ").partition(": ")[0].partition("\n")[0][:60]
 
 
 def pytest_collection_finish() -> None:

@@ -23,11 +23,11 @@ FORMS = {
 }
 
 
-@pytest.mark.parametrize("relativistic", [False, True], ids=["plain", "relativistic"])
-@pytest.mark.parametrize("form", FORMS)
+@pytest.mark.parametrize(
+    ("form", "relativistic"),
+    [*((form, False) for form in FORMS), *((form, True) for form in FORMS if form != "hinge")],  # that one is refused
+)
 def test_both_networks_learn_from_every_form(tiny: Path, form: str, relativistic: bool) -> None:
-    if form == "hinge" and relativistic:
-        pytest.skip("refused, see below")
     loss = f"train.losses.gan={FORMS[form]}"
     alone = ["train.losses={}", loss, f"train.relativistic={str(relativistic).lower()}"]
     model = make_model(

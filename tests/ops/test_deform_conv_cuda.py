@@ -31,6 +31,11 @@ HALF = pytest.param(torch.float16, marks=SLOW_IF_EMULATED)
 DTYPES = [torch.float32] if TF32 else [torch.float32, torch.bfloat16, HALF]
 
 
+def only_if_emulated(test: Any) -> Any:
+    test.__test__ = bool(EMULATED)
+    return test
+
+
 def send_to_cuda(name: str) -> None:
     """Let the CPU's tensors reach an operator that is registered for CUDA alone, as in an interpreter of PTX."""
     if not torch._C._dispatch_has_kernel_for_dispatch_key(f"vsr::{name}", "CPU"):
@@ -341,7 +346,7 @@ def test_everything_but_the_gradient_of_x_is_deterministic(device: torch.device,
                                atol=1e-3)  # fmt: skip
 
 
-@pytest.mark.skipif(not EMULATED, reason="a GPU orders its threads itself")
+@only_if_emulated  # a GPU orders its threads itself
 @pytest.mark.parametrize("shape", SHAPES)
 @pytest.mark.parametrize("dtype", [torch.float32, pytest.param(torch.bfloat16, marks=pytest.mark.slow)])
 def test_no_barrier_is_missing(
