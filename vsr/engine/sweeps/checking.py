@@ -18,7 +18,7 @@ from vsr.runs.checks import Checks, last_good_sources, read_checks, write_checks
 from vsr.runs.code import changed_lines, edited_definitions, edited_files, read_sources
 from vsr.runs.identity import read_identity, write_identity, write_measuring
 from vsr.runs.origin import digest_of
-from vsr.runs.probe import CodeEdits
+from vsr.runs.probe import CodeEdits, Probe
 from vsr.utils.text import and_more
 
 log = logging.getLogger(__name__)
@@ -123,10 +123,15 @@ def _has_results(folder: Path) -> bool:
     return (folder / names.MEASURED).is_file()
 
 
+def _measuring(run: SweepRun, *, of_test: bool) -> tuple[Probe | None, Probe]:
+    """Return the stored and the present probe of a run's test, or of its validations."""
+    stored = read_identity(run.results if of_test else run.root).measuring
+    return stored, run.present.measuring(run.options, run.measured_keys(of_test=of_test), stored)
+
+
 def record_measuring(run: SweepRun, *, of_test: bool, is_new: bool = False) -> None:
     """Store the present probe with results that still hold, or that are new, if they were measured with its text."""
-    stored = read_identity(run.results if of_test else run.root).measuring
-    now = run.present.measuring(run.options, run.measured_keys(of_test=of_test), stored)
+    stored, now = _measuring(run, of_test=of_test)
     if is_new and (stored is None or stored.basis.code != now.basis.code):
         return
     if now.data and (stored is None or now.basis != stored.basis):
@@ -136,8 +141,7 @@ def record_measuring(run: SweepRun, *, of_test: bool, is_new: bool = False) -> N
 
 def probe_before(run: SweepRun, *, of_test: bool) -> None:
     """Take the probes of a training or a test before it starts: it must be the last to write the user's files."""
-    stored = read_identity(run.results if of_test else run.root).measuring
-    now = run.present.measuring(run.options, run.measured_keys(of_test=of_test), stored)
+    stored, now = _measuring(run, of_test=of_test)
     if of_test:  # its folder is made anew
         return
     with _unless_read_only(run):

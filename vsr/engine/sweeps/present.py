@@ -106,8 +106,8 @@ class Present:
     def _probe(self, options: Options, keys: Sequence[str], like: Basis, known: Sequence[Probe]) -> Probe:
         """Return a probe of these sets that is taken like another; one of ``known`` if nothing has changed since."""
         wanted = Basis(code=digest_of(self.code(options)), steps=like.steps, device=like.device, frames=like.frames)
-        if not self.probes:
-            return self._files.look_up(options, keys, wanted, known)
+        if not self.probes:  # only its data count, and a table needs no device
+            return self._files.look_up(options, keys, replace(wanted, device="cpu"), known)
         what = f"{list(keys)} {_variant(options)} {digest_of(self.sources(options))}"
         taken: list[Probe] = self._found.setdefault(what, [])
         probe = next((each for each in taken if _serves(each, wanted)), None)
