@@ -5,10 +5,24 @@ from typing import Any
 import pytest
 from torch.utils.data import Dataset
 
+from vsr.data import file_list
 from vsr.data.fingerprint import fingerprint
 from vsr.data.inventory import compare_inventories, inventory
 from vsr.data.overlap import shared_frames
 from vsr.interfaces import EvaluationSet
+
+
+def test_the_sample_of_a_large_set_does_not_depend_on_the_order_of_its_files(monkeypatch: pytest.MonkeyPatch) -> None:
+    class Listed:
+        def __init__(self, keys: str) -> None:
+            self.keys, self.gt_files = list(keys), [f"/data/{key}.png" for key in keys]
+
+        def __len__(self) -> int:
+            return len(self.keys)
+
+    monkeypatch.setattr(file_list, "SMALL", 2)
+    monkeypatch.setattr(file_list, "SAMPLED_FILES", 2)
+    assert inventory(Listed("abcd")) == inventory(Listed("cadb"))
 
 
 @pytest.mark.parametrize("base", [object, Dataset, EvaluationSet])

@@ -13,17 +13,14 @@ from typing import Any, NamedTuple
 
 from vsr.data.files.clips import ClipSet
 from vsr.data.files.extras import Extras
-from vsr.data.files.listing import facts_of
 from vsr.data.files.roots import Clip
 from vsr.data.fingerprint import spread
 from vsr.data.known_files import known_files, parts_of
-from vsr.utils.progress import note_progress
-from vsr.utils.provenance import short_digest
+from vsr.utils.progress import Progress
+from vsr.utils.provenance import content_mark
 
 SMALL = 5000  # files of a set of which the start of a run looks at all
 SAMPLED_FILES = 1000  # of a larger set
-READ_BYTES = 2**26  # from all files of a sample
-BLOCKS = 16  # parts of a large file
 
 
 class Group(NamedTuple):
@@ -95,10 +92,14 @@ class FileList:
         return sum(len(in_order(group.names)) for group in groups), digest.hexdigest()
 
 
-def file_list(dataset: Any) -> FileList:
-    """Return the files of a data set, without a call to the drive; none if it does not list them."""
+def file_list(dataset: Any, *, sort_own: bool = False) -> FileList:
+    """Return the files of a data set, without a call to the drive; none if it does not list them.
+
+    Args:
+        sort_own: Sort the ``gt_files`` of a user's own set, which may list them in another order in each process.
+    """
     parts = parts_of(dataset).items()
-    return FileList(group for name, part in parts for group in _groups(f"{name}/" if name else "", part))
+    return FileList(group for name, part in parts for group in _groups(f"{name}/" if name else "", part, sort_own))
 
 
 def group_of(paths: Mapping[str, str], prefix: str = "") -> Group:
@@ -106,7 +107,7 @@ def group_of(paths: Mapping[str, str], prefix: str = "") -> Group:
     return Group(prefix, tuple(paths), paths=list(paths.values()))
 
 
-def _groups(prefix: str, part: Any) -> Iterator[Group]:
+def _groups(prefix: str, part: Any, sort_own: bool) -> Iterator[Group]:
     files = known_files(part)
     if isinstance(files.extras, Extras):
         yield group_of(files.extras.stored_files(), prefix)
@@ -122,7 +123,8 @@ def _groups(prefix: str, part: Any) -> Iterator[Group]:
         yield group_of(files.stored_files(), prefix)
     else:
         pairs = zip(files.keys, files.gt_files, strict=False)
-        yield group_of({f"{key}{os.path.splitext(path)[1]}": path for key, path in pairs}, prefix)
+        named = [(f"{key}{os.path.splitext(path)[1]}", path) for key, path in pairs]
+        yield group_of(dict(sorted(named) if sort_own else named), prefix)
 
 
 def _of_clip(name: str, clip: Clip, videos: Mapping[Path, Path]) -> Group:
@@ -132,23 +134,12 @@ def _of_clip(name: str, clip: Clip, videos: Mapping[Path, Path]) -> Group:
     return Group(f"{name}/", clip.files, clip.folder)
 
 
-def sampled_bytes(path: str, files: int) -> Iterator[bytes]:
-    """Yield blocks from all over one of ``files`` files, of a small file all; nothing if it cannot be read."""
-    length = READ_BYTES // files // BLOCKS
-    with contextlib.suppress(OSError), open(path, "rb") as file:
-        size = os.fstat(file.fileno()).st_size
-        for start in range(0, size, max(length, size // BLOCKS)):
-            file.seek(start)
-            yield file.read(length)
-
-
 def marks_of(paths: Mapping[str, str]) -> dict[str, str]:
-    """Return a digest of the ``sampled_bytes`` of each file by its name, if it can be read."""
+    """Return the ``content_mark`` of each file by its name, if it is a file of its own and can be read."""
     marks = {}
+    progress = Progress("reading parts of files", len(paths), unit="files")
     for name, path in paths.items():
-        note_progress()
-        facts = facts_of(path)
-        # The same blocks whatever the number of files, so that a new file does not change the marks of the others.
-        if facts is not None and (blocks := b"".join(sampled_bytes(path, SAMPLED_FILES))):
-            marks[name] = short_digest(f"{facts.size}\n".encode() + blocks)
+        progress.step()
+        with contextlib.suppress(OSError):
+            marks[name] = content_mark(Path(path))
     return marks

@@ -71,7 +71,7 @@ def inventory(dataset: Any) -> Inventory:
     Names are relative to the roots, so that a data set may be moved. For an LMDB it is the names of its images and
     their total size, for a video its own size.
     """
-    files = file_list(dataset)
+    files = file_list(dataset, sort_own=True)
     paths = files.sample()
     sizes = dict(sorted(zip(paths, _sizes(paths.values(), len(paths)), strict=True)))
     databases = _databases(path for name, path in paths.items() if sizes[name] == UNKNOWN)

@@ -56,13 +56,12 @@ class StartedRun:
 def start_run(options: Options, folder: RunFolder, launch: Launch) -> StartedRun:
     """Plan the run of an option file, build it, and load its newest state or its starting weights."""
     found = find_state(options, folder)
-    plan = plan_run(options, folder.root, found, launch)
-    folder.budget = plan.budget
-    if found is not None:
-        _, state = found
-        folder.fitted = state.get("fit_batch")
-
-    with quick_start():
+    with quick_start():  # a trial of the speed builds the data sets, too
+        plan = plan_run(options, folder.root, found, launch)
+        folder.budget = plan.budget
+        if found is not None:
+            _, state = found
+            folder.fitted = state.get("fit_batch")
         run = _build(plan, folder, launch)
     start_from(run.model, plan.stated, folder, found, force=launch.force, earlier_stage=launch.earlier_stage)
     check_model(run.model)

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from vsr.config import Options
+from vsr.data.files.listing import quick_start
 from vsr.data.loading.bad_samples import BadSamples
 from vsr.data.loading.loader import batch_bytes, build_train_loader
 from vsr.data.loading.sampler import TrainSampler
@@ -183,7 +184,8 @@ class StepBatches:
         self._phase = phase
         self.dataset = None  # with cache_data, two sets may not fit
         empty_cache()  # the blocks that the GPU's allocator keeps have the old sizes
-        self.dataset = phase.dataset(self._options)
+        with quick_start():
+            self.dataset = phase.dataset(self._options)
         dist.wait_for_all()
 
 

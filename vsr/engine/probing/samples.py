@@ -1,5 +1,6 @@
 """Read a few samples for a probe, make them small, and record the files that they come from."""
 
+import contextlib
 import hashlib
 import os
 from collections.abc import Iterable, Mapping
@@ -9,7 +10,6 @@ from typing import Any
 import numpy as np
 from torch import Tensor
 
-from vsr.data.file_list import sampled_bytes
 from vsr.data.fingerprint import SAMPLED, decoded_files, fingerprint, spread
 from vsr.data.inventory import files_of, inventory, unpacked
 from vsr.data.sample import as_tensor, to_float
@@ -24,6 +24,8 @@ Sample = dict[str, Any]
 
 DRAWS = 8  # training samples in a probe: an augmentation of every second sample almost surely occurs
 OPENED = 512  # files of a set of which a part is read
+READ_BYTES = 2**26  # from all of these
+BLOCKS = 16  # parts of a large file
 
 
 def training_samples(dataset: Any, count: int = DRAWS) -> list[Sample]:
@@ -97,6 +99,10 @@ def _blocks(dataset: Any) -> str:
     paths = [path for _, path in spread(sorted(files_of(dataset)), OPENED) if os.path.isfile(path)]
     digest = hashlib.sha256()
     for path in paths:
-        for block in sampled_bytes(path, len(paths)):
-            digest.update(block)
+        length = READ_BYTES // len(paths) // BLOCKS
+        with contextlib.suppress(OSError), open(path, "rb") as file:
+            size = os.path.getsize(path)
+            for start in range(0, size, max(length, size // BLOCKS)):
+                file.seek(start)
+                digest.update(file.read(length))
     return digest.hexdigest()[:DIGITS] if paths else ""
