@@ -23,7 +23,7 @@ from vsr.data.overlap import shared_frames
 from vsr.media.reader import read_pictures
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.prepare.recipe import network as choosing
-from vsr.prepare.recipe import split
+from vsr.prepare.recipe import option_file, split
 from vsr.prepare.recipe.option_file import SCALES, _training, degradations_for, write_recipe
 from vsr.prepare.scan.folder import scan, scan_folder
 from vsr.weights.load import read_weights
@@ -305,6 +305,21 @@ def test_a_gpu_without_tf32_trains_in_float16(monkeypatch: pytest.MonkeyPatch, c
     chosen = choosing.choose_network(4, photos=True, weights=None)
     sections = yaml.safe_load("\n".join(_training(chosen, 100, torch.device("cuda"))))
     assert sections["train"].get("precision") == precision
+
+
+@pytest.mark.parametrize(("free", "is_kept"), [(10**9, True), (10**4, False)])
+def test_a_gpu_gets_its_photos_from_memory_if_they_fit(
+    monkeypatch: pytest.MonkeyPatch, free: int, is_kept: bool
+) -> None:
+    monkeypatch.setattr(option_file, "free_memory", lambda _: free)
+    monkeypatch.setattr(option_file, "fitting_sizes", lambda *_, **__: choosing.Sizes(batch=2, frames=1, crop=8))
+    monkeypatch.setattr(option_file, "device_name", str)
+    monkeypatch.setattr(torch.cuda, "get_device_capability", lambda _: (8, 9))
+    images("photos", photos(5))
+    write_recipe(Path("mine.yml"), data="photos", task="x2", device=torch.device("cuda"), kind="photos")
+    section = load_options("mine.yml").datasets["train"]
+    assert (section.dataset.args["cache_data"], section.num_worker_per_gpu) == (is_kept, "auto")
+    assert build_dataset(section, scale=2, seed=0, key="train")[0]["lq"].shape == (3, 8, 8)
 
 
 def test_a_gpu_gets_the_network_of_the_long_recipe_and_a_cpu_a_smaller_one() -> None:

@@ -42,6 +42,7 @@ from vsr.prepare.recipe.split import (
 from vsr.registry import NETWORKS
 from vsr.utils.devices import device_name
 from vsr.utils.files import atomic_write
+from vsr.utils.memory import free_memory
 from vsr.utils.precision import half_precision
 from vsr.utils.progress import size_text
 from vsr.utils.text import amount, some
@@ -49,6 +50,7 @@ from vsr.utils.text import amount, some
 SCALES = {"x2": 2, "x3": 3, "x4": 4, "denoise": 1, "deblur": 1, "decompress": 1}  # by task
 LARGE = 800  # side in pixels from which GT is halved, if LQ is made from it
 KEPT_SHARE = 0.75  # of the frames: at least these lie in clips that are long enough for a sample
+KEPT_IN_MEMORY = 0.2  # share of the free memory for pictures; up to two workers may copy them
 FIRST_PHASE = 0.6  # share of the steps before the phase with long samples, if there is one
 MUON_ON_CPU = 10_000_000  # most parameters: for NAFNet's 29 million, its update takes seconds in each step
 _GRAIN = "{type: Noise, prob: 0.5, noise_range: [1, 5], poisson_scale_range: [0.05, 0.5]}"
@@ -62,6 +64,7 @@ _NOTES = {
     "num_frame": "frames of a sample",
     "schedule": "without long samples at the end, stripes grow in long videos",
     "gt_size": "side of the crops; with the batch it determines the memory",
+    "cache_data": "keeps the decoded pictures in RAM; remove it if that is short",
     "num_worker_per_gpu": "processes that make samples: as many as the cores and the memory allow",
 }
 
@@ -155,7 +158,7 @@ def write_recipe(
     texts[file] = [
         f"# Written by vsr recipes new: {task}, sized for {device_name(device)}. `vsr options KEY` explains each key.",
         *_top(_run_name(file), chosen, types, scale),
-        *_datasets(split, types, phases, steps, task),
+        *_datasets(split, types, phases, steps, task, device),
         *_training(chosen, steps, device),
     ]
     _write_all(texts, force=force)
@@ -372,7 +375,9 @@ def _top(name: str, chosen: Chosen, types: _Types, scale: int) -> Iterator[str]:
         yield f"path: {{pretrain_network_g: {_flow(chosen.weights)}}} # the weights to fine-tune"
 
 
-def _datasets(split: Split, types: _Types, phases: _Phases, steps: int, task: str) -> Iterator[str]:
+def _datasets(
+    split: Split, types: _Types, phases: _Phases, steps: int, task: str, device: torch.device
+) -> Iterator[str]:
     scale = SCALES[task]
     sizes = phases.first
     has_frames = types.model != "ImageModel"
@@ -386,6 +391,7 @@ def _datasets(split: Split, types: _Types, phases: _Phases, steps: int, task: st
         "batch_size_per_gpu": sizes.batch,
         "schedule": _schedule(phases, steps),
         "num_worker_per_gpu": "auto",
+        "cache_data": True if device.type != "cpu" and _fits_into_memory(split.train, scale) else None,
     }
     val = {"type": types.val, **split.val.arguments}
     if types.val in ("PhotoClipTestDataset", "FMANetTestDataset"):
@@ -405,6 +411,15 @@ def _datasets(split: Split, types: _Types, phases: _Phases, steps: int, task: st
     yield from _entries(val, {})
     if split.val.scale is None:
         yield "    degradations: *damage"
+
+
+def _fits_into_memory(material: Material, scale: int) -> bool:
+    """Return whether to keep the pictures of files in memory: a GPU would wait while each is decoded for one crop."""
+    if material.kind == "videos":  # their cache is as fast
+        return False
+    pixels = sum(item.frames * math.prod(item.size) for item in material.items)
+    of_gt = pixels * material.storage.pixel_bytes / material.arguments.get("gt_downscale", 1) ** 2
+    return bool(of_gt * (1 + 1 / scale**2) <= KEPT_IN_MEMORY * free_memory(torch.device("cpu")))
 
 
 def _schedule(phases: _Phases, steps: int) -> dict[str, Any] | None:
