@@ -242,7 +242,7 @@ def test_pasted_characters_in_overrides_are_named(folder: Path, caplog: pytest.L
 
 def test_an_experiment_cfg_finds_reds4_in_the_folder_that_vsr_prepares(tmp_path: Path) -> None:
     (tmp_path / "a.cfg").write_text(CFG)
-    for split in ("train", "val"):
-        (tmp_path / f"{split}_sharp").mkdir()
+    for split, made in (("val", "val_sharp"), ("train", "meta_info_REDS_GT.txt")):
+        (tmp_path / made).touch()
         val = load_options(tmp_path / "a.cfg", [f"training.dataset_path={tmp_path}"]).datasets["val"].dataset.args
         assert (val["dataroot_gt"], val["val_partition"]) == (f"{tmp_path}/{split}_sharp", "REDS4")

@@ -194,10 +194,11 @@ class _Reader:
         root, scale = self.get("training", "dataset_path", str), self.get("training", "scale", int)
         train, val = (folders.clip_lengths(f"{root}/{split}_sharp", scale) for split in ("train", "val"))
         holds_reds4 = all(train.get(clip) == folders.REDS_FRAMES for clip in folders.REDS4)
-        val_split = "train" if holds_reds4 and not val else "val"  # `vsr data prepare reds` leaves REDS4 in train
-        if val_split == "train":
+        is_in_train = folders.is_prepared_reds(root) or (holds_reds4 and not val)
+        val_split = "train" if is_in_train else "val"
+        if is_in_train:
             train = {clip: frames for clip, frames in train.items() if clip not in folders.REDS4}
-        has_reds4 = val_split == "train" or (val.keys() == folders.REDS4 and folders.REDS4.isdisjoint(train))
+        has_reds4 = is_in_train or (val.keys() == folders.REDS4 and folders.REDS4.isdisjoint(train))
         ends = self.get("training", "num_seq", int) - 1
         windows = sum(max(0, frames - ends) for frames in train.values())
         if not windows:

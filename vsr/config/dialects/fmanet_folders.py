@@ -41,6 +41,11 @@ def clip_lengths(root: str, scale: int) -> dict[str, int]:
     }
 
 
+def is_prepared_reds(root: str) -> bool:
+    """Return whether `vsr data prepare reds` has written this folder, which may have fewer clips and frames."""
+    return "meta_info_REDS_GT.txt" in _names(root)
+
+
 def official_folder(save_dir: str, stage: int) -> str:
     return f"{save_dir}/model_stage{stage}"
 
