@@ -12,6 +12,7 @@ from test_contracts import ADVERSARIAL, NAMES, OF_IMAGES, build, inputs, loss  #
 
 import vsr
 from vsr.data.degradations import on_device
+from vsr.inference import restore_segment
 from vsr.interfaces import Chunk
 from vsr.ops.recompute import checkpoint_activations
 from vsr.optim import build_optimizer, take_step
@@ -67,6 +68,17 @@ def test_restoring_waits_only_to_download_frames(name, gpu):
     torch.testing.assert_close(restored, expected, rtol=1e-3, atol=1e-4)
     assert sum(n for place, n in counts.waits.items() if not place.endswith(("download", "synchronize"))) == 0
     assert counts.waits.total() <= len(clip)
+
+
+@pytest.mark.parametrize("growth", [0.9, 1.5])
+def test_the_watch_of_a_recurrent_network_does_not_wait_for_each_frame(growth, gpu):
+    from inference.test_runaway import STILL, Clip, Growing, enlarged
+
+    with gpu.counting() as counts:
+        restored = torch.stack(list(restore_segment(Growing(growth), Clip(STILL), 0, len(STILL), device="cuda")))
+    assert (restored - enlarged(STILL)).abs().max() < 0.04
+    # For the first frame of a chunk, and for each attempt after one that ran away.
+    assert sum(n for place, n in counts.waits.items() if "runaway" in place) <= (1 if growth < 1 else 3)
 
 
 @pytest.mark.parametrize("name", OF_IMAGES + ADVERSARIAL)

@@ -30,7 +30,7 @@ def test_fixed_memory_is_not_counted_per_pixel(monkeypatch: pytest.MonkeyPatch) 
 
 def test_the_tiles_of_a_chunk_are_in_memory_once() -> None:
     network = Sums(["forward"])
-    network.decode = lambda features: features["frame"].repeat(1, 1, 4, 4)
+    network.decode = lambda features: torch.nn.functional.interpolate(features["frame"], scale_factor=4.0)
     runner, clip = Runner(network, Settings(tiling=Tiling(40, 4))), torch.rand(12, 3, 40, 72)
     assert runner.descriptor.mode == "loop"
     assert allocated_by(lambda: next(runner.stream(clip)), clip.device) < 1.4 * 16 * clip.nbytes

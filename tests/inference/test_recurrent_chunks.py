@@ -41,7 +41,8 @@ class Recurrent(nn.Module):
 
 @pytest.mark.parametrize("options", [{}, {"tile": 8, "tile_overlap": 4}, {"self_ensemble": True}])
 @pytest.mark.parametrize(("chunk", "ahead"), [(1, 0), (3, 0), (5, 2), (7, 6), (30, 4)])
-def test_chunks_give_what_the_whole_clip_gives(chunk: int, ahead: int, options: dict[str, Any]) -> None:
+def test_chunks_give_what_the_whole_clip_gives(chunk: int, ahead: int, options: dict[str, Any], monkeypatch) -> None:
+    monkeypatch.setattr("vsr.inference.runaway.MARGIN", 1e9)  # its check would add calls: these results are no pictures
     for total in (1, 2, 5, 7, 12):
         clip = torch.rand(total, 3, 11, 18, dtype=torch.float64)
         network = Recurrent(reach=ahead)

@@ -21,6 +21,7 @@ from vsr._legacy.chunk_methods import OldMethods
 from vsr.inference.extras import Inputs
 from vsr.inference.inputs import trial_frames
 from vsr.inference.recurrent import ChunkProgress, LoopRunner, OnFrames, bytes_of
+from vsr.inference.runaway import RunawayWatch
 from vsr.interfaces import Chunk
 from vsr.propagation import is_backward
 from vsr.utils.files import atomic_write
@@ -59,6 +60,7 @@ class Borders:
     total: int  # frames of the clip
     length: int  # frames between borders
     folder: Path  # created if necessary; existing states in it are used
+    watch: RunawayWatch | None = None
 
     def __post_init__(self) -> None:
         self.branches = self.runner.loop.branches
@@ -102,14 +104,17 @@ class Borders:
         first = index * self.length
         stop = min(self.total, first + self.length)
         start = max(0, first - context)
-        inputs = Inputs.stack(list(self.read(start, min(self.total, stop + context)))).as_batch()
+        inputs = Inputs.stack(list(self.read(start, min(self.total, stop + context))))
         frames = range(first - start, stop - start)
         # Before the last pass nothing is restored anyway, and a branch that serves no kept frame might be skipped.
         skipped = max(0, wanted - first) if number == self.last_pass else 0
         keep = range(min(frames.start + skipped, frames.stop), frames.stop)
         chunk = Chunk(frames, keep, start=start, depth=number + 1, exact=True)
         self._announce_length(self.total)
-        yield from self.runner.restore(inputs, chunk, _StoredStates(self, number, index), progress)
+        restored = self.runner.restore(inputs.as_batch(), chunk, _StoredStates(self, number, index), progress)
+        if self.watch and number == self.last_pass:
+            restored = self.watch.frames(restored, inputs, keep.start, start)
+        yield from restored
         progress.end()
 
     def _check_space(self) -> None:

@@ -73,6 +73,10 @@ class Inputs:
         """Return the inputs with a new first axis of length 1."""
         return self._index(None)
 
+    def sample(self, index: int) -> "Inputs":
+        """Return one sample of a batch; the opposite of ``as_batch``."""
+        return self._index(index)
+
     def _index(self, index: int | None) -> "Inputs":
         indexed = {name: self.extras[name][index] for name in self.per_frame}
         return dataclasses.replace(self, lq=self.lq[index], extras={**self.extras, **indexed})

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any, Protocol
 
 import torch
-from torch import Tensor
+from torch import Tensor, nn
 from torch.utils._pytree import tree_leaves, tree_map_only
 
 from vsr._legacy.chunk_methods import OldMethods
@@ -18,6 +18,8 @@ from vsr.inference.settings import AnyNetwork
 from vsr.inference.tiles import Mosaic
 from vsr.interfaces import Chunk, RecurrentNetwork
 from vsr.propagation import is_backward
+
+STRONGER_FADES = (0.4, 0.7, 1.0)  # with the last one no feature reaches the next frame
 
 OnFrames = Callable[[int], object]  # called with the number of new frames
 
@@ -37,10 +39,32 @@ def loop_for(network: AnyNetwork) -> Loop:
     return network if isinstance(network, RecurrentNetwork) else OldMethods(network)
 
 
-def stabilized(network: AnyNetwork) -> AnyNetwork:
-    """Return the form of a clip network for videos that are much longer than its training clips."""
+def stabilized(network: AnyNetwork, fade: float | None = None) -> AnyNetwork:
+    """Return the form of a clip network for videos that are much longer than its training clips.
+
+    Args:
+        fade: Replaces the network's own ``fade``, if that is weaker.
+    """
     method = getattr(type(network), "stabilized", None)  # of the class: a wrapper would lose itself
-    return method(network) if method else network
+    stable = method(network) if method else network
+    if fade is not None:
+        for part in _fading_copies(stable, network):
+            part.fade = max(part.fade, fade)
+    return stable
+
+
+def stronger_fades(network: AnyNetwork) -> list[float]:
+    """Return the fades to try, in order, if the ``stabilized`` network runs away; none if it does not fade."""
+    weakest = min((part.fade for part in _fading_copies(stabilized(network), network)), default=1.0)
+    return [fade for fade in STRONGER_FADES if fade > weakest]
+
+
+def _fading_copies(stable: AnyNetwork, network: AnyNetwork) -> list[RecurrentNetwork]:
+    """Return the parts of a stabilized network that fade, and that are not the user's own objects."""
+    if not isinstance(stable, nn.Module) or not isinstance(network, nn.Module):
+        return []
+    own = set(network.modules())
+    return [part for part in stable.modules() if isinstance(part, RecurrentNetwork) and part.fades and part not in own]
 
 
 class StateStore(Protocol):

@@ -9,8 +9,10 @@ import torch
 from torch import Tensor
 
 from vsr.inference.descriptor import NetworkDescriptor
+from vsr.inference.extras import Inputs
 from vsr.inference.inputs import describe, frames_first
 from vsr.inference.recurrent import OnFrames
+from vsr.inference.runaway import RunawayWatch, Warned
 from vsr.inference.runner import FrameSource, Runner
 from vsr.inference.settings import AHEAD, BEHIND, AnyNetwork, Precision, Settings, Tiling, check_tile
 from vsr.inference.tiles import run_tiles
@@ -211,15 +213,24 @@ def infer(
     check_tile(tile, tile_overlap)
     tiling = Tiling(tile, tile_overlap)
     network = frames_first(network)
-    with torch.no_grad():
-        return run_tiles(network, x, spec_of(network), tiling, self_ensemble=self_ensemble, extras=extras)
+    spec = spec_of(network)
+
+    @torch.no_grad()
+    def run(inputs: Inputs) -> Tensor:
+        return run_tiles(network, inputs.lq, spec, tiling, self_ensemble=self_ensemble, extras=inputs.extras)
+
+    inputs = Inputs.of_batch(x, extras, spec.scale)
+    restored = run(inputs)
+    if spec.temporal == "clip" and spec.kind == "restoration":
+        RunawayWatch(run, network, Warned()).clips(restored, inputs)
+    return restored
 
 
-def stacked(runner: Runner, frames: Tensor, extras: Extras | None = None) -> Tensor:
+def stacked(runner: Runner, frames: Tensor, extras: Extras | None = None, *, name: str = "") -> Tensor:
     """Restore frames (t, c, h, w) into one tensor as they arrive, so that they are never in memory twice."""
     height, width = (side * (runner.spec.scale or 1) for side in frames.shape[2:])
     results = torch.empty(0, frames.shape[1], height, width, device=frames.device)
-    for i, result in enumerate(runner.stream(frames, extras)):
+    for i, result in enumerate(runner.stream(frames, extras, name=name)):
         if i == 0:
             results = result.new_empty(len(frames), *result.shape)
         results[i] = result

@@ -19,7 +19,17 @@ from vsr.inference.features import FeatureCache
 from vsr.inference.inputs import Moved, arguments_of, check_restores, device_of
 from vsr.inference.plan import Planner
 from vsr.inference.prepared import PreparedNetwork, on_device
-from vsr.inference.recurrent import ChunkProgress, LoopRunner, OnFrames, States, bytes_of, forward_states, stabilized
+from vsr.inference.recurrent import (
+    ChunkProgress,
+    LoopRunner,
+    OnFrames,
+    States,
+    bytes_of,
+    forward_states,
+    stabilized,
+    stronger_fades,
+)
+from vsr.inference.runaway import RunawayError, RunawayWatch, Warned
 from vsr.inference.settings import AnyNetwork, Settings
 from vsr.inference.tiles import select_output
 from vsr.interfaces import Chunk, NetworkSpec, WindowNetwork
@@ -64,7 +74,8 @@ class Runner:
         self._on_device = on_device(self.descriptor.network, settings.device)
         self.device = device_of(self._on_device, settings.device)
         self._prepared = PreparedNetwork(self._on_device, settings)
-        self._forms = {False: self._prepared}  # by whether it is stabilized
+        self._forms: dict[tuple[bool, float | None], PreparedNetwork] = {(False, None): self._prepared}  # see _use
+        self._warned = Warned()
         self._planner = Planner(self.spec, settings, self._trial)
         self.tiling = self._planner.tiling
         self._loop: LoopRunner | None = None
@@ -82,24 +93,32 @@ class Runner:
         """The earlier name of ``spec``."""
         return self.spec
 
-    def run(self, x: Tensor, keys: Sequence[Hashable] | None = None, extras: Extras | None = None) -> Tensor:
+    def run(
+        self, x: Tensor, keys: Sequence[Hashable] | None = None, extras: Extras | None = None, *, watched: bool = True
+    ) -> Tensor:
         """Restore a batch of images, windows or whole clips on the device.
 
         Args:
             keys: See ``FeatureCache``.
             extras: The network's extra inputs, batched like x and on its device.
+            watched: Warn if the result of a clip runs away. That waits for a GPU, which a training step must not do.
         """
         self._check_extras(extras or {})
-        return self._run(Inputs.of_batch(x, extras or {}, self.spec.scale), keys)
+        inputs = Inputs.of_batch(x, extras or {}, self.spec.scale)
+        restored = self._run(inputs, keys)
+        if watched and (watch := self._new_watch(Warned())):
+            watch.clips(restored, inputs)
+        return restored
 
     def stream(
-        self, frames: Iterable[Tensor], extras: Extras | None = None, *, count: int | None = None
+        self, frames: Iterable[Tensor], extras: Extras | None = None, *, count: int | None = None, name: str = ""
     ) -> Iterator[Tensor]:
         """Restore frames (c, h, w) lazily and in order.
 
         Args:
             extras: The network's extra inputs; see ``restore``.
             count: The number of frames, if it is known although they have no length.
+            name: The name of the clip, for warnings.
         """
         chunk = self.settings.chunk
         overlap = self.settings.chunk_overlap
@@ -121,7 +140,7 @@ class Runner:
             cuts = cut_clip(inputs, borders, ahead=overlap, behind=behind, ending=1)
         else:
             cuts = overlapping(inputs, chunk, overlap)
-        return _delivered(self._restore_chunks(cuts), moved)
+        return _delivered(self._restore_chunks(cuts, self._new_watch(Warned(name=name))), moved)
 
     def segment(
         self,
@@ -147,9 +166,12 @@ class Runner:
         self._planner.verbose = True
         takes_clips = self.temporal == "clip"
         self._start(extras, stabilize=takes_clips and total > SHORT and not settings.exact)
+        if first == 0 or total != self._warned.length:  # another clip
+            self._warned = Warned(length=total)
+        watch = self._new_watch(self._warned)
         if takes_clips and settings.exact:
             assert states is not None, "exact needs a folder"
-            return self._restore_exactly(clip, extras, range(first, stop), Path(states), report)
+            return self._restore_exactly(clip, extras, range(first, stop), Path(states), watch, report)
         if min(settings.ahead, settings.behind, settings.chunk) < 0 or 0 < settings.chunk <= self._context:
             raise ValueError(
                 f"chunk: expected more frames than the {self._context} context frames, got chunk {settings.chunk}, "
@@ -161,7 +183,7 @@ class Runner:
         if takes_clips:
             moved, inputs = self._read(clip, extras, max(0, first - settings.behind), min(total, stop + settings.ahead))
             cuts = self._planned_cuts(inputs, first, stop, total)
-            return _delivered(self._restore_chunks(cuts, first, report), moved)
+            return _delivered(self._restore_chunks(cuts, watch, first, report, stronger_fades(self._on_device)), moved)
 
         half = self.num_frame // 2
         start = max(0, min(first - half, total - self.num_frame))  # windows at the clip's ends need all frames there
@@ -261,28 +283,64 @@ class Runner:
         return min(limit, fitting) - context
 
     def _restore_chunks(
-        self, cuts: Iterable[Cut[Inputs]], first: int = 0, report: OnFrames | None = None
+        self,
+        cuts: Iterable[Cut[Inputs]],
+        watch: RunawayWatch | None,
+        first: int = 0,
+        report: OnFrames | None = None,
+        spare_fades: Sequence[float] = (),
     ) -> Iterator[Tensor]:
-        """Restore consecutive chunks; frames before ``first`` only warm up the states."""
+        """Restore consecutive chunks; frames before ``first`` only warm up the states.
+
+        If a frame runs away, the rest is restored without the states so far, and with the next of ``spare_fades``.
+        """
         states = States()
         origin = sys.maxsize  # for the network, the clip begins where it has no state
-        for frames, seen, kept in cuts:
+        for cut in cuts:
+            frames, seen, kept = cut
             origin = min(origin, seen.start)
-            first_kept = min(max(first, kept.start), kept.stop)
-            keep = range(first_kept - seen.start, kept.stop - seen.start)
-            inputs = frames.as_batch()
-            progress = ChunkProgress(len(keep), report)
-            if self._loop:
-                chunk = Chunk(range(kept.start - seen.start, len(seen)), keep, start=seen.start - origin)
-                chunk.forward_only = not keep and self.descriptor.warms_up_forward_only
-                yield from self._loop.continued(inputs, chunk, states, progress)
-                states.end_chunk()
-            else:
-                yield from separately(self._checked(self._run(inputs), inputs.lq)[0, keep.start : keep.stop])
+            number = min(max(first, kept.start), kept.stop)  # of the next frame to yield
+            progress = ChunkProgress(kept.stop - number, report)
+            while True:
+                restored = self._restore_chunk(cut, number, origin, states, progress)
+                if watch:
+                    restored = watch.frames(restored, frames, number - seen.start, seen.start, raises=bool(spare_fades))
+                try:
+                    for frame in restored:
+                        number += 1
+                        yield frame
+                    break
+                except RunawayError as error:
+                    self._warned.warn(error.number, "so its features fade more quickly wherever that happens")
+                fade, *spare_fades = spare_fades
+                self._use(stabilize=True, fade=fade)
+                states = States()
+                origin = seen.start
             progress.end()
 
+    def _restore_chunk(
+        self, cut: Cut[Inputs], first: int, origin: int, states: States, progress: ChunkProgress
+    ) -> Iterator[Tensor]:
+        """Restore the frames of a chunk from number ``first`` on."""
+        frames, seen, kept = cut
+        keep = range(first - seen.start, kept.stop - seen.start)
+        inputs = frames.as_batch()
+        if self._loop is None:
+            yield from separately(self._checked(self._run(inputs), inputs.lq)[0, keep.start : keep.stop])
+            return
+        chunk = Chunk(range(kept.start - seen.start, len(seen)), keep, start=seen.start - origin)
+        chunk.forward_only = not keep and self.descriptor.warms_up_forward_only
+        yield from self._loop.continued(inputs, chunk, states, progress)
+        states.end_chunk()
+
     def _restore_exactly(
-        self, clip: FrameSource, extras: Extras, segment: range, folder: Path, report: OnFrames | None
+        self,
+        clip: FrameSource,
+        extras: Extras,
+        segment: range,
+        folder: Path,
+        watch: RunawayWatch | None,
+        report: OnFrames | None,
     ) -> Iterator[Tensor]:
         runner = exact.exact_runner(self._loop, self.network)
         if self.settings.chunk < 0:
@@ -298,7 +356,7 @@ class Runner:
             return self._read(clip, extras, start, end)[1]
 
         def attempt(done: int) -> Iterator[Tensor]:
-            borders = exact.Borders(runner, read, frame, len(clip), length, folder)
+            borders = exact.Borders(runner, read, frame, len(clip), length, folder, watch)
             return borders.restore(segment.start + done, segment.stop, report)
 
         return _delivered(self._planner.retrying(attempt, as_clip.lq), moved)
@@ -310,11 +368,33 @@ class Runner:
         check_restores(self.network, extras)
         self._check_extras(extras)
         shortest_clip(self.num_frame, self.settings.padding)  # checks both
-        if stabilize not in self._forms:
-            self._forms[stabilize] = PreparedNetwork(stabilized(self._on_device), self.settings)
-        self._prepared = self._forms[stabilize]
+        self._use(stabilize=stabilize)
+
+    def _use(self, *, stabilize: bool, fade: float | None = None) -> None:
+        """Choose the form of the network that runs: as it is, or ``stabilized`` with its own fade or another one."""
+        if (stabilize, fade) not in self._forms:
+            self._forms[stabilize, fade] = PreparedNetwork(stabilized(self._on_device, fade), self.settings)
+        self._prepared = self._forms[stabilize, fade]
         if self.temporal == "clip" and self.descriptor.mode is RunMode.LOOP:
             self._loop = LoopRunner(self._prepared, self._planner)
+
+    def _new_watch(self, warned: Warned) -> RunawayWatch | None:
+        """Return a watch for a clip or a segment; None if there is nothing that could run away."""
+        if self.temporal != "clip" or self.spec.kind != "restoration" or self.settings.output != "restored":
+            return None
+        return RunawayWatch(self._afresh, self._on_device, warned)
+
+    def _afresh(self, inputs: Inputs) -> Tensor:
+        """Restore a short clip for the watch, which must change neither the plan nor the compiled code."""
+        partition = self._planner.partition(inputs.lq)
+        mosaic = self._planner.mosaic(partition, inputs.lq)
+        with self._eagerly(), self._prepared.computing(inputs.lq):
+            for part, own in partition.cut(inputs):
+                mosaic.add(part, self.network(own.lq, **own.extras))
+            return mosaic.result()
+
+    def _eagerly(self) -> contextlib.AbstractContextManager[Any]:
+        return torch.compiler.set_stance("force_eager") if self.settings.compile else contextlib.nullcontext()
 
     def _check_extras(self, extras: Extras) -> None:
         name = type(self.descriptor.network).__name__
@@ -342,8 +422,7 @@ class Runner:
     def _trial(self, inputs: Inputs, keep: int, offload: bool) -> TrialResult:
         """Run the network for the planner; a compiled one is not compiled for these sizes."""
         x = inputs.lq
-        eagerly = torch.compiler.set_stance("force_eager") if self.settings.compile else contextlib.nullcontext()
-        with eagerly, self._prepared.computing(x):
+        with self._eagerly(), self._prepared.computing(x):
             if self._loop:
                 chunk = Chunk(range(x.shape[1]), range(keep), offload=offload, extras=inputs.extras)
                 output = max(map(self._output_bytes, self._loop.loop.propagate(x, chunk)), default=0)

@@ -95,7 +95,7 @@ class Teacher:
         """Restore all frames of clips (b, t, c, h, w), or only their centre frames."""
         length = lq.shape[1]
         if self._runner.temporal == "clip":
-            clips = self._runner.run(lq, extras=extras)
+            clips = self._runner.run(lq, extras=extras, watched=False)
             return clips[:, length // 2] if centre else clips
         if centre:
             return self._restore_frame(lq, extras, length // 2)

@@ -185,7 +185,7 @@ class VideoModel(RestorationModel):
 
         # The runner takes each frame before its extra inputs, so a queue is never empty.
         extras |= {name: _popping(queue) for name, queue in queues.items()}
-        for frame in self.runner.stream(frames(), extras):
+        for frame in self.runner.stream(frames(), extras, name=_clip_of_one_frame(first) or ""):
             yield waiting.popleft(), frame.float()[None, None]
 
     def restore(self, batch: Batch) -> Tensor:
@@ -198,22 +198,23 @@ class VideoModel(RestorationModel):
         on_host = batch.data if isinstance(batch, OnDemand) else batch
         lq = on_host["lq"]
         extras = self.extra_inputs_of(on_host)
-        clips = [self._restore_clip(lq[index], of_clip(extras, lq, index)) for index in range(len(lq))]
+        names = on_host["key"] if "key" in on_host else [""] * len(lq)
+        clips = [self._restore_clip(lq[index], of_clip(extras, lq, index), names[index]) for index in range(len(lq))]
         if is_window:  # val.center_frame_only
             return torch.stack([clip[len(clip) // 2] for clip in clips])
         if len(clips) == 1:
             return clips[0][None]  # stack would copy it
         return torch.stack(clips)
 
-    def _restore_clip(self, clip: Tensor, extras: Mapping[str, Any]) -> Tensor:
+    def _restore_clip(self, clip: Tensor, extras: Mapping[str, Any], name: str) -> Tensor:
         """Restore frames (t, c, h, w); with val.flip_seq also in reverse, and average both results as BasicVSR does."""
         frames = _bytes_or_floats(clip.cpu())
         if not (self.options.val.flip_seq and spec_of(self.network_g).temporal == "clip"):
-            return stacked(self.runner, frames, extras)
+            return stacked(self.runner, frames, extras, name=name)
         mirrored = {name: _there_and_back(entry) for name, entry in extras.items() if has_frames(entry, frames)}
         if is_clip_flow(extras.get(FLOW), frames[None]):
             mirrored[FLOW] = flow_there_and_back(extras[FLOW])
-        there, back = stacked(self.runner, _there_and_back(frames), {**extras, **mirrored}).chunk(2)
+        there, back = stacked(self.runner, _there_and_back(frames), {**extras, **mirrored}, name=name).chunk(2)
         return (there + back.flip(0)) / 2
 
 

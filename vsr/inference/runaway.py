@@ -1,0 +1,206 @@
+"""Notice when the result of a recurrent network runs away from its input.
+
+Errors in propagated features can grow from frame to frame until they fill the picture. A frame is suspicious if it is
+far from its input. That alone proves nothing: a network may brighten or colourise. So the worst part of the frame is
+restored again with only two neighbours, which leaves errors no time to grow. It has run away if that is much closer.
+"""
+
+import logging
+import math
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+import torch
+import torch.nn.functional as F
+from torch import Tensor
+
+from vsr.inference.extras import Inputs
+
+log = logging.getLogger(__name__)
+
+SMALLEST_SIDE = 8  # fewer pixels are no picture, and their mean proves nothing
+ROW_STEP = 5  # only every fifth row of the input is compared
+CELL = 16 * ROW_STEP  # side of the part that is restored again, in pixels of the input: it needs little memory
+# Distances are root mean squares of values in [0, 1].
+SHARE_OF_DETAIL = 0.8  # a result may differ from its input by nearly as much as neighbouring pixels differ
+MARGIN = 0.02  # five levels of 255
+FARTHER = 2.0  # than the result from three frames: 6 dB
+TRUSTED = 1.5  # times the distance of a frame that proved right: up to there, no other one is restored again
+NEIGHBOURS = (-1, 0, 1)
+
+FADE_IT = "Let its features fade: use `vsr restore` without --exact, or `network.stabilized()` in Python"
+CUT_IT = "Restore fewer frames at a time (chunk, val.chunk)"
+
+
+class RunawayError(Exception):
+    """The frame with this number has run away. The caller of ``RunawayWatch.frames`` tries again."""
+
+    def __init__(self, number: int) -> None:
+        super().__init__(number)
+        self.number = number
+
+
+class _Distances(NamedTuple):
+    """How far a result is from its input."""
+
+    of_frame: float
+    of_neighbours: float  # between neighbouring pixels of the input
+    of_worst_cell: float
+    top: float  # of that cell, in pixels of the input
+    left: float
+
+
+class _Measured(NamedTuple):
+    """The ``_Distances`` of a frame, perhaps still on their way from a GPU."""
+
+    position: int  # in the chunk
+    values: Tensor
+    arrival: "torch.cuda.Event | None"
+
+    def has_arrived(self) -> bool:
+        return self.arrival is None or self.arrival.query()
+
+    def read(self) -> _Distances:
+        if self.arrival is not None and not self.has_arrived():
+            self.arrival.synchronize()
+        return _Distances(*self.values.tolist())
+
+
+@dataclass
+class Warned:
+    """The warnings about one clip, all of whose segments share them: a film may have thousands of bad frames.
+
+    Args:
+        name, length: Those of the clip, if they are known.
+    """
+
+    name: str = ""
+    length: int = 0
+    consequences: set[str] = field(default_factory=set)
+
+    def warn(self, number: int, consequence: str) -> None:
+        """Warn of a frame that has run away, once for each consequence."""
+        if consequence in self.consequences:
+            return
+        self.consequences.add(consequence)
+        log.warning(
+            "%sframe %d: the result runs away from its input. The network is unstable here and amplifies its own "
+            "errors, %s", f"{self.name}: " if self.name else "", number + 1, consequence,
+        )  # fmt: skip
+
+
+class RunawayWatch:
+    """Watches the restored frames of one clip or segment. It changes none of them.
+
+    Args:
+        afresh: Restores a batch of one clip without earlier states.
+        network: The network that ``afresh`` runs, for the advice.
+        warned: Logs the warnings.
+    """
+
+    def __init__(self, afresh: Callable[[Inputs], Tensor], network: object, warned: Warned) -> None:
+        self._afresh = afresh
+        self._remedy = FADE_IT if hasattr(type(network), "stabilized") else CUT_IT
+        self._warned = warned
+        self._trusted = 0.0  # no frame up to this distance is suspicious; infinite: the watch has ended
+
+    def frames(
+        self, restored: Iterable[Tensor], chunk: Inputs, first: int, start: int, *, raises: bool = False
+    ) -> Iterator[Tensor]:
+        """Yield restored frames, and warn of the first one that has run away.
+
+        Args:
+            restored: (c, s*h, s*w) each, for the frames of the chunk from index ``first`` on.
+            chunk: The inputs of the chunk, (n, c, h, w).
+            start: The number of the chunk's first frame in the clip.
+            raises: Raise RunawayError instead, before that frame is yielded.
+        """
+        if min(chunk.lq.shape[-2:]) < SMALLEST_SIDE:
+            yield from restored
+            return
+        coming: deque[_Measured] = deque()
+
+        def judge(due: int) -> None:
+            """Judge the frames whose values have arrived, and in any case those up to index ``due``."""
+            while coming and (coming[0].position <= due or coming[0].has_arrived()):
+                measured = coming.popleft()
+                if not self._has_run_away(measured, chunk):
+                    continue
+                if raises:
+                    raise RunawayError(start + measured.position)
+                remedy = f"{self._remedy}. Or train it on longer clips"
+                self._warned.warn(start + measured.position, f"so this frame and others are garbage. {remedy}")
+                self._trusted = math.inf
+
+        held: deque[Tensor] = deque()
+        for index, frame in enumerate(restored, first):
+            coming.append(_measure(frame, chunk.lq[index], index))
+            held.append(frame)
+            # A GPU stays one frame ahead. Its values then arrive while the caller downloads the frame before.
+            if raises and frame.is_cuda and len(held) == 1:
+                continue
+            judge(due=index - len(held) + 1 if raises else -1)
+            yield held.popleft()
+        judge(due=len(chunk.lq))
+        yield from held
+
+    def clips(self, restored: Tensor, batch: Inputs) -> None:
+        """Warn if a frame in a batch of whole clips (b, t, c, s*h, s*w) has run away."""
+        if restored.dim() == batch.lq.dim() == 5 and restored.shape[:2] == batch.lq.shape[:2]:
+            for index, clip in enumerate(restored):
+                deque(self.frames(clip, batch.sample(index), 0, 0), 0)
+
+    def _has_run_away(self, measured: _Measured, chunk: Inputs) -> bool:
+        found = measured.read()
+        is_close = found.of_frame <= max(SHARE_OF_DETAIL * found.of_neighbours + MARGIN, self._trusted)  # not if NaN
+        if is_close or self._trusted == math.inf:
+            return False
+        afresh = self._distance_afresh(chunk, measured.position, int(found.top), int(found.left))
+        if not math.isfinite(afresh):
+            self._trusted = math.inf
+            return False
+        if found.of_worst_cell <= FARTHER * afresh + MARGIN:
+            self._trusted = TRUSTED * found.of_frame
+            return False
+        return True
+
+    def _distance_afresh(self, chunk: Inputs, index: int, top: int, left: int) -> float:
+        """Return the distance of a cell's result from three frames; not finite if the network gives none."""
+
+        def cell(image: Tensor, factor: int) -> Tensor:
+            return image[..., factor * top : factor * (top + CELL), factor * left : factor * (left + CELL)]
+
+        frames = chunk.map_images(cell).unbind()
+        three = Inputs.stack([frames[min(max(index + step, 0), len(frames) - 1)] for step in NEIGHBOURS])
+        gpus = [chunk.lq.device] if chunk.lq.is_cuda else []
+        try:
+            with torch.random.fork_rng(gpus):  # later frames get the same random numbers as without this call
+                restored = self._afresh(three.as_batch())[0, 1]
+        except Exception as error:  # such as a network for one length of clips, which is not recurrent
+            log.debug("cannot check whether the result runs away: %s", error)
+            return math.inf
+        return _measure(restored, three.lq[1], index).read().of_frame
+
+
+def _measure(restored: Tensor, lq: Tensor, index: int) -> _Measured:
+    """Compare a result (c, s*h, s*w) with its input (c, h, w), whose pixels are repeated. Does not wait for a GPU."""
+    height, width = lq.shape[-2:]
+    blocks = restored.detach().unflatten(2, (width, -1)).unflatten(1, (height, -1))[:, ::ROW_STEP].float()
+    rows = lq.detach()[:, ::ROW_STEP].to(restored.device, torch.float32)
+    if len(rows) != len(blocks):  # other channels: compare the brightness
+        rows = rows.mean(0, keepdim=True)
+        blocks = blocks.mean(0, keepdim=True)
+    errors = (blocks - rows[:, :, None, :, None]).square_().mean((0, 2)).mean(2)  # (h / ROW_STEP, w)
+    cells = F.avg_pool2d(errors[None], (min(CELL // ROW_STEP, len(errors)), min(CELL, width)))[0]
+    worst, place = cells.flatten().max(0)
+    distances = torch.stack((errors.mean(), (rows - rows.roll(1, 2)).square().mean(), worst)).sqrt()
+    corner = CELL * torch.stack((place // cells.shape[1], place % cells.shape[1]))
+    values = torch.cat((distances, corner.float()))
+    if not values.is_cuda:
+        return _Measured(index, values, None)
+    on_host = torch.empty(len(values), pin_memory=True, device="cpu").copy_(values, non_blocking=True)
+    arrival = torch.cuda.Event()
+    arrival.record(torch.cuda.current_stream(values.device))
+    return _Measured(index, on_host, arrival)
