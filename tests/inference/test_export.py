@@ -21,10 +21,9 @@ onnxruntime = pytest.importorskip("onnxruntime")
 
 PYRAMID = "SpyNet resizes images to multiples of 32, which torch.export cannot follow for a size that it does not know"
 PAIRS = "how many pairs of frames the flow takes at once depends on their size and on the batch"
-LOCAL = "pools over a window that is smaller than large images only: other computations for other sizes"
 VIEWS = "splits its batch into views, whose number torch.export cannot derive from an unknown batch"
 # Known failures with their reasons; docs/export.md lists them, too. An entry that is no longer true fails its test.
-NO_DYNAMIC_SIZE = {"SpyNet": PYRAMID, "NAFSSR": LOCAL, "GuidedNAFSSR": LOCAL}
+NO_DYNAMIC_SIZE = {"SpyNet": PYRAMID}
 NO_DYNAMIC_BATCH = {
     **dict.fromkeys(("BasicVSR", "BasicVSRPlusPlus", "IconVSR", "RealBasicVSRNet", "IART", "MIAVSR"), PAIRS),
     **dict.fromkeys(("RecurrentLKVSR", "GatedLKVSR"), PAIRS),
