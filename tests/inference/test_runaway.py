@@ -1,7 +1,10 @@
 """A recurrent network whose result runs away is reported on every path, and recovers where vsr lets it fade."""
 
 import logging
+import re
 
+import cv2
+import numpy as np
 import pytest
 import torch
 import torch.nn.functional as F
@@ -10,6 +13,7 @@ from torch import nn
 import vsr
 from vsr.inference import Runner, Settings, infer, restore_segment
 from vsr.interfaces import RecurrentNetwork
+from vsr.registry import NETWORKS
 
 RUNS_AWAY = "the result runs away from its input"
 
@@ -126,3 +130,30 @@ def test_segments_recover_by_a_stronger_fade_in_any_order(branch, growth, caplog
     assert "its features fade more quickly" in warning
     assert torch.equal(second, torch.stack(list(restore_segment(network, clip, 60, 120))))
     assert (network.fade, network.fades) == (0.2, False)
+
+
+@pytest.mark.parametrize("chunk", [0, 10])
+def test_a_test_names_the_clip(chunk, tmp_path, monkeypatch, caplog):
+    monkeypatch.chdir(tmp_path)
+    for folder, side in (("lq", 12), ("gt", 24)):
+        (tmp_path / folder / "tripod").mkdir(parents=True)
+        for number in range(16):
+            cv2.imwrite(f"{folder}/tripod/{number:02d}.png", np.full((side, side, 3), 90, np.uint8))
+
+    @NETWORKS.register
+    class Unstable(Growing):
+        def __init__(self):
+            super().__init__(1.5)
+            self.gain = nn.Parameter(torch.ones(()))
+
+    torch.save({"params": Unstable().state_dict()}, "net.pth")
+    options = {
+        "name": "test", "model_type": "VideoModel", "scale": 2, "network_g": {"type": "Unstable"},
+        "datasets": {"test": {"type": "VideoRecurrentTestDataset", "dataroot_gt": "gt", "dataroot_lq": "lq"}},
+        "val": {"chunk": chunk, "chunk_overlap": 2, "metrics": {"psnr": {"type": "calculate_psnr", "crop_border": 0}}},
+    }  # fmt: skip
+    try:
+        vsr.test(options, weights="net.pth")
+    finally:
+        NETWORKS.remove("Unstable")
+    assert re.search(rf"tripod: frame \d+: {RUNS_AWAY}", caplog.text)

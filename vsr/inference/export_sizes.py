@@ -100,7 +100,7 @@ def _guards_of(program: ExportedProgram) -> Iterator[_Guard]:
     shapes = frame[0].node.shape_env
     asserted = [each for group in shapes.deferred_runtime_asserts.values() for each in group]
     for expression in dict.fromkeys(each.expr.xreplace(batches) for each in (*shapes.guards, *asserted)):
-        symbols = getattr(expression, "free_symbols", set())
+        symbols: set[sympy.Symbol] = getattr(expression, "free_symbols", set())
         if symbols and symbols <= sides.keys():
             yield _Guard(expression, sides)
 
