@@ -1,6 +1,8 @@
 """The second experiment under the name of the first: a finished run is never passed off as another, or rewritten."""
 
 import shutil
+import sys
+import types
 from pathlib import Path
 
 import pytest
@@ -142,3 +144,30 @@ def test_a_network_whose_edit_no_text_shows_is_refused_by_its_output(tiny):
             vsr.train(tiny, network(2))
     finally:
         vsr.registry.NETWORKS.remove("Gained")
+
+
+CELL = """
+def power(error):
+    return error.abs() ** {}
+
+class Typed(torch.nn.Module):
+    def forward(self, restored, target):
+        return power(restored - target).mean()
+"""
+
+
+def test_a_loss_without_any_source_is_compared_by_its_bytecode(tiny, monkeypatch):
+    prompt = types.ModuleType("prompt")
+    prompt.torch = torch
+    monkeypatch.setitem(sys.modules, "prompt", prompt)
+
+    def typed(exponent):
+        exec(CELL.format(exponent), vars(prompt))
+        return SHORT | {"train.losses.pixel": {"type": prompt.Typed}}
+
+    try:
+        assert vsr.train(tiny, typed(1)) == vsr.train(tiny, typed(1))
+        with pytest.raises(ValueError, match=r"prompt\.power was edited"):
+            vsr.train(tiny, typed(2))
+    finally:
+        vsr.registry.LOSSES.remove("Typed")

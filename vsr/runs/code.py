@@ -340,9 +340,19 @@ def _methods_of(entry: Any) -> str:
     """Return the text of a class or function without a file: a notebook keeps the source of functions alone."""
     texts = []
     for function in _functions_of(entry):
-        with contextlib.suppress(OSError, SyntaxError):
-            texts.append(textwrap.indent(textwrap.dedent(inspect.getsource(function)), "    "))
+        try:
+            text = textwrap.dedent(inspect.getsource(function))
+        except (OSError, SyntaxError):  # typed at Python's prompt, or read from a pipe
+            text = f"bytecode = {digest_of(_compiled(function.__code__))!r}, {function.__code__.co_names}\n"
+        texts.append(textwrap.indent(text, "    "))
     return f"class {entry.__name__}:\n{''.join(texts)}    pass\n"
+
+
+def _compiled(value: Any) -> Any:
+    """Return code, or one of its constants, as plain data without the numbers of its lines."""
+    if inspect.iscode(value):
+        return [value.co_code.hex(), value.co_names, list(map(_compiled, value.co_consts))]
+    return sorted(map(repr, value)) if isinstance(value, frozenset) else repr(value)
 
 
 @functools.lru_cache(maxsize=1024)
