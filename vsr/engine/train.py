@@ -3,7 +3,7 @@
 import gc
 import logging
 import time
-from contextlib import closing
+from contextlib import ExitStack, closing
 
 from vsr.config import Options
 from vsr.config.dialects.forks import warn_of_left_out
@@ -41,7 +41,6 @@ __all__ = ["Outcome", "train"]
 log = logging.getLogger(__name__)
 
 
-@hangs.watching()
 def train(
     options: Options,
     *,
@@ -73,17 +72,20 @@ def train(
     """
     if not isinstance(options, Options):
         raise TypeError(f"options: expected the result of vsr.load_options, got {options!r}. Call vsr.train instead.")
-    options = without_missing_sets(options)
-    is_deterministic = options.training.deterministic  # options without that section fail before a folder is made
     began = began or time.monotonic()
-    device = dist.init(options.dist.timeout)
-    log.info("training on %s", describe_device(device, dist.world_size()))
-    launch = Launch(
-        device=device, force=force, began=began, earlier_stage=earlier_stage, callback=callback, of_sweep=of_sweep
-    )
-    check_start(options, "train")
-    fresh = starts_over(options.name, fresh=fresh)
-    with closing(RunFolder(options, fresh=fresh)) as folder, deterministic(is_deterministic):
+    with hangs.watching(), ExitStack() as opened:
+        options = without_missing_sets(options)
+        is_deterministic = options.training.deterministic  # options without that section fail before a folder is made
+        device = dist.init(options.dist.timeout)
+        log.info("training on %s", describe_device(device, dist.world_size()))
+        launch = Launch(
+            device=device, force=force, began=began, earlier_stage=earlier_stage, callback=callback, of_sweep=of_sweep
+        )
+        check_start(options, "train")
+
+        fresh = starts_over(options.name, fresh=fresh)
+        folder = opened.enter_context(closing(RunFolder(options, fresh=fresh)))
+        opened.enter_context(deterministic(is_deterministic))
         logs.to_file(folder.root / TRAIN_LOG)
         log.info("run folder: %s", folder.root)
         check_run_folder(folder, fresh=fresh)
