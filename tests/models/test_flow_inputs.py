@@ -13,6 +13,7 @@ from vsr.data import build_dataset, to_device
 from vsr.data.batch_augment import BatchAugment, RGBShuffle, augment_batch
 from vsr.data.files.flow import chained
 from vsr.data.sample import collated
+from vsr.engine.evaluation.methods import network_of
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.train import train
 from vsr.media.images import read_image, write_image
@@ -53,7 +54,7 @@ def errors_of(file, *overrides):
     model = MODELS.build({"type": options.model_type}, options=options, device=torch.device("cpu"))
     val = LoadedSet("val", options)
     model.check_sample(val.first_sample(model), "datasets.val", train=False)
-    return [record.metrics["l1"] for record in val.measure(model)]
+    return [record.metrics["l1"] for record in network_of(model).measure(val)]
 
 
 def samples_of(section, count=12, **arguments):

@@ -197,7 +197,7 @@ class PairedStereoImageDataset(Dataset[Sample]):
 
     def stored_files(self) -> dict[str, str]:
         """Return every file of the set, with the path used by the storage, by a relative name; does not open them."""
-        found = {}
+        found: dict[str, str] = {}
         for argument, (root, views) in self._files.items():
             files = [file for key in self.keys for file in views.of(key)]
             if file_and_side(files[0])[1] is not None:

@@ -68,7 +68,7 @@ class Method:
         return records
 
 
-class Network(Method):
+class NetworkMethod(Method):
     """The network of a model class, in vsr's validation."""
 
     def measure(
@@ -105,7 +105,7 @@ class Network(Method):
         return examples_of(part, self.model, results, pictures)
 
 
-class OwnValidation(Network):
+class OwnValidation(NetworkMethod):
     """The network of a model class that loads and measures whole sets itself, so that vsr sees no frame."""
 
     def measure(
@@ -147,9 +147,9 @@ class OwnValidation(Network):
         return f"{self.model.options.model_type}, which runs its own validation"
 
 
-def network_of(model: RestorationModel) -> Network:
+def network_of(model: RestorationModel) -> NetworkMethod:
     """Return the method of a model's network."""
-    return OwnValidation(NETWORK, model) if model.validates_itself else Network(NETWORK, model)
+    return OwnValidation(NETWORK, model) if model.validates_itself else NetworkMethod(NETWORK, model)
 
 
 def baselines_of(model: RestorationModel, part: LoadedSet) -> dict[str, Method]:
