@@ -13,7 +13,7 @@ examples:
   vsr restore today/ forecast/ --weights experiments/radar --frames-ahead 6
   vsr restore in.mp4 out.mp4 --weights experiments/masked --extra mask=masks/
   ffmpeg -i in.avi -f yuv4mpegpipe - | vsr restore - - | ffmpeg -i - out.mp4
-  torchrun --nproc_per_node=4 -m vsr restore videos/ restored/
+  torchrun --standalone --nproc_per_node=4 -m vsr restore videos/ restored/
 """
 
 import argparse

@@ -3,7 +3,7 @@
 examples:
   vsr train -opt demo/edvr_bunny_x4
   vsr train -opt train/EDVR/edvr_m_x4_reds --all-stages --hours 8 --fit-batch
-  torchrun --nproc_per_node=8 -m vsr train -opt options/train/EDVR/edvr_m_x4_reds.yml
+  torchrun --standalone --nproc_per_node=8 -m vsr train -opt options/train/EDVR/edvr_m_x4_reds.yml
 """
 
 import argparse
