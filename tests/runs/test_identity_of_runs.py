@@ -25,9 +25,9 @@ SHORT = ["train.total_iter=1", "val.metrics.ssim=null", "val.compare_bicubic=fal
 WEIGHTY = ("rates", "result", "length", "measurement")
 
 
-def trained(tiny, *overrides):
+def trained(tiny, *overrides, force=False):
     options = load_options(tiny, [*SHORT, *overrides])
-    train(options)
+    train(options, force=force)
     return run_root(options)
 
 
@@ -94,7 +94,7 @@ def test_an_edit_counts_from_the_first_step_that_is_trained_with_it(tiny, monkey
     assert (first.steps, first.samples, first.edits, first.data["train"].samples) == (1, 2, (), 11)
     edited = edit_window_net(monkeypatch, first.code)
 
-    trained(tiny, "train.ema_decay=0.5", "val.metrics.psnr.crop_border=1")  # it is finished, and only validates
+    trained(tiny, "train.ema_decay=0.5", "val.metrics.psnr.crop_border=1", force=True)  # it only validates
     assert "was trained with other code" in caplog.text
     assert set(found(first, read_identity(root)).values()) == {"measurement"}
     shown = read_run(root)  # by tables and pages
