@@ -28,7 +28,7 @@ from vsr.media.images import IMAGE_SUFFIXES, MORE_IMAGE_SUFFIXES
 COMPARED = 100  # maximum number of clips or folders with equal names, and of validation pictures, to compare by pixels
 LOOKED_AT = 5000  # maximum number of training pictures to compare with them, whatever their names
 OF_LARGE_SET = 500  # the same if there are more
-OPENED = 400  # of those, to compare by pixels and not only by bytes
+OPENED = 300  # of those, to compare by pixels and not only by bytes
 DECODED = 50_000_000  # RGB pixels to decode for this, about a second
 SAMPLED_BYTES = 4096  # of two files of one size, to compare before all others
 # Names that do not distinguish pictures.

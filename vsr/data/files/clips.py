@@ -37,7 +37,7 @@ from vsr.utils.text import amount, and_more, some
 log = logging.getLogger(__name__)
 
 SEEK = 1000  # unused frames of a video from which seeking is faster than decoding them
-MEASURED = 300  # clips whose sizes the start of a run reads, if these are all equal
+MEASURED = 100  # clips whose sizes the start of a run reads, if these are all equal
 Deinterlace = Literal["auto", "off", "frames", "fields", "film"]  # see vsr.media.interlacing
 
 

@@ -55,7 +55,7 @@ _USUAL = dict.fromkeys(IMAGE_SUFFIXES, "image") | dict.fromkeys(VIDEO_SUFFIXES, 
 _EVERY = _USUAL | dict.fromkeys(MORE_IMAGE_SUFFIXES, "image") | dict.fromkeys(MORE_VIDEO_SUFFIXES, "video")
 _ARRAYS = {_NPY: "image"}
 _ARCHIVES = (".zip", ".tar", ".gz", ".tgz", ".bz2", ".xz", ".rar", ".7z")
-_TRIED = 300  # first folders of a search in which it tries whether the files can be reached
+_TRIED = 100  # first folders of a search in which it tries whether the files can be reached
 _NAMED = 5  # skipped folders named in a message; the others are counted
 
 _notes: ContextVar[list[str] | None] = ContextVar("notes", default=None)
