@@ -15,8 +15,8 @@ from vsr.config.fields import default_of, option, trait_in, trait_of
 from vsr.config.manual import TABLES, section_rows
 from vsr.config.schema import FreezeOptions
 from vsr.config.signatures import arguments, comments
-from vsr.config.traits import sections, trait_at
-from vsr.engine.validating import definitions
+from vsr.config.traits import keys_that_decide, sections, trait_at
+from vsr.engine.evaluation import definitions
 
 NAMED_LIKE_STEPS = re.compile(r"(^|_)(iters?|iterations?|steps?|milestones?|freq|frequency|until)(_|$)")
 DESCRIBED_LIKE_STEPS = re.compile(r"(?<!per )(?<!per training )\b(steps?|iterations?)\b", re.IGNORECASE)
@@ -110,3 +110,12 @@ def test_a_new_argument_of_a_built_in_set_changes_the_definition_of_results_only
     monkeypatch.setitem(counted, "VideoTestDataset", counted["VideoTestDataset"] - {"allow_gaps"})
     assert "allow_gaps" not in content()
     assert "allow_gaps" in content("datasets.val.allow_gaps=true")
+
+
+def test_the_fields_say_which_options_decide_about_the_samples():
+    options = {"datasets": {"train": {"type": "REDSDataset"}}}
+    assert {"train.accumulate", "datasets.train.batch_size_per_gpu"} <= set(keys_that_decide("batch", options))
+    assert "datasets.train.exclude_clips" in keys_that_decide("files", options)
+    of_a_class_that_is_gone = {"datasets": {"train": {"type": "Mine", "gt_size": 64, "root": "data"}}}
+    assert keys_that_decide("crops", of_a_class_that_is_gone) == ["datasets.train.gt_size"]
+    assert keys_that_decide("files", of_a_class_that_is_gone) == []

@@ -41,6 +41,13 @@ Locates = Literal[
     "unrecorded",  # it does not, so another value makes another run
 ]
 
+# What an option decides about the samples. If it differs between two runs, that explains why their samples do.
+Decides = Literal[
+    "batch",  # how many samples a step has
+    "files",  # which of the files in its folders a data set takes
+    "crops",  # only what is made of these files
+]
+
 REQUIRED: Any = dataclasses.MISSING  # in place of a default
 
 
@@ -58,6 +65,7 @@ class Trait:
         steps: How the option counts training steps. None: it does not.
         compared: How tables compare it, if it affects the measurement.
         locates: It only says where files are. Results and machines are compared by the content instead.
+        decides: What it decides about the samples, if anything.
         in_step: It changes no result, but decides what the processes of a run exchange, so they must agree on it.
         needs_d: Only a run with network_d may set it.
         per_stage: ``vsr train --all-stages`` does not pass an override of it on to earlier stages.
@@ -78,6 +86,7 @@ class Trait:
     steps: Steps | None = None
     compared: Compared = "as_set"
     locates: Locates | None = None
+    decides: Decides | None = None
     in_step: bool = False
     needs_d: bool = False
     per_stage: bool = False

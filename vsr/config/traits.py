@@ -19,7 +19,7 @@ from typing import Any
 from vsr.config.annotations import hints_of, section_of, table_of
 from vsr.config.check import is_plain, supplied_arguments, table_named
 from vsr.config.facts import entries
-from vsr.config.fields import REQUIRED, Component, Trait, default_of, key_of, trait_in, trait_of
+from vsr.config.fields import REQUIRED, Component, Decides, Trait, default_of, key_of, trait_in, trait_of
 from vsr.config.schema import DatasetPart, FileOptions, Options
 from vsr.registry import parameters_of
 
@@ -81,8 +81,9 @@ class Setting:
         value = self._entries.get(name, declared.default)
         path = (*self.path, str(name))
         trait = declared.trait or self._trait_for(str(name))
-        if self._rest and declared.trait and not trait.locates:  # an annotated dataroot is still a dataroot
-            trait = replace(trait, locates=self._trait_for(str(name)).locates)
+        if self._rest and declared.trait:  # an annotated dataroot is still a dataroot
+            by_name = self._trait_for(str(name))
+            trait = replace(trait, locates=trait.locates or by_name.locates, decides=trait.decides or by_name.decides)
         trait = self._inherit(trait, path)
         return Setting(path=path, value=value, trait=trait, declared=declared)
 
@@ -181,6 +182,15 @@ def trait_at(key: str, options: Options | Mapping[str, Any] | None = None) -> Tr
     for name in key.split("."):
         setting = setting.child(name)
     return setting.trait
+
+
+def keys_that_decide(what: Decides, options: Options | Mapping[str, Any]) -> list[str]:
+    """Return the key paths in train and datasets.train with this ``Trait.decides``, also those that are not set."""
+    top = top_level(options)
+    sections = (top.child("train"), top.child("datasets").child("train"))
+    declared = [section.child(name) for section in sections for name in section.declared_keys]
+    given = [child for section in sections for child in section.children()]
+    return list(dict.fromkeys(setting.key for setting in declared + given if setting.trait.decides == what))
 
 
 def table_at(key: str) -> str | None:

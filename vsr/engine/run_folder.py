@@ -13,6 +13,7 @@ from typing import Any
 
 from vsr.config import Options, dump_options
 from vsr.config.dump import flatten, to_data
+from vsr.config.traits import trait_at
 from vsr.processes import dist, logs
 from vsr.reports.file_names import archived_name
 from vsr.runs import names
@@ -25,8 +26,6 @@ from vsr.utils.locks import UNPROTECTED, LockedError, NoLocksError, lock_file
 from vsr.utils.trash import put_back, remove
 
 log = logging.getLogger(__name__)
-
-_INPUTS = ("resume_state", "pretrain_network", "dataroot", "meta_info_file")  # how keys begin that name files to read
 
 
 class RunFolder:
@@ -225,8 +224,8 @@ def _check_outside(root: Path, options: Options, who: str) -> None:
     """Raise ValueError if weights or data are in the folder ``root``, which ``who`` would move away."""
     data = to_data(options)
     for key, file in flatten({name: data[name] for name in ("path", "datasets", "train")}):
-        name = key.rpartition(".")[2]
-        is_input = name.startswith(_INPUTS) or key == "train.teacher.weights"
+        trait = trait_at(key, data)
+        is_input = (trait.locates and trait.affects != "speed") or key == "path.resume_state"  # a cache is none
         if is_input and os.path.exists(file) and Path(file).resolve().is_relative_to(root.resolve()):
             raise ValueError(
                 f"{key}: expected a file outside {root}, whose content {who} archives, got {file}. Copy it "

@@ -7,7 +7,7 @@ from typing import Any
 from vsr.config import Options
 from vsr.config.effects import differences
 from vsr.config.sections.datasets import validation_keys
-from vsr.config.signatures import arguments
+from vsr.config.traits import keys_that_decide
 from vsr.data.files.listing import quick_start
 from vsr.data.inventory import inventories
 from vsr.data.overlap import shared_frames
@@ -36,8 +36,6 @@ from vsr.utils.precision import set_tf32
 from vsr.utils.text import amount
 
 log = logging.getLogger(__name__)
-
-SELECTING_KEYS = ("clips", "exclude_clips", "val_partition", "frames", "meta_info_file")  # of data sets
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -117,8 +115,7 @@ def _check_disjoint(train_set: Any, val_set: LoadedSet, options: Options) -> Non
     if not shared:
         return
     advice = "Put them into separate folders"
-    known = {name for name, _, _ in arguments("DATASETS", options.datasets["train"].dataset.type)}
-    keys = [key for key in SELECTING_KEYS if key in known]
+    keys = [key.rpartition(".")[2] for key in keys_that_decide("files", options)]
     if keys:
         advice += f", or select others in datasets.train by {', '.join(keys)}"
     raise ValueError(

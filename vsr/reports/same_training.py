@@ -8,6 +8,7 @@ from pathlib import PureWindowsPath
 from typing import Any, NamedTuple
 
 from vsr.config import DatasetOptions
+from vsr.config.traits import keys_that_decide
 from vsr.reports.runs import Run, overlaps
 from vsr.reports.trainings import Training
 from vsr.runs.code import edited_files, read_sources
@@ -23,16 +24,8 @@ LENGTH = ("train.total_iter", "train.fraction", "train.hours")
 NETWORK = ("network_g", "model_type")
 # These say where the starting weights are, and how to read them. The weights themselves are compared.
 LOADING = (STARTING_WEIGHTS, "path.strict_load_g")
-BATCH = (
-    "train.accumulate",
-    "train.reference_batch",
-    "train.scale_iterations",
-    *(f"datasets.train.{name}" for name in ("batch_size_per_gpu", "schedule", "iters", "mini_batch_sizes")),
-)
-# These change what is made of the training files, but not which files there are.
-SAMPLING = tuple(
-    f"datasets.train.{name}" for name in ("gt_size", "use_hflip", "use_rot", *(f.name for f in fields(DatasetOptions)))
-)
+# Of the loader and the degradations: they change what is made of the training files, but not which files there are.
+OF_THE_LOADER = tuple(f"datasets.train.{field.name}" for field in fields(DatasetOptions))
 
 
 class Obstacle(NamedTuple):
@@ -157,7 +150,9 @@ def _of_stage(one: Identity, other: Identity, intent: _Intent) -> Iterator[Obsta
     for each in found:
         if each.part == "code" and intent.varies("imports"):  # the variants are modules
             continue
-        if each.part in ("samples", "data", "code", "teacher", "edits") and not _follows_from(each, chosen):
+        if each.part in ("samples", "data", "code", "teacher", "edits") and not _follows_from(
+            each, chosen, (one, other)
+        ):
             yield _obstacle(each)
 
     if intent.any_option:  # an earlier stage may differ only as this one does
@@ -167,12 +162,14 @@ def _of_stage(one: Identity, other: Identity, intent: _Intent) -> Iterator[Obsta
     yield from _of_start(one, other, intent, same_network=same_network)
 
 
-def _follows_from(difference: Difference, chosen: Collection[str]) -> bool:
+def _follows_from(difference: Difference, chosen: Collection[str], runs: Sequence[Identity]) -> bool:
     """Return whether a difference is what one of these differing options asks for."""
     if difference.part == "samples":
-        return any(overlaps(key, BATCH) for key in chosen)
+        return any(overlaps(key, chosen) for run in runs for key in keys_that_decide("batch", run.options))
     if difference.part == "data":
-        return any(overlaps(key, ["datasets.train"]) and not overlaps(key, SAMPLING) for key in chosen)
+        of_crops = [key for run in runs for key in keys_that_decide("crops", run.options)]
+        same_files = (*OF_THE_LOADER, *of_crops)
+        return any(overlaps(key, ["datasets.train"]) and not overlaps(key, same_files) for key in chosen)
     if difference.part == "teacher":
         return overlaps("train.teacher", chosen)
     return False  # of runs with other options, only the code that both have was compared

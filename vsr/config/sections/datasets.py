@@ -11,7 +11,10 @@ from vsr.config.fields import REQUIRED, Component, Trait, component, option
 # These arguments mean the same in every data set, as in BasicSR; so they also hold for users' classes.
 _OF_DATA_SETS = {
     **dict.fromkeys(("cache_*", "io_backend"), Trait(affects="speed", locates="unrecorded")),
-    **dict.fromkeys(("dataroot", "dataroot_gt", "dataroot_lq", "meta_info_file"), Trait(locates="recorded")),
+    **dict.fromkeys(("dataroot", "dataroot_gt", "dataroot_lq"), Trait(locates="recorded")),
+    **dict.fromkeys(("clips", "exclude_clips", "val_partition", "frames"), Trait(decides="files")),
+    "meta_info_file": Trait(locates="recorded", decides="files"),
+    **dict.fromkeys(("gt_size", "use_hflip", "use_rot"), Trait(decides="crops")),
     **dict.fromkeys(("dataroot*", "meta_info*", "io_backend*"), Trait(locates="unrecorded")),
     # These say how a network is fed, or the results record their effect.
     **dict.fromkeys(("type", "num_frame", "input_size", "padding", "with_flow", "extra"), Trait(compared="never")),
@@ -64,16 +67,16 @@ class DatasetOptions:
     # fingerprint. null: no check.
     fingerprint: str | None = option(None, "logs")
     # Batch size of each process (GPU). For validation, see val.batch_size.
-    batch_size_per_gpu: int = option(1, "result", least=1)
+    batch_size_per_gpu: int = option(1, "result", least=1, decides="batch")
     # Progressive training: phases of the run with another patch size, clip length or batch size. You choose the names
     # of the phases: {large: {from_step: 100001, gt_size: 256}}.
-    schedule: Mapping[str, ScheduleEntry] = option(dict, "result")
+    schedule: Mapping[str, ScheduleEntry] = option(dict, "result", decides="batch")
     # Progressive training with Restormer's keys: the number of steps (iterations) in each phase.
-    iters: list[int] = option(list, "result", least=1, steps="count")
+    iters: list[int] = option(list, "result", least=1, steps="count", decides="batch")
     # With iters: the patch size of each phase. gt_size is the upper limit.
     gt_sizes: list[int] = option(list, "result", least=1)
     # With iters: the batch size of each phase. batch_size_per_gpu is the upper limit.
-    mini_batch_sizes: list[int] = option(list, "result", least=1)
+    mini_batch_sizes: list[int] = option(list, "result", least=1, decides="batch")
     # Number of data loader workers of each process (GPU). auto: as many as the cores and the memory of the machine
     # allow. 0: the training process loads the data itself.
     num_worker_per_gpu: int | Literal["auto"] = option(2, "speed", least=0)

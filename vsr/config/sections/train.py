@@ -124,16 +124,16 @@ class TrainOptions:
     # Gradient clipping; null: off.
     clip_grad: ClipGradOptions | None = option(None, "result")
     # Gradient accumulation: the number of batches per training step. Their gradients are averaged.
-    accumulate: int = option(1, "result", least=1)
+    accumulate: int = option(1, "result", least=1, decides="batch")
     # Total batch size that this file was written for: the samples per step of all processes together.
-    reference_batch: int | None = option(None, "result", least=1)
+    reference_batch: int | None = option(None, "result", least=1, decides="batch")
     # Choose the batch size and the gradient accumulation for the number of processes and the available memory (VRAM). A
     # step then has the samples and the gradient of reference_batch. If reference_batch is null, a step has
     # batch_size_per_gpu x accumulate samples, on any number of processes.
     fit_batch: bool = option(False, "result")
     # Multiply all numbers of steps (iterations) by reference_batch / actual samples per step. A smaller batch then
     # trains for more steps.
-    scale_iterations: bool = option(False, "rates")
+    scale_iterations: bool = option(False, "rates", decides="batch")
     # Mixed precision (AMP, autocast). float32: no mixed precision.
     precision: Literal["float32", "bfloat16", "float16"] = option("float32", "result")
     # Use TF32 for matrix products on GPUs. TF32 has a mantissa of 10 bits, and is several times as fast as full
