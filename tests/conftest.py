@@ -80,6 +80,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         for marker in item.iter_markers("long_cases"):
             if any(fnmatchcase(item.callspec.id, pattern) for pattern in marker.args):
                 item.add_marker("long")
+        for marker in item.iter_markers("long_except"):
+            if not any(fnmatchcase(item.callspec.id, pattern) for pattern in marker.args):
+                item.add_marker("long")
     yield  # -m and -k select tests here
     if part := config.getoption("--part"):  # neighbours stay together, as they share fixtures
         number, count = map(int, part.split("/"))

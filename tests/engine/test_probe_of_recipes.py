@@ -23,7 +23,7 @@ def probes(options):
 
 
 @pytest.mark.slow
-@pytest.mark.long
+@pytest.mark.long_except("*nafssr_t_x4*")
 @pytest.mark.parametrize("file", TRAININGS)
 def test_a_recipe_is_probed_wholly_and_alike_by_other_kernels_and_threads(file, place):  # noqa: F811
     options = load_options(file, reduced(load_options(file)))

@@ -61,7 +61,7 @@ def run_onnx(path: Path, *inputs: Tensor) -> Tensor:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", sorted({*ONE_SIZE, *LIKE_ANOTHER, "BasicVSR", "RealViformer", "TOFlow"}))
-@pytest.mark.long
+@pytest.mark.long_except("TOFlow")
 def test_a_network_of_one_size_becomes_an_onnx_model(name: str, tmp_path: Path) -> None:
     network = randomised(name)
     report = export_onnx(network, tmp_path / "a.onnx", sides(network, multiples=(5, 3)), **a_form(network))
@@ -74,7 +74,7 @@ def test_a_network_of_one_size_becomes_an_onnx_model(name: str, tmp_path: Path) 
 @pytest.mark.parametrize(
     "name", [name for name in EXPORTED if name not in ONE_SIZE - {*NO_DYNAMIC_SIZE} | {*LIKE_ANOTHER}]
 )
-@pytest.mark.long
+@pytest.mark.long_except("EDVR", "NAFNet")
 def test_every_network_becomes_an_onnx_model_of_any_size_but_those_listed(name: str, tmp_path: Path) -> None:
     network = randomised(name)
     least = -(-max(32, network.min_size) // 32) * 32
