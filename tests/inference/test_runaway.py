@@ -79,7 +79,7 @@ def warnings_in(caplog):
 def test_every_way_names_the_first_bad_frame_and_the_remedy(way, tmp_path, caplog):
     WAYS[way](Growing(1.5), tmp_path)
     (warning,) = warnings_in(caplog)
-    assert warning.startswith(f"frame 13: {RUNS_AWAY}")  # 2e-4 * (1.5**13 - 1) = 0.039, and 0.026 a frame before
+    assert warning.startswith(f"frame 12: {RUNS_AWAY}")  # 2e-4 * (1.5**12 - 1) = 0.026, and 0.017 a frame before
     assert "network.stabilized()" in warning
 
 

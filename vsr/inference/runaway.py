@@ -23,11 +23,12 @@ log = logging.getLogger(__name__)
 SMALLEST_SIDE = 8  # fewer pixels are no picture, and their mean proves nothing
 ROW_STEP = 5  # only every fifth row of the input is compared
 CELL = 16 * ROW_STEP  # side of the part that is restored again, in pixels of the input: it needs little memory
-# Distances are root mean squares of values in [0, 1].
-SHARE_OF_DETAIL = 0.8  # a result may differ from its input by nearly as much as neighbouring pixels differ
-MARGIN = 0.02  # five levels of 255
-FARTHER = 2.0  # than the result from three frames: 6 dB
-TRUSTED = 1.5  # times the distance of a frame that proved right: up to there, no other one is restored again
+# Distances are root mean squares of values in [0, 1]. A BasicVSR that works well is 0.45 to 0.65 times as far
+# from its input as neighbouring pixels are from each other, and up to 1.06 times as far as its result of 3 frames.
+SHARE_OF_DETAIL = 0.65
+FARTHER = 1.3
+MARGIN = 0.01
+TRUSTED = 1.2  # times the distance of a frame that proved right: up to there, no other one is restored again
 NEIGHBOURS = (-1, 0, 1)
 
 FADE_IT = "Let its features fade: use `vsr restore` without --exact, or `network.stabilized()` in Python"
