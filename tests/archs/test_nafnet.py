@@ -236,7 +236,7 @@ def test_without_attention_channels_are_not_weighed() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("options", [{}, {"attention": "eca", "depthwise": "doconv"}], ids=str)
-@pytest.mark.long_except("{}")
+@pytest.mark.long
 def test_inductor_compiles_it_into_one_graph(options: dict[str, Any]) -> None:
     network, x = randomised(NAFNet(**SMALL, **options)), torch.rand(1, 3, 16, 16)
     with torch.no_grad():
