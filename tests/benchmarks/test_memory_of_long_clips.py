@@ -5,7 +5,7 @@ import pytest
 
 
 @pytest.mark.slow
-@pytest.mark.long_except("EDVR-restore")
+@pytest.mark.long
 @pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="measured with glibc only")
 @pytest.mark.parametrize("command", ["restore", "test"])
 @pytest.mark.parametrize("name", ["EDVR", "BasicVSR"])
