@@ -187,7 +187,7 @@ def test_a_test_reports_its_data_and_warns_if_published_results_use_others(
 ) -> None:
     train(options_of(tiny, "train.total_iter=2"))
     meant = "v1-9-32x48-none-0123456789abcdef"
-    with caplog.at_level("INFO"):
+    with caplog.at_level("DEBUG", "vsr"):
         run_test(options_of(tiny, f"datasets.val.fingerprint={meant}"))
     root = tmp_path / "results" / "tiny"
     header, first, *_ = (root / "val.csv").read_text().splitlines()

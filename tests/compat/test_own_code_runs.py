@@ -212,9 +212,10 @@ def test_only_the_frames_that_a_validation_measures_count(caplog: pytest.LogCapt
     train(load_options("clips.yml"))
     with caplog.at_level(logging.WARNING):
         found = {
-            name: [record.metrics["psnr"] for record in run_test(load_options("clips.yml", [change]))["val"]]
+            name: [record.metrics["psnr"] for record in run_test(options, overrides=changes)["val"]]
             for name in ("InnerModel", "InheritingModel", "RestoringModel", "PlainModel")
-            for change in [f"model_type={name}"]
+            for changes in [[f"model_type={name}"]]
+            for options in [load_options("clips.yml", changes)]
         }
     every = found["PlainModel"]  # by vsr's validation
     assert found["InnerModel"] == every[1:3] + every[5:9]

@@ -82,7 +82,7 @@ def test_a_clip_network_gets_each_frame_with_its_own_extra_input_at_a_cost_that_
         batch = {"lq": lq, "mask": mask, "key": ["c"], "frames": [[f"{i}"] for i in range(length)]}
         MeanOfClip.seen = 0
         torch.testing.assert_close(restore_alone(model, batch), lq * mask)
-        assert MeanOfClip.seen == 7 * length
+        assert 7 * length <= MeanOfClip.seen <= (7 + 3) * length  # the watch for runaways may take three more
 
 
 def test_each_view_is_restored_from_a_pair_of_itself(tiny):

@@ -8,6 +8,7 @@ from kit import write_frames
 from vsr.config import load_options
 from vsr.data import build_dataset, to_device
 from vsr.data.sample import collated
+from vsr.engine.evaluation.methods import network_of
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.registry import MODELS
 
@@ -53,7 +54,8 @@ def checked(root, *overrides):
 
 def results(root, *overrides):
     model, batch, val = checked(root, *overrides)
-    return float(model.train_step([batch], 1)["total"]), [record.metrics["l1"] for record in val.measure(model)]
+    loss = float(model.train_step([batch], 1)["total"])
+    return loss, [record.metrics["l1"] for record in network_of(model).measure(val)]
 
 
 def test_pairs_without_maps_train_and_validate_as_with_maps_of_default_noise(root, caplog):

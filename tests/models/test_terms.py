@@ -93,7 +93,7 @@ def test_they_are_in_the_log_lines_the_log_file_and_the_curves(
 def test_a_single_loss_is_not_itemised_in_the_log(tiny: Path, tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     with caplog.at_level("INFO"):
         train(options_of(tiny, "train.total_iter=1", "train.scheduler=null"))
-    assert re.search(r"pixel [\d.e-]+  total", caplog.text)
+    assert re.search(r"lr \S+  pixel [\d.e-]+  grad_norm", caplog.text)
     line = json.loads((tmp_path / "experiments/tiny/log.jsonl").read_text().splitlines()[0])
     assert line["raw/pixel"] == line["pixel"]
     assert line["share/pixel"] == 1

@@ -1,3 +1,5 @@
+from types import SimpleNamespace
+
 import pytest
 
 from vsr.utils import progress
@@ -8,7 +10,7 @@ def test_progress_lines_have_count_speed_and_remaining_time(
     caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     clock = iter([100.0, 100.5, 110.0, 120.0])  # begin, two steps, end
-    monkeypatch.setattr(progress.time, "monotonic", lambda: next(clock))
+    monkeypatch.setattr(progress, "time", SimpleNamespace(monotonic=clock.__next__))
     with caplog.at_level("INFO", "vsr"):
         progressing = Progress("frames of a", 100, unit="frames", done=40)
         progressing.step(5)  # half a second: too early for a line
@@ -43,7 +45,7 @@ def test_sizes_are_printed_in_readable_units(count: int, text: str) -> None:
 
 
 def test_slow_work_has_a_speed_above_zero(caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(progress.time, "monotonic", iter([0.0, 40.0]).__next__)
+    monkeypatch.setattr(progress, "time", SimpleNamespace(monotonic=iter([0.0, 40.0]).__next__))
     with caplog.at_level("INFO", "vsr"):
         Progress("a", 10, unit="frames").step()
     assert caplog.messages == ["a: 1 of 10 frames, 0.025 per second, 6 min left"]

@@ -55,6 +55,7 @@ def test_a_schedule_that_ends_before_the_run_gets_a_warning(tiny, caplog, schedu
     changes = ["train.total_iter=3", "train.optim_g.lr=1e-3", "train.warmup_iter=-1", f"train.scheduler={scheduler}"]
     options = load_options(tiny, changes)
     rate = build_schedule(options.train.scheduler.as_option(), 1e-3)
+    caplog.clear()
     warn_of_idle_steps(SimpleNamespace(options=options, rate=rate), 0)
     assert re.search(expected, caplog.text) if expected else not caplog.text
 
