@@ -22,6 +22,7 @@ from vsr.engine.evaluation.methods import network_of
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.inference import restore_part
 from vsr.inference.complexity import allocated_by
+from vsr.inference.runaway import RunawayWatch
 from vsr.jobs.clips import parts_of
 from vsr.models.video import VideoModel
 from vsr.weights.load import build_network
@@ -116,6 +117,8 @@ def cheap(monkeypatch: pytest.MonkeyPatch) -> None:
         SpyNet, "along", lambda self, x: x.new_zeros(2, len(x), x.shape[1] - 1, 2, *x.shape[3:]).unbind()
     )
     monkeypatch.setattr(OutputLayers, "upsample", lambda self, x: F.interpolate(x[:, :3], scale_factor=4))
+    # Such a result may look like a runaway, and the second look at it takes the memory of three frames.
+    monkeypatch.setattr(RunawayWatch, "_has_run_away", lambda *_: False)
 
 
 @pytest.mark.slow

@@ -71,7 +71,8 @@ def test_other_rates_need_force(tiny: Path, tmp_path: Path, capsys: pytest.Captu
     assert "--force: the rate of network_g in step 5 was 0.001 and is 0.0005 now" in capsys.readouterr().err
     assert [history(root)[step]["lr"] for step in (4, 5, 8)] == [1e-3, 5e-4, 5e-4]
     assert train_main([*arguments, "train.total_iter=10"]) == 0  # these are its rates now
-    assert train_main(["-opt", str(tiny), "--set", *plain, "train.total_iter=10"]) == 0  # no step is left
+    assert train_main(["-opt", str(tiny), "--set", *plain, "train.total_iter=10"]) == 1  # no step is left
+    assert "train.optim_g.lr was 0.0005 and is 0.001 now" in capsys.readouterr().err
 
 
 @pytest.mark.fault

@@ -168,7 +168,7 @@ def test_rounding_a_size_up_by_two_minus_signs_survives(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.long_except("BasicVSR")
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["BasicVSR", "BasicVSRPlusPlus", "IconVSR", "RealBasicVSRNet", "RealViformer"])
 def test_a_network_with_optical_flow_is_exported_for_any_size(name: str, tmp_path: Path) -> None:
     network = build(name)
