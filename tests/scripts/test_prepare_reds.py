@@ -89,7 +89,7 @@ def test_a_resumed_preparation_gives_the_files_of_an_uninterrupted_one(root: Pat
     assert first == second
 
 
-NAMED = (".unpacked.json",)  # holds times
+NAMED = (".unpacked.json", "option_lines.txt", ".option_lines.txt.sha256")  # they hold times, or the folder's path
 
 
 def test_flow_by_raft_needs_its_weights(
