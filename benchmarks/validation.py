@@ -24,6 +24,8 @@ from typing import Any
 import cv2
 import numpy as np
 
+from vsr.utils.allocator import SETTINGS as ALLOCATOR
+
 ROOT = Path(__file__).parent.parent
 RECIPE = "train/MemoryPrediction/unet_spatial_weight_pixsim_humaneva"
 FRAMES = 40
@@ -133,7 +135,8 @@ def measure(part: str, number: float) -> Any:
 
 
 def in_process(version: Path, part: str, number: float = 0) -> Any:
-    environment = os.environ | {"PYTHONPATH": str(version.resolve()), "OMP_NUM_THREADS": "1"}
+    tuned = ":".join(f"glibc.malloc.{name}={value}" for name, value in ALLOCATOR.items())  # as `vsr test` starts
+    environment = os.environ | {"PYTHONPATH": str(version.resolve()), "OMP_NUM_THREADS": "1", "GLIBC_TUNABLES": tuned}
     command = [sys.executable, str(Path(__file__).resolve()), "--measure", part, str(number)]
     with tempfile.TemporaryDirectory() as folder:
         printed = subprocess.run(command, cwd=folder, env=environment, stdout=subprocess.PIPE, check=True).stdout

@@ -143,7 +143,7 @@ class Meter:
             if frame.target is not None:
                 target = rounding.target(frame.target).permute(1, 2, 0).contiguous().numpy()
             pictures = as_measured(frame.restored, target, bands=self.bands)
-            is_finite = bool(torch.isfinite(frame.restored).all())  # uint8 has no NaN: it would be measured as black
+            is_finite = _is_finite(frame.restored)  # uint8 has no NaN: it would be measured as black
             is_counted = frame.key not in self.left_out
 
             clip = frame.key.rpartition("/")[0]
@@ -231,6 +231,11 @@ class Meter:
     def _warn(self, text: str, *values: object) -> None:
         if self.warns:
             log.warning(text, *values)
+
+
+def _is_finite(frame: Tensor) -> bool:
+    extremes = torch.stack(frame.aminmax())  # they keep a NaN, and take a twentieth of the time of ``isfinite``
+    return bool(extremes.isfinite().all())
 
 
 def _to_save(frame: Frame, measured: np.ndarray, target: np.ndarray | None, rounding: Rounding) -> np.ndarray:
