@@ -49,6 +49,7 @@ SMALL: dict[str, dict[str, Any]] = {
     | {"memory": {"type": "pixsentence", "norm": True, "hops": 2, "per_sentence": True, "temporal_encoding": True}},
     "MSRResNet": {"num_feat": 8, "num_block": 2},
     "MemoryPrediction": {"channels": [3, 4, 8], "noskip": [True, False], "input_size": 3, "embed_size": 8, "pad": 1},
+    "QuickDeblur": {"num_feat": 16, "num_block": 1},
     "GatedLKVSR": {"num_feat": 16, "num_block": 1, "num_decoder_block": 1},
     "LKVSR": {"num_feat": 4, "num_block": 1, "num_frame": 3},
     "NanoVSR": {"num_feat": 8, "num_blocks": 1},

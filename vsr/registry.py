@@ -32,6 +32,8 @@ _YIELDING = (
     "OneCycleLR",
     "calculate_frame_mae",
     "calculate_frame_mse",
+    "MotionBlur",
+    "QuickDeblur",
 )
 
 
@@ -317,6 +319,7 @@ NETWORKS = Registry(
         "MemoryEDVR": "vsr.archs.memory_edvr",
         "MemoryPrediction": "vsr.archs.memory_prediction",
         "NanoVSR": "vsr.archs.nanovsr",
+        "QuickDeblur": "vsr.archs.quick_deblur",
         "RCAN": "vsr.archs.rcan",
         "RIDNet": "vsr.archs.ridnet",
         "RRDBNet": "vsr.archs.rrdbnet",
@@ -391,6 +394,7 @@ DEGRADATIONS = Registry(
         "Interlace": "vsr.data.degradations.archives",
         "JPEG": "vsr.data.degradations.stages",
         "MPEG2": "vsr.data.degradations.video_compression",
+        "MotionBlur": "vsr.data.degradations.motion",
         "Noise": "vsr.data.degradations.stages",
         "RandomBlur": "vsr.data.degradations.blur",
         "RandomResize": "vsr.data.degradations.stages",

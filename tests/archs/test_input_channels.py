@@ -19,7 +19,7 @@ EXACT = [
     *("BasicVSR", "BasicVSRPlusPlus", "DUF", "DnCNN", "EDVR", "ESPCN", "IconVSR", "MSRResNet", "NAFNet", "NAFSSR"),
     *("NanoVSR", "RRDBNet", "RealViformer", "RecurrentLKVSR", "GatedLKVSR", "SRVGGNetCompact"),
 ]
-NOT_FOLDED = ("ECBSR", "FMANet", "TOFlow")  # the last one has the same weights
+NOT_FOLDED = ("ECBSR", "FMANet", "QuickDeblur", "TOFlow")  # the last one has the same weights
 
 
 def option(name, channels):
@@ -85,7 +85,7 @@ def test_a_fourth_channel_reaches_the_output(name):
     "name",
     [
         *("BasicVSR", "BasicVSRPlusPlus", "DUF", "FastDVDnet", "IART", "IconVSR", "LKVSR", "MIAVSR", "NanoVSR"),
-        *("RIDNet", "RealBasicVSRNet", "RealViformer", "RecurrentLKVSR", "GatedLKVSR"),
+        *("RIDNet", "RealBasicVSRNet", "RealViformer", "RecurrentLKVSR", "GatedLKVSR", "QuickDeblur"),
     ],
 )
 def test_grey_weights_load_without_options(name, tmp_path):

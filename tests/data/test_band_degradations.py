@@ -25,6 +25,7 @@ IN_LOADER = [
     *ON_DEVICE,
     {"type": "Resize", "mode": "lanczos"},
     {"type": "FrameAverage", "num_frame": 3, "gamma": 2.2},
+    {"type": "MotionBlur"},
     {"type": "Telecine"},
     {"type": "Interlace"},
 ]

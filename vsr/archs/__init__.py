@@ -44,6 +44,7 @@ if TYPE_CHECKING:  # for type checkers and editors; a test compares them with th
     from vsr.archs.nafssr import NAFSSR as NAFSSR
     from vsr.archs.nafssr import NAFNetSR as NAFNetSR
     from vsr.archs.nanovsr import NanoVSR as NanoVSR
+    from vsr.archs.quick_deblur import QuickDeblur as QuickDeblur
     from vsr.archs.rcan import RCAN as RCAN
     from vsr.archs.realbasicvsr import RealBasicVSRNet as RealBasicVSRNet
     from vsr.archs.realviformer import RealViformer as RealViformer

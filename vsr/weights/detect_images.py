@@ -4,7 +4,7 @@ import math
 import re
 from typing import Any
 
-from vsr.weights.shapes import Assumed, Shapes, count, in_out, root
+from vsr.weights.shapes import Assumed, Shapes, count, in_out, root, unless_rgb
 
 
 def msrresnet(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
@@ -35,6 +35,16 @@ def edsr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
     _assume_colours(shapes, assume)
     upscale = _upscale(shapes, num_feat)
     return {"type": "EDSR", **in_out(shapes), "num_feat": num_feat, "num_block": num_block, "upscale": upscale}
+
+
+def quick_deblur(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
+    del assume
+    return {
+        "type": "QuickDeblur",
+        "num_feat": shapes["coarse_trunk.0.weight"][0],
+        "num_block": count(shapes, r"coarse_trunk\.(\d+)\.") - 1,  # its first layer is a convolution
+        **unless_rgb(shapes["changes.weight"][0] // 4 - 1),  # 2 x 2 pixels of each colour, and of the brightness
+    }
 
 
 def rcan(shapes: Shapes, assume: Assumed) -> dict[str, Any]:

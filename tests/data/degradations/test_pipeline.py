@@ -39,6 +39,7 @@ LOCAL: dict[str, list[dict[str, Any]]] = {
     "sinc": [{"type": "Resize"}, {"type": "SincFilter", "prob": 1.0}],
     "jpeg": [{"type": "Resize"}, {"type": "JPEG", "jpeg_range": [20, 40]}],
     "jpeg first": [{"type": "JPEG", "jpeg_range": [20, 40]}, {"type": "RandomBlur"}],
+    "motion": [{"type": "MotionBlur", "length": [12, 19]}],
     "average": [{"type": "FrameAverage", "num_frame": 3, "gamma": 2.2}],
     "usm": [{"type": "USM", "radius": 6}, {"type": "FrameAverage", "num_frame": 3}, {"type": "RandomBlur"}],
 }

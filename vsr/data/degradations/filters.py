@@ -17,7 +17,7 @@ CV2_MODES = {"area": cv2.INTER_AREA, "bilinear": cv2.INTER_LINEAR, "bicubic": cv
 
 
 def filtered(image: Image, kernel: Kernel) -> Image:
-    """Return an image convolved with a point-symmetric kernel, borders mirrored."""
+    """Return an image correlated with a square kernel, borders mirrored."""
     return _mirrored(image, len(kernel), lambda x: cv2.filter2D(x, -1, kernel, borderType=cv2.BORDER_REFLECT_101))
 
 
