@@ -48,6 +48,7 @@ LAYERS = {
     "inference": 4,
     "runs": 4,  # low enough for vsr.weights, which finds checkpoints in run folders
     "_legacy.code_digests": 4.5,  # judges the runs from before 0.2.0
+    "_legacy.gated_identity": 4.5,  # continues the restore jobs of 0.2.0
     "weights": 5,
     "models": 6,
     "reports": 7,

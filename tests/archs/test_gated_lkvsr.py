@@ -1,6 +1,7 @@
 """GatedLKVSR: it starts at bicubic enlargement and at the plain flow, and its gates and its symmetry take effect."""
 
 import copy
+import sys
 
 import pytest
 import skimage.data
@@ -8,8 +9,10 @@ import torch
 import torch.nn.functional as F
 
 import vsr
+from vsr._legacy.gated_identity import digest_in_0_2
 from vsr.archs.gated_lkvsr import CorrectedFlow
 from vsr.archs.recurrent_lkvsr import pyramid_flow
+from vsr.inference import describe_network
 from vsr.ops import accelerated
 from vsr.optim.muon import Muon
 
@@ -33,9 +36,38 @@ def test_without_its_last_layer_it_is_bicubic_enlargement_at_any_size_and_length
     torch.testing.assert_close(network(clip[None])[0], F.interpolate(clip, scale_factor=3, mode="bicubic"))
 
 
+@pytest.mark.parametrize("stable", [False, True])
 @pytest.mark.parametrize("frame", [0, 3])
-def test_the_first_and_the_last_output_depend_on_all_frames(frame):
-    assert frames_that_reach(small(), frame) == [0, 1, 2, 3]
+def test_the_first_and_the_last_output_depend_on_all_frames(frame, stable):
+    assert frames_that_reach(small(stable=stable), frame) == [0, 1, 2, 3]
+
+
+@torch.no_grad()
+@pytest.mark.parametrize("stable", [False, True])
+def test_with_large_weights_and_open_gates_only_the_stable_network_holds_a_still_picture(stable):
+    network, frame = small(stable=stable), torch.rand(1, 1, 3, 12, 12)
+    for parameter in network.flow.correction.parameters():
+        parameter.zero_()
+    for branch in network.branches:
+        getattr(network, f"{branch}_gate").conv2.bias.fill_(1000)
+        getattr(network, f"{branch}_trunk")[0].weight.mul_(3)
+    assert torch.allclose(network(frame.expand(1, 30, 3, 12, 12)), network(frame), atol=1e-3) == stable
+
+
+def test_stable_weights_are_detected_and_do_not_fade(tmp_path):
+    network, clip = small(stable=True, num_in_ch=1, scale=2), torch.rand(1, 3, 1, 12, 12)
+    torch.save({"params": network.state_dict()}, tmp_path / "net.pth")
+    torch.testing.assert_close(vsr.load_network(tmp_path / "net.pth").stabilized()(clip), network(clip))
+
+
+def test_restore_jobs_of_version_0_2_still_know_the_network():
+    network = vsr.build_network({"type": "GatedLKVSR", "num_feat": 16})
+    for parameter in network.parameters():
+        parameter.data.zero_()
+    digest = digest_in_0_2(describe_network(network))
+    assert digest != describe_network(network).identity.digest
+    if sys.version_info[:2] == (3, 11):  # with which 0.2.0 has computed this value
+        assert digest == "4ec09cad890a7815c6602bdae6c40a82"
 
 
 @pytest.mark.parametrize(("gate", "frame", "reached_by"), [("backward_gate", 0, [0, 1]), ("forward_gate", 3, [2, 3])])
@@ -57,7 +89,8 @@ def test_the_flow_starts_at_that_of_lucas_and_kanade_and_adds_its_correction():
 
 
 @pytest.mark.parametrize(
-    ("arguments", "turns_along"), [({}, True), ({"scale": 3, "num_in_ch": 1}, True), ({"symmetric": False}, False)]
+    ("arguments", "turns_along"),
+    [({}, True), ({"stable": True}, True), ({"scale": 3, "num_in_ch": 1}, True), ({"symmetric": False}, False)],
 )
 def test_after_training_a_turned_clip_gives_the_turned_result(arguments, turns_along):
     network = copy.deepcopy(small(**arguments)).train()  # a copy must get its hooks anew

@@ -27,6 +27,7 @@ NETWORKS: list[dict[str, Any]] = [
     {"type": "RealViformer", **VIFORMER},
     {"type": "RecurrentLKVSR", "num_feat": 16, "num_block": 1},
     {"type": "GatedLKVSR", "num_feat": 16, "num_block": 1},
+    {"type": "GatedLKVSR", "num_feat": 16, "num_block": 1, "stable": True},
 ]
 
 

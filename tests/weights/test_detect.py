@@ -96,6 +96,8 @@ NAFNET = {"type": "NAFNet", "width": 8, "enc_blk_nums": [1, 2], "middle_blk_num"
         {"type": "RecurrentLKVSR", "num_feat": 16, "num_block": 2, "scale": 3},
         {"type": "GatedLKVSR", "num_feat": 16, "num_block": 1, "num_decoder_block": 3, "scale": 3},
         {"type": "GatedLKVSR", "num_feat": 32, "num_block": 0, "num_decoder_block": 0},
+        {"type": "GatedLKVSR", "num_feat": 16, "num_block": 1, "stable": True},
+        {"type": "QuickDeblur", "num_feat": 32, "num_block": 2},
         {"type": "NanoVSR", "num_feat": 4, "num_blocks": 2},
         {"type": "NanoVSR", "num_feat": 4, "num_blocks": 1, "scale": 1, "deploy": True},
         {"type": "TSPANv2", "dim": 4, "num_blocks": 2, "upscale": 2},

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Self
 
+from vsr._legacy.gated_identity import digest_in_0_2
 from vsr.inference import AnyNetwork, NetworkDescriptor, Settings, describe_network
 from vsr.interfaces import NetworkSpec, name_of
 from vsr.jobs.default_weights import WeightsChoice
@@ -169,8 +170,10 @@ class RestoreJob:
             of_inputs["extra"] = self.extras.identity
         changed, named = changed | of_inputs, named | of_inputs
         earlier = earlier_hashes([each.network for each in self.networks], named, perhaps_named)
+        value = hash_job([each.identity.digest for each in self.networks], changed)
+        earlier |= {hash_job(list(map(digest_in_0_2, self.networks)), changed)} - {value}
         is_fallback = self.choice is not None and self.choice.is_fallback
-        return JobHash(hash_job(self.networks, changed), earlier, is_fallback)
+        return JobHash(value, earlier, is_fallback)
 
 
 def leading_spec(specs: Iterable[NetworkSpec]) -> NetworkSpec:

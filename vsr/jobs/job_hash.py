@@ -12,7 +12,7 @@ from typing import Any
 
 from torch import nn
 
-from vsr.inference import AnyNetwork, NetworkDescriptor
+from vsr.inference import AnyNetwork
 from vsr.utils.provenance import short_digest
 from vsr.utils.tensor_bytes import tensor_bytes
 
@@ -69,9 +69,14 @@ class JobHash:
         return replace(self, value=f"{self.value} {word}", earlier=earlier)
 
 
-def hash_job(networks: Sequence[NetworkDescriptor], changed: Mapping[str, Any]) -> str:
-    """Return the hash of a job; ``changed`` has its options that are not at their default, so new ones may be added."""
-    first, *further = (network.identity.digest for network in networks)
+def hash_job(digests: Sequence[str], changed: Mapping[str, Any]) -> str:
+    """Return the hash of a job.
+
+    Args:
+        digests: Those of the identities of its networks.
+        changed: Its options that are not at their default, so that new options may be added.
+    """
+    first, *further = digests
     options = {name: _normalized(value) for name, value in changed.items()}
     rest = json.dumps([further, options], sort_keys=True, default=str)
     return short_digest(first.encode()) + short_digest(rest.encode()) + _ending(changed)

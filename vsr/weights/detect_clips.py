@@ -82,19 +82,26 @@ def _is_square(number: float) -> bool:
 def recurrent_lkvsr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
     del assume  # its tensors determine everything
     num_feat, channels, *_ = shapes["backward_trunk.0.weight"]
-    num_in_ch = (channels - num_feat) // 2
+    return {"type": "RecurrentLKVSR", **_lkvsr_branches(shapes, num_in_ch=(channels - num_feat) // 2)}
+
+
+def gated_lkvsr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
+    del assume  # its tensors determine everything
+    pictures = shapes["backward_gate.conv1.weight"][1]  # the channels of a frame and of its mismatch
+    option = {"type": "GatedLKVSR", **_lkvsr_branches(shapes, num_in_ch=pictures // 2)}
+    option["num_decoder_block"] = count(shapes, r"decoder\.(\d+)\.") - 1  # its first layer is a convolution
+    if shapes["backward_trunk.0.weight"][1] == pictures:  # no features are fed back
+        option["stable"] = True
+    return option
+
+
+def _lkvsr_branches(shapes: Shapes, *, num_in_ch: int) -> dict[str, Any]:
     return {
-        "type": "RecurrentLKVSR",
-        "num_feat": num_feat,
+        "num_feat": shapes["backward_trunk.0.weight"][0],
         "num_block": len({name for name in shapes if name.startswith("backward_trunk.") and ".conv1.weight" in name}),
         "scale": root(shapes["subpixels.weight"][0] // num_in_ch, "subpixels.weight: channels / num_in_ch"),
         **unless_rgb(num_in_ch),
     }
-
-
-def gated_lkvsr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
-    num_decoder_block = count(shapes, r"decoder\.(\d+)\.") - 1  # its first layer is a convolution
-    return recurrent_lkvsr(shapes, assume) | {"type": "GatedLKVSR", "num_decoder_block": num_decoder_block}
 
 
 def nanovsr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
