@@ -1,6 +1,7 @@
 """Warnings of phases that a shortened run does not reach, and of runs that end far below their input."""
 
 import re
+from types import SimpleNamespace
 
 import pytest
 import torch
@@ -8,10 +9,13 @@ from idea_lab import OPTIONS
 from kit import validations
 
 from vsr.config import load_options
+from vsr.engine.guards.below_input import warn_if_below_input
 from vsr.engine.guards.unreached import warn_of_unreached
 from vsr.engine.planning.plan import as_planned
 from vsr.engine.train import train
 from vsr.registry import MODELS
+from vsr.reports.summary import Results
+from vsr.utils.records import Record
 
 GAN = [
     "network_d={type: UNetDiscriminatorSN, num_feat: 4}",
@@ -75,6 +79,17 @@ def test_a_diverged_run_names_the_baseline_that_nobody_asked_for(tiny, tmp_path,
         texts.append(re.search(r"far WORSE than the input: (.*) with bicubic", caplog.text)[1])
     assert texts[0] == texts[1]
     assert f"PSNR on val is {validations(tmp_path / 'experiments/run_false')[2, 'val']['psnr']:.2f} dB" in texts[1]
+
+
+@pytest.mark.parametrize(("restored", "warns"), [((27, 31, 40), False), ((24, 31, 40), True)])
+def test_a_run_that_gains_on_most_clips_is_not_called_diverged(tiny, caplog, restored, warns):
+    def records(values):
+        return [Record(key=f"{clip}/0", metrics={"psnr": v}) for clip, v in zip("abc", values, strict=True)]
+
+    model = MODELS.build({"type": "VideoModel"}, options=load_options(tiny), device=torch.device("cpu"), train=True)
+    results = Results(name="val", records=records(restored), baseline=records((25, 30, 70)), definitions={"psnr": ""})
+    warn_if_below_input(model, (SimpleNamespace(name="val"), results), None, SimpleNamespace(asked=lambda: False))
+    assert ("WORSE" in caplog.text) == warns
 
 
 @pytest.mark.parametrize("without", ["datasets.val=", "val.metrics.psnr=null"])

@@ -170,8 +170,8 @@ class Degradations:
         missing = [i for i, key in enumerate(keys) if key not in self._recent]
         made: dict[str, Degraded] = {}
         if missing:
-            streams = _named(clip).spawn(len(self.stages))
-            by_frame = [_named(keys[i]).spawn(len(self.stages)) for i in missing]
+            streams = named_generator(clip).spawn(len(self.stages))
+            by_frame = [named_generator(keys[i]).spawn(len(self.stages)) for i in missing]
             by_stage = list(zip(*by_frame, strict=True))
             gt = self._read_all(read, [frames[i] for i in missing], None)
             made = dict(zip([keys[i] for i in missing], self._degrade(gt, streams, by_stage, size), strict=True))
@@ -275,7 +275,7 @@ def _middle(sources: Sequence[Planes]) -> Planes:
     return sources[len(sources) // 2]
 
 
-def _named(name: str) -> Rng:
+def named_generator(name: str) -> Rng:
     """Return a generator that only depends on a name."""
     digest = hashlib.sha256(name.encode("utf-8", "surrogateescape")).digest()
     return np.random.default_rng(int.from_bytes(digest[:16], "little"))

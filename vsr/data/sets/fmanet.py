@@ -200,6 +200,7 @@ class FMANetTestDataset(VideoTestDataset):
         allow_gaps: bool = False,
         deinterlace: Deinterlace | None = None,
         degradations: Sequence[Mapping[str, Any]] = (),
+        spread_degradations: bool = False,
     ) -> None:
         self._kept = partition(val_partition, take=True)
         drop = padding == "drop"
@@ -209,7 +210,7 @@ class FMANetTestDataset(VideoTestDataset):
             padding="reflection_circle" if drop else padding, gt_downscale=gt_downscale, filename_tmpl=filename_tmpl,
             meta_info_file=meta_info_file, clips=clips, exclude_clips=exclude_clips, frames=frames,
             cache_data=cache_data, io_backend=io_backend, allow_gaps=allow_gaps, degradations=degradations,
-            deinterlace=deinterlace, dataroot_flow=dataroot_flow, extra=extra,
+            deinterlace=deinterlace, dataroot_flow=dataroot_flow, extra=extra, spread_degradations=spread_degradations,
         )  # fmt: skip
         if gt_frames not in ("centre", "all"):
             raise ValueError(f"gt_frames: expected 'centre' or 'all', got {gt_frames!r}.")

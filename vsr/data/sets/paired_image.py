@@ -13,6 +13,7 @@ from torch.utils.data import Dataset
 from vsr.data.augment import Flips, GtSize, Planes, Region, crop_size, draw_flips, draw_region, holds
 from vsr.data.channels import in_groups
 from vsr.data.degradations.pipeline import Degradations, Degraded, build_degradations, drawn_maps
+from vsr.data.degradations.spread import spread_draws
 from vsr.data.files.clips import check_roots, check_seed
 from vsr.data.files.extra_roots import ExtraRoot
 from vsr.data.files.extras import Extra, ExtraOption, Extras
@@ -70,6 +71,8 @@ class PairedImageDataset(Dataset[Sample]):
         io_backend: How the images are stored. {type: disk}: as files. {type: lmdb}: each dataroot is an LMDB.
         degradations: Degradations that make LQ from GT, instead of bicubic downscaling. If dataroot_lq is set, the only
             degradation allowed is USM, which then sharpens GT and does not change LQ.
+        spread_degradations: For a test set: spread the degradations over the images, as in VideoTestDataset. false: all
+            images get the same ones, unless a degradation has ``vary``.
         seed: Random seed of the run.
 
     Raises:
@@ -97,6 +100,7 @@ class PairedImageDataset(Dataset[Sample]):
         cache_data: bool = False,
         io_backend: Mapping[str, Any] | None = None,
         degradations: Sequence[Mapping[str, Any]] = (),
+        spread_degradations: bool = False,
         seed: int = 0,
     ) -> None:
         if color:
@@ -128,6 +132,7 @@ class PairedImageDataset(Dataset[Sample]):
         )
         self._pairs: list[Pair] | None = None
         sizes = self._check_sizes()
+        self._draws = spread_draws(self.degradations, self.keys, is_train=self.is_train) if spread_degradations else {}
         if cache_data:
             self._pairs = [self._pair(index) for index in range(len(self))]
             self.reader.preload([(pair, self.has_gt) for pair in self._pairs], where=f"{len(self)} images")
@@ -190,7 +195,8 @@ class PairedImageDataset(Dataset[Sample]):
     def _whole(self, index: int) -> Sample:
         pair = self._pair(index)
         if self.degradations:
-            [lq] = self.degradations.degrade_whole(self.reader.gt, [[pair]], pair.size, "", [self._key(index)])
+            key = self._key(index)
+            [lq] = self.degradations.degrade_whole(self.reader.gt, [[pair]], pair.size, self._draws.get(key, ""), [key])
             gt: Planes | None = self.degradations.ground_truth(self.reader.gt(pair))
         else:
             lq, gt = self._read(pair, None)

@@ -17,7 +17,8 @@ from torch.utils.data import Dataset
 from vsr.data.augment import Flips, Flow, Planes, Region, draw_flips, draw_region
 from vsr.data.channels import OPENCV_CHANNELS, in_groups
 from vsr.data.checks import check_prob, check_range
-from vsr.data.degradations.pipeline import Degradations, drawn_maps
+from vsr.data.degradations.pipeline import Degradations, drawn_maps, named_generator
+from vsr.data.degradations.spread import spread_draws
 from vsr.data.files.clip_flows import FLOW_BYTES
 from vsr.data.files.extras import DRAWN_BYTES, Extra, ExtraOption, check_one_source
 from vsr.data.files.pairs import Pair
@@ -211,6 +212,7 @@ class PhotoClipDataset(MadeOfPhotos):
         cache_data: Keep the decoded photos in memory.
         io_backend: Where the photos are: {type: disk} in files, {type: lmdb} in LMDBs at the dataroots.
         degradations: Degradations that make LQ from GT, instead of bicubic downscaling.
+        spread_degradations: For PhotoClipTestDataset: spread the degradations over the clips, as in VideoTestDataset.
         seed: Random seed of the run.
 
     Raises:
@@ -241,6 +243,7 @@ class PhotoClipDataset(MadeOfPhotos):
         cache_data: bool = False,
         io_backend: Mapping[str, Any] | None = None,
         degradations: Sequence[Mapping[str, Any]] = (),
+        spread_degradations: bool = False,
         seed: int = 0,
     ) -> None:
         if self.window:
@@ -256,6 +259,9 @@ class PhotoClipDataset(MadeOfPhotos):
             extra=extra, meta_info_file=meta_info_file, cache_data=cache_data, io_backend=io_backend,
         )  # fmt: skip
         self.degradations = Degradations(degradations, scale=scale)
+        self._draws: dict[str, str] = {}
+        if spread_degradations:
+            self._draws = spread_draws(self.degradations, self.photos.keys, is_train=self.is_train)
         check_one_source(extra or {}, self.degradations.extra_names)
         self.num_frame, self.use_hflip, self.use_rot = num_frame, use_hflip, use_rot
         self.extras, self.with_flow = self.photos.extras, with_flow
@@ -280,8 +286,9 @@ class PhotoClipDataset(MadeOfPhotos):
         with naming(key):
             shots = [self._shot(photo, self.scale * side, times[-1], rng) for photo in photos]
             scene = Scene(shots, rng.uniform(times[0], times[-1]), self.scale * side, self.scale)
+            of_damage = named_generator(self._draws[key]) if self._draws else rng
             degraded, gt = self.degradations.degrade_crop(
-                scene.renderer(self._read), sources, (side, side), region, rng
+                scene.renderer(self._read), sources, (side, side), region, of_damage
             )
             shown = times[around : around + self.num_frame]
             extras = {extra.name: self._moved(extra, index, scene, shown, region) for extra in self.extras}

@@ -8,6 +8,7 @@ from torch.utils.data import Dataset
 
 from vsr.data.augment import Planes
 from vsr.data.degradations.pipeline import Degradations, build_degradations, drawn_maps
+from vsr.data.degradations.spread import spread_draws
 from vsr.data.files.clip_flows import FLOW_BYTES, ClipFlows
 from vsr.data.files.clips import ClipSet, Deinterlace
 from vsr.data.files.extras import ClipExtras, ExtraOption
@@ -50,8 +51,10 @@ class TestClips(Dataset[Sample]):
         *,
         cache_data: bool,
         dataroot_flow: Roots | None = None,
+        spread: bool = False,
     ) -> None:
         self.clips, self.degradations = clips, degradations
+        self._draws = spread_draws(degradations, self.clip_names) if spread else {}
         self.flows = ClipFlows(dataroot_flow, clips) if dataroot_flow is not None else None
         self.has_gt = clips.clips[0].gt is not None
         drawn = degradations.extra_names if degradations else []
@@ -79,7 +82,8 @@ class TestClips(Dataset[Sample]):
         if self.degradations:
             sources = sources_of(self.degradations, clip, positions)
             keys = [clip.key(i) for i in positions]
-            degraded = self.degradations.degrade_whole(reader.gt, sources, clip.size, clip.name, keys)
+            draw = self._draws.get(clip.name, clip.name)
+            degraded = self.degradations.degrade_whole(reader.gt, sources, clip.size, draw, keys)
             lq = [frame.lq for frame in degraded]
             drawn = drawn_maps(degraded)
         else:
@@ -113,6 +117,8 @@ class VideoTestDataset(TestClips):
         num_frame: Number of frames in a window; it must be odd.
         padding: How to pad windows that reach beyond the ends of a clip: replicate, reflection, reflection_circle or
             circle. ``vsr.utils.frame_indices`` describes these modes.
+        spread_degradations: Spread the degradations over the clips, from mild to strong, and skip those that do
+            next to nothing. false: the name of each clip chooses them at random.
         extra, scale, gt_downscale, filename_tmpl, meta_info_file, clips, exclude_clips: Same meaning as in
             VideoTrainDataset.
         frames, cache_data, io_backend, allow_gaps, deinterlace, degradations: Same meaning as in VideoTrainDataset.
@@ -144,6 +150,7 @@ class VideoTestDataset(TestClips):
         allow_gaps: bool = False,
         deinterlace: Deinterlace | None = None,
         degradations: Sequence[Mapping[str, Any]] = (),
+        spread_degradations: bool = False,
     ) -> None:
         check_window(num_frame)
         needed = self.frames_needed({"num_frame": num_frame, "padding": padding})
@@ -158,7 +165,9 @@ class VideoTestDataset(TestClips):
         )  # fmt: skip
         found.drop_shots(needed[0])
         found.require(*needed)
-        super().__init__(found, made, extra, cache_data=cache_data, dataroot_flow=dataroot_flow)
+        super().__init__(
+            found, made, extra, cache_data=cache_data, dataroot_flow=dataroot_flow, spread=spread_degradations
+        )
         self.num_frame, self.padding = num_frame, padding
         if self.flows is not None and num_frame > 1:
             self.flows.require(found.clips, num_frame // 2, ends=self._has_ends)
@@ -207,7 +216,7 @@ class VideoRecurrentTestDataset(TestClips):
         dataroot_flow: Root of the optical flows, as in VideoTrainDataset. It must hold the flows between all
             neighbouring frames, which `vsr data flow --ends` makes.
         num_frame: Number of frames to use from the start of each clip. -1: all frames.
-        dataroot_gt, dataroot_lq: Same meaning as in VideoTestDataset.
+        dataroot_gt, dataroot_lq, spread_degradations: Same meaning as in VideoTestDataset.
         extra, scale, gt_downscale, filename_tmpl, meta_info_file, clips, exclude_clips: Same meaning as in
             VideoTrainDataset.
         frames, cache_data, io_backend, allow_gaps, deinterlace, degradations: Same meaning as in VideoTrainDataset.
@@ -235,6 +244,7 @@ class VideoRecurrentTestDataset(TestClips):
         allow_gaps: bool = False,
         deinterlace: Deinterlace | None = None,
         degradations: Sequence[Mapping[str, Any]] = (),
+        spread_degradations: bool = False,
     ) -> None:
         if num_frame != -1 and num_frame < 1:
             raise ValueError(f"num_frame: expected 1 or more, or -1 for all, got {num_frame}.")
@@ -249,7 +259,9 @@ class VideoRecurrentTestDataset(TestClips):
         )  # fmt: skip
         found.drop_shots(num_frame)
         found.require(*self.frames_needed({"num_frame": num_frame}))
-        super().__init__(found, made, extra, cache_data=cache_data, dataroot_flow=dataroot_flow)
+        super().__init__(
+            found, made, extra, cache_data=cache_data, dataroot_flow=dataroot_flow, spread=spread_degradations
+        )
         if self.flows is not None:
             self.flows.require(found.clips, 1, ends=True)
         longest = max(found.lengths)

@@ -17,7 +17,7 @@ from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.guards.stopping import StopRequest
 from vsr.models.restoration import RestorationModel
 from vsr.models.restorer import measure, meter_of
-from vsr.reports.results import totals
+from vsr.reports.results import rows, totals
 from vsr.reports.summary import Results
 
 log = logging.getLogger(__name__)
@@ -34,6 +34,13 @@ class Comparison:
     data: str
     restored: float
     input: float
+    gains_on_most: bool = False  # of the clips or images
+
+    @property
+    def is_far_worse(self) -> bool:
+        """One clip whose input is nearly perfect can sink the mean of a good run, so the mean alone does not decide."""
+        is_close = self.restored >= self.input - MARGIN  # not if it is NaN
+        return math.isfinite(self.input) and not is_close and not self.gains_on_most
 
 
 def warn_if_below_input(
@@ -55,7 +62,7 @@ def warn_if_below_input(
     except Exception as error:  # whatever a user's classes raise: the run is complete, and must not fail now
         log.info("could not compare the last weights with the input: %s", error)
         return
-    if found is None or stop.asked() or not math.isfinite(found.input) or found.restored >= found.input - MARGIN:
+    if found is None or stop.asked() or not found.is_far_worse:
         return
     log.warning(
         "the last weights are far WORSE than the input: PSNR on %s is %.2f dB, and %.2f dB with %s. The run has "
@@ -80,7 +87,10 @@ def _on_validation_set(
         with part.batches(model, f"{part.name}, input", stop=stop) as batches:
             meter = replace(meter_of(model), metrics={name: model.metrics[name]})  # others may take minutes
             baseline = measure(model, batches, restore=enlarge, meter=meter)
-    return Comparison(part.name, results.totals[name], totals(baseline, [name]).get(name, math.nan))
+    *clips, _ = rows(results.records, [name], baseline)
+    better = sum((clip.gain(name) or 0) > 0 for clip in clips)
+    of_input = totals(baseline, [name]).get(name, math.nan)
+    return Comparison(part.name, results.totals[name], of_input, gains_on_most=2 * better > len(clips))
 
 
 @torch.inference_mode()
