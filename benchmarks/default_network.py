@@ -5,14 +5,15 @@ python benchmarks/default_network.py tune x4                     rates, in a qua
 python benchmarks/default_network.py race x4 --networks EDVR GatedLKVSR          two seeds on both kinds of footage
 python benchmarks/default_network.py race x4 --networks EDVR GatedLKVSR --minutes 40 --rate 1e-3 --seeds 1
 
-Each run takes one core. Its result is stored at once in the folder -o, and the same command continues. Degradations,
-loss, optimiser and schedule are those that the command writes. So are the sizes of the winners on a CPU.
+Each run takes one core. Its result and four checkpoints are stored in the folder -o, and the same command continues.
+Degradations, loss, optimiser and schedule are those that the command writes. So are the sizes of the winners on a CPU.
 """
 
 import argparse
 import itertools
 import json
 import logging
+import math
 import multiprocessing
 import statistics
 from collections.abc import Sequence
@@ -31,7 +32,7 @@ from rate_search import best_exponent, next_exponent
 from vsr.interfaces import spec_of
 from vsr.media.images import Frame, read_image, write_image
 from vsr.prepare.recipe.network import Sizes
-from vsr.prepare.recipe.option_file import SCALES, degradations_for
+from vsr.prepare.recipe.tasks import SCALES, degradations_for
 from vsr.runs.origin import digest_of
 from vsr.utils.files import atomic_write
 from vsr.utils.resize import imresize
@@ -39,19 +40,23 @@ from vsr.weights.load import build_network
 
 
 class Candidate(NamedTuple):
-    """The arguments of a network, and its samples."""
+    """The arguments of a network, its samples, and the weights that it starts from."""
 
     arguments: dict[str, Any]
     sizes: Sizes
+    weights: str | None = None
 
 
 EDVR = {"num_feat": 64, "num_frame": 5, "flow_guided": True, "with_tsa": False}
 NAFNET = {"width": 16, "enc_blk_nums": [1, 1, 2], "middle_blk_num": 2, "dec_blk_nums": [1, 1, 1]}
+STABLE = {"type": "GatedLKVSR", "num_decoder_block": 3, "stable": True}  # as large as the other GatedLKVSR
 ENLARGING = {
     "EDVR": Candidate(EDVR, Sizes(batch=2, frames=5, crop=32)),
     "GatedLKVSR": Candidate({}, Sizes(batch=2, frames=5, crop=32)),
     "RecurrentLKVSR": Candidate({}, Sizes(batch=2, frames=5, crop=32)),
     "LKVSR": Candidate({}, Sizes(batch=4, frames=5, crop=32)),
+    "stable": Candidate(STABLE, Sizes(batch=2, frames=5, crop=32)),
+    "builtin_x4": Candidate({"type": "LKVSR"}, Sizes(batch=2, frames=5, crop=32), "builtin_x4"),
 }
 SAME_SIZE = {  # small crops, so that each network gets several hundred steps
     "EDVR": Candidate({**EDVR, "hr_in": True, "with_predeblur": True}, Sizes(batch=2, frames=5, crop=64)),
@@ -62,12 +67,23 @@ SAME_SIZE = {  # small crops, so that each network gets several hundred steps
 CANDIDATES = {
     "x4": ENLARGING,
     "denoise": {**SAME_SIZE, "FastDVDnet": Candidate({"init_scale": 0.01}, Sizes(batch=2, frames=5, crop=64))},
-    "deblur": {**SAME_SIZE, "NAFNet": Candidate(NAFNET, Sizes(batch=4, frames=1, crop=64))},
+    "deblur": {
+        **SAME_SIZE,
+        "NAFNet": Candidate(NAFNET, Sizes(batch=4, frames=1, crop=64)),
+        "QuickDeblur": Candidate({}, Sizes(batch=3, frames=1, crop=96)),
+    },
 }
-RATES = {  # what `tune` has found
-    "x4": {"EDVR": 3e-3, "GatedLKVSR": 3e-3, "RecurrentLKVSR": 3e-3, "LKVSR": 1e-3},
+RATES = {  # examples/studies/default says which of them `tune` has found
+    "x4": {"EDVR": 3e-3, "GatedLKVSR": 3e-3, "RecurrentLKVSR": 3e-3, "LKVSR": 1e-3, "stable": 3e-3},
     "denoise": {"EDVR": 1e-3, "GatedLKVSR": 3e-3, "RecurrentLKVSR": 3e-3, "LKVSR": 3e-3},
-    "deblur": {"EDVR": 1e-3, "GatedLKVSR": 3e-3, "RecurrentLKVSR": 3e-3, "LKVSR": 3e-3, "NAFNet": 9e-3},
+    "deblur": {
+        "EDVR": 1e-3,
+        "GatedLKVSR": 3e-3,
+        "RecurrentLKVSR": 3e-3,
+        "LKVSR": 3e-3,
+        "NAFNet": 9e-3,
+        "QuickDeblur": 2e-3,
+    },
 }
 
 FIRST_RATE = 3e-3
@@ -149,11 +165,11 @@ class Result(NamedTuple):
 
 
 def option_file(run: Run, output: Path) -> dict[str, Any]:
-    arguments, sizes = CANDIDATES[run.task][run.network]
+    arguments, sizes, weights = CANDIDATES[run.task][run.network]
     network = {"type": run.network, **arguments}
     takes_window = spec_of(build_network(network)).temporal == "window"
     stages = [yaml.safe_load(stage) for stage in degradations_for(run.task, video=True)]
-    if run.task in ("denoise", "deblur"):  # examples/studies/default compares the networks without compression
+    if run.task == "denoise":  # examples/studies/default compares the networks without compression
         stages = [stage for stage in stages if stage["type"] != "VideoCompression"]
     shared = {
         "degradations": stages,
@@ -173,11 +189,13 @@ def option_file(run: Run, output: Path) -> dict[str, Any]:
     if run.measured_on is not None:
         measured = output / run.footage / run.measured_on
         datasets["val"] = {"type": "VideoRecurrentTestDataset", "dataroot_gt": str(measured), **shared}
+        datasets["val"]["spread_degradations"] = True
     return {
         "model_type": "VideoModel",
         "scale": SCALES[run.task],
         "manual_seed": run.seed,
         "network_g": network,
+        "path": {"pretrain_network_g": weights},
         "datasets": datasets,
         "train": {
             "total_iter": run.steps,
@@ -187,7 +205,7 @@ def option_file(run: Run, output: Path) -> dict[str, Any]:
             "scheduler": {"type": "LinearLR", "total_iter": run.steps},
         },
         "val": {"metrics": {"psnr": {"type": "calculate_psnr"}}},
-        "logger": {"save_checkpoint_freq": run.steps, "use_tb_logger": False},
+        "logger": {"save_checkpoint_freq": math.ceil(run.steps / 4), "use_tb_logger": False},
     }
 
 
@@ -196,7 +214,7 @@ def result_of(run: Run, output: Path) -> Result:
     options = option_file(run, output)
     file = output / "runs" / f"{digest_of(options)}.json"
     if not file.exists():
-        seconds, validation = timed_training(options)
+        seconds, validation = timed_training(options, file.with_suffix(""))
         result = Result(seconds, validation.get("psnr"))
         file.parent.mkdir(exist_ok=True)
         with atomic_write(file, "w") as stored:

@@ -1,5 +1,6 @@
 """Train an option file, and count the processor time of its steps: for benchmarks that compare at equal time."""
 
+import shutil
 import sys
 import tempfile
 import time
@@ -22,8 +23,12 @@ class Trained(NamedTuple):
     validation: dict[str, Any]
 
 
-def timed_training(options: dict[str, Any]) -> Trained:
-    """Train in a temporary folder. The time includes reading the samples, but not starting and validating."""
+def timed_training(options: dict[str, Any], models: Path | None = None) -> Trained:
+    """Train in a temporary folder. The time includes reading the samples, but not starting and validating.
+
+    Args:
+        models: The folder that gets the checkpoints; None: they are deleted.
+    """
     seconds = 0.0
     last_end = 0.0
     last_shape = None
@@ -42,7 +47,7 @@ def timed_training(options: dict[str, Any]) -> Trained:
 
     with tempfile.TemporaryDirectory() as folder:
         file = Path(folder) / "options.yml"
-        placed = {**options, "name": "run", "path": {"experiments_root": folder}}
+        placed = {**options, "name": "run", "path": {**options.get("path", {}), "experiments_root": folder}}
         file.write_text(yaml.safe_dump(placed), encoding="utf-8")
         with (
             mock.patch.object(RestorationModel, "train_step", timed_step),
@@ -54,5 +59,7 @@ def timed_training(options: dict[str, Any]) -> Trained:
             except RuntimeError as error:
                 if "not finite" not in str(error):
                     raise
+        if models is not None:
+            shutil.copytree(Path(folder) / "run" / "models", models, dirs_exist_ok=True)
         validations = [entry for entry in read_log(Path(folder) / "run" / "log.jsonl") if "val" in entry]
     return Trained(seconds, validations[-1] if validations else {})

@@ -10,7 +10,7 @@ from kit import ROOT, write_frames
 
 from vsr.models.restoration import RestorationModel
 from vsr.prepare.recipe.network import choose_network
-from vsr.prepare.recipe.option_file import SCALES
+from vsr.prepare.recipe.tasks import SCALES
 from vsr.weights.load import build_network
 
 
@@ -46,9 +46,9 @@ def test_the_search_ends_with_a_worse_rate_on_either_side(benchmark, monkeypatch
 def test_the_command_writes_for_a_cpu_what_has_raced(benchmark, task) -> None:
     chosen = choose_network(SCALES[task], photos=False, weights=None, on_cpu=True, task=task)
     name = chosen.option["type"]
-    arguments, sizes = benchmark.CANDIDATES[task][name]
+    arguments, sizes, _ = benchmark.CANDIDATES[task]["stable" if task == "x4" else name]
     assert str(chosen.network) == str(build_network({"type": name, **arguments}))
-    assert (chosen.first_sizes or chosen.sizes) == sizes
+    assert chosen.sizes == sizes
 
 
 @pytest.mark.slow

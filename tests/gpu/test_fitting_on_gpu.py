@@ -60,7 +60,9 @@ def test_a_new_recipe_for_video_fits_its_batch_to_the_card(
     batches = {}
     for size in (2, gib):
         monkeypatch.setattr(gpu, "capacity", size * GIB)
-        write_recipe(file, data=str(tmp_path / "data"), task=task, device=torch.device("cuda", 0), force=True)
+        write_recipe(
+            file, data=str(tmp_path / "data"), task=task, device=torch.device("cuda", 0), force=True, new_network=True
+        )
         options = load_options(file)
         assert (options.network_g.type, options.datasets["train"].dataset.args["num_frame"]) == (network, frames)
         batches[size] = options.datasets["train"].batch_size_per_gpu

@@ -10,7 +10,7 @@ import pytest
 import torch
 import yaml
 from edited_film import BAR, HEIGHT, WIDTH, pan, with_bars
-from kit import ROOT, validations
+from kit import validations
 from videos import write_video
 
 from vsr import build_network
@@ -20,11 +20,13 @@ from vsr.config import Options, load_options
 from vsr.data.build import build_dataset
 from vsr.data.files import video_cache
 from vsr.data.overlap import shared_frames
+from vsr.engine.planning import forecast
 from vsr.media.reader import read_pictures
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.prepare.recipe import network as choosing
 from vsr.prepare.recipe import option_file, split
-from vsr.prepare.recipe.option_file import SCALES, _training, degradations_for, write_recipe
+from vsr.prepare.recipe.option_file import _training, write_recipe
+from vsr.prepare.recipe.tasks import SCALES, degradations_for
 from vsr.prepare.scan.folder import scan, scan_folder
 from vsr.weights.load import read_weights
 
@@ -272,8 +274,8 @@ def test_each_task_has_a_network_and_degradations(task: str, kind: str) -> None:
     assert options.model_type == ("ImageModel" if kind == "photos" else "VideoModel")
     assert options.datasets["train"].degradations == options.datasets["val"].degradations != []
     assert not torch.equal(train[0]["lq"], train[0]["gt"])
-    for_photos = "MSRResNet" if task == "x3" else "NAFNet"
-    for_frames = {"x3": "GatedLKVSR", "deblur": "NAFNet", "decompress": "EDVR"}[task]
+    for_photos = {"x3": "MSRResNet", "deblur": "QuickDeblur", "decompress": "NAFNet"}[task]
+    for_frames = {"x3": "GatedLKVSR", "deblur": "QuickDeblur", "decompress": "EDVR"}[task]
     assert options.network_g.type == (for_photos if kind == "photos" else for_frames)
     assert options.network_g.args.get("flow_guided", False) == (options.network_g.type == "EDVR")
 
@@ -290,12 +292,12 @@ def test_clips_are_denoised_by_lkvsr_and_pairs_get_a_note_on_colours(pairs: bool
 
 
 @pytest.mark.parametrize("pairs", [False, True])
-def test_clips_are_deblurred_frame_by_frame_at_the_tuned_rate(pairs: bool) -> None:
+def test_clips_are_deblurred_frame_by_frame_at_the_rate_of_the_race(pairs: bool) -> None:
     for folder in ("data/gt", "data/lq") if pairs else ("data",):
         for seed in range(2):
             images(f"{folder}/{seed}", pan(seed, 7))
     options, train, _ = new("data", None, "deblur")
-    assert (options.network_g.type, options.train.optim_g.args["lr"]) == ("NAFNet", 9e-3)
+    assert (options.network_g.type, options.train.optim_g.args["lr"]) == ("QuickDeblur", 2e-3)
     assert len(train[0]["lq"]) == 1
 
 
@@ -322,40 +324,72 @@ def test_a_gpu_gets_its_photos_from_memory_if_they_fit(
     assert build_dataset(section, scale=2, seed=0, key="train")[0]["lq"].shape == (3, 8, 8)
 
 
-def test_a_gpu_gets_the_network_of_the_long_recipe_and_a_cpu_a_smaller_one() -> None:
+def test_a_new_recurrent_network_is_stable_and_larger_on_a_gpu() -> None:
     on_cpu, on_gpu = (choosing.choose_network(4, photos=False, weights=None, on_cpu=cpu) for cpu in (True, False))
-    recipe = load_options(ROOT / "options/train/GatedLKVSR/gated_lkvsr_x4.yml").network_g
-    assert str(on_gpu.network) == str(build_network(recipe.as_option()))
+    assert (on_cpu.network.stable, on_gpu.network.stable) == (True, True)
     assert on_cpu.network.num_feat < on_gpu.network.num_feat
 
 
 @pytest.mark.parametrize(
-    ("lengths", "start", "network", "frames", "clips"),
-    [
-        ([15] * 3, None, "GatedLKVSR", [5, 15], 2),
-        ([45, 7, 7], None, "GatedLKVSR", [5, 15], 1),
-        ([7] * 5, None, "EDVR", [5], 4),
-        ([44], None, "EDVR", [5], 1),
-        ([4] * 5, CLIP, "RecurrentLKVSR", [2], 4),
-    ],
-    ids=["long clips", "one clip and scraps", "septuplets", "one short clip", "fine-tuning"],
+    ("task", "new_network", "start"),
+    [("x2", False, "builtin_x2"), ("x4", False, "builtin_x4"), ("x3", False, None), ("x2", True, None)],
 )
-def test_a_new_recurrent_network_ends_on_long_samples_or_is_not_chosen(lengths, start, network, frames, clips) -> None:
+def test_clips_start_from_the_built_in_weights_of_their_scale(task, new_network, start, capsys) -> None:
+    images("data", pan(0, 20))
+    options, _, _ = new("data", None, task, new_network=new_network)
+    assert options.path.pretrain_network_g == start
+    assert options.network_g.type == ("LKVSR" if start else "GatedLKVSR")
+    assert (f"built-in weights {start}; --new-network" in capsys.readouterr().out) == bool(start)
+
+
+@pytest.mark.parametrize(
+    ("lengths", "start", "frames", "clips", "warns"),
+    [
+        ([7] * 5, None, 5, 4, False),
+        ([15] * 3, CLIP | {"type": "GatedLKVSR", "stable": True}, 5, 2, False),
+        ([15] * 3, CLIP, 15, 2, False),
+        ([45, 7, 7], CLIP, 15, 1, False),
+        ([4] * 5, CLIP, 4, 4, True),
+    ],
+    ids=["new, on septuplets", "stable", "long clips", "one clip and scraps", "short clips"],
+)
+def test_a_network_that_feeds_its_features_back_gets_long_samples(lengths, start, frames, clips, warns, capsys) -> None:
     for seed, length in enumerate(lengths):
         images(f"data/{seed}", pan(seed, length))
-    options, train, _ = new("data", start)
-    later = [phase.num_frame for phase in options.datasets["train"].schedule.values()]
-    assert options.network_g.type == network
-    assert [len(train[0]["lq"]), *later] == frames
-    assert len(train.clip_names) == clips
+    _, train, _ = new("data", start, new_network=start is None)
+    assert (len(train[0]["lq"]), len(train.clip_names)) == (frames, clips)
+    assert ("may become unstable" in capsys.readouterr().out) == warns
 
 
 def test_short_clips_for_validation_do_not_stop_the_command(capsys) -> None:
     images("data/train/a", pan(0, 45))
     images("data/val/b", pan(1, 7))
-    options, _, val = new("data", None)
-    assert (options.network_g.type, val.clip_names) == ("EDVR", ["b"])
-    assert "the network is EDVR, as the clips allow samples of only 7 frames" in capsys.readouterr().out
+    assert new("data", CLIP)[2].clip_names == ["b"]
+    assert "the clips allow samples of only 7 frames" in capsys.readouterr().out
+
+
+def test_deblurring_names_its_blurs_and_validates_on_no_sharp_clip(capsys) -> None:
+    images("data/train/a", pan(9, 2))
+    for seed in range(8):
+        images(f"data/val/clip{seed}", pan(seed, 2))
+    _, train, val = new("data", None, "deblur", kind="frames")
+    assert {"MotionBlur", "RandomBlur"} < {type(stage).__name__ for stage in train.degradations.stages}
+    assert "motion blur, lens blur, compression" in capsys.readouterr().out
+    assert max(cv2.PSNR(val[i]["lq"].numpy(), val[i]["gt"].numpy()) for i in range(8)) < 40
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("data", ["film.mp4", "photos", "pairs"])
+def test_the_command_times_its_file_without_decoding_the_training_set(data, monkeypatch, capsys) -> None:
+    monkeypatch.setattr(forecast, "TRIAL", 0.01)
+    write_video(Path("film.mp4"), pan(0, 40))
+    images("photos", photos(3))
+    images("pairs/gt", photos(3))
+    images("pairs/lq", [photo[::2, ::2] for photo in photos(3)])
+    assert main(f"recipes new mine.yml --data {data} --task x2 --from {weights(IMAGE)}".split()) == 0
+    assert "it will train for about" in capsys.readouterr().out
+    assert all(int(file.stem) >= 32 for file in Path("cache").rglob("*.*") if file.stem.isdecimal())
+    assert not Path("experiments").exists()
 
 
 @pytest.mark.parametrize("task", SCALES)
@@ -365,11 +399,12 @@ def test_every_task_trains_with_compression(task: str) -> None:
 
 
 @pytest.mark.slow
-def test_the_default_for_video_trains_through_both_phases() -> None:
-    images("data", pan(0, 45))
-    new("data", None, steps=3)
-    assert main(["train", "-opt", "mine.yml", "--set", "datasets.val=null"]) == 0
-    assert "steps 2 to 3: batches of lq 1x15x3x" in Path("experiments/mine/train.log").read_text(encoding="utf-8")
+@pytest.mark.parametrize("new_network", [False, True])
+def test_the_files_for_video_train(new_network: bool) -> None:
+    images("data", pan(0, 20))
+    new("data", None, steps=2, new_network=new_network)
+    assert main(["train", "-opt", "mine.yml"]) == 0
+    assert validations(Path("experiments/mine"))[2, "val"]["psnr"] > 15
 
 
 @pytest.mark.slow

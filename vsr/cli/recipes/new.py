@@ -1,5 +1,6 @@
 """Write an option file that trains on your own videos, frames, photos or pairs.
 
+    vsr recipes new mine.yml --data film.mp4 --task x4
     vsr recipes new mine.yml --data film.mp4 --task x4 --from basicvsr_reds4
     vsr recipes new mine.yml --data photos/ --task denoise
 
@@ -8,8 +9,10 @@ target and input), at any depth, vsr uses them as pairs. If it has train, and va
 Otherwise vsr keeps some clips or photos for validation. If the list of `vsr data scan` is beside the data, vsr uses
 that list. From long videos vsr takes excerpts, and it reports everything that it does not use.
 
-The batch size and the number of workers are chosen to fit the free memory and the CPU cores, so run this command on the
-machine that will train.
+For x2 and x4 on videos or frames, the file fine-tunes vsr's built-in weights.
+
+The batch size is chosen to fit the free memory, and a short trial shows how long the training will take. So run this
+command on the machine that will train.
 """
 
 import argparse
@@ -27,12 +30,16 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--data", required=True, metavar="FOLDER", help="a video, or a folder of videos or images")
     parser.add_argument(
         "--task", required=True, choices=TASKS,
-        help="what the network shall learn; without pairs, deblur learns the blur of a lens, and no motion blur",
+        help="what the network shall learn; without pairs, deblur learns motion blur, lens blur and compression",
     )  # fmt: skip
-    parser.add_argument(
+    start = parser.add_mutually_exclusive_group()
+    start.add_argument(
         "--from", dest="weights", metavar="WEIGHTS",
         help="fine-tune these weights: a checkpoint, a run folder or the name of published weights",
     )  # fmt: skip
+    start.add_argument(
+        "--new-network", action="store_true", help="train from scratch, also where built-in weights fit the task"
+    )
     parser.add_argument(
         "--lq", metavar="FOLDER", help="the same material in low quality, or one of several kinds of LQ in --data"
     )
@@ -42,18 +49,21 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )  # fmt: skip
     parser.add_argument(
         "--steps", type=int,
-        help="number of training steps (iterations); default: 100000, or 10000 with --from; on a CPU, a tenth of that",
+        help="number of training steps (iterations); default: 100000, or 10000 to fine-tune; on a CPU, a tenth",
     )  # fmt: skip
     parser.add_argument("--force", action="store_true", help="overwrite an existing file")
 
 
 @printing
 def run(given: argparse.Namespace) -> Iterator[str]:
+    from vsr.engine.planning.forecast import training_time
     from vsr.prepare.recipe.option_file import write_recipe
     from vsr.utils.devices import choose_device
 
+    device = choose_device()
     yield from write_recipe(
-        given.file, data=given.data, task=given.task, device=choose_device(), lq=given.lq, weights=given.weights,
-        steps=given.steps, kind=given.kind, force=given.force,
+        given.file, data=given.data, task=given.task, device=device, lq=given.lq, weights=given.weights,
+        steps=given.steps, kind=given.kind, force=given.force, new_network=given.new_network,
     )  # fmt: skip
     yield f"wrote {given.file}; start with: vsr train -opt {shlex.quote(str(given.file))}"
+    yield training_time(given.file, device)

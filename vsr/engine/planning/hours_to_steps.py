@@ -172,10 +172,15 @@ def _budget(stated: Options, timing: Timing, fraction: float) -> Budget:
         min_val_freq=max(1, math.ceil(timing.validation / (MOST_FOR_VALIDATION * timing.step))),
         min_save_freq=max(1, math.ceil(timing.save / (MOST_FOR_SAVES * timing.step))),
     )
-    options = scaled(stated, budget)
-    validations = math.ceil(budget.steps / (options.val.val_freq or budget.steps)) + len(set(options.val.val_at))
-    if stated.path.pretrain_network_g is not None:
+    return replace(budget, seconds=run_seconds(scaled(stated, budget), timing))
+
+
+def run_seconds(options: Options, timing: Timing) -> float:
+    """Return the time of the steps, validations and saves of a run whose numbers of steps are final."""
+    steps = options.training.total_iter
+    validations = math.ceil(steps / (options.val.val_freq or steps)) + len(set(options.val.val_at))
+    if options.path.pretrain_network_g is not None:
         validations += 1  # of the starting weights, for the verdict
-    saves = math.ceil(budget.steps / options.logger.save_checkpoint_freq)
-    training = budget.steps * timing.step + min(budget.steps, timing.cold_steps) * timing.cold
-    return replace(budget, seconds=training + validations * timing.validation + saves * timing.save)
+    saves = math.ceil(steps / options.logger.save_checkpoint_freq)
+    training = steps * timing.step + min(steps, timing.cold_steps) * timing.cold
+    return training + validations * timing.validation + saves * timing.save

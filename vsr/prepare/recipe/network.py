@@ -8,7 +8,7 @@ from torch import nn
 from vsr.inference.complexity import allocated_by
 from vsr.inference.descriptor import has_default
 from vsr.inference.inputs import frames_first
-from vsr.interfaces import NetworkSpec, outputs_of, spec_of
+from vsr.interfaces import NetworkSpec, RecurrentNetwork, outputs_of, spec_of, with_defaults
 from vsr.ops import accelerated
 from vsr.utils.memory import free_memory
 from vsr.weights.find import find_weights
@@ -18,9 +18,11 @@ from vsr.weights.published import TABLE
 USED = 0.6  # share of the free memory to plan for; the rest is for losses, workspaces and fragmentation
 COPIES = 4  # of the parameters: gradients, two moments of Adam, and the moving average
 TRIED_FRAMES = 3  # of a clip
-# Frames of the samples on which a new recurrent network must end its training. With 5, its errors grew from frame to
-# frame, until stripes filled a clip of 20: see "The default on a film" in benchmarks/RESULTS.md.
+SHORT_CLIP = 5  # frames of a sample; on a CPU these teach the most in a minute
+# Frames of the samples of a network that feeds its features back. With 5, its errors grew from frame to frame, until
+# stripes filled a clip of 20: see examples/studies/default.
 LONG_CLIP = 15
+BUILT_IN = {2: "builtin_x2", 4: "builtin_x4"}  # the weights that clips start from, by the scale
 
 
 class Sizes(NamedTuple):
@@ -36,7 +38,6 @@ class Chosen(NamedTuple):
 
     Attributes:
         sizes: None: the usual ones for its kind of network.
-        first_sizes: Those of a first phase with fewer frames in a step; None: the run has one phase.
         rate: Muon's learning rate, if the network is new.
     """
 
@@ -44,7 +45,6 @@ class Chosen(NamedTuple):
     option: dict[str, Any]
     weights: str | None
     sizes: Sizes | None = None
-    first_sizes: Sizes | None = None
     rate: float = 1e-3
 
     @property
@@ -53,19 +53,12 @@ class Chosen(NamedTuple):
 
 
 def choose_network(
-    scale: int,
-    *,
-    photos: bool,
-    weights: str | None,
-    on_cpu: bool = False,
-    frames: int = LONG_CLIP,
-    task: str | None = None,
+    scale: int, *, photos: bool, weights: str | None, on_cpu: bool = False, task: str | None = None
 ) -> Chosen:
     """Return the network of a checkpoint, or else one that trains well without any download; smaller ``on_cpu``.
 
     Args:
-        frames: The longest sample that the clips allow.
-        task: The --task of `vsr recipes new`. At scale 1, the network for video depends on it.
+        task: The --task of `vsr recipes new`. At scale 1, the network depends on it.
 
     Raises:
         FileNotFoundError, ValueError: See ``load_network``; or it does not restore single videos or images.
@@ -76,16 +69,16 @@ def choose_network(
         option = find_option(file)
         if weights not in TABLE:
             weights = file.as_posix()
-    elif not photos and scale > 1 and frames >= LONG_CLIP:
+    elif not photos and scale > 1:
         return _recurrent(scale, on_cpu=on_cpu)
     elif not photos and task == "denoise":
         return _window(on_cpu=on_cpu)
-    elif not photos and task == "deblur":
-        return _single_frames(on_cpu=on_cpu)
-    elif not photos:
+    elif on_cpu and task == "deblur":
+        return _quick_deblur()
+    elif not photos and task != "deblur":
         # This variant of EDVR won examples/studies/alignment. Without the flow, PCD does not align in a short run.
         option = {"type": "EDVR", "num_feat": 64, "num_frame": 5, "flow_guided": True, "with_tsa": False}
-        option |= {"hr_in": True, "with_predeblur": True} if scale == 1 else {"scale": scale}
+        option |= {"hr_in": True, "with_predeblur": True}  # for scale 1
     elif scale > 1:
         option = {"type": "MSRResNet", "num_feat": 64, "num_block": 16, "upscale": scale}
     else:
@@ -108,15 +101,12 @@ def choose_network(
 
 
 def _recurrent(scale: int, *, on_cpu: bool) -> Chosen:
-    """Return a new GatedLKVSR: for a CPU that of benchmarks/default_network.py, else that of its recipe."""
+    """Return a new, stable GatedLKVSR: for a CPU that of benchmarks/default_network.py, else a larger one."""
     num_feat, blocks = (48, 2) if on_cpu else (64, 3)
-    option = {"type": "GatedLKVSR", "num_feat": num_feat, "num_block": blocks, "num_decoder_block": blocks}
-    option["scale"] = scale
-    chosen = Chosen(build_network(option), option, weights=None)
-    if not on_cpu:
-        return chosen
-    short = Sizes(batch=2, frames=5, crop=32)  # these teach more in a minute
-    return chosen._replace(sizes=Sizes(batch=1, frames=LONG_CLIP, crop=32), first_sizes=short)
+    option = {"type": "GatedLKVSR", "num_feat": num_feat, "num_block": blocks, "num_decoder_block": blocks + 1}
+    option |= {"scale": scale, "stable": True}
+    sizes = Sizes(batch=2, frames=SHORT_CLIP, crop=32) if on_cpu else None
+    return Chosen(build_network(option), option, weights=None, sizes=sizes)
 
 
 def _window(*, on_cpu: bool) -> Chosen:
@@ -133,13 +123,15 @@ def _large_nafnet() -> dict[str, Any]:
     return {"type": "NAFNet", "width": 32, **blocks}
 
 
-def _single_frames(*, on_cpu: bool) -> Chosen:
-    """Return a new NAFNet: for a CPU that of benchmarks/default_network.py with its rate, else that for photos."""
-    if not on_cpu:
-        option = _large_nafnet()
-        return Chosen(build_network(option), option, weights=None)
-    option = {"type": "NAFNet", "width": 16, "enc_blk_nums": [1, 1, 2], "middle_blk_num": 2, "dec_blk_nums": [1, 1, 1]}
-    return Chosen(build_network(option), option, weights=None, sizes=Sizes(batch=4, frames=1, crop=64), rate=9e-3)
+def _quick_deblur() -> Chosen:
+    """Return a new QuickDeblur, as it has raced in benchmarks/default_network.py."""
+    option = {"type": "QuickDeblur", "num_feat": 80, "num_block": 4}
+    return Chosen(build_network(option), option, weights=None, sizes=Sizes(batch=3, frames=1, crop=96), rate=2e-3)
+
+
+def needs_long_clips(network: nn.Module) -> bool:
+    """Return whether errors can grow from frame to frame. A network that is stable by its design has no fade."""
+    return spec_of(network).temporal == "clip" and with_defaults(network, RecurrentNetwork).fade > 0
 
 
 def fitting_sizes(
@@ -156,7 +148,7 @@ def fitting_sizes(
     """
     spec = spec_of(network)
     usual = usual or _usual_sizes(spec, on_cpu=device.type == "cpu")
-    length = usual.frames
+    length = LONG_CLIP if needs_long_clips(network) else usual.frames
     measured_frames = 1  # a window is measured as a whole
     if spec.temporal == "clip":
         length = measured_frames = max(2, min(length, frames))
@@ -177,7 +169,7 @@ def _usual_sizes(spec: NetworkSpec, *, on_cpu: bool) -> Sizes:
     elif spec.temporal == "window":
         sizes = Sizes(batch=8, frames=spec.num_frame or 1, crop=crop)
     else:
-        sizes = Sizes(batch=4, frames=5 if on_cpu else LONG_CLIP, crop=crop)
+        sizes = Sizes(batch=4, frames=SHORT_CLIP if on_cpu else LONG_CLIP, crop=crop)
     return Sizes(sizes.batch // 4, sizes.frames, sizes.crop // 2) if on_cpu else sizes
 
 

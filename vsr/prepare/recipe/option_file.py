@@ -24,11 +24,13 @@ from vsr.data.pairing.noisy_truth import noise_warning
 from vsr.prepare.recipe.left_out import LeftOut
 from vsr.prepare.recipe.material import Item, Material, find_material, sample_pictures
 from vsr.prepare.recipe.network import (
+    BUILT_IN,
     LONG_CLIP,
     Chosen,
     Sizes,
     choose_network,
     fitting_sizes,
+    needs_long_clips,
 )
 from vsr.prepare.recipe.split import (
     Split,
@@ -39,6 +41,7 @@ from vsr.prepare.recipe.split import (
     room_for_frames,
     usable_items,
 )
+from vsr.prepare.recipe.tasks import DAMAGE, SCALES, degradations_for
 from vsr.registry import NETWORKS
 from vsr.utils.devices import device_name
 from vsr.utils.files import atomic_write
@@ -47,13 +50,10 @@ from vsr.utils.precision import half_precision
 from vsr.utils.progress import size_text
 from vsr.utils.text import amount, some
 
-SCALES = {"x2": 2, "x3": 3, "x4": 4, "denoise": 1, "deblur": 1, "decompress": 1}  # by task
 LARGE = 800  # side in pixels from which GT is halved, if LQ is made from it
 KEPT_SHARE = 0.75  # of the frames: at least these lie in clips that are long enough for a sample
 KEPT_IN_MEMORY = 0.2  # share of the free memory for pictures; up to two workers may copy them
-FIRST_PHASE = 0.6  # share of the steps before the phase with long samples, if there is one
 MUON_ON_CPU = 10_000_000  # most parameters: for NAFNet's 29 million, its update takes seconds in each step
-_GRAIN = "{type: Noise, prob: 0.5, noise_range: [1, 5], poisson_scale_range: [0.05, 0.5]}"
 _FMANET_WEIGHTS = {"output": 1.0, "lr_warp": 0.1, "R_TA": 0.1, "recon": 0.1, "hr_warp": 0.01, "D_TA": 0.01}
 _FMANET_LOSSES = {name: {"type": "L1Loss", "loss_weight": weight} for name, weight in _FMANET_WEIGHTS.items()}
 _NOTES = {
@@ -62,7 +62,6 @@ _NOTES = {
     "exclude_clips": "for validation, or not usable",
     "frames": "first and last frame of each clip; -1 is its last",
     "num_frame": "frames of a sample",
-    "schedule": "without long samples at the end, stripes grow in long videos",
     "gt_size": "side of the crops; with the batch it determines the memory",
     "cache_data": "keeps the decoded pictures in RAM; remove it if that is short",
     "num_worker_per_gpu": "processes that make samples: as many as the cores and the memory allow",
@@ -77,13 +76,6 @@ class _Types(NamedTuple):
     model: str
 
 
-class _Phases(NamedTuple):
-    """The sizes at the start and at the end of a run. They have the same crop, and the last has the most frames."""
-
-    first: Sizes
-    last: Sizes
-
-
 def write_recipe(
     file: Path,
     *,
@@ -95,6 +87,7 @@ def write_recipe(
     steps: int | None = None,
     kind: str | None = None,
     force: bool = False,
+    new_network: bool = False,
 ) -> list[str]:
     """Write an option file, and the lists of photos or excerpts beside it; return a summary.
 
@@ -102,9 +95,10 @@ def write_recipe(
         data, lq, kind: See ``find_material``.
         task: A key of SCALES.
         device: The device for which to choose the batch.
-        weights: A checkpoint to fine-tune.
+        weights: A checkpoint to fine-tune; None: built-in weights if some fit, or else a new network.
         steps: The training steps; None: by the device, and fewer for fine-tuning.
         force: Overwrite existing files.
+        new_network: Do not start from built-in weights.
 
     Raises:
         FileExistsError: A file exists.
@@ -119,20 +113,21 @@ def write_recipe(
     _check_pairs(found, task)
     texts: dict[Path, list[str]] = {}  # the lines of each file
     found = _with_lists_of_scenes(found, file, texts)
-    longest = _longest_sample(found, fine_tuning=weights is not None)
     photos = found[0].kind == "photos"
-    on_cpu = device.type == "cpu"
-    chosen = choose_network(scale, photos=photos, weights=weights, on_cpu=on_cpu, frames=longest, task=task)
+    notes = left_out.remarks
+    if weights is None and not new_network and not photos and scale in BUILT_IN:
+        weights = BUILT_IN[scale]
+        notes.append(f"starts from the built-in weights {weights}; --new-network trains a larger network from scratch")
+    chosen = choose_network(scale, photos=photos, weights=weights, on_cpu=device.type == "cpu", task=task)
     types = _types(chosen, found[0])
     found = _halved_if_large(found, chosen)
     whole = found[0]
     given_val = found[1] if len(found) > 1 else None
     file_scale = scale * whole.arguments.get("gt_downscale", 1)  # pixels of the GT files in one of LQ
-    phases = _phases(whole, chosen, file_scale, longest, device)
-    side = phases.last.crop * file_scale
-    frames = phases.last.frames
+    sizes = _sizes(whole, chosen, file_scale, _longest_sample(found), device)
+    side = sizes.crop * file_scale
+    frames = sizes.frames
 
-    notes = left_out.remarks
     usable = usable_items(whole, side, frames, LeftOut())
     if whole.kind == "videos" and (needed := decoded_bytes(usable)) > (room := room_for_frames()):
         listing = file.with_name(f"{file.stem}_excerpts.txt")
@@ -151,14 +146,14 @@ def write_recipe(
             texts[listing] = [line for photo in part.items for line in _photo_lines(photo)]
     if size := split.decoded_bytes():
         notes.append(f"training first decodes about {size_text(int(size))} of frames into {frames_cache()}")
-    notes += _advice(found[0], chosen, task, longest)
+    notes += _advice(found[0], chosen, task, frames)
 
     if steps is None:
         steps = _usual_steps(device, fine_tuning=weights is not None)
     texts[file] = [
         f"# Written by vsr recipes new: {task}, sized for {device_name(device)}. `vsr options KEY` explains each key.",
         *_top(_run_name(file), chosen, types, scale),
-        *_datasets(split, types, phases, steps, task, device),
+        *_datasets(split, types, sizes, task, device),
         *_training(chosen, steps, device),
     ]
     _write_all(texts, force=force)
@@ -167,7 +162,7 @@ def write_recipe(
         *_roots_lines(split, data),
         *left_out.lines(),
         *notes,
-        f"{chosen.option['type']}, {steps} steps, batch {phases.first.batch}, for {device_name(device)}",
+        f"{chosen.option['type']}, {steps} steps, batch {sizes.batch}, for {device_name(device)}",
     ]
 
 
@@ -183,22 +178,22 @@ def _with_lists_of_scenes(found: Sequence[Material], file: Path, texts: dict[Pat
     return parts
 
 
-def _advice(whole: Material, chosen: Chosen, task: str, longest: int) -> Iterator[str]:
+def _advice(whole: Material, chosen: Chosen, task: str, frames: int) -> Iterator[str]:
     """Yield what a user should know about the data for training, and about the network that was chosen for them."""
     root = whole.arguments["dataroot_gt"]
     if whole.kind != "photos" and not whole.has_shots and isinstance(root, str):
         scan = f"vsr data scan {shlex.quote(root.removesuffix('.lmdb'))}"
         yield f"if the clips have cuts or bars, run `{scan}`, and this command again with --force"
+    if whole.scale is None:
+        yield f"the network learns to undo {DAMAGE[task]}"
     if task == "denoise" and whole.scale is None and (text := noise_warning(sample_pictures(whole))):
         yield f"warning: {text}"
-    if chosen.weights is not None:
-        return
     if chosen.option["type"] == "LKVSR" and whole.scale is not None:
         yield "LKVSR keeps flat colours. If GT is brighter than LQ or has other colours, choose another network"
-    if chosen.option["type"] == "EDVR" and SCALES[task] > 1:
+    if needs_long_clips(chosen.network) and frames < LONG_CLIP:
         yield (
-            f"the network is EDVR, as the clips allow samples of only {amount(longest, 'frame')}. The default, "
-            f"GatedLKVSR, needs several clips of {LONG_CLIP} frames, or one of {3 * LONG_CLIP}"
+            f"warning: the clips allow samples of only {amount(frames, 'frame')}, on which {chosen.option['type']} may "
+            f"become unstable in long videos. It needs several clips of {LONG_CLIP} frames, or one of {3 * LONG_CLIP}"
         )
 
 
@@ -254,29 +249,21 @@ def _halved_if_large(found: list[Material], chosen: Chosen) -> list[Material]:
     return [part.using(part.items, gt_downscale=2) if part.scale is None else part for part in found]
 
 
-def _phases(whole: Material, chosen: Chosen, file_scale: int, frames: int, device: torch.device) -> _Phases:
+def _sizes(whole: Material, chosen: Chosen, file_scale: int, frames: int, device: torch.device) -> Sizes:
     """Return sizes of samples that suit the data and the device, with at most ``frames`` frames."""
     side = _usual_side(whole) // file_scale
     if whole.has_shots:
         side -= 1  # bars end within a pixel of LQ
-    # The last phase needs the most memory and the longest clips, so what fits it also fits the first.
-    last = fitting_sizes(chosen.network, device, side=side, frames=frames, usual=chosen.sizes)
-    first = chosen.first_sizes or last
-    return _Phases(first._replace(crop=last.crop), last)
+    return fitting_sizes(chosen.network, device, side=side, frames=frames, usual=chosen.sizes)
 
 
-def _longest_sample(found: Sequence[Material], *, fine_tuning: bool) -> int:
-    """Return the most frames that a sample of a network for clips may have.
-
-    A new network needs long samples, so it takes several short clips whole.
-    """
+def _longest_sample(found: Sequence[Material]) -> int:
+    """Return the most frames that a sample of a network for clips may have. It takes several short clips whole."""
     train, *given_val = found
     if train.kind == "photos":
         return sys.maxsize
     lengths = sorted((item.frames for item in train.items), reverse=True)
     third = lengths[0] // 3  # a single clip must also hold a sample for validation
-    if fine_tuning:
-        return third
     wanted = KEPT_SHARE * sum(lengths)
     kept = next(count for count, frames in enumerate(itertools.accumulate(lengths), 1) if frames >= wanted)
     longest = third if kept == 1 else lengths[kept - 1]
@@ -375,11 +362,8 @@ def _top(name: str, chosen: Chosen, types: _Types, scale: int) -> Iterator[str]:
         yield f"path: {{pretrain_network_g: {_flow(chosen.weights)}}} # the weights to fine-tune"
 
 
-def _datasets(
-    split: Split, types: _Types, phases: _Phases, steps: int, task: str, device: torch.device
-) -> Iterator[str]:
+def _datasets(split: Split, types: _Types, sizes: Sizes, task: str, device: torch.device) -> Iterator[str]:
     scale = SCALES[task]
-    sizes = phases.first
     has_frames = types.model != "ImageModel"
     num_frame = sizes.frames if has_frames else None
     gt_size = sizes.crop * scale
@@ -389,7 +373,6 @@ def _datasets(
         "num_frame": num_frame,
         "gt_size": gt_size,
         "batch_size_per_gpu": sizes.batch,
-        "schedule": _schedule(phases, steps),
         "num_worker_per_gpu": "auto",
         "cache_data": True if device.type != "cpu" and _fits_into_memory(split.train, scale) else None,
     }
@@ -405,12 +388,13 @@ def _datasets(
     yield "\ndatasets:\n  train:"
     yield from _entries(train, _NOTES)
     if split.train.scale is None:
-        yield "    degradations: &damage # make LQ from GT; adapt them to the material that you want to restore"
+        yield f"    degradations: &damage # {DAMAGE[task]}; adapt them to what you want to restore"
         yield from (f"      - {stage}" for stage in degradations_for(task, video=has_frames))
     yield "  val:"
     yield from _entries(val, {})
     if split.val.scale is None:
         yield "    degradations: *damage"
+        yield "    spread_degradations: true # from mild to strong; one nearly clean sample would rule the mean"
 
 
 def _fits_into_memory(material: Material, scale: int) -> bool:
@@ -422,34 +406,11 @@ def _fits_into_memory(material: Material, scale: int) -> bool:
     return bool(of_gt * (1 + 1 / scale**2) <= KEPT_IN_MEMORY * free_memory(torch.device("cpu")))
 
 
-def _schedule(phases: _Phases, steps: int) -> dict[str, Any] | None:
-    if phases.last == phases.first:
-        return None
-    start = int(FIRST_PHASE * steps) + 1
-    return {"long": {"from_step": start, "num_frame": phases.last.frames, "batch_size_per_gpu": phases.last.batch}}
-
-
 def _entries(section: Mapping[str, Any], notes: Mapping[str, str]) -> Iterator[str]:
     for name, value in section.items():
         if value not in (None, []):
             note = f" # {notes[name]}" if name in notes else ""
             yield f"    {name}: {_flow(value)}{note}"
-
-
-def degradations_for(task: str, *, video: bool) -> list[str]:
-    """Return the degradations of a task, each stage as a line of YAML."""
-    if task == "decompress":
-        return ["{type: VideoCompression, crf_range: [23, 38]}" if video else "{type: JPEG, jpeg_range: [15, 80]}"]
-    prob = 0.8 if SCALES[task] > 1 else 0.5  # most videos and photos are compressed, whatever else they suffer from
-    kind, strength = ("VideoCompression", "crf_range: [18, 30]") if video else ("JPEG", "jpeg_range: [60, 95]")
-    codec = f"{{type: {kind}, prob: {prob}, {strength}}}"
-    if task == "denoise":
-        return ["{type: Noise, noise_range: [2, 30], poisson_scale_range: [0.05, 2]}", codec]
-    if task == "deblur":
-        return ["{type: RandomBlur, blur_sigma: [0.3, 3], sinc_prob: 0}", _GRAIN, codec]
-    # Kernels of up to 11 pixels hold these blurs, and OpenCV applies them four times as fast as larger ones.
-    blur = f"{{type: RandomBlur, prob: 0.7, blur_kernel_size: 11, blur_sigma: [0.2, {SCALES[task] / 2}]}}"
-    return [blur, "{type: Resize}", _GRAIN, codec]
 
 
 def _optimisation(chosen: Chosen, steps: int, device: torch.device) -> Iterator[str]:

@@ -1,0 +1,47 @@
+"""Estimate how long a file of `vsr recipes new` will train, without decoding its training set."""
+
+import logging
+import tempfile
+from dataclasses import replace
+from pathlib import Path
+
+import torch
+
+from vsr.config import Options, load_options
+from vsr.config.traits import trait_at
+from vsr.engine.planning.hours_to_steps import run_seconds
+from vsr.engine.planning.speed_trial import measure_speed
+from vsr.utils.progress import duration_text
+
+log = logging.getLogger(__name__)
+
+TRIAL = 4.0  # seconds
+
+
+def training_time(file: Path, device: torch.device) -> str:
+    """Train and validate for some seconds; return a line that says how long the whole run takes."""
+    log.info("timing a few steps")
+    try:
+        options = load_options(file)
+        with tempfile.TemporaryDirectory() as folder:
+            timing = measure_speed(_on_validation_files(options), None, device, Path(folder), TRIAL)
+    except (ValueError, OSError, RuntimeError) as error:  # the file is written, and may train on another machine
+        return f"warning: could not time the training: {error}"
+    seconds = run_seconds(options, timing)
+    return f"it will train for about {duration_text(seconds)} on this machine; `vsr train --hours H` sets another time"
+
+
+def _on_validation_files(options: Options) -> Options:
+    """Let the training set read the few files of the validation set. A film would take minutes to decode."""
+    train = options.datasets["train"]
+    of_samples = {name: value for name, value in train.dataset.args.items() if not _selects_files(name)}
+    of_files = {name: value for name, value in options.datasets["val"].dataset.args.items() if _selects_files(name)}
+    if train.degradations:  # the validation set may have pairs
+        of_files.pop("dataroot_lq", None)
+    train = replace(train, dataset=replace(train.dataset, args=of_samples | of_files))
+    return replace(options, datasets={**options.datasets, "train": train})
+
+
+def _selects_files(argument: str) -> bool:
+    trait = trait_at(f"datasets.train.{argument}")
+    return trait.locates == "recorded" or trait.decides == "files"
