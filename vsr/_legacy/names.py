@@ -61,6 +61,9 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
         "read_clip_list": "vsr.data.files.name_lists:read_clip_list",
         "read_image_list": "vsr.data.files.name_lists:read_image_list",
     },
+    "vsr.data.files.video_cache": {
+        name: f"vsr.data.files.video_decoding:{name}" for name in ("COUNTED", "LOST_FRAMES", "open_video")
+    },
     "vsr.data.loading.bad_samples": {"TOLD": ":SHOWN"},
     "vsr.data.loading.loader": {"build_dataset": "vsr.data.build:build_dataset"},
     "vsr.doctor": {"DRIVER": "vsr.utils.nvidia:DRIVER"},

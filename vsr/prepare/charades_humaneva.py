@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from vsr.data.files.folders import SYSTEM_FOLDERS, Skipped, unpack_hint, walk
 from vsr.data.files.roots import absolute, existing, stem
-from vsr.data.files.video_cache import LOST_FRAMES, open_video
+from vsr.data.files.video_decoding import LOST_FRAMES, open_video
 from vsr.data.sets.prediction_lists import (
     PARTITIONS,
     Naming,

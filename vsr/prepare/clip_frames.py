@@ -11,7 +11,7 @@ from typing import NamedTuple
 import cv2
 
 from vsr.data.files.roots import stem
-from vsr.data.files.video_cache import decode_video, open_video
+from vsr.data.files.video_decoding import decode_video, open_video
 from vsr.media.images import Frame, read_image
 from vsr.prepare.jobs import images_in
 from vsr.utils.disk_space import in_blocks

@@ -19,7 +19,7 @@ from vsr.data.files.name_lists import read_any_list
 from vsr.data.files.names import check_template, first_duplicate, pick, same_names
 from vsr.data.files.roots import existing, holds_lmdb, in_order, stem
 from vsr.data.files.spelling import keyed_as
-from vsr.data.files.video_cache import check_count, open_video
+from vsr.data.files.video_decoding import check_count, open_video
 from vsr.data.fingerprint import spread
 from vsr.media.images import VIDEO_SUFFIXES, Frame, image_size, read_image
 

@@ -11,7 +11,8 @@ import numpy as np
 from vsr.data.augment import Region
 from vsr.data.files.lmdb_encodings import Picture
 from vsr.data.files.roots import stem
-from vsr.data.files.video_cache import FOR_CROPS, read_cached, video_pictures
+from vsr.data.files.video_cache import read_cached
+from vsr.data.files.video_decoding import FOR_CROPS, video_pictures
 from vsr.data.worker_status import note_file
 from vsr.media.images import Frame
 from vsr.utils.drives import read_again

@@ -19,7 +19,8 @@ from vsr.data.files.roots import Clip, absolute, existing, holds_lmdb, stem
 from vsr.data.files.scenes import scene_ranges
 from vsr.data.files.shots import Shot, check_unchanged, read_shots
 from vsr.data.files.spelling import keyed_as, spelled_as
-from vsr.data.files.video_cache import BYTES_A_DEEP_PIXEL, BYTES_A_PIXEL, video_length, video_pictures
+from vsr.data.files.video_cache import BYTES_A_DEEP_PIXEL, BYTES_A_PIXEL, video_length
+from vsr.data.files.video_decoding import video_pictures
 from vsr.data.fingerprint import spread
 from vsr.data.pairing.noisy_truth import SAMPLED, reduced
 from vsr.data.pairing.roles import pairs_among

@@ -13,7 +13,7 @@ from numpy.typing import NDArray
 
 from vsr.data.files.images import DiskStorage
 from vsr.data.files.roots import Clip
-from vsr.data.files.video_cache import video_pictures
+from vsr.data.files.video_decoding import video_pictures
 from vsr.media.images import Frame
 from vsr.media.reader import DECODING, estimated_frames
 from vsr.prepare.scan.cuts import BLACK, CONTEXT, Thumbnail, find_cuts, find_dissolves, thumbnail
