@@ -28,10 +28,10 @@ Steps = Literal[
 ]
 _KINDS_OF_STEPS = typing.get_args(Steps)
 
-# How tables compare an option of measurement between two runs.
+# How an option is compared: one of measurement by tables, and one of training with a finished run.
 Compared = Literal[
     "as_set",  # by its value
-    "as_applied",  # by the method that the results record, since a model class may not have applied it
+    "as_applied",  # by what was recorded of its effect, such as the method of inference or the code
     "never",  # it changes no measured value, or the results record its effect in another way
 ]
 
@@ -41,11 +41,14 @@ Locates = Literal[
     "unrecorded",  # it does not, so another value makes another run
 ]
 
-# What an option decides about the samples. If it differs between two runs, that explains why their samples do.
+# What an option decides. If it differs between two runs, that explains why their samples, steps or first weights do.
 Decides = Literal[
     "batch",  # how many samples a step has
     "files",  # which of the files in its folders a data set takes
     "crops",  # only what is made of these files
+    "steps",  # how many steps the recipe has
+    "budget",  # which share of them a run takes
+    "start",  # where the starting weights are, or how strictly they must fit
 ]
 
 REQUIRED: Any = dataclasses.MISSING  # in place of a default
@@ -63,9 +66,9 @@ class Trait:
         above, below: Bounds that are not valid themselves.
         message: The error for a value out of range, with {} for the value, if the usual one says too little.
         steps: How the option counts training steps. None: it does not.
-        compared: How tables compare it, if it affects the measurement.
+        compared: How two runs are compared in it.
         locates: It only says where files are. Results and machines are compared by the content instead.
-        decides: What it decides about the samples, if anything.
+        decides: What it decides about the samples, the length or the start of a run, if anything.
         in_step: It changes no result, but decides what the processes of a run exchange, so they must agree on it.
         needs_d: Only a run with network_d may set it.
         per_stage: ``vsr train --all-stages`` does not pass an override of it on to earlier stages.

@@ -73,7 +73,7 @@ class StageOptions:
 
     # Option file of the earlier stage, relative to the current folder or to this file, or the name of a recipe. If you
     # have no such file, vsr takes the recipe that has this file name.
-    stage: str = option(REQUIRED, "result", locates="recorded")
+    stage: str = option(REQUIRED, "result", locates="recorded", compared="as_applied")
     # Which weights of that stage to load: those of its last step, or those with the best validation result.
     weights: Literal["last", "best"] = option("last", "result")
 
@@ -88,10 +88,12 @@ class PathOptions:
     results_root: str = option("results", "place")
     # Checkpoint (pretrained weights) of network_g, to start training from or to test. {stage: FILE} takes the weights
     # of an earlier training stage.
-    pretrain_network_g: str | StageOptions | None = option(None, "result", per_stage=True, locates="recorded")
+    pretrain_network_g: str | StageOptions | None = option(
+        None, "result", per_stage=True, locates="recorded", decides="start"
+    )
     # Fail if the parameter names or shapes in the checkpoint differ from those of network_g. false: load only the
     # tensors that fit.
-    strict_load_g: bool = option(True, "result", per_stage=True)
+    strict_load_g: bool = option(True, "result", per_stage=True, decides="start")
     # Entry of the checkpoint that holds the weights. null: vsr takes params_ema if the file has it, otherwise params,
     # otherwise the whole file.
     param_key_g: str | None = option(None, "result", per_stage=True)
@@ -178,7 +180,7 @@ class Options:
     imports: list[str] = option(list, "result", basicsr=True)
     # Folder of a fork of BasicSR. vsr runs the fork's code, and the fork's classes replace vsr's classes of the same
     # name.
-    basicsr: str | None = option(None, "result", basicsr=True, locates="recorded")
+    basicsr: str | None = option(None, "result", basicsr=True, locates="recorded", compared="as_applied")
     # Allow parameters that get no gradient. This makes training with several processes (DDP) slower.
     find_unused_parameters: bool = option(False, "speed", basicsr=True, in_step=True)
     # Data sets: train, val, val_2, test ...

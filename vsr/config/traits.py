@@ -184,10 +184,10 @@ def trait_at(key: str, options: Options | Mapping[str, Any] | None = None) -> Tr
     return setting.trait
 
 
-def keys_that_decide(what: Decides, options: Options | Mapping[str, Any]) -> list[str]:
-    """Return the key paths in train and datasets.train with this ``Trait.decides``, also those that are not set."""
-    top = top_level(options)
-    sections = (top.child("train"), top.child("datasets").child("train"))
+def keys_that_decide(what: Decides, options: Options | Mapping[str, Any] | None = None) -> list[str]:
+    """Return the key paths in path, train and datasets.train with this ``Trait.decides``, set or not."""
+    top = top_level(options or {})
+    sections = (top.child("path"), top.child("train"), top.child("datasets").child("train"))
     declared = [section.child(name) for section in sections for name in section.declared_keys]
     given = [child for section in sections for child in section.children()]
     return list(dict.fromkeys(setting.key for setting in declared + given if setting.trait.decides == what))

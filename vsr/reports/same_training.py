@@ -20,10 +20,9 @@ from vsr.utils.text import and_more
 
 STEPS = "the steps of training"
 EARLY_STOP = "val.early_stop"
-LENGTH = ("train.total_iter", "train.fraction", "train.hours")
+LENGTH = (*keys_that_decide("steps"), *keys_that_decide("budget"))
 NETWORK = ("network_g", "model_type")
-# These say where the starting weights are, and how to read them. The weights themselves are compared.
-LOADING = (STARTING_WEIGHTS, "path.strict_load_g")
+LOADING = keys_that_decide("start")  # the weights themselves are compared
 # Of the loader and the degradations: they change what is made of the training files, but not which files there are.
 OF_THE_LOADER = tuple(f"datasets.train.{field.name}" for field in fields(DatasetOptions))
 

@@ -1,7 +1,6 @@
 """``checks.json`` in a run folder: what sweeps have found since the training, and what the user has decided."""
 
 import json
-import logging
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -10,8 +9,6 @@ from vsr.runs import names
 from vsr.runs.code import Sources, read_sources, write_sources
 from vsr.runs.identity import Identity
 from vsr.utils.files import atomic_write, read_json
-
-log = logging.getLogger(__name__)
 
 MOST_ACCEPTED = 4  # the newest ones; after a sweep all its runs share the last
 

@@ -90,13 +90,13 @@ class TrainOptions:
     """Losses, optimisers, schedule and precision of training."""
 
     # Number of training steps (iterations).
-    total_iter: int = option(REQUIRED, "length", least=1, steps="count", basicsr=True)
+    total_iter: int = option(REQUIRED, "length", least=1, steps="count", decides="steps", basicsr=True)
     # Shorten or stretch the recipe by this factor. It scales total_iter, the scheduler and all other numbers of steps
     # (iterations).
-    fraction: float | None = option(None, "rates", above=0)
+    fraction: float | None = option(None, "rates", above=0, decides="budget")
     # Fit the recipe into this many hours. The run measures its speed before step 1, and then scales the recipe as
     # fraction does.
-    hours: float | None = option(None, "rates", above=0)
+    hours: float | None = option(None, "rates", above=0, decides="budget")
     # The losses, each under a name. Training minimises their weighted sum. BasicSR's pixel_opt: {...} means losses:
     # {pixel: {...}}.
     losses: Mapping[str, Component] = component("LOSSES", "result", default=dict)
@@ -130,7 +130,7 @@ class TrainOptions:
     # Choose the batch size and the gradient accumulation for the number of processes and the available memory (VRAM). A
     # step then has the samples and the gradient of reference_batch. If reference_batch is null, a step has
     # batch_size_per_gpu x accumulate samples, on any number of processes.
-    fit_batch: bool = option(False, "result")
+    fit_batch: bool = option(False, "result", compared="as_applied")
     # Multiply all numbers of steps (iterations) by reference_batch / actual samples per step. A smaller batch then
     # trains for more steps.
     scale_iterations: bool = option(False, "rates", decides="batch")

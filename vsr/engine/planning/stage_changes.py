@@ -5,6 +5,7 @@ from dataclasses import replace
 
 from vsr.config import Options
 from vsr.config.dump import to_data
+from vsr.config.traits import keys_that_decide, trait_at
 from vsr.engine.identities import code_changes
 from vsr.processes import dist
 from vsr.runs.checks import read_checks
@@ -13,9 +14,7 @@ from vsr.runs.differences import Difference, differences, has_moved
 from vsr.runs.folder import run_root
 from vsr.runs.identity import TRAINING, Identity
 
-BUDGET_KEYS = ("train.fraction", "train.hours")
-# They say where code and files are, or how a batch is split. The code and the earlier stages are compared by content.
-_INDIRECT = ("basicsr", "train.fit_batch", "path.pretrain_network_g.stage")
+BUDGET_KEYS = keys_that_decide("budget")
 
 
 def stage_changes(trained: Identity, asked: Options) -> list[Difference]:
@@ -38,7 +37,7 @@ def _may_be_renamed(change: Difference) -> bool:
 
 def is_the_same(change: Difference) -> bool:
     """Return whether two values are spellings of one thing."""
-    if change.key in _INDIRECT:
+    if change.affects in TRAINING and trait_at(change.key).compared == "as_applied":
         return True
     if change.key == "train.fraction":
         return (change.before or 1) == (change.now or 1)
