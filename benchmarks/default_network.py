@@ -74,7 +74,7 @@ CANDIDATES = {
     },
 }
 RATES = {  # examples/studies/default says which of them `tune` has found
-    "x4": {"EDVR": 3e-3, "GatedLKVSR": 3e-3, "RecurrentLKVSR": 3e-3, "LKVSR": 1e-3, "stable": 3e-3},
+    "x4": {"EDVR": 3e-3, "GatedLKVSR": 3e-3, "RecurrentLKVSR": 3e-3, "LKVSR": 1e-3, "stable": 3e-3, "builtin_x4": 5e-5},
     "denoise": {"EDVR": 1e-3, "GatedLKVSR": 3e-3, "RecurrentLKVSR": 3e-3, "LKVSR": 3e-3},
     "deblur": {
         "EDVR": 1e-3,
@@ -190,6 +190,11 @@ def option_file(run: Run, output: Path) -> dict[str, Any]:
         measured = output / run.footage / run.measured_on
         datasets["val"] = {"type": "VideoRecurrentTestDataset", "dataroot_gt": str(measured), **shared}
         datasets["val"]["spread_degradations"] = True
+    optimiser = {"type": "Muon", "lr": run.rate, "weight_decay": 0.01}
+    scheduler = {"type": "LinearLR", "total_iter": run.steps}
+    if weights:
+        optimiser = {"type": "Adam", "lr": run.rate, "betas": [0.9, 0.99]}
+        scheduler = {"type": "CosineAnnealingRestartLR", "periods": [run.steps], "eta_min": 1e-7}
     return {
         "model_type": "VideoModel",
         "scale": SCALES[run.task],
@@ -201,8 +206,8 @@ def option_file(run: Run, output: Path) -> dict[str, Any]:
             "total_iter": run.steps,
             "warmup_iter": run.steps // 20 or -1,
             "losses": {"pixel": {"type": "CharbonnierLoss"}},
-            "optim_g": {"type": "Muon", "lr": run.rate, "weight_decay": 0.01},
-            "scheduler": {"type": "LinearLR", "total_iter": run.steps},
+            "optim_g": optimiser,
+            "scheduler": scheduler,
         },
         "val": {"metrics": {"psnr": {"type": "calculate_psnr"}}},
         "logger": {"save_checkpoint_freq": math.ceil(run.steps / 4), "use_tb_logger": False},

@@ -71,7 +71,13 @@ def gains(network: object, truth: np.ndarray, crf: int) -> np.ndarray:
     if crf:
         with tempfile.TemporaryDirectory() as folder:
             small = compressed(small, crf, Path(folder) / "small.mp4")
-    frames = zip(vsr.restore(network, small), resized(small, scale, Image.Resampling.LANCZOS), truth, strict=True)
+    try:
+        result = vsr.restore(network, small)
+    except ValueError as error:
+        if "finite" not in str(error):
+            raise
+        return np.full(len(truth), -np.inf)  # the features have overflowed
+    frames = zip(result, resized(small, scale, Image.Resampling.LANCZOS), truth, strict=True)
     return np.array([cv2.PSNR(restored, gt) - cv2.PSNR(lanczos, gt) for restored, lanczos, gt in frames])
 
 
