@@ -94,7 +94,7 @@ class MotionBlur(Stage):
 
     def apply(self, image: Image, drawn: Motion, rng: Rng, size: Size) -> Image:
         path = _between(drawn.path, self._draw_path(rng), drawn.shake)
-        light = _power(image / 255, self.gamma)
+        light = _power(image / np.float32(255), self.gamma)
         return 255 * _power(filtered(light, path_kernel(path)), 1 / self.gamma)
 
     def _draw_path(self, rng: Rng) -> Path:
