@@ -23,7 +23,7 @@ def test_a_blur_along_the_rows_also_teaches_that_along_the_columns():
     sharp = torch.from_numpy(skimage.data.chelsea()[100:132, 150:182]).permute(2, 0, 1)[None] / 255
     blurred = F.avg_pool2d(sharp, (1, 5), 1, (0, 2), count_include_pad=False)
     optimizer = Muon(params=[{"params": list(network.named_parameters())}], lr=3e-3)
-    for _ in range(12):
+    for _ in range(25):
         optimizer.zero_grad()
         F.mse_loss(network(blurred), sharp).backward()
         optimizer.step()
