@@ -56,7 +56,7 @@ ENLARGING = {
     "RecurrentLKVSR": Candidate({}, Sizes(batch=2, frames=5, crop=32)),
     "LKVSR": Candidate({}, Sizes(batch=4, frames=5, crop=32)),
     "stable": Candidate(STABLE, Sizes(batch=2, frames=5, crop=32)),
-    "builtin_x4": Candidate({"type": "LKVSR"}, Sizes(batch=2, frames=5, crop=32), "builtin_x4"),
+    "builtin_x4": Candidate({"type": "LKVSR"}, Sizes(batch=1, frames=5, crop=32), "builtin_x4"),
 }
 SAME_SIZE = {  # small crops, so that each network gets several hundred steps
     "EDVR": Candidate({**EDVR, "hr_in": True, "with_predeblur": True}, Sizes(batch=2, frames=5, crop=64)),
@@ -167,7 +167,7 @@ class Result(NamedTuple):
 def option_file(run: Run, output: Path) -> dict[str, Any]:
     arguments, sizes, weights = CANDIDATES[run.task][run.network]
     network = {"type": run.network, **arguments}
-    takes_window = spec_of(build_network(network)).temporal == "window"
+    takes_window = spec_of(build_network(network)).temporal == "window" and not weights
     stages = [yaml.safe_load(stage) for stage in degradations_for(run.task, video=True)]
     if run.task == "denoise":  # examples/studies/default compares the networks without compression
         stages = [stage for stage in stages if stage["type"] != "VideoCompression"]

@@ -183,6 +183,8 @@ class Steps:
             sizes.append([*batch["lq"][:3], *batch["gt"][-2:]])
         elif spec_of(network).temporal == "image":  # the frames of clips become one batch
             sizes = [[math.prod(batch["lq"][:-3]), *batch["lq"][-3:]]]
+        elif spec_of(network).temporal == "window" and len(batch["gt"]) == 5:  # a window for each frame of the clips
+            sizes = [[math.prod(batch["lq"][:2]), spec_of(network).num_frame, *batch["lq"][-3:]]]
         else:
             network = frames_first(network)
         precision = options.training.precision

@@ -336,7 +336,8 @@ def test_a_new_recurrent_network_is_stable_and_larger_on_a_gpu() -> None:
 )
 def test_clips_start_from_the_built_in_weights_of_their_scale(task, new_network, start, capsys) -> None:
     images("data", pan(0, 20))
-    options, _, _ = new("data", None, task, new_network=new_network)
+    options, train, _ = new("data", None, task, new_network=new_network)
+    assert train[0]["gt"].shape[:2] == (5, 3)  # every frame that is loaded teaches
     assert options.path.pretrain_network_g == start
     assert options.network_g.type == ("LKVSR" if start else "GatedLKVSR")
     assert (f"built-in weights {start}; --new-network" in capsys.readouterr().out) == bool(start)

@@ -39,6 +39,7 @@ class Chosen(NamedTuple):
     Attributes:
         sizes: None: the usual ones for its kind of network.
         rate: Muon's learning rate, if the network is new.
+        on_clips: Whether a window network learns from every frame of a sample, and not only from the middle one.
     """
 
     network: nn.Module
@@ -46,6 +47,7 @@ class Chosen(NamedTuple):
     weights: str | None
     sizes: Sizes | None = None
     rate: float = 1e-3
+    on_clips: bool = False
 
     @property
     def spec(self) -> NetworkSpec:
@@ -97,6 +99,9 @@ def choose_network(
         )
     if spec.scale not in (None, scale):
         raise ValueError(f"--from: expected scale {scale} for this --task, got weights of scale {spec.scale}.")
+    if weights in BUILT_IN.values() and not photos:  # as they were trained; loading a frame is the costly part
+        sizes = Sizes(batch=1, frames=SHORT_CLIP, crop=32) if on_cpu else None
+        return Chosen(network, option, weights, sizes=sizes, on_clips=True)
     return Chosen(network, option, weights)
 
 
@@ -135,13 +140,20 @@ def needs_long_clips(network: nn.Module) -> bool:
 
 
 def fitting_sizes(
-    network: nn.Module, device: torch.device, *, side: int, frames: int, usual: Sizes | None = None
+    network: nn.Module,
+    device: torch.device,
+    *,
+    side: int,
+    frames: int,
+    usual: Sizes | None = None,
+    on_clips: bool = False,
 ) -> Sizes:
     """Return the usual sizes for a network, reduced to fit the data and the device; small ones for a CPU.
 
     Args:
         side, frames: The largest LQ crop and the longest sample that the data allow.
         usual: The sizes to start from; None: by the kind of the network.
+        on_clips: See ``Chosen``.
 
     Raises:
         ValueError: Not even one small sample fits into the memory.
@@ -149,7 +161,7 @@ def fitting_sizes(
     spec = spec_of(network)
     usual = usual or _usual_sizes(spec, on_cpu=device.type == "cpu")
     length = LONG_CLIP if needs_long_clips(network) else usual.frames
-    measured_frames = 1  # a window is measured as a whole
+    measured_frames = length if on_clips else 1  # a window is measured as a whole
     if spec.temporal == "clip":
         length = measured_frames = max(2, min(length, frames))
     per_pixel = _bytes_per_pixel(network, device if device.type == "cuda" else torch.device("cpu"))

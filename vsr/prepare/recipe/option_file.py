@@ -254,7 +254,7 @@ def _sizes(whole: Material, chosen: Chosen, file_scale: int, frames: int, device
     side = _usual_side(whole) // file_scale
     if whole.has_shots:
         side -= 1  # bars end within a pixel of LQ
-    return fitting_sizes(chosen.network, device, side=side, frames=frames, usual=chosen.sizes)
+    return fitting_sizes(chosen.network, device, side=side, frames=frames, usual=chosen.sizes, on_clips=chosen.on_clips)
 
 
 def _longest_sample(found: Sequence[Material]) -> int:
@@ -345,7 +345,7 @@ def _types(chosen: Chosen, material: Material) -> _Types:
         return _Types(train, "PhotoClipTestDataset", "VideoModel")
     if spec.model_type == "FMANetModel":
         return _Types("FMANetDataset", "FMANetTestDataset", "FMANetModel")
-    train = "VideoTrainDataset" if spec.temporal == "window" else "VideoRecurrentTrainDataset"
+    train = "VideoTrainDataset" if spec.temporal == "window" and not chosen.on_clips else "VideoRecurrentTrainDataset"
     return _Types(train, "VideoRecurrentTestDataset", "VideoModel")
 
 
