@@ -1,6 +1,7 @@
 """GatedLKVSR: it starts at bicubic enlargement and at the plain flow, and its gates and its symmetry take effect."""
 
 import copy
+import subprocess
 import sys
 
 import pytest
@@ -58,6 +59,12 @@ def test_stable_weights_are_detected_and_do_not_fade(tmp_path):
     network, clip = small(stable=True, num_in_ch=1, scale=2), torch.rand(1, 3, 1, 12, 12)
     torch.save({"params": network.state_dict()}, tmp_path / "net.pth")
     torch.testing.assert_close(vsr.load_network(tmp_path / "net.pth").stabilized()(clip), network(clip))
+
+
+@pytest.mark.slow
+def test_restore_jobs_leave_its_name_to_a_class_of_the_user():
+    code = "import sys, vsr.jobs.job; sys.exit('vsr.archs.gated_lkvsr' in sys.modules)"
+    assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 0
 
 
 def test_restore_jobs_of_version_0_2_still_know_the_network():

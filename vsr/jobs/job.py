@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Self
 
-from vsr._legacy.gated_identity import digest_in_0_2
 from vsr.inference import AnyNetwork, NetworkDescriptor, Settings, describe_network
 from vsr.interfaces import NetworkSpec, name_of
 from vsr.jobs.default_weights import WeightsChoice
@@ -171,9 +170,19 @@ class RestoreJob:
         changed, named = changed | of_inputs, named | of_inputs
         earlier = earlier_hashes([each.network for each in self.networks], named, perhaps_named)
         value = hash_job([each.identity.digest for each in self.networks], changed)
-        earlier |= {hash_job(list(map(digest_in_0_2, self.networks)), changed)} - {value}
+        earlier |= {hash_job(list(map(_earlier_digest, self.networks)), changed)} - {value}
         is_fallback = self.choice is not None and self.choice.is_fallback
         return JobHash(value, earlier, is_fallback)
+
+
+def _earlier_digest(descriptor: NetworkDescriptor) -> str:
+    """Return the digest that a network had in 0.2.0."""
+    if type(descriptor.network).__module__ != "vsr.archs.gated_lkvsr":
+        return descriptor.identity.digest
+    # Only here: the import registers networks whose names a user's classes may have.
+    from vsr._legacy.gated_identity import digest_in_0_2
+
+    return digest_in_0_2(descriptor)
 
 
 def leading_spec(specs: Iterable[NetworkSpec]) -> NetworkSpec:
