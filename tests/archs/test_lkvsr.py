@@ -1,5 +1,7 @@
 """LKVSR: its flow finds known motion, and it restores frames of any size."""
 
+import copy
+
 import numpy as np
 import pytest
 import skimage.data
@@ -51,3 +53,21 @@ def test_half_precision_survives_the_strongest_edges_and_black_frames():
 def test_an_even_window_is_refused():
     with pytest.raises(ValueError, match="num_frame: expected an odd number from 3 up, got 4"):
         small(num_frame=4)
+
+
+@pytest.mark.parametrize("symmetric", [True, False])
+def test_after_training_the_layers_of_a_symmetric_copy_turn_with_the_picture(symmetric):
+    network = copy.deepcopy(small(num_feat=16, scale=2, symmetric=symmetric))
+    restored = network(torch.rand(2, 3, 3, 8, 8))
+    F.mse_loss(restored, torch.rand_like(restored)).backward()
+    torch.optim.Adam(network.parameters(), lr=0.01).step()
+
+    layers = torch.nn.Sequential(network.fusion, network.blocks, network.subpixels, torch.nn.PixelShuffle(2))
+    aligned = torch.rand(1, 9, 6, 7)
+    for turn in (lambda x: x.flip(-1), lambda x: x.mT):
+        assert torch.allclose(layers(turn(aligned)), turn(layers(aligned)), atol=1e-5) == symmetric
+
+
+def test_symmetry_needs_whole_squares_of_features():
+    with pytest.raises(ValueError, match="num_feat: expected a multiple of 16 with symmetric"):
+        small(symmetric=True)

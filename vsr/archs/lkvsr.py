@@ -6,12 +6,14 @@ frame to frame. Shapes: b batch, t frames of a window, h w size of a frame.
 """
 
 from collections.abc import Sequence
+from typing import Any
 
 import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
 from vsr.archs.blocks import ResidualBlockNoBN, check_counts, check_positive
+from vsr.archs.symmetry import Places, keep_symmetric, make_symmetric
 from vsr.interfaces import WindowNetwork
 from vsr.ops.pooling import padded_avg_pool
 from vsr.ops.warp import flow_warp
@@ -19,6 +21,7 @@ from vsr.registry import NETWORKS
 
 LEVELS = 3  # of the pyramid; each corrects the flow by up to 1.2 pixels, which adds up to 8 at full size
 NOISE = 1.3  # squared slope of a flat area, in (levels of 255 per pixel)^2: weaker slopes yield little flow
+PLACES = 4  # in a symmetric network, the features stand for PLACES x PLACES places within a pixel
 
 
 def halved(x: Tensor) -> Tensor:
@@ -67,6 +70,8 @@ class LKVSR(WindowNetwork):
         num_frame: Frames of a window: an odd number from 3 up.
         scale: Output size / input size: any whole number from 1 up.
         num_in_ch: Channels of a frame, and of the output: 1 for grey.
+        symmetric: Whether the network learns all flips and rotations of a picture at once. It needs a multiple of 16
+            feature channels, and damage that has no direction.
     """
 
     checkpointed = (ResidualBlockNoBN,)
@@ -81,6 +86,7 @@ class LKVSR(WindowNetwork):
         num_frame: int = 5,
         scale: int = 4,
         num_in_ch: int = 3,
+        symmetric: bool = False,
     ) -> None:
         super().__init__()
         check_positive(num_in_ch=num_in_ch)
@@ -89,12 +95,24 @@ class LKVSR(WindowNetwork):
         check_counts(num_block=num_block)
         if num_frame < 3 or num_frame % 2 == 0:
             raise ValueError(f"num_frame: expected an odd number from 3 up, got {num_frame}.")
+        if symmetric and num_feat % PLACES**2:
+            raise ValueError(f"num_feat: expected a multiple of {PLACES**2} with symmetric, got {num_feat}. Try 48.")
         self.num_frame, self.scale = num_frame, scale
         self.fusion = nn.Conv2d(num_in_ch * num_frame, num_feat, 3, padding=1)
         self.blocks = nn.Sequential(*(ResidualBlockNoBN(num_feat, pytorch_init=True) for _ in range(num_block)))
         self.subpixels = nn.Conv2d(num_feat, num_in_ch * scale**2, 3, padding=1)
         for parameter in self.subpixels.parameters():
             parameter.data *= 0.01  # training starts at bicubic enlargement
+        if symmetric:
+            features = [Places(num_feat, PLACES)]
+            make_symmetric(self.fusion, [Places(num_in_ch * num_frame)], features)
+            make_symmetric(self.blocks, features, features)
+            make_symmetric(self.subpixels, features, [Places(num_in_ch * scale**2, scale)])
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        """Let a copy of a symmetric network stay symmetric when it is trained."""
+        super().__setstate__(state)
+        keep_symmetric(self)
 
     def extract(self, frames: Tensor) -> list[Tensor]:
         """Return the frames, and a pyramid of their grey values from fine to coarse."""
