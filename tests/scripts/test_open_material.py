@@ -1,0 +1,60 @@
+"""The script that prepares the material of the built-in weights, on a small repository that stands for its sources."""
+
+import importlib
+import json
+import runpy
+import subprocess
+import sys
+
+import numpy as np
+import pytest
+import skimage.data
+from kit import ROOT
+from PIL import Image
+from videos import counting, write_video
+
+SCRIPT = ROOT / "scripts" / "open_material"
+
+
+@pytest.fixture
+def prepare(tmp_path, monkeypatch):
+    """Return the script's main function, with all sources in one repository that needs no download."""
+    files = tmp_path / "files"
+    photo = Image.fromarray(skimage.data.chelsea())
+    for name in ("coco/free.jpg", "coco/closed.jpg", "others/cat.jpg", "others/cat.png"):
+        (files / name).parent.mkdir(parents=True, exist_ok=True)
+        photo.save(files / name)
+    entries = [{"file_name": "free.jpg", "license": 4}, {"file_name": "closed.jpg", "license": 2}]
+    (files / "coco/instances.json").write_text(json.dumps({"images": entries}), encoding="utf-8")
+    write_video(files / "others/clip.mp4", counting(3))
+    git = ["git", "-C", files, "-c", "user.name=test", "-c", "user.email=test@example.com", "-c", "commit.gpgsign=no"]
+    for command in (["init", "-q"], ["add", "."], ["commit", "-qm", "Add files"]):
+        subprocess.run([*git, *command], check=True)
+    subprocess.run([*git, "clone", "-q", "--bare", ".", tmp_path / "datasets/open_sources/copy"], check=True)
+
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.syspath_prepend(SCRIPT)
+    monkeypatch.setattr(sys, "argv", ["open_material"])
+    sources = importlib.import_module("open_sources")
+    others = sources.Source("copy", "HEAD", "others")
+    for name in ("OPEN_IMAGES", "GB82", "BUDGIE", "PEOPLE"):
+        monkeypatch.setattr(sources, name, others)
+    monkeypatch.setattr(sources, "SINTEL", [others])
+    monkeypatch.setattr(sources, "COCO", sources.Source("copy", "HEAD", "coco"))
+    return runpy.run_path(str(SCRIPT / "__main__.py"))["main"]
+
+
+@pytest.mark.slow
+def test_it_takes_only_the_free_photos_moves_the_camera_and_keeps_its_result(prepare, tmp_path, capsys):
+    prepare()
+    folder = tmp_path / "datasets/open"
+    photos = sorted(file.stem for file in (folder / "photos").iterdir())
+    assert photos == ["budgie_cat", "coco_free", "gb82_cat", "open_images_cat"]
+    assert len({file.read_bytes() for file in (folder / "drawings").iterdir()}) == len(photos)
+    of_a_still = [np.asarray(Image.open(file)) for file in sorted((folder / "footage/sintel_0_00").iterdir())]
+    assert np.shape(of_a_still) == (24, 192, 320, 3)
+    assert not np.array_equal(of_a_still[0], of_a_still[1])
+
+    with pytest.raises(SystemExit):
+        prepare()
+    assert "exists. Remove it" in capsys.readouterr().err
