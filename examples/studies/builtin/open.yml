@@ -1,0 +1,80 @@
+# A stable GatedLKVSR, x4, for 30 minutes on the material of the built-in weights. No run trains on a validation set.
+name: material_open
+model_type: VideoModel
+scale: 4
+manual_seed: 0
+
+datasets:
+  train:
+    type: MixedDataset
+    datasets:
+      - name: footage
+        type: VideoRecurrentTrainDataset
+        weight: 35
+        dataroot_gt: datasets/open/footage
+        random_reverse: true
+        <<: &clips {num_frame: 5, gt_size: 96, cache_data: true}
+      - &photos
+        name: photos
+        type: PhotoClipRecurrentDataset
+        weight: 50
+        dataroot_gt: datasets/open/photos
+        speed_range: [0.3, 8]
+        still_prob: 0.03
+        layer_range: [0, 1]
+        downscale_range: [1, 2]
+        <<: *clips
+      - <<: *photos
+        name: drawings
+        weight: 15
+        dataroot_gt: datasets/open/drawings
+        downscale_range: [1, 1.3]
+    batch_size_per_gpu: 4
+    num_worker_per_gpu: 0
+    schedule: # many short clips teach most; only long ones teach the network to collect detail over many frames
+      long: {from_step: 1001, num_frame: 12, gt_size: 112, batch_size_per_gpu: 2}
+  val:
+    name: Bunny
+    type: VideoRecurrentTestDataset
+    dataroot_gt: datasets/demo/bigbuckbunny.mp4
+    gt_downscale: 2
+    frames: [116, 131]
+    num_worker_per_gpu: 0
+  val_davis:
+    name: DAVIS_aside
+    type: VideoRecurrentTestDataset
+    dataroot_gt: datasets/DAVIS/JPEGImages/480p
+    clips: [blackswan, camel, car-shadow, goat]
+    frames: [0, 39]
+    gt_downscale: 2
+    num_worker_per_gpu: 0
+  val_pans:
+    name: Set14_pans
+    type: PhotoClipTestDataset
+    dataroot_gt: datasets/Set14/original
+    speed_range: [0.5, 4]
+    still_prob: 0
+    layer_range: [0, 0]
+    downscale_range: [1, 1]
+    num_frame: 12
+    gt_size: 192
+    num_worker_per_gpu: 0
+
+network_g: {type: GatedLKVSR, num_feat: 64, num_block: 2, num_decoder_block: 4, stable: true}
+
+train:
+  total_iter: 1400
+  warmup_iter: 50
+  losses:
+    pixel: {type: PSNRLoss, eps: 1e-4}
+  optim_g: {type: Muon, lr: 3e-3, weight_decay: 0.5}
+  scheduler: {type: LinearLR, total_iter: 1400}
+
+val: # only after the last step, so the best weights are the last ones
+  compare_bicubic: true
+  metrics:
+    psnr: {type: calculate_psnr, crop_border: 0, test_y_channel: true}
+
+logger:
+  print_freq: 50
+  save_checkpoint_freq: 200
