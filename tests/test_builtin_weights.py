@@ -21,7 +21,7 @@ from vsr.utils.files import sha256
 from vsr.weights import find
 from vsr.weights.published import TABLE
 
-NAMES = ["builtin_x4", "builtin_x2"]
+NAMES = ["builtin_x4", "builtin_x2", "builtin_live_x4", "builtin_live_x2"]
 
 
 @pytest.mark.parametrize("name", NAMES)
@@ -29,6 +29,10 @@ def test_the_file_is_the_recorded_one_and_can_be_copied_out(name, tmp_path):
     assert main(["weights", "get", name, "--folder", str(tmp_path)]) == 0
     file = tmp_path / f"{name}.pth"
     assert (sha256(file), file.stat().st_size) == (TABLE[name].digest, TABLE[name].size)
+
+
+def test_together_they_take_at_most_12_mb():
+    assert sum(file.stat().st_size for file in (ROOT / "vsr/weights/builtin").iterdir()) <= 12e6
 
 
 def enlarged(frames, size, method):
@@ -124,12 +128,15 @@ def test_the_recipes_train_one_after_the_other(tmp_path, monkeypatch):
     for folder in ("small", "large"):
         (tmp_path / "datasets" / "builtin" / folder).mkdir(parents=True)
         cv2.imwrite(f"datasets/builtin/{folder}/cat.png", skimage.data.chelsea())
+    for folder in ("photos", "drawings", "footage/cat"):
+        (tmp_path / "datasets" / "open" / folder).mkdir(parents=True)
+        for number in range(5):
+            cv2.imwrite(f"datasets/open/{folder}/{number}.png", skimage.data.chelsea()[number:][:192, :320])
     shutil.copytree(ROOT / "options" / "builtin", "options/builtin")
     for path in (tmp_path / "options" / "builtin").iterdir():
         text = path.read_text(encoding="utf-8").replace("[40, 104]", "[0, 4]").replace("[116, 131]", "[7, 9]")
-        for steps in ("  total_iter: 5000\n", "  total_iter: 3000\n"):
-            text = text.replace(steps, "  total_iter: 2\n")
-        path.write_text(text.replace("num_feat: 32, num_block: 8", "num_feat: 4, num_block: 1"), encoding="utf-8")
-    for name in ("x4_stage1", "x4", "x2"):
+        text = re.sub(r"  total_iter: \d+\n", "  total_iter: 2\n", text)
+        path.write_text(re.sub(r"num_feat: \d+, num_block: 8", "num_feat: 16, num_block: 1", text), encoding="utf-8")
+    for name in ("x4_stage1", "x4", "x2", "live_x2", "live_x4"):
         train(load_options(f"options/builtin/{name}.yml", ["datasets.val.gt_downscale=8", "logger.print_freq=1"]))
         assert sorted(history(tmp_path / "experiments" / f"builtin_{name}")) == [1, 2]

@@ -72,7 +72,7 @@ def test_weights_are_called_run_only_if_the_benchmarks_name_them():
     benchmarks = "".join((ROOT / "benchmarks" / name).read_text("utf-8") for name in ("RESULTS.md", "tables.py"))
     run = {entry.weights for entry in ENTRIES if entry.weights_were_run}
     unnamed = {name for name in run if name not in benchmarks}
-    assert unnamed <= {"builtin_x2"}  # the columns "x2" in the table of builtin_x4
+    assert not unnamed
 
 
 def test_a_page_without_its_marks_is_refused(tmp_path, monkeypatch):

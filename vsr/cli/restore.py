@@ -3,8 +3,8 @@
 A video keeps its sound, subtitles, chapters and timing. If a job is interrupted, run the same command to continue it.
 
 examples:
-  vsr restore in.mp4 out.mp4 --weights builtin_x4
-  vsr restore in.mp4 --preview --weights builtin_x4 --weights realbasicvsr_x4
+  vsr restore in.mp4 out.mp4 --weights builtin_live_x4
+  vsr restore in.mp4 --preview --weights builtin_live_x4 --weights realbasicvsr_x4
   vsr restore dvd.vob out.mp4 --start 12:30 --duration 10 --height 1080
   vsr restore noisy.mp4 out.mp4 --weights basicvsrpp_denoise --then basicvsr_reds4
   vsr restore photos/ restored/ --weights experiments/my_run --compare

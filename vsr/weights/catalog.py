@@ -72,10 +72,14 @@ CATALOG["real video, x4"] = [
         "test/RealBasicVSR/realbasicvsr_wogan_videolq", "realbasicvsr_psnr_x4"),
     Entry("RealViformer", "train/RealViformer/realviformer_reds",
         "test/RealViformer/realviformer_videolq", "realviformer_x4"),
+    Entry("LKVSR, [built in](builtin-weights.md): for live action", "builtin/live_x4",
+        weights="builtin_live_x4", checked=_OVER_LANCZOS, weights_were_run=True),
     Entry("LKVSR, [built in](builtin-weights.md): fast, also for photos", "builtin/x4",
         weights="builtin_x4", checked=_OVER_LANCZOS, weights_were_run=True),
 ]
 CATALOG["real video, x2"] = [
+    Entry("LKVSR, [built in](builtin-weights.md): for live action", "builtin/live_x2",
+        weights="builtin_live_x2", checked=_OVER_LANCZOS, weights_were_run=True),
     Entry("LKVSR, [built in](builtin-weights.md): fast, also for photos", "builtin/x2",
         weights="builtin_x2", checked=_OVER_LANCZOS, weights_were_run=True),
 ]

@@ -136,9 +136,9 @@ def _nafnet(file: str, digest: str, size: int, what: str, *, measured_as: str = 
     return Weights("NAFNet", file, Url(address), digest, size, "MIT", text, measured_as)
 
 
-def _built_in(scale: int, digest: str, size: int) -> Weights:
-    file, what = f"builtin_x{scale}.pth", f"x{scale}, small and fast, for compressed video and for photos; no download"
-    return Weights("LKVSR", file, BuiltIn(file), digest, size, "Apache-2.0", what)
+def _built_in(name: str, what: str, digest: str, size: int) -> Weights:
+    file = f"{name}.pth"
+    return Weights("LKVSR", file, BuiltIn(file), digest, size, "Apache-2.0", f"{what}; no download")
 
 
 def _drive(file_id: str) -> Url:
@@ -167,8 +167,14 @@ _FOR["real video"] = {
         "x4, removes compression and noise, smoother (no GAN)"),
     "realviformer_x4": _by_hand("RealViformer", "RealViformer/weights.pth", _REALVIFORMER,
         "x4, removes compression and noise", "25d49a0128b1ecf218d8717b8a4041748b7fde25d8defb4ce82e53f120de9804"),
-    "builtin_x4": _built_in(4, "74e63ccdfeabdd96b63908ce3114945f1072cff107a1df1ce52c46746f77fab5", 676213),
-    "builtin_x2": _built_in(2, "f566a9c4a90027304477b4cf6110d8293e387fccd15a1a04d982471e14c028e3", 634549),
+    "builtin_live_x4": _built_in("builtin_live_x4", "x4, for compressed live action",
+        "020c499f3c753cb0c5626a67394a47b6b72eb6d1f5950cd9cbe356903a642786", 730759),
+    "builtin_live_x2": _built_in("builtin_live_x2", "x2, for compressed live action",
+        "d63758088f558f48595e299b49632fff0197ca25fcd336d6eee5f571dcd2e1f5", 699591),
+    "builtin_x4": _built_in("builtin_x4", "x4, small and fast, for compressed video and for photos",
+        "74e63ccdfeabdd96b63908ce3114945f1072cff107a1df1ce52c46746f77fab5", 676213),
+    "builtin_x2": _built_in("builtin_x2", "x2, small and fast, for compressed video and for photos",
+        "f566a9c4a90027304477b4cf6110d8293e387fccd15a1a04d982471e14c028e3", 634549),
 }
 _FOR["compressed video"] = {
     "basicvsrpp_decompress": _openmmlab("BasicVSRPlusPlus", _PP,
