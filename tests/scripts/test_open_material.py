@@ -41,7 +41,7 @@ def prepare(tmp_path, monkeypatch):
         monkeypatch.setattr(sources, name, others)
     monkeypatch.setattr(sources, "SINTEL", [others])
     monkeypatch.setattr(sources, "COCO", sources.Source("copy", "HEAD", "coco"))
-    return runpy.run_path(str(SCRIPT / "__main__.py"))["main"]
+    return runpy.run_path(str(SCRIPT / "prepare.py"))["main"]
 
 
 @pytest.mark.slow

@@ -1,4 +1,4 @@
-"""Download and prepare the training material of the built-in weights: python scripts/open_material
+"""Download and prepare the training material of the built-in weights: python scripts/open_material/prepare.py
 
 It writes photos, drawings and footage below datasets/open. The downloads stay in datasets/open_sources.
 """
