@@ -1,4 +1,4 @@
-"""The script that prepares the material of the built-in weights, on a small repository that stands for its sources."""
+"""The script that prepares the material of the built-in weights, on a small repository instead of its sources."""
 
 import importlib
 import json
