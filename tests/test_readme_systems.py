@@ -19,7 +19,7 @@ from vsr.data.sets.prediction_lists import hash_partition
 from vsr.media.images import read_image, write_image
 from vsr.utils.resize import imresize
 
-pytestmark = [pytest.mark.slow, pytest.mark.long, pytest.mark.posix]
+pytestmark = [pytest.mark.slow, pytest.mark.posix]
 
 SHORT = {
     "train.total_iter": 2, "datasets.train.batch_size_per_gpu": 1, "datasets.train.num_worker_per_gpu": 0,
@@ -47,6 +47,16 @@ def lines():
     readme = (ROOT / "README.md").read_text(encoding="utf-8")
     block = re.findall(r"^```sh\n(.*?)^```", readme, re.S | re.M)[2]
     return [words for line in block.splitlines() if (words := shlex.split(line, comments=True))]
+
+
+def lines_by_set():
+    """Return the lines from each `vsr data prepare` up to the next, by the name of the set."""
+    groups = {}
+    for words in lines():
+        if words[:3] == ["vsr", "data", "prepare"]:
+            group = groups.setdefault(words[3], [])
+        group.append(words)
+    return groups
 
 
 def zipped(folder, target):
@@ -91,9 +101,21 @@ def download_charades():
     zipped("charades", "Charades_v1_480")
 
 
+DOWNLOADS = {
+    "reds": download_reds,
+    "gopro": download_gopro,
+    "flickr1024": download_flickr1024,
+    "charades": download_charades,
+}
+
+
+def system_of(words):
+    return Path(words[words.index("-opt") + 1]).parts[2]
+
+
 def smaller(words, *, train):
     """Return the overrides that let a line take seconds. A test with --weights finds its network by itself."""
-    system = Path(words[words.index("-opt") + 1]).parts[2]
+    system = system_of(words)
     options = dict(SHORT) if train else {}
     if "--weights" not in words:
         options |= {f"network_g.{key}": value for key, value in NETWORKS[system].items()}
@@ -104,15 +126,20 @@ def smaller(words, *, train):
     return ["--set", *(f"{key}={json.dumps(value)}" for key, value in options.items())] if options else []
 
 
-def test_each_system_is_prepared_and_trained_and_its_run_is_tested(tmp_path, monkeypatch):
+def test_each_system_has_a_line_that_tests_it():
+    assert [system_of(words) for words in lines() if words[1] == "test.py"] == list(NETWORKS)
+
+
+@pytest.mark.parametrize("name", lines_by_set())
+@pytest.mark.long_except("gopro")
+def test_each_system_is_prepared_and_trained_and_its_run_is_tested(name, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("OMP_NUM_THREADS", "1")
     Path("options").symlink_to(ROOT / "options")
-    for download in (download_reds, download_gopro, download_flickr1024, download_charades):
-        download()
+    DOWNLOADS[name]()
 
     tested = []
-    for words in lines():
+    for words in lines_by_set()[name]:
         if words[:3] == ["vsr", "data", "prepare"]:
             assert main([*words[1:], *PREPARING.get(words[3], ()), "--workers", "0"]) == 0, words
         elif words[0] == "torchrun":
@@ -129,6 +156,6 @@ def test_each_system_is_prepared_and_trained_and_its_run_is_tested(tmp_path, mon
             options = yaml.safe_load((results / "options.yml").read_text(encoding="utf-8"))
             assert Path(options["path"]["pretrain_network_g"]).parents[1] == run, words
             tested.append(results)
-    assert len(tested) == len(NETWORKS)
-    best = json.loads(Path("experiments/NAFSSR_T_x4/validation.json").read_text(encoding="utf-8"))["best"]
-    assert best["set"] == "Flickr1024-val"
+    if name == "flickr1024":
+        best = json.loads(Path("experiments/NAFSSR_T_x4/validation.json").read_text(encoding="utf-8"))["best"]
+        assert best["set"] == "Flickr1024-val"
