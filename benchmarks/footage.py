@@ -78,14 +78,25 @@ def middle(truth: np.ndarray, small: np.ndarray, side: int) -> tuple[np.ndarray,
     return large, small[:, top : top + side, left : left + side]
 
 
-def measure(restored: np.ndarray, plain: np.ndarray, truth: np.ndarray, pan: tuple[int, int]) -> str:
-    """Return mean gain, worst gain and flicker as cells of the table."""
-    errors = [frames.astype(np.float32) - truth for frames in (restored, plain)]
+def frame_gains(restored: np.ndarray, plain: np.ndarray, truth: np.ndarray) -> np.ndarray:
+    """Return the dB that each restored frame (t, h, w, 3) gains over the plain enlargement."""
+    errors = (frames.astype(np.float32) - truth for frames in (restored, plain))
     ours, theirs = (np.square(error).mean((1, 2, 3)) + 1e-9 for error in errors)  # black frames have none
-    gains = 10 * np.log10(theirs / ours)
+    return 10 * np.log10(theirs / ours)
+
+
+def flicker_of(restored: np.ndarray, plain: np.ndarray, truth: np.ndarray, pan: tuple[int, int] = (0, 0)) -> float:
+    """Return the RMS change of the error from frame to frame, as a multiple of that of the plain enlargement."""
+    errors = (frames.astype(np.float32) - truth for frames in (restored, plain))
     height, width = truth.shape[1] - pan[0], truth.shape[2] - pan[1]
     ours, theirs = (np.square(e[1:, :height, :width] - e[:-1, pan[0] :, pan[1] :]).mean() for e in errors)
-    return f"{gains.mean():+.2f} | {gains.min():+.2f} | {np.sqrt(ours / theirs):.2f}"
+    return np.sqrt(ours / theirs)
+
+
+def measure(restored: np.ndarray, plain: np.ndarray, truth: np.ndarray, pan: tuple[int, int]) -> str:
+    """Return mean gain, worst gain and flicker as cells of the table."""
+    gains = frame_gains(restored, plain, truth)
+    return f"{gains.mean():+.2f} | {gains.min():+.2f} | {flicker_of(restored, plain, truth, pan):.2f}"
 
 
 def as_bytes(frames: torch.Tensor) -> np.ndarray:

@@ -1,6 +1,6 @@
 """Compare weights of one scale on compressed live action.
 
-    python benchmarks/live_action.py datasets/Unseen builtin_x2 builtin_live_x2 other.onnx --pictures out/
+    python benchmarks/live_action.py clips/ builtin_x2 builtin_live_x2 other.onnx --pictures out/
 
 The folder holds videos, or folders of frames. GT is the first 30 frames, halved to hide their compression. LQ is its
 bicubic reduction, encoded whole by libx264 at four rates. The networks get a square from the middle. An ONNX model
@@ -19,7 +19,7 @@ from typing import NamedTuple
 import cv2
 import numpy as np
 import torch
-from footage import as_bytes, film, middle, resized
+from footage import as_bytes, film, flicker_of, frame_gains, middle, resized
 from PIL import Image
 
 import vsr
@@ -66,13 +66,11 @@ def restorer(weights: str) -> Callable[[np.ndarray], np.ndarray]:
 
 def score(restored: np.ndarray, plain: np.ndarray, truth: np.ndarray) -> Score:
     """Compare restored frames (t, h, w, 3) with those of Lanczos."""
-    error, plain_error = (frames.astype(np.float32) - truth for frames in (restored, plain))
-    gains = 10 * np.log10(np.square(plain_error).mean((1, 2, 3)) / np.square(error).mean((1, 2, 3)))
-    flicker = np.linalg.norm(np.diff(error, axis=0)) / np.linalg.norm(np.diff(plain_error, axis=0))
+    gains = frame_gains(restored, plain, truth)
     contrast = np.stack([cv2.morphologyEx(frame, cv2.MORPH_GRADIENT, np.ones((9, 9))).max(2) for frame in plain])
     is_flat = contrast <= np.quantile(contrast, FLAT_SHARE)
-    shift = np.abs((error - plain_error)[is_flat].mean(0)).max()
-    return Score(gains.mean(), gains.min(), flicker, shift)
+    shift = np.abs((restored.astype(np.float32) - plain)[is_flat].mean(0)).max()
+    return Score(gains.mean(), gains.min(), flicker_of(restored, plain, truth), shift)
 
 
 def print_summary(weights: str, scores: list[Score], clips: list[Path]) -> None:
