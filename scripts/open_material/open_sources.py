@@ -62,7 +62,7 @@ def reduced(file: io.BytesIO, factor: float) -> Image.Image:
 
 
 def photos(copies: Path) -> Iterator[tuple[str, Image.Image]]:
-    """Yield each photo with its name. It is reduced until it is sharp, and the blocks of JPEG no longer show."""
+    """Yield each photo with its name. Large ones are reduced until they are sharp, and show no blocks of JPEG."""
     for stem, file in OPEN_IMAGES.files(copies, ".jpg"):
         yield f"open_images_{stem}", reduced(file, 1.7)
     allowed = coco_under_cc_by(copies)
