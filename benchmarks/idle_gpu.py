@@ -70,7 +70,7 @@ TASKS = ("x2", "x3", "x4", "denoise", "deblur", "decompress")
 WRITTEN = {  # the arguments of write_recipe
     **{f"new, film, {task}": {"data": "film.mp4", "task": task} for task in TASKS},
     **{f"new, photos, {task}": {"data": "photos", "task": task, "kind": "photos"} for task in ("x4", "denoise")},
-    "notebook": {"data": "film.mp4", "task": "x4", "weights": "builtin_x4"},
+    "notebook": {"data": "film.mp4", "task": "x4", "weights": "builtin_live_x4"},
 }
 
 

@@ -84,5 +84,5 @@ def test_the_notebook_trains_and_shows_a_curve_a_table_a_figure_and_a_video(tmp_
     assert isinstance(curves[-1], Figure)
     assert all(axes.lines for axes in curves[-1].axes)
     assert read_image(picture).shape[1] == 2100
-    assert "| after | 0.17 |" in table
+    assert "| after | 0.36 |" in table
     assert next(VideoSource(video).read()).shape[:2] == (64, 64 + 2 + 64)  # bicubic, a line, the result

@@ -332,7 +332,7 @@ def test_a_new_recurrent_network_is_stable_and_larger_on_a_gpu() -> None:
 
 @pytest.mark.parametrize(
     ("task", "new_network", "start"),
-    [("x2", False, "builtin_x2"), ("x4", False, "builtin_x4"), ("x3", False, None), ("x2", True, None)],
+    [("x2", False, "builtin_live_x2"), ("x4", False, "builtin_live_x4"), ("x3", False, None), ("x2", True, None)],
 )
 def test_clips_start_from_the_built_in_weights_of_their_scale(task, new_network, start, capsys) -> None:
     images("data", pan(0, 20))
@@ -341,6 +341,10 @@ def test_clips_start_from_the_built_in_weights_of_their_scale(task, new_network,
     assert options.path.pretrain_network_g == start
     assert options.network_g.type == ("LKVSR" if start else "GatedLKVSR")
     assert (f"built-in weights {start}; --new-network" in capsys.readouterr().out) == bool(start)
+
+
+def test_the_smaller_built_in_weights_learn_from_whole_clips_too() -> None:
+    assert choosing.choose_network(4, photos=False, weights="builtin_x4").on_clips
 
 
 @pytest.mark.parametrize(

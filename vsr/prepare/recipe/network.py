@@ -13,7 +13,7 @@ from vsr.ops import accelerated
 from vsr.utils.memory import free_memory
 from vsr.weights.find import find_weights
 from vsr.weights.load import build_network, find_option
-from vsr.weights.published import TABLE
+from vsr.weights.published import TABLE, BuiltIn
 
 USED = 0.6  # share of the free memory to plan for; the rest is for losses, workspaces and fragmentation
 COPIES = 4  # of the parameters: gradients, two moments of Adam, and the moving average
@@ -22,7 +22,7 @@ SHORT_CLIP = 5  # frames of a sample; on a CPU these teach the most in a minute
 # Frames of the samples of a network that feeds its features back. With 5, its errors grew from frame to frame, until
 # stripes filled a clip of 20: see examples/studies/default.
 LONG_CLIP = 15
-BUILT_IN = {2: "builtin_x2", 4: "builtin_x4"}  # the weights that clips start from, by the scale
+BUILT_IN = {2: "builtin_live_x2", 4: "builtin_live_x4"}  # the weights that clips start from, by the scale
 
 
 class Sizes(NamedTuple):
@@ -99,7 +99,8 @@ def choose_network(
         )
     if spec.scale not in (None, scale):
         raise ValueError(f"--from: expected scale {scale} for this --task, got weights of scale {spec.scale}.")
-    if weights in BUILT_IN.values() and not photos:  # as they were trained; loading a frame is the costly part
+    is_built_in = weights in TABLE and isinstance(TABLE[weights].source, BuiltIn)
+    if is_built_in and spec.temporal == "window" and not photos:  # so small that loading a frame is the costly part
         sizes = Sizes(batch=1, frames=SHORT_CLIP, crop=32) if on_cpu else None
         return Chosen(network, option, weights, sizes=sizes, on_clips=True)
     return Chosen(network, option, weights)
