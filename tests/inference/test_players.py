@@ -174,3 +174,21 @@ def test_a_network_with_optical_flow_is_exported_for_any_size(name: str, tmp_pat
     network = build(name)
     played = for_players(network, state=True) if name == "RealViformer" else for_players(network, num_frame=3)
     assert export_for_players(played, tmp_path / "a.onnx").inputs[0].endswith("height, width)")
+
+
+class Bicubic(nn.Upsample):
+    temporal = "image"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("scale", "align_corners", "half", "operator"),
+    [(3, False, False, "Conv"), (4, False, True, "Conv"), (2, True, False, "Resize")],
+)
+def test_plain_bicubic_enlargement_becomes_a_convolution(scale, align_corners, half, operator, tmp_path) -> None:
+    network, path = Bicubic(scale_factor=scale, mode="bicubic", align_corners=align_corners), tmp_path / "a.onnx"
+    export_for_players(for_players(network), path, precision="float16" if half else "float32")
+    assert {node.op_type for node in onnx.load(path).graph.node} & {"Conv", "Resize"} == {operator}
+    x = torch.rand(1, 3, 7, 10)
+    (found,) = run(path, input=x.half() if half else x)
+    torch.testing.assert_close(found.float(), network(x), rtol=0, atol=2e-3 if half else 1e-5)

@@ -24,6 +24,7 @@ from torch import Tensor, nn
 from torch.export import ExportedProgram, ShapesCollection
 from torch.utils._pytree import tree_leaves
 
+from vsr.inference.export_bicubic import bicubic_translation
 from vsr.inference.export_forms import Form, FreeForm
 from vsr.inference.export_sizes import pooled_for_any_size, turns_of
 from vsr.inference.inputs import evaluating, frames_first
@@ -338,8 +339,9 @@ def _translate(form: Form, program: ExportedProgram, translations: dict[Any, Any
     def floor_divide(a: Any, b: Any) -> Any:  # of sizes; the exporter's rounds towards zero, which breaks -(-a // b)
         return op.Div(op.Sub(a, op.Mod(a, b)), b)
 
+    translations = translations | bicubic_translation(program)
     if isinstance(form, FreeForm):
-        translations = {**translations, operator.floordiv: floor_divide}
+        translations[operator.floordiv] = floor_divide
     try:
         with _quiet():
             made = torch.onnx.export(

@@ -1,6 +1,5 @@
 """LKVSR on a CPU: bicubic enlargement as a convolution at the input's size, which takes a fifth of the time."""
 
-import functools
 from collections.abc import Callable
 
 import torch
@@ -8,6 +7,7 @@ import torch.nn.functional as F
 from torch import Tensor
 
 from vsr.archs import lkvsr
+from vsr.ops.bicubic import bicubic_filters
 from vsr.ops.fast_paths import Example, replaces, small_images
 from vsr.ops.library import runs_eagerly_on_cpu
 
@@ -20,13 +20,5 @@ def _is_float32_on_cpu(_: lkvsr.LKVSR, center: Tensor, detail: Tensor) -> bool:
 @replaces(lkvsr.LKVSR, "enlarge", when=_is_float32_on_cpu, example=Example(small_images, torch.float32, parts=()))
 def _enlarge(written: Callable[..., Tensor], network: lkvsr.LKVSR, center: Tensor, detail: Tensor) -> Tensor:
     planes = F.pad(center, (2, 2, 2, 2), mode="replicate").flatten(0, 1)[:, None]
-    plain = F.conv2d(planes, _filters(network.scale)).reshape(detail.shape)
+    plain = F.conv2d(planes, bicubic_filters(network.scale)).reshape(detail.shape)
     return F.pixel_shuffle(plain + detail, network.scale)
-
-
-@functools.cache
-def _filters(scale: int) -> Tensor:
-    """Return (s^2, 1, 5, 5): what each of 5 x 5 pixels contributes to the output pixels of the middle one."""
-    impulses = torch.eye(25, dtype=torch.float32, device="cpu").view(25, 1, 5, 5)
-    enlarged = F.interpolate(impulses, scale_factor=scale, mode="bicubic")
-    return enlarged[..., 2 * scale : 3 * scale, 2 * scale : 3 * scale].reshape(25, -1).T.reshape(-1, 1, 5, 5)
