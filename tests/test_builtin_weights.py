@@ -21,7 +21,8 @@ from vsr.utils.files import sha256
 from vsr.weights import find
 from vsr.weights.published import TABLE
 
-NAMES = ["builtin_x4", "builtin_x2", "builtin_live_x4", "builtin_live_x2"]
+FOR_COMPRESSED = ["builtin_x4", "builtin_x2", "builtin_live_x4", "builtin_live_x2"]
+NAMES = [*FOR_COMPRESSED, "builtin_clean_x4"]
 
 
 @pytest.mark.parametrize("name", NAMES)
@@ -39,17 +40,30 @@ def enlarged(frames, size, method):
     return np.stack([np.asarray(PIL.Image.fromarray(frame).resize((size, size), method)) for frame in frames])
 
 
-@pytest.mark.parametrize("name", NAMES)
+def gains_over_lanczos(network, small, truth):
+    restored, plain = vsr.restore(network, small), enlarged(small, truth.shape[1], PIL.Image.Resampling.LANCZOS)
+    return [cv2.PSNR(ours, gt) - cv2.PSNR(other, gt) for ours, other, gt in zip(restored, plain, truth, strict=True)]
+
+
+@pytest.mark.parametrize("name", FOR_COMPRESSED)
 def test_every_frame_of_a_compressed_pan_with_a_cut_is_better_than_lanczos(name):
     """Neither photo was trained on."""
     network, photos = vsr.load_network(name), (skimage.data.astronaut(), skimage.data.coffee())
     truth = np.stack([photos[i // 4][60 + i : 188 + i, 150 + 3 * i : 278 + 3 * i] for i in range(8)])
     small = enlarged(truth, 128 // network.scale, PIL.Image.Resampling.BICUBIC)
     small = np.stack(through("libx264", list(small), {"crf": "18"}, stage="")).astype(np.uint8)
-    restored, plain = vsr.restore(network, small), enlarged(small, 128, PIL.Image.Resampling.LANCZOS)
-    gains = [cv2.PSNR(ours, gt) - cv2.PSNR(other, gt) for ours, other, gt in zip(restored, plain, truth, strict=True)]
+    gains = gains_over_lanczos(network, small, truth)
     assert min(gains) > 0.2
     assert np.mean(gains) > 0.7
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("speed", "count", "least_gain"), [(1, 8, 3), (0, 60, 0.5)], ids=["pan", "still"])
+def test_the_clean_weights_beat_lanczos_in_every_frame_without_fading(speed, count, least_gain):
+    photo = skimage.data.astronaut()
+    truth = np.stack([photo[80 + speed * i :, 190 + 3 * speed * i :][:64, :64] for i in range(count)])
+    small = enlarged(truth, 16, PIL.Image.Resampling.BICUBIC)
+    assert min(gains_over_lanczos(vsr.load_network("builtin_clean_x4"), small, truth)) > least_gain
 
 
 @pytest.fixture
@@ -130,13 +144,15 @@ def test_the_recipes_train_one_after_the_other(tmp_path, monkeypatch):
         cv2.imwrite(f"datasets/builtin/{folder}/cat.png", skimage.data.chelsea())
     for folder in ("photos", "drawings", "footage/cat"):
         (tmp_path / "datasets" / "open" / folder).mkdir(parents=True)
-        for number in range(5):
+        for number in range(10):
             cv2.imwrite(f"datasets/open/{folder}/{number}.png", skimage.data.chelsea()[number:][:192, :320])
     shutil.copytree(ROOT / "options" / "builtin", "options/builtin")
     for path in (tmp_path / "options" / "builtin").iterdir():
         text = path.read_text(encoding="utf-8").replace("[40, 104]", "[0, 4]").replace("[116, 131]", "[7, 9]")
         text = re.sub(r"  total_iter: \d+\n", "  total_iter: 2\n", text)
-        path.write_text(re.sub(r"num_feat: \d+, num_block: 8", "num_feat: 16, num_block: 1", text), encoding="utf-8")
-    for name in ("x4_stage1", "x4", "x2", "live_x2", "live_x4"):
+        text = re.sub(r"from_step: \d+", "from_step: 2", text)
+        text = re.sub(r"num_feat: \d+, num_block: \d+", "num_feat: 16, num_block: 1", text)
+        path.write_text(text, encoding="utf-8")
+    for name in ("x4_stage1", "x4", "x2", "live_x2", "live_x4", "clean_x4"):
         train(load_options(f"options/builtin/{name}.yml", ["datasets.val.gt_downscale=8", "logger.print_freq=1"]))
         assert sorted(history(tmp_path / "experiments" / f"builtin_{name}")) == [1, 2]

@@ -55,7 +55,7 @@ def test_the_recipes_and_the_weights_of_a_row_belong_together():
         assert trained.scale == tested.scale, entry
         if entry.weights:  # the published result is that of these weights
             file = entry.weights.name if isinstance(entry.weights, File) else TABLE[entry.weights].file
-            assert Path(tested.path.pretrain_network_g).name == Path(file).name, entry
+            assert Path(tested.path.pretrain_network_g).name in (Path(file).name, entry.weights), entry
 
 
 def test_outputs_are_called_the_same_only_where_a_golden_has_them():

@@ -136,7 +136,8 @@ def gated_lkvsr(a: Arguments) -> int:
     c = a["num_feat"]
     flow = trunk(9, 32, 1) + conv(32, 2)
     gates = 2 * (conv(6, 16) + conv(16, c))
-    branches = trunk(6 + c, c, a["num_block"]) + trunk(6 + 2 * c, c, a["num_block"])
+    fed_back = 0 if a.get("stable") else c
+    branches = trunk(6 + fed_back, c, a["num_block"]) + trunk(6 + fed_back + c, c, a["num_block"])
     return flow + gates + branches + trunk(2 * c, c, a["num_decoder_block"]) + conv(c, 3 * a.get("scale", 4) ** 2)
 
 

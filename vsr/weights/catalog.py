@@ -87,6 +87,8 @@ CATALOG["clean video, x4"] = [
     Entry("BasicVSR: the default for videos", "train/BasicVSR/basicvsr_reds",
         "test/BasicVSR/basicvsr_reds4", "basicvsr_reds4",
         checked="the weights give the official code's PSNR on one clip", weights_were_run=True),
+    Entry("GatedLKVSR, [built in](builtin-weights.md)", "builtin/clean_x4",
+        "test/GatedLKVSR/builtin_vid4", "builtin_clean_x4", checked="measured on Vid4", weights_were_run=True),
     Entry("BasicVSR++", "train/BasicVSR/basicvsrpp_reds", "test/BasicVSR/basicvsrpp_reds4", "basicvsrpp_reds4"),
     Entry("IconVSR", "train/BasicVSR/iconvsr_reds", "test/BasicVSR/iconvsr_reds4", "iconvsr_reds4"),
     Entry("EDVR-M", "train/EDVR/edvr_m_x4_reds", "test/EDVR/edvr_m_x4_reds4", "edvr_m_reds_official"),
