@@ -12,7 +12,7 @@ from matplotlib.figure import Figure
 
 RESULTS = Path(__file__).with_name("RESULTS.md")
 HEADING = "## Vid4 from scratch"
-LABEL_OFFSET = (0, 6)  # points from a network's dot
+ABOVE, BELOW = (0, 6), (0, -12)  # points from a network's dot to its name
 
 
 class Point(NamedTuple):
@@ -48,9 +48,10 @@ def plot(points: list[Point], path: Path) -> None:
     for is_ours, label, color in ((True, "ours, trained on a CPU", "C3"), (False, "published", "C0")):
         group = [point for point in points if point.is_ours == is_ours]
         axes.scatter([point.parameters for point in group], [point.psnr for point in group], color=color, label=label)
+        offset = BELOW if is_ours else ABOVE
         for point in group:
             place = point.parameters, point.psnr
-            axes.annotate(point.name, place, LABEL_OFFSET, textcoords="offset points", ha="center", size=8, color=color)
+            axes.annotate(point.name, place, offset, textcoords="offset points", ha="center", size=8, color=color)
     axes.set(xscale="log", xlabel="parameters (millions)", ylabel="PSNR of Y on Vid4 x4 (dB)")
     axes.set_xticks([0.2, 0.5, 1, 2, 5])
     axes.minorticks_off()
