@@ -35,8 +35,9 @@ def _enlarge(x: Any, size: Any, align_corners: Any, factors: Sequence[float]) ->
 
     del size, align_corners  # see _is_plain_enlargement
     channels, scale = x.shape[1], int(factors[0])
-    filters: Any = ir.tensor(bicubic_filters(scale).repeat(channels, 1, 1, 1).numpy())
+    values: Any = ir.tensor(bicubic_filters(scale).repeat(channels, 1, 1, 1).numpy())
+    filters: Any = op.Constant(value=values)
     border: Any = op.Constant(value_ints=2 * [0, 0, REACH, REACH])
     padded = op.Pad(x, border, mode="edge")
-    places = op.Conv(padded, op.CastLike(op.Constant(value=filters), x), group=channels)
+    places = op.Conv(padded, op.CastLike(filters, x), group=channels)
     return op.DepthToSpace(places, blocksize=scale, mode="CRD")
