@@ -78,11 +78,15 @@ def middle(truth: np.ndarray, small: np.ndarray, side: int) -> tuple[np.ndarray,
     return large, small[:, top : top + side, left : left + side]
 
 
+def squared_errors(frames: np.ndarray, truth: np.ndarray) -> np.ndarray:
+    """Return the MSE of each frame, without a copy of the whole clip."""
+    errors = [np.square(frame.astype(np.float32) - gt).mean() for frame, gt in zip(frames, truth, strict=True)]
+    return np.array(errors) + 1e-9  # black frames have none
+
+
 def frame_gains(restored: np.ndarray, plain: np.ndarray, truth: np.ndarray) -> np.ndarray:
     """Return the dB that each restored frame (t, h, w, 3) gains over the plain enlargement."""
-    errors = (frames.astype(np.float32) - truth for frames in (restored, plain))
-    ours, theirs = (np.square(error).mean((1, 2, 3)) + 1e-9 for error in errors)  # black frames have none
-    return 10 * np.log10(theirs / ours)
+    return 10 * np.log10(squared_errors(plain, truth) / squared_errors(restored, truth))
 
 
 def flicker_of(restored: np.ndarray, plain: np.ndarray, truth: np.ndarray, pan: tuple[int, int] = (0, 0)) -> float:

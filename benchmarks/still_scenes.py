@@ -19,7 +19,7 @@ from pathlib import Path
 import cv2
 import numpy as np
 import skimage.data
-from footage import compressed, resized
+from footage import compressed, frame_gains, resized
 from PIL import Image
 
 import vsr
@@ -77,8 +77,7 @@ def gains(network: object, truth: np.ndarray, crf: int) -> np.ndarray:
         if "finite" not in str(error):
             raise
         return np.full(len(truth), -np.inf)  # the features have overflowed
-    frames = zip(result, resized(small, scale, Image.Resampling.LANCZOS), truth, strict=True)
-    return np.array([cv2.PSNR(restored, gt) - cv2.PSNR(lanczos, gt) for restored, lanczos, gt in frames])
+    return frame_gains(result, resized(small, scale, Image.Resampling.LANCZOS), truth)
 
 
 def main() -> int:
