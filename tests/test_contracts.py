@@ -51,6 +51,7 @@ SMALL: dict[str, dict[str, Any]] = {
     "MemoryPrediction": {"channels": [3, 4, 8], "noskip": [True, False], "input_size": 3, "embed_size": 8, "pad": 1},
     "QuickDeblur": {"num_feat": 16, "num_block": 1},
     "GatedLKVSR": {"num_feat": 16, "num_block": 1, "num_decoder_block": 1},
+    "RelayLKVSR": {"num_feat": 16, "num_block": 1, "num_decoder_block": 1, "period": 2},
     "LKVSR": {"num_feat": 4, "num_block": 1, "num_frame": 3},
     "NanoVSR": {"num_feat": 8, "num_blocks": 1},
     "RCAN": {"num_feat": 8, "num_group": 2, "num_block": 1, "squeeze_factor": 4},

@@ -17,7 +17,7 @@ NAMES = named("restoration", "stereo")
 # Others subtract a mean, feed colours back, or take the absolute value of each: their folded weights are only a start.
 EXACT = [
     *("BasicVSR", "BasicVSRPlusPlus", "DUF", "DnCNN", "EDVR", "ESPCN", "IconVSR", "MSRResNet", "NAFNet", "NAFSSR"),
-    *("NanoVSR", "RRDBNet", "RealViformer", "RecurrentLKVSR", "GatedLKVSR", "SRVGGNetCompact"),
+    *("NanoVSR", "RRDBNet", "RealViformer", "RecurrentLKVSR", "GatedLKVSR", "RelayLKVSR", "SRVGGNetCompact"),
 ]
 NOT_FOLDED = ("ECBSR", "FMANet", "QuickDeblur", "TOFlow")  # the last one has the same weights
 
@@ -85,7 +85,7 @@ def test_a_fourth_channel_reaches_the_output(name):
     "name",
     [
         *("BasicVSR", "BasicVSRPlusPlus", "DUF", "FastDVDnet", "IART", "IconVSR", "LKVSR", "MIAVSR", "NanoVSR"),
-        *("RIDNet", "RealBasicVSRNet", "RealViformer", "RecurrentLKVSR", "GatedLKVSR", "QuickDeblur"),
+        *("RIDNet", "RealBasicVSRNet", "RealViformer", "RecurrentLKVSR", "GatedLKVSR", "RelayLKVSR", "QuickDeblur"),
     ],
 )
 def test_grey_weights_load_without_options(name, tmp_path):

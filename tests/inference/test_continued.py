@@ -19,6 +19,7 @@ NETWORKS = {
     "MIAVSR": SWIN,
     "RecurrentLKVSR": {"num_feat": 16, "num_block": 1},
     "GatedLKVSR": {"num_feat": 16, "num_block": 1},
+    "RelayLKVSR": {"num_feat": 16, "num_block": 1, "period": 2},
 }
 
 

@@ -28,6 +28,7 @@ NETWORKS: list[dict[str, Any]] = [
     {"type": "RecurrentLKVSR", "num_feat": 16, "num_block": 1},
     {"type": "GatedLKVSR", "num_feat": 16, "num_block": 1},
     {"type": "GatedLKVSR", "num_feat": 16, "num_block": 1, "stable": True},
+    {"type": "RelayLKVSR", "num_feat": 16, "num_block": 1, "period": 2},
 ]
 
 

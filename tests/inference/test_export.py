@@ -26,7 +26,7 @@ VIEWS = "splits its batch into views, whose number torch.export cannot derive fr
 NO_DYNAMIC_SIZE = {"SpyNet": PYRAMID}
 NO_DYNAMIC_BATCH = {
     **dict.fromkeys(("BasicVSR", "BasicVSRPlusPlus", "IconVSR", "RealBasicVSRNet", "IART", "MIAVSR"), PAIRS),
-    **dict.fromkeys(("RecurrentLKVSR", "GatedLKVSR"), PAIRS),
+    **dict.fromkeys(("RecurrentLKVSR", "GatedLKVSR", "RelayLKVSR"), PAIRS),
     **dict.fromkeys(("NAFNetSR", "NAFSSR", "GuidedNAFSSR"), VIEWS),
 }
 EXPORTED = [name for name in NAMES if not name.startswith("EDVR_")]  # those are MemoryEDVR with other arguments
@@ -101,7 +101,7 @@ def test_every_network_becomes_an_onnx_model_of_any_size_but_those_listed(name: 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", [name for name in EXPORTED if name not in LIKE_ANOTHER])
 @pytest.mark.long_cases("BasicVSR", "DUF", "FMANet", "MemoryEDVR", "RealViformer", "SpyNet", "TOFlow", "TSPANv2")
-@pytest.mark.long_cases("HAT", "RecurrentLKVSR")  # like SwinIR and GatedLKVSR
+@pytest.mark.long_cases("HAT", "RecurrentLKVSR", "RelayLKVSR")  # like SwinIR and GatedLKVSR
 def test_every_network_becomes_a_program_of_any_batch_but_those_listed(name: str) -> None:
     network = randomised(name)
     arguments = {"size": sides(network, multiples=(5, 3)), "dynamic": ["batch"], **a_form(network)}

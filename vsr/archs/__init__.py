@@ -49,6 +49,7 @@ if TYPE_CHECKING:  # for type checkers and editors; a test compares them with th
     from vsr.archs.realbasicvsr import RealBasicVSRNet as RealBasicVSRNet
     from vsr.archs.realviformer import RealViformer as RealViformer
     from vsr.archs.recurrent_lkvsr import RecurrentLKVSR as RecurrentLKVSR
+    from vsr.archs.relay_lkvsr import RelayLKVSR as RelayLKVSR
     from vsr.archs.ridnet import RIDNet as RIDNet
     from vsr.archs.rrdbnet import RRDBNet as RRDBNet
     from vsr.archs.simvp import SimVP as SimVP

@@ -103,6 +103,8 @@ CATALOG["clean video, x4"] = [
         checked="trained from scratch, and measured on Vid4"),
     Entry("GatedLKVSR: [its successor](vid4.md#4-try-the-successor)", "train/GatedLKVSR/gated_lkvsr_x4",
         checked="trained from scratch, and measured on Vid4"),
+    Entry("RelayLKVSR: [GatedLKVSR without fading](#small-networks-for-video)", network={"type": "RelayLKVSR"},
+        checked="tried with weights of GatedLKVSR; after the first period, it takes 1.6 times these GMACs"),
     Entry("EDVR-M [with a memory](memory-edvr.md)", "train/MemoryEDVR/pixpatch_pcd",
         checked="in a small network, the memory gains less than a flow does, and adds nothing to it"),
     Entry("DUF, 52 layers: for blurred and subsampled frames", weights="duf_x4_52l", network={"type": "DUF"}),

@@ -92,6 +92,8 @@ def gated_lkvsr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
     option["num_decoder_block"] = count(shapes, r"decoder\.(\d+)\.") - 1  # its first layer is a convolution
     if shapes["backward_trunk.0.weight"][1] == pictures:  # no features are fed back
         option["stable"] = True
+    if "shares" in shapes:
+        option |= {"type": "RelayLKVSR", "period": shapes["shares"][0]}
     return option
 
 
