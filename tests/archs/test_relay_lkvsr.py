@@ -1,4 +1,4 @@
-"""RelayLKVSR: it is GatedLKVSR for one period, and forgets everything after two."""
+"""RelayLKVSR: it is GatedLKVSR for one period, and a branch forgets everything after two."""
 
 import pytest
 import torch

@@ -8,8 +8,8 @@ from frame to frame. So each branch starts anew in every period, and the new pas
     second pass             <<<<<<<<<<>>>>>>>>>>                < its share rises, > its share falls
     third pass                        <<<<<<<<<<>>>>>>>>>>
 
-No pass reads another one of its branch, so an error has at most two periods to grow, however long the clip is. A
-training with samples of that length covers the whole life of a pass. examples/studies/builtin has the trials.
+No pass reads another one of its branch, so an error has at most two periods to grow in each branch. A training with
+samples of that length covers the whole life of a pass. examples/studies/builtin has the trials.
 """
 
 from typing import Any, Self
@@ -65,6 +65,7 @@ class RelayLKVSR(GatedLKVSR):
 
     def stabilized(self) -> Self:
         """Return the network itself: it needs no fading."""
+        # A ``fade`` of 0 would also tell ``vsr recipes new`` that short samples are enough.
         return self
 
     def update(self, branch: str, features: Features, state: Any, flow: Tensor | None) -> tuple[Features, Any]:
