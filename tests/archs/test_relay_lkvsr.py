@@ -4,7 +4,8 @@ import pytest
 import torch
 
 import vsr
-from vsr.prepare.recipe.network import needs_long_clips
+from vsr.inference.recurrent import stabilized, stronger_fades
+from vsr.prepare.recipe.network import fitting_sizes
 
 SMALL = {"num_feat": 16, "num_block": 1, "num_decoder_block": 0}
 
@@ -54,8 +55,15 @@ def test_its_weights_keep_their_period_and_do_not_fade(tmp_path):
     torch.testing.assert_close(vsr.load_network(tmp_path / "net.pth").stabilized()(clip), network(clip))
 
 
-def test_new_option_files_train_it_on_long_clips():
-    assert needs_long_clips(build())
+def test_if_it_runs_away_within_a_pass_a_fade_reaches_both_passes():
+    network, clip = build(period=15), torch.rand(1, 1, 3, 8, 8).expand(1, 30, 3, 8, 8)
+    assert network(clip).abs().max() > 1000
+    assert stabilized(network, stronger_fades(network)[-1])(clip).abs().max() < 5
+
+
+def test_new_option_files_train_it_on_two_periods():
+    network = build(period=12).requires_grad_(True)
+    assert fitting_sizes(network, torch.device("cpu"), side=64, frames=100).frames == 24
 
 
 def test_a_period_of_no_frames_is_refused():

@@ -12,7 +12,7 @@ No pass reads another one of its branch, so an error has at most two periods to 
 samples of that length covers the whole life of a pass. examples/studies/builtin has the trials.
 """
 
-from typing import Any, Self
+from typing import Any
 
 import torch
 from torch import Tensor
@@ -37,6 +37,7 @@ class RelayLKVSR(GatedLKVSR):
         symmetric: Whether the network learns all flips and rotations of a picture at once.
     """
 
+    fade = 0.0
     shares: Tensor  # of the younger pass, by its age
 
     def __init__(
@@ -63,22 +64,22 @@ class RelayLKVSR(GatedLKVSR):
         # A sudden change of passes would show in still scenes. Checkpoints hold the shares, and so the period.
         self.register_buffer("shares", (torch.arange(period) + 0.5) / period)
 
-    def stabilized(self) -> Self:
-        """Return the network itself: it needs no fading."""
-        # A ``fade`` of 0 would also tell ``vsr recipes new`` that short samples are enough.
-        return self
-
     def update(self, branch: str, features: Features, state: Any, flow: Tensor | None) -> tuple[Features, Any]:
-        """The state holds those of the two passes, and the number of frames that the branch has seen."""
-        older, younger, seen = state or (None, None, 0)
+        """The state has the features of both passes, their frame, and the number of frames that the branch has seen."""
+        older, younger, seen = None, None, 0
+        if state is not None:
+            both, neighbour, seen = state
+            older, younger = ((of_pass, neighbour) for of_pass in both.chunk(2, 1))
         age = seen % self.period
         if age == 0:
             older, younger = younger, None
 
-        of_older, older = super().update(branch, features, older, flow)
+        _, (of_older, frame) = super().update(branch, features, older, flow)
         if seen < self.period:  # there is only one pass so far
-            return of_older, (older, older, seen + 1)
+            mixed = of_younger = of_older
+        else:
+            _, (of_younger, _) = super().update(branch, features, younger, flow)
+            mixed = of_older + self.shares[age] * (of_younger - of_older)
 
-        of_younger, younger = super().update(branch, features, younger, flow)
-        mixed = of_older[branch] + self.shares[age] * (of_younger[branch] - of_older[branch])
-        return {branch: mixed}, (older, younger, seen + 1)
+        both = torch.cat((of_older, of_younger), 1)  # one tensor, so that a fade reaches both
+        return {branch: mixed}, (both, frame, seen + 1)

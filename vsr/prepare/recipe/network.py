@@ -5,6 +5,7 @@ from typing import Any, NamedTuple
 import torch
 from torch import nn
 
+from vsr.archs.relay_lkvsr import RelayLKVSR
 from vsr.inference.complexity import allocated_by
 from vsr.inference.descriptor import has_default
 from vsr.inference.inputs import frames_first
@@ -18,6 +19,7 @@ from vsr.weights.published import TABLE, BuiltIn
 USED = 0.6  # share of the free memory to plan for; the rest is for losses, workspaces and fragmentation
 COPIES = 4  # of the parameters: gradients, two moments of Adam, and the moving average
 TRIED_FRAMES = 3  # of a clip
+RELAY_PASSES = 1.5  # for each frame of a RelayLKVSR, in the mean of two periods; the tried frames have only one
 SHORT_CLIP = 5  # frames of a sample; on a CPU these teach the most in a minute
 # Frames of the samples of a network that feeds its features back. With 5, its errors grew from frame to frame, until
 # stripes filled a clip of 20: see examples/studies/default.
@@ -135,9 +137,12 @@ def _quick_deblur() -> Chosen:
     return Chosen(build_network(option), option, weights=None, sizes=Sizes(batch=3, frames=1, crop=96), rate=2e-3)
 
 
-def needs_long_clips(network: nn.Module) -> bool:
-    """Return whether errors can grow from frame to frame. A network that is stable by its design has no fade."""
-    return spec_of(network).temporal == "clip" and with_defaults(network, RecurrentNetwork).fade > 0
+def frames_for_stability(network: nn.Module) -> int:
+    """Return the length of the samples that teach a network not to amplify its errors; 0 if it cannot amplify them."""
+    if isinstance(network, RelayLKVSR):
+        return 2 * network.period
+    needs_fading = spec_of(network).temporal == "clip" and with_defaults(network, RecurrentNetwork).fade > 0
+    return LONG_CLIP if needs_fading else 0
 
 
 def fitting_sizes(
@@ -161,7 +166,7 @@ def fitting_sizes(
     """
     spec = spec_of(network)
     usual = usual or _usual_sizes(spec, on_cpu=device.type == "cpu")
-    length = LONG_CLIP if needs_long_clips(network) else usual.frames
+    length = frames_for_stability(network) or usual.frames
     measured_frames = length if on_clips else 1  # a window is measured as a whole
     if spec.temporal == "clip":
         length = measured_frames = max(2, min(length, frames))
@@ -200,4 +205,6 @@ def _bytes_per_pixel(network: nn.Module, device: torch.device) -> float:
 
     step()  # allocates the gradients
     per_pixel = allocated_by(step, device) / side**2
+    if isinstance(network, RelayLKVSR):
+        per_pixel *= RELAY_PASSES
     return per_pixel / TRIED_FRAMES if spec.temporal == "clip" else per_pixel

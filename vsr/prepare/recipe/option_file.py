@@ -25,12 +25,11 @@ from vsr.prepare.recipe.left_out import LeftOut
 from vsr.prepare.recipe.material import Item, Material, find_material, sample_pictures
 from vsr.prepare.recipe.network import (
     BUILT_IN,
-    LONG_CLIP,
     Chosen,
     Sizes,
     choose_network,
     fitting_sizes,
-    needs_long_clips,
+    frames_for_stability,
 )
 from vsr.prepare.recipe.split import (
     Split,
@@ -190,10 +189,11 @@ def _advice(whole: Material, chosen: Chosen, task: str, frames: int) -> Iterator
         yield f"warning: {text}"
     if chosen.option["type"] == "LKVSR" and whole.scale is not None:
         yield "LKVSR keeps flat colours. If GT is brighter than LQ or has other colours, choose another network"
-    if needs_long_clips(chosen.network) and frames < LONG_CLIP:
+    needed = frames_for_stability(chosen.network)
+    if frames < needed:
         yield (
             f"warning: the clips allow samples of only {amount(frames, 'frame')}, on which {chosen.option['type']} may "
-            f"become unstable in long videos. It needs several clips of {LONG_CLIP} frames, or one of {3 * LONG_CLIP}"
+            f"become unstable in long videos. It needs several clips of {needed} frames, or one of {3 * needed}"
         )
 
 
