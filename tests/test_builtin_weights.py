@@ -144,13 +144,16 @@ def test_the_recipes_train_one_after_the_other(tmp_path, monkeypatch):
         cv2.imwrite(f"datasets/builtin/{folder}/cat.png", skimage.data.chelsea())
     for folder in ("photos", "drawings", "footage/cat"):
         (tmp_path / "datasets" / "open" / folder).mkdir(parents=True)
-        for number in range(10):
+        for number in range(20):
             cv2.imwrite(f"datasets/open/{folder}/{number}.png", skimage.data.chelsea()[number:][:192, :320])
     shutil.copytree(ROOT / "options" / "builtin", "options/builtin")
     for path in (tmp_path / "options" / "builtin").iterdir():
         text = path.read_text(encoding="utf-8").replace("[40, 104]", "[0, 4]").replace("[116, 131]", "[7, 9]")
         text = re.sub(r"  total_iter: \d+\n", "  total_iter: 2\n", text)
+        text = re.sub(r" +long: \{.*\n(?= +longer:)", "", text)  # two steps have room for two phases
         text = re.sub(r"from_step: \d+", "from_step: 2", text)
+        text = re.sub(r"gt_size: \d+", "gt_size: 64", text)
+        text = re.sub(r"batch_size_per_gpu: \d+", "batch_size_per_gpu: 2", text)
         text = re.sub(r"num_feat: \d+, num_block: \d+", "num_feat: 16, num_block: 1", text)
         path.write_text(text, encoding="utf-8")
     for name in ("x4_stage1", "x4", "x2", "live_x2", "live_x4", "clean_x4"):

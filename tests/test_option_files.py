@@ -203,6 +203,7 @@ def test_the_parameter_counts_equal_those_of_the_official_classes() -> None:
         "SimVP",
         "RecurrentLKVSR",
         "GatedLKVSR",
+        "RelayLKVSR",
         "GuidedNAFSSR",
         *(name for name in COUNTS if COUNTS[name] is memory_edvr),
     }

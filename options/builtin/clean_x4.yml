@@ -1,5 +1,5 @@
-# The built-in weights builtin_clean_x4: a stable GatedLKVSR learns to undo bicubic downscaling.
-# The batch is that of each of two processes. docs/builtin-weights.md lists the material and the commands.
+# The built-in weights builtin_clean_x4: a RelayLKVSR learns to undo bicubic downscaling.
+# docs/builtin-weights.md lists the material and the commands.
 name: builtin_clean_x4
 model_type: VideoModel
 scale: 4
@@ -21,7 +21,7 @@ datasets:
         weight: 50
         dataroot_gt: datasets/open/photos
         speed_range: [0.3, 8]
-        still_prob: 0.03
+        still_prob: 0.06
         layer_range: [0, 1]
         downscale_range: [1, 2]
         <<: *clips
@@ -30,10 +30,11 @@ datasets:
         weight: 15
         dataroot_gt: datasets/open/drawings
         downscale_range: [1, 1.3]
-    batch_size_per_gpu: 4
+    batch_size_per_gpu: 6
     num_worker_per_gpu: 0
     schedule: # many short clips teach most; only long ones teach the network to collect detail over many frames
-      long: {from_step: 1201, num_frame: 10, gt_size: 112, batch_size_per_gpu: 2}
+      long: {from_step: 1901, num_frame: 10, gt_size: 112, batch_size_per_gpu: 3}
+      longer: {from_step: 3101, num_frame: 20, gt_size: 112, batch_size_per_gpu: 2}
   val:
     name: Bunny
     type: VideoRecurrentTestDataset
@@ -42,16 +43,15 @@ datasets:
     frames: [116, 131]
     num_worker_per_gpu: 0
 
-network_g: {type: GatedLKVSR, num_feat: 96, num_block: 2, num_decoder_block: 4, stable: true}
+network_g: {type: RelayLKVSR, num_feat: 96, num_block: 3, num_decoder_block: 4}
 
 train:
-  total_iter: 1750
+  total_iter: 3400
   warmup_iter: 60
-  reference_batch: 8
   losses:
     pixel: {type: PSNRLoss, eps: 1e-4}
-  optim_g: {type: Muon, lr: 2.2e-3, weight_decay: 0.5}
-  scheduler: {type: LinearLR, total_iter: 1750}
+  optim_g: {type: Muon, lr: 2e-3, weight_decay: 0.35}
+  scheduler: {type: LinearLR, total_iter: 3400}
 
 val: # only after the last step, so the best weights are the last ones
   compare_bicubic: true
@@ -60,4 +60,4 @@ val: # only after the last step, so the best weights are the last ones
 
 logger:
   print_freq: 50
-  save_checkpoint_freq: 200
+  save_checkpoint_freq: 100

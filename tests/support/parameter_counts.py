@@ -482,6 +482,7 @@ COUNTS: dict[str, Callable[[Arguments], int]] = {
     "NanoVSR": nanovsr,
     "RecurrentLKVSR": recurrent_lkvsr,
     "GatedLKVSR": gated_lkvsr,
+    "RelayLKVSR": gated_lkvsr,
     "RCAN": rcan,
     "RRDBNet": rrdbnet,
     "RealBasicVSRNet": realbasicvsr,

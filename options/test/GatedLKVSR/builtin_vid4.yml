@@ -1,4 +1,4 @@
-# A stable GatedLKVSR, x4, with the built-in weights, on Vid4.
+# RelayLKVSR, x4, with the built-in weights, on Vid4.
 # Weights: builtin_clean_x4 comes with vsr
 name: builtin_clean_x4_Vid4
 model_type: VideoModel
@@ -12,11 +12,10 @@ datasets:
     dataroot_lq: datasets/Vid4/BIx4
 
 network_g:
-  type: GatedLKVSR
+  type: RelayLKVSR
   num_feat: 96
-  num_block: 2
+  num_block: 3
   num_decoder_block: 4
-  stable: true
 
 path:
   pretrain_network_g: builtin_clean_x4
