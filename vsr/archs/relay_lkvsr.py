@@ -61,6 +61,7 @@ class RelayLKVSR(GatedLKVSR):
         )
         check_positive(period=period)
         self.period = period
+        self.frames_of_a_pass = 2 * period  # `vsr recipes new` trains on samples of this length
         # A sudden change of passes would show in still scenes. Checkpoints hold the shares, and so the period.
         self.register_buffer("shares", (torch.arange(period) + 0.5) / period)
 

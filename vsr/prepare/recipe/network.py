@@ -5,7 +5,6 @@ from typing import Any, NamedTuple
 import torch
 from torch import nn
 
-from vsr.archs.relay_lkvsr import RelayLKVSR
 from vsr.inference.complexity import allocated_by
 from vsr.inference.descriptor import has_default
 from vsr.inference.inputs import frames_first
@@ -139,8 +138,9 @@ def _quick_deblur() -> Chosen:
 
 def frames_for_stability(network: nn.Module) -> int:
     """Return the length of the samples that teach a network not to amplify its errors; 0 if it cannot amplify them."""
-    if isinstance(network, RelayLKVSR):
-        return 2 * network.period
+    frames_of_a_pass: int = getattr(network, "frames_of_a_pass", 0)  # of a RelayLKVSR
+    if frames_of_a_pass:
+        return frames_of_a_pass
     needs_fading = spec_of(network).temporal == "clip" and with_defaults(network, RecurrentNetwork).fade > 0
     return LONG_CLIP if needs_fading else 0
 
@@ -205,6 +205,6 @@ def _bytes_per_pixel(network: nn.Module, device: torch.device) -> float:
 
     step()  # allocates the gradients
     per_pixel = allocated_by(step, device) / side**2
-    if isinstance(network, RelayLKVSR):
+    if hasattr(network, "frames_of_a_pass"):
         per_pixel *= RELAY_PASSES
     return per_pixel / TRIED_FRAMES if spec.temporal == "clip" else per_pixel
