@@ -89,6 +89,17 @@ def test_a_name_of_the_table_cannot_be_taken_by_another_module() -> None:
     assert Registry("thing", {"Thing": __name__}).register(Thing) is Thing
 
 
+@pytest.mark.parametrize("modules", [("built_in", "lab"), ("lab", "built_in")])
+def test_a_users_class_keeps_a_later_built_in_name_in_either_order_of_imports(modules) -> None:
+    networks = Registry("network", {"GatedLKVSR": "built_in"})
+    for module in modules:
+        defined = type("GatedLKVSR", (), {"__module__": module})
+        assert networks.register(defined) is defined
+    assert networks.get("GatedLKVSR").__module__ == "lab"
+    with pytest.raises(ValueError, match="registered twice: in lab and in other_lab"):
+        networks.register(type("GatedLKVSR", (), {"__module__": "other_lab"}))
+
+
 def test_build_passes_the_context_that_is_accepted_and_not_set() -> None:
     things = Registry("thing", {})
     things.register(Thing)

@@ -121,6 +121,7 @@ class Registry:
         self.table = dict(table)
         self._entries: dict[str, Callable[..., Any]] = {}
         self.replaced: dict[str, Callable[..., Any]] = {}  # vsr's own entries whose names ``override`` has given away
+        self._yielded: dict[str, str] = {}  # the lines of ``table`` whose names a user has taken
 
     @overload
     def register(self, entry: C) -> C: ...
@@ -139,8 +140,10 @@ class Registry:
         name = entry.__name__
         module = entry.__module__
         if name in _YIELDING and self.table.get(name, module) != module:
-            del self.table[name]
+            self._yielded[name] = self.table.pop(name)
             self._entries.pop(name, None)
+        if self._yielded.get(name) == module:
+            return entry  # vsr still imports this module for its other classes, but the name stays the user's
         first = self._entries.get(name)
         # names in the table belong to their module, even before it is imported
         other = first.__module__ if first is not None else self.table.get(name, module)
