@@ -1,4 +1,4 @@
-"""The script that prepares the material of the built-in weights, on a small repository instead of its sources."""
+"""The scripts that prepare the material of the built-in weights, on a small repository instead of their sources."""
 
 import importlib
 import json
@@ -6,6 +6,7 @@ import runpy
 import subprocess
 import sys
 
+import cv2
 import numpy as np
 import pytest
 import skimage.data
@@ -57,4 +58,30 @@ def test_it_takes_only_the_free_photos_moves_the_camera_and_keeps_its_result(pre
 
     with pytest.raises(SystemExit):
         prepare()
+    assert "exists. Remove it" in capsys.readouterr().err
+
+
+@pytest.mark.slow
+def test_the_compressed_clips_show_the_frames_of_their_gt(prepare, tmp_path, monkeypatch, capsys):
+    encode = runpy.run_path(str(SCRIPT / "encode.py"))["main"]
+    with pytest.raises(SystemExit):
+        encode()
+    assert "prepare.py first" in capsys.readouterr().err
+
+    prepare()
+    for photo in (tmp_path / "datasets/open/photos").iterdir():  # some were reduced below the size of a clip
+        Image.fromarray(skimage.data.chelsea()).save(photo)
+    monkeypatch.setattr(sys, "argv", ["encode", "--clips", "2"])
+    encode()
+    folder = tmp_path / "datasets/open_encoded"
+    frames = sorted((folder / "gt").glob("*/*.png"))
+    assert len(frames) == 2 * 26
+    for frame in frames:
+        for scale in (2, 4):
+            reduced = np.asarray(Image.open(frame).reduce(scale))
+            lq = np.asarray(Image.open(folder / f"x{scale}" / frame.parent.name / frame.name))
+            assert 20 < cv2.PSNR(lq, reduced) < 60
+
+    with pytest.raises(SystemExit):
+        encode()
     assert "exists. Remove it" in capsys.readouterr().err
