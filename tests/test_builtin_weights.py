@@ -2,6 +2,8 @@
 
 import re
 import shutil
+import subprocess
+import sys
 
 import cv2
 import numpy as np
@@ -144,8 +146,9 @@ def test_the_recipes_train_one_after_the_other(tmp_path, monkeypatch):
         cv2.imwrite(f"datasets/builtin/{folder}/cat.png", skimage.data.chelsea())
     for folder in ("photos", "drawings", "footage/cat"):
         (tmp_path / "datasets" / "open" / folder).mkdir(parents=True)
-        for number in range(20):
+        for number in range(24):
             cv2.imwrite(f"datasets/open/{folder}/{number}.png", skimage.data.chelsea()[number:][:192, :320])
+    subprocess.run([sys.executable, ROOT / "scripts/open_material/encode.py", "--clips", "2"], check=True)
     shutil.copytree(ROOT / "options" / "builtin", "options/builtin")
     for path in (tmp_path / "options" / "builtin").iterdir():
         text = path.read_text(encoding="utf-8").replace("[40, 104]", "[0, 4]").replace("[116, 131]", "[7, 9]")
@@ -156,6 +159,6 @@ def test_the_recipes_train_one_after_the_other(tmp_path, monkeypatch):
         text = re.sub(r"batch_size_per_gpu: \d+", "batch_size_per_gpu: 2", text)
         text = re.sub(r"num_feat: \d+, num_block: \d+", "num_feat: 16, num_block: 1", text)
         path.write_text(text, encoding="utf-8")
-    for name in ("x4_stage1", "x4", "x2", "live_x2", "live_x4", "clean_x4"):
+    for name in ("x4_stage1", "x4", "x2", "live_x2_stage1", "live_x2_stage2", "live_x2", "live_x4", "clean_x4"):
         train(load_options(f"options/builtin/{name}.yml", ["datasets.val.gt_downscale=8", "logger.print_freq=1"]))
         assert sorted(history(tmp_path / "experiments" / f"builtin_{name}")) == [1, 2]

@@ -1,4 +1,4 @@
-# The built-in weights builtin_live_x4: those for x2 get another last layer, and learn on.
+# The built-in weights builtin_live_x4: stage 2 of those for x2 gets another last layer, and learns on.
 # docs/builtin-weights.md lists the material and the commands.
 base: live_x2.yml
 name: builtin_live_x4
@@ -7,17 +7,17 @@ manual_seed: 1
 
 datasets:
   train:
-    schedule:
-      all: {from_step: 1, gt_size: 176} # for all parts of the mix: 44 pixels of LQ
+    dataroot_lq: datasets/open_encoded/x4
+    gt_size: 160
 
 network_g:
   scale: 4
+  symmetric: true
 
 path:
-  pretrain_network_g: {stage: options/builtin/live_x2.yml}
   strict_load_g: false
 
 train:
-  total_iter: 2600
-  optim_g: {lr: 1e-3}
-  scheduler: {total_iter: 2600}
+  total_iter: 2800
+  optim_g: {lr: 8e-4}
+  scheduler: {total_iter: 2800}
