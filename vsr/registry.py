@@ -119,9 +119,9 @@ class Registry:
     def __init__(self, kind: str, table: Mapping[str, str]) -> None:
         self.kind = kind
         self.table = dict(table)
+        self._built_in = dict(table)  # unlike ``table``, it keeps the names that a user takes
         self._entries: dict[str, Callable[..., Any]] = {}
         self.replaced: dict[str, Callable[..., Any]] = {}  # vsr's own entries whose names ``override`` has given away
-        self._yielded: dict[str, str] = {}  # the lines of ``table`` whose names a user has taken
 
     @overload
     def register(self, entry: C) -> C: ...
@@ -140,9 +140,9 @@ class Registry:
         name = entry.__name__
         module = entry.__module__
         if name in _YIELDING and self.table.get(name, module) != module:
-            self._yielded[name] = self.table.pop(name)
+            del self.table[name]
             self._entries.pop(name, None)
-        if self._yielded.get(name) == module:
+        if name in _YIELDING and name not in self.table and self._built_in.get(name) == module:
             return entry  # vsr still imports this module for its other classes, but the name stays the user's
         first = self._entries.get(name)
         # names in the table belong to their module, even before it is imported
