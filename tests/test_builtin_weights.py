@@ -38,6 +38,14 @@ def test_together_they_take_at_most_12_mb():
     assert sum(file.stat().st_size for file in (ROOT / "vsr/weights/builtin").iterdir()) <= 12e6
 
 
+def test_a_training_from_them_names_their_licence_once(tiny, capfd):
+    network = "network_g={type: LKVSR, num_feat: 48, scale: 2}"
+    windows = ["datasets.train.num_frame=5", "datasets.val.num_frame=5"]
+    start = ["path.pretrain_network_g=builtin_live_x2", "train.total_iter=1"]
+    assert main(["train", "-opt", str(tiny), "--set", network, *windows, *start]) == 0
+    assert capfd.readouterr().err.count("licence: Apache-2.0") == 1
+
+
 def enlarged(frames, size, method):
     return np.stack([np.asarray(PIL.Image.fromarray(frame).resize((size, size), method)) for frame in frames])
 

@@ -94,8 +94,9 @@ class TrainingParts(Restorer):
         """Load a checkpoint, using path.param_key_g and path.strict_load_g; return the names of loaded tensors."""
         path = self.options.path
         averaged = self.trains or self.options.val.weights == "ema"
-        weights = read_weights(source, path.param_key_g, averaged=averaged, foreign_bgr=path.bgr_g)
-        warn_of_other_settings(source, trained_with(local_path(source)), self.options)
+        checkpoint = local_path(source)
+        weights = read_weights(checkpoint, path.param_key_g, averaged=averaged, foreign_bgr=path.bgr_g)
+        warn_of_other_settings(source, trained_with(checkpoint), self.options)
         is_stage = self.trains and is_of_run(Path(source))
         load = partial(
             fill, weights=weights, source=source, strict=path.strict_load_g, fold_rgb=True, is_stage=is_stage
