@@ -36,7 +36,7 @@ from vsr.optim.optional import ScheduleFree
 from vsr.processes import dist, logs
 from vsr.runs.folder import is_of_run
 from vsr.utils.records import Record
-from vsr.weights.find import local_path
+from vsr.weights.find import find_checkpoint
 from vsr.weights.load import build_network, fill, for_inference, read_weights
 from vsr.weights.trained_with import trained_with, warn_of_other_settings
 
@@ -94,7 +94,7 @@ class TrainingParts(Restorer):
         """Load a checkpoint, using path.param_key_g and path.strict_load_g; return the names of loaded tensors."""
         path = self.options.path
         averaged = self.trains or self.options.val.weights == "ema"
-        checkpoint = local_path(source)
+        checkpoint = find_checkpoint(source)
         weights = read_weights(checkpoint, path.param_key_g, averaged=averaged, foreign_bgr=path.bgr_g)
         warn_of_other_settings(source, trained_with(checkpoint), self.options)
         is_stage = self.trains and is_of_run(Path(source))
