@@ -84,9 +84,16 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
             if not any(fnmatchcase(item.callspec.id, pattern) for pattern in marker.args):
                 item.add_marker("long")
     yield  # -m and -k select tests here
-    if part := config.getoption("--part"):  # neighbours stay together, as they share fixtures
+    if part := config.getoption("--part"):
         number, count = map(int, part.split("/"))
-        items[:] = items[(number - 1) * len(items) // count : number * len(items) // count]
+        items[:] = _part_of(items, number, count)
+
+
+def _part_of(items: list[pytest.Item], number: int, count: int) -> list[pytest.Item]:
+    """Return one part of the tests. Neighbours stay together, as they share fixtures, unless they are long."""
+    if all(item.get_closest_marker("long") for item in items):  # the longest ones are neighbours, such as the exports
+        return items[number - 1 :: count]
+    return items[(number - 1) * len(items) // count : number * len(items) // count]
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
