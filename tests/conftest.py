@@ -92,7 +92,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 def _part_of(items: list[pytest.Item], number: int, count: int) -> list[pytest.Item]:
     """Return one part of the tests. Neighbours stay together, as they share fixtures, unless they are long."""
     if all(item.get_closest_marker("long") for item in items):  # the longest ones are neighbours, such as the exports
-        return items[number - 1 :: count]
+        return [item for index, item in enumerate(items) if index % count == number - 1]
     return items[(number - 1) * len(items) // count : number * len(items) // count]
 
 
