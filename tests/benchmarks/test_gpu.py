@@ -12,6 +12,8 @@ from kit import ROOT
 import vsr
 from vsr import doctor
 
+TRAININGS = ["edvr", "basicvsrpp", "nafnet", "nafssr", "fmanet"]
+PART_NAMES = ["kernels", "tests", "deform", *TRAININGS, "syncs", "restore", "resume", "ranks", "compile"]
 PARTS = """
 def fails(device, *, reduced):
     yield {"what": "before", "value": 1.0}
@@ -49,7 +51,8 @@ def test_the_table_has_a_line_for_each_row_and_the_last_lines_of_what_failed(gpu
     ]
 
 
-def test_every_part_names_a_function(gpu: Any) -> None:
+def test_every_part_has_a_test_and_names_a_function(gpu: Any) -> None:
+    assert list(gpu.PARTS) == PART_NAMES
     for part in gpu.PARTS.values():
         module, _, name = part.function.partition(":")
         assert (
@@ -96,17 +99,9 @@ def test_a_part_that_fails_or_hangs_costs_only_itself(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("part", ["kernels", "deform", "edvr"])
-@pytest.mark.long_cases("edvr")
+@pytest.mark.parametrize("part", PART_NAMES)
+@pytest.mark.long_except("kernels", "deform")
 def test_the_command_reports_results_in_its_reduced_form(gpu: Any, tmp_path: Path, part: str) -> None:
     assert gpu.main(["--reduced", "--parts", part, "--out", str(tmp_path)]) == 0, (tmp_path / "gpu.md").read_text()
     rows = json.loads((tmp_path / "gpu.json").read_text())["rows"]
     assert {row["part"] for row in rows if "value" in row} == {part}
-
-
-@pytest.mark.slow
-@pytest.mark.long
-def test_all_parts_report_results_in_their_reduced_form(gpu: Any, tmp_path: Path) -> None:
-    assert gpu.main(["--reduced", "--out", str(tmp_path)]) == 0, (tmp_path / "gpu.md").read_text()
-    rows = json.loads((tmp_path / "gpu.json").read_text())["rows"]
-    assert {row["part"] for row in rows if "value" in row} == gpu.PARTS.keys()
