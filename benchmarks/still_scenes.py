@@ -51,8 +51,9 @@ def panned(photo: np.ndarray, left: float) -> np.ndarray:
 
 
 def scenes(camera: Path, count: int) -> dict[str, np.ndarray]:
-    """Return the GT (t, h, w, 3) of each scene."""
-    filmed = [halved_middle(frame) for frame in itertools.islice(read_pictures(camera), count)]
+    """Return the GT (t, h, w, 3) of each scene, in RGB."""
+    frames = itertools.islice(read_pictures(camera), count)
+    filmed = [halved_middle(cv2.cvtColor(frame, cv2.COLOR_BGR2RGB)) for frame in frames]
     if len(filmed) < count or filmed[0].shape[:2] != (HEIGHT, WIDTH):
         sys.exit(f"{camera}: expected {count} frames of at least {2 * WIDTH}x{2 * HEIGHT} pixels, got less.")
     photo = skimage.data.coffee()
