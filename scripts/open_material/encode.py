@@ -62,6 +62,18 @@ def compressed(frames: np.ndarray, scale: int, name: str) -> np.ndarray:
     return np.stack([frame.lq for frame in degraded])
 
 
+def in_colours_of(copies: list[np.ndarray], truth: np.ndarray, seed: int) -> np.ndarray:
+    """Give each frame of GT the mean colour of its compressed copies.
+
+    H.264 brightens these clips by up to a third of a level on average. A network would learn to darken every video.
+    """
+    pixels = (2, 3)
+    colours = np.mean([copy.mean(pixels, keepdims=True) for copy in copies], axis=0)
+    shifted = truth + (colours - truth.mean(pixels, keepdims=True))
+    dither = np.random.default_rng(seed).random(truth.shape[-2:])  # plain rounding would lose such a small shift
+    return (shifted + dither).clip(0, 255).astype(np.uint8)
+
+
 def save_clip(frames: np.ndarray, folder: Path) -> None:
     for position, frame in enumerate(frames[STORED_FRAMES]):
         save(Image.fromarray(frame.transpose(1, 2, 0)), folder / f"{position:02d}.png")
@@ -76,9 +88,10 @@ def write_clips(folder: Path, count: int) -> None:
         truth = sources[index, number]["gt"].numpy()
         if number % SOFT_EVERY == 0:
             truth = softened(truth, number)
-        save_clip(truth, folder / "gt" / name)
-        for scale in SCALES:
-            save_clip(compressed(truth, scale, name), folder / f"x{scale}" / name)
+        copies = [compressed(truth, scale, name) for scale in SCALES]
+        for scale, copy in zip(SCALES, copies, strict=True):
+            save_clip(copy, folder / f"x{scale}" / name)
+        save_clip(in_colours_of(copies, truth, number), folder / "gt" / name)
 
 
 def main() -> None:

@@ -85,3 +85,13 @@ def test_the_compressed_clips_show_the_frames_of_their_gt(prepare, tmp_path, mon
     with pytest.raises(SystemExit):
         encode()
     assert "exists. Remove it" in capsys.readouterr().err
+
+
+def test_the_compressed_clips_teach_no_shift_of_colours(monkeypatch):
+    monkeypatch.syspath_prepend(SCRIPT)
+    in_colours_of = runpy.run_path(str(SCRIPT / "encode.py"))["in_colours_of"]
+    truth = np.full((2, 3, 192, 192), 100, np.uint8)
+    compressed = truth[..., ::2, ::2].copy()
+    compressed[1, 2, ::4] += 1  # a quarter of a level, in one channel of one frame
+    colours = in_colours_of([compressed], truth, seed=0).mean((2, 3))
+    np.testing.assert_allclose(colours, [[100, 100, 100], [100, 100, 100.25]], atol=0.01)
