@@ -1,21 +1,27 @@
 """Make compressed clips of datasets/open, after prepare.py: python scripts/open_material/encode.py
 
 In training, a codec sees only the five frames of a window, and the first of them is a key frame. Real videos have few
-key frames. So this script compresses longer clips. It writes gt, x2 and x4 below datasets/open_encoded, 2 MB a clip.
+key frames. So this script compresses longer clips. It writes gt, x2 and x4 below datasets/open_encoded, 2.4 MB a clip.
+After a stop, the same command continues.
 """
 
 import argparse
-import shutil
+import functools
+import multiprocessing
+from concurrent.futures import ProcessPoolExecutor
 from pathlib import Path
 
 import cv2
 import numpy as np
-from PIL import Image
-from prepare import SHOT_FRAMES, save
+import torch
+from prepare import SHOT_FRAMES
+from tqdm import tqdm
 
 from vsr.data.degradations.pipeline import Degradations
 from vsr.data.sets.mixed import MixedDataset
 
+FOLDER = Path("datasets/open_encoded")
+UNFINISHED = Path("datasets/open_encoded.part")
 SCALES = (2, 4)
 SIDE = 192  # of GT
 SOFT_EVERY = 4  # every fourth clip is blurred, or the network would sharpen soft footage too much
@@ -75,40 +81,63 @@ def in_colours_of(copies: list[np.ndarray], truth: np.ndarray, seed: int) -> np.
 
 
 def save_clip(frames: np.ndarray, folder: Path) -> None:
+    folder.mkdir(parents=True, exist_ok=True)
     for position, frame in enumerate(frames[STORED_FRAMES]):
-        save(Image.fromarray(frame.transpose(1, 2, 0)), folder / f"{position:02d}.png")
+        _, png = cv2.imencode(".png", frame[::-1].transpose(1, 2, 0))  # twice as fast as Pillow
+        (folder / f"{position:02d}.png").write_bytes(png.tobytes())
 
 
-def write_clips(folder: Path, count: int) -> None:
-    sources = MixedDataset(datasets=SOURCES, scale=max(SCALES))
+@functools.cache
+def sources() -> MixedDataset:
+    return MixedDataset(datasets=SOURCES, scale=max(SCALES))
+
+
+def write_clip(number: int, index: int) -> None:
+    """Write a sample of the sources as a clip. Its GT moves into place last, and so marks the clip as complete."""
+    name = f"{number:04d}"
+    truth = sources()[index, number]["gt"].numpy()
+    if number % SOFT_EVERY == 0:
+        truth = softened(truth, number)
+    copies = [compressed(truth, scale, name) for scale in SCALES]
+    for scale, copy in zip(SCALES, copies, strict=True):
+        save_clip(copy, UNFINISHED / f"x{scale}" / name)
+    partial = UNFINISHED / f"{name}.part"
+    save_clip(in_colours_of(copies, truth, number), partial)
+    partial.rename(UNFINISHED / "gt" / name)
+
+
+def use_one_thread() -> None:
+    torch.set_num_threads(1)
+    cv2.setNumThreads(1)
+
+
+def write_clips(count: int, processes: int) -> None:
+    """Write the clips that an earlier call has not completed. They do not depend on the number of processes."""
     rng = np.random.default_rng(0)
-    for number in range(count):
-        name = f"{number:04d}"
-        index = int(rng.integers(len(sources)))
-        truth = sources[index, number]["gt"].numpy()
-        if number % SOFT_EVERY == 0:
-            truth = softened(truth, number)
-        copies = [compressed(truth, scale, name) for scale in SCALES]
-        for scale, copy in zip(SCALES, copies, strict=True):
-            save_clip(copy, folder / f"x{scale}" / name)
-        save_clip(in_colours_of(copies, truth, number), folder / "gt" / name)
+    indices = [int(rng.integers(len(sources()))) for _ in range(count)]
+    (UNFINISHED / "gt").mkdir(parents=True, exist_ok=True)
+    missing = [number for number in range(count) if not (UNFINISHED / "gt" / f"{number:04d}").exists()]
+    with ProcessPoolExecutor(processes, multiprocessing.get_context("spawn"), use_one_thread) as pool:
+        written = pool.map(write_clip, missing, [indices[number] for number in missing])
+        for _ in tqdm(written, initial=count - len(missing), total=count, unit="clip", disable=None):
+            pass
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--clips", type=int, default=4000, help="number of clips (%(default)s)")
-    count = parser.parse_args().clips
-    if count < 1:
-        parser.error(f"--clips: expected 1 or more, got {count}.")
-    folder, unfinished = Path("datasets/open_encoded"), Path("datasets/open_encoded.part")
-    if folder.exists():
-        parser.exit(message=f"{folder} exists. Remove it to compress the clips again.\n")
+    parser.add_argument("--processes", type=int, default=2, help="each keeps the material in memory (%(default)s)")
+    arguments = parser.parse_args()
+    for name, value in vars(arguments).items():
+        if value < 1:
+            parser.error(f"--{name}: expected 1 or more, got {value}.")
+    if FOLDER.exists():
+        parser.exit(message=f"{FOLDER} exists. Remove it to compress the clips again.\n")
     if not Path("datasets/open").is_dir():
         parser.error("datasets/open is missing. Run scripts/open_material/prepare.py first.")
-    shutil.rmtree(unfinished, ignore_errors=True)
-    write_clips(unfinished, count)
-    unfinished.rename(folder)
-    print(f"wrote {folder}")
+    write_clips(arguments.clips, arguments.processes)
+    UNFINISHED.rename(FOLDER)
+    print(f"wrote {FOLDER}")
 
 
 if __name__ == "__main__":

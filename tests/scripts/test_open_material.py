@@ -61,9 +61,13 @@ def test_it_takes_only_the_free_photos_moves_the_camera_and_keeps_its_result(pre
     assert "exists. Remove it" in capsys.readouterr().err
 
 
+def contents(folder):
+    return {file: file.read_bytes() for file in folder.rglob("*") if file.is_file()}
+
+
 @pytest.mark.slow
-def test_the_compressed_clips_show_the_frames_of_their_gt(prepare, tmp_path, monkeypatch, capsys):
-    encode = runpy.run_path(str(SCRIPT / "encode.py"))["main"]
+def test_the_compressed_clips_show_the_frames_of_their_gt_also_after_a_stop(prepare, tmp_path, monkeypatch, capsys):
+    encode = importlib.import_module("encode").main  # by its name, so that its processes can import it
     with pytest.raises(SystemExit):
         encode()
     assert "prepare.py first" in capsys.readouterr().err
@@ -85,6 +89,14 @@ def test_the_compressed_clips_show_the_frames_of_their_gt(prepare, tmp_path, mon
     with pytest.raises(SystemExit):
         encode()
     assert "exists. Remove it" in capsys.readouterr().err
+
+    uninterrupted, first_written = contents(folder), frames[0].stat().st_mtime_ns
+    (folder / "gt/0001/25.png").write_bytes(b"")  # as a stop in the last file leaves it
+    (folder / "gt/0001").rename(folder / "0001.part")
+    folder.rename(tmp_path / "datasets/open_encoded.part")
+    encode()
+    assert contents(folder) == uninterrupted
+    assert frames[0].stat().st_mtime_ns == first_written
 
 
 def test_the_compressed_clips_teach_no_shift_of_colours(monkeypatch):
