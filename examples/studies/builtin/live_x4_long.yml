@@ -1,17 +1,18 @@
-# Gives the result of live_x2_long.yml a last layer for x4, and trains it on, with the same command.
-base: live_x2_long.yml
+# Continues builtin_live_x4 without symmetry: torchrun --standalone --nproc_per_node=2 -m vsr train -opt THIS
+base: ../../../options/builtin/live_x4.yml
 name: live_x4_long
-scale: 4
 manual_seed: 5
 
-datasets:
-  train:
-    dataroot_lq: datasets/open_encoded/x4
-    gt_size: 160
-
 network_g:
-  scale: 4
+  symmetric: false
 
 path:
-  pretrain_network_g: {stage: examples/studies/builtin/live_x2_long.yml}
-  strict_load_g: false
+  pretrain_network_g: builtin_live_x4
+  strict_load_g: true
+
+train:
+  total_iter: 8400
+  warmup_iter: 100
+  optim_g: {lr: 7e-4}
+  scheduler: {total_iter: 8400}
+  ema_decay: 0.998
