@@ -1,23 +1,23 @@
-# The built-in weights builtin_live_x4: stage 2 of those for x2 gets another last layer, and learns on.
-# docs/builtin-weights.md lists the material and the commands.
-base: live_x2.yml
+# The built-in weights builtin_live_x4. This last stage is a longer run, without symmetry.
+# docs/builtin-weights.md lists the material and the commands. We trained it in two processes, with half the batch each.
+base: live_x4_stage1.yml
 name: builtin_live_x4
-scale: 4
-manual_seed: 1
+manual_seed: 5
 
 datasets:
   train:
-    dataroot_lq: datasets/open_encoded/x4
-    gt_size: 160
+    batch_size_per_gpu: 16
 
 network_g:
-  scale: 4
-  symmetric: true
+  symmetric: false
 
 path:
-  strict_load_g: false
+  pretrain_network_g: {stage: options/builtin/live_x4_stage1.yml}
+  strict_load_g: true
 
 train:
-  total_iter: 2800
-  optim_g: {lr: 8e-4}
-  scheduler: {total_iter: 2800}
+  total_iter: 8400
+  warmup_iter: 100
+  optim_g: {lr: 7e-4}
+  scheduler: {total_iter: 8400}
+  ema_decay: 0.998

@@ -168,7 +168,7 @@ _FOR["real video"] = {
     "realviformer_x4": _by_hand("RealViformer", "RealViformer/weights.pth", _REALVIFORMER,
         "x4, removes compression and noise", "25d49a0128b1ecf218d8717b8a4041748b7fde25d8defb4ce82e53f120de9804"),
     "builtin_live_x4": _built_in("LKVSR", "builtin_live_x4", "x4, for compressed live action",
-        "135171792b306a9ef8ff7bc6b5dd8fe771dfe006564fd767e0c10740f4daf2a2", 730759),
+        "f57d992a2249318e8b3ea053b8edec91e00107792a59dcdf235b876154a465ea", 730759),
     "builtin_live_x2": _built_in("LKVSR", "builtin_live_x2", "x2, for compressed live action",
         "29ade140f0a3de12420593573053026110e360e1fd75f352deb88599a6dbbad5", 699591),
     "builtin_x4": _built_in("LKVSR", "builtin_x4", "x4, small and fast, for compressed video and for photos",

@@ -7,8 +7,8 @@ path:
   pretrain_network_g: builtin_live_x2
 
 train:
-  total_iter: 24000
-  warmup_iter: 200
+  total_iter: 8400
+  warmup_iter: 100
   optim_g: {lr: 7e-4}
-  scheduler: {total_iter: 24000}
-  ema_decay: 0.999
+  scheduler: {total_iter: 8400}
+  ema_decay: 0.998
