@@ -167,7 +167,7 @@ def test_the_recipes_train_one_after_the_other(tmp_path, monkeypatch):
         text = re.sub(r"batch_size_per_gpu: \d+", "batch_size_per_gpu: 2", text)
         text = re.sub(r"num_feat: \d+, num_block: \d+", "num_feat: 16, num_block: 1", text)
         path.write_text(text, encoding="utf-8")
-    for_live_action = ("live_x2_stage1", "live_x2_stage2", "live_x2", "live_x4_stage1", "live_x4")
+    for_live_action = ("live_x2_stage1", "live_x2_stage2", "live_x2_stage3", "live_x2", "live_x4_stage1", "live_x4")
     for name in ("x4_stage1", "x4", "x2", *for_live_action, "clean_x4_stage1", "clean_x4"):
         train(load_options(f"options/builtin/{name}.yml", ["datasets.val.gt_downscale=8", "logger.print_freq=1"]))
         assert sorted(history(tmp_path / "experiments" / f"builtin_{name}")) == [1, 2]

@@ -1,29 +1,19 @@
-# The built-in weights builtin_live_x2. This last stage learns on windows of longer compressed clips, without symmetry.
-# docs/builtin-weights.md lists the material and the commands.
-base: live_x2_stage1.yml
+# The built-in weights builtin_live_x2. This last stage is a longer run, on larger batches.
+# docs/builtin-weights.md lists the material and the commands. We trained it in two processes, with half the batch each.
+base: live_x2_stage3.yml
 name: builtin_live_x2
-manual_seed: 3
+manual_seed: 4
 
 datasets:
   train:
-    type: VideoTrainDataset
-    dataroot_gt: datasets/open_encoded/gt
-    dataroot_lq: datasets/open_encoded/x2
-    num_frame: 5
-    gt_size: 128
-    batch_size_per_gpu: 8
-    num_worker_per_gpu: 0
-
-network_g:
-  symmetric: false
+    batch_size_per_gpu: 16
 
 path:
-  pretrain_network_g: {stage: options/builtin/live_x2_stage2.yml}
+  pretrain_network_g: {stage: options/builtin/live_x2_stage3.yml}
 
 train:
-  total_iter: 1400
-  warmup_iter: 40
-  losses:
-    structure: {type: SSIMLoss, loss_weight: 12} # beside the PSNR in dB
-  optim_g: {lr: 3e-4, weight_decay: 0.05}
-  scheduler: {total_iter: 1400}
+  total_iter: 8400
+  warmup_iter: 100
+  optim_g: {lr: 7e-4}
+  scheduler: {total_iter: 8400}
+  ema_decay: 0.998

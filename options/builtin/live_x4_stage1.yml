@@ -1,6 +1,6 @@
 # Stage 1 of builtin_live_x4: stage 2 of the weights for x2 gets another last layer, and learns on.
 # docs/builtin-weights.md lists the material and the commands.
-base: live_x2.yml
+base: live_x2_stage3.yml
 name: builtin_live_x4_stage1
 scale: 4
 manual_seed: 1

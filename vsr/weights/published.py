@@ -170,7 +170,7 @@ _FOR["real video"] = {
     "builtin_live_x4": _built_in("LKVSR", "builtin_live_x4", "x4, for compressed live action",
         "f57d992a2249318e8b3ea053b8edec91e00107792a59dcdf235b876154a465ea", 730759),
     "builtin_live_x2": _built_in("LKVSR", "builtin_live_x2", "x2, for compressed live action",
-        "29ade140f0a3de12420593573053026110e360e1fd75f352deb88599a6dbbad5", 699591),
+        "85cfb49aa406ff1c85a70eb76f5e696ca482ad8726d183affd45c18df0b70bb3", 699591),
     "builtin_x4": _built_in("LKVSR", "builtin_x4", "x4, small and fast, for compressed video and for photos",
         "74e63ccdfeabdd96b63908ce3114945f1072cff107a1df1ce52c46746f77fab5", 676213),
     "builtin_x2": _built_in("LKVSR", "builtin_x2", "x2, small and fast, for compressed video and for photos",
