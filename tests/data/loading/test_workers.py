@@ -189,6 +189,32 @@ def test_the_workers_of_a_killed_process_end_with_it(tmp_path: Path) -> None:
         time.sleep(0.05)
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="needs Linux's /proc")
+def test_a_worker_ends_if_its_parent_is_killed_while_it_starts(tmp_path: Path) -> None:
+    note = tmp_path / "worker"
+
+    def lose_parent(parent: int) -> None:
+        note.write_text(str(os.getpid()))
+        os.kill(parent, signal.SIGKILL)
+        while os.getppid() == parent:
+            time.sleep(0.001)
+
+    def killed() -> None:
+        parent = os.getpid()
+        os.register_at_fork(after_in_child=lambda: lose_parent(parent))
+        section = DatasetOptions(dataset=Component(type="x"), num_worker_per_gpu=1)
+        next(iter(build_val_loader(Troubled(""), section, rank=0, world_size=1, pin_memory=False)))
+
+    assert in_child(killed) == -signal.SIGKILL
+    worker = int(note.read_text())
+    end = time.monotonic() + 15
+    while runs(worker):
+        if time.monotonic() > end:
+            os.kill(worker, signal.SIGKILL)
+            pytest.fail("the worker has outlived its parent")
+        time.sleep(0.05)
+
+
 def test_long_worker_notes_are_cut_at_their_beginning() -> None:
     import multiprocessing
 

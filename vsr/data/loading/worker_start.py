@@ -80,6 +80,10 @@ class Inherited(NamedTuple):
 def begin(inherited: Inherited) -> None:
     """Initialise a worker, so that with any start method it logs, exits and handles signals like a forked one."""
     unblock(_SIGNALS)
+    # The system does not end this worker with the run if the fork server is its parent, or if the run is already dead.
+    parent = multiprocessing.parent_process()
+    if parent is not None and parent.pid != os.getppid():
+        threading.Thread(target=_end_after, args=(parent.sentinel,), daemon=True).start()
     worker: Any = multiprocessing.current_process()
     if hasattr(worker, "answer"):
         worker.answer()
@@ -88,9 +92,6 @@ def begin(inherited: Inherited) -> None:
     logs.setup()
     if inherited.log_file:
         logs.to_file(Path(inherited.log_file))
-    parent = multiprocessing.parent_process()
-    if parent is not None and parent.pid != os.getppid():  # the fork server survives a killed run
-        threading.Thread(target=_end_after, args=(parent.sentinel,), daemon=True).start()
 
 
 def _end_after(sentinel: int) -> None:
