@@ -204,7 +204,7 @@ def test_the_published_weights_reach_their_figure_on_a_real_video() -> None:
 
     weights = ROOT / FOLDER / TABLE["basicvsr_reds4"].file
     if not weights.is_file():
-        pytest.skip(f"{weights} is not there: vsr weights get basicvsr_reds4")
+        pytest.skip("needs published weights: vsr weights get basicvsr_reds4")
     network = load_network(weights, {"type": "BasicVSR", "num_feat": 64, "num_block": 30})
     capture = cv2.VideoCapture(str(ROOT / "datasets/demo/bigbuckbunny.mp4"))
     decoded = [capture.read()[1] for _ in range(37)][30:]

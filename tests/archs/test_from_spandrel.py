@@ -28,7 +28,7 @@ def spandrel() -> Any:
     try:
         return from_spandrel.library()
     except ValueError as error:
-        pytest.skip(str(error))
+        pytest.skip(f"needs spandrel and torchvision: {error}")
 
 
 def small(arch: str) -> Any:

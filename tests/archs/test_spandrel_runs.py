@@ -39,7 +39,7 @@ def test_a_network_of_spandrel_trains_resumes_tests_and_exports(arch: str, tmp_p
     try:
         spandrel = from_spandrel.library()
     except ValueError as error:
-        pytest.skip(str(error))
+        pytest.skip(f"needs spandrel and torchvision: {error}")
     write_frames(tmp_path / "photos", 2, (64, 64), seed=1)
     photos = {"type": "PairedImageDataset", "dataroot_gt": str(tmp_path / "photos"), "num_worker_per_gpu": 0}
     common = {

@@ -116,5 +116,5 @@ def test_pipes_and_previews_show_what_the_job_gives(tmp_path, capfdbinary):
 def test_the_fingerprints_are_those_of_the_published_files(known, name):
     assert TABLE[name].purpose == "clean video"
     if not (weights := ROOT / FOLDER / TABLE[name].file).is_file():
-        pytest.skip(f"{weights} is not there: vsr weights get {name}")
+        pytest.skip(f"needs published weights: vsr weights get {name}")
     assert fingerprint(load_network(weights), {}) == known

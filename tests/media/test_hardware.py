@@ -89,7 +89,7 @@ def test_a_missing_decoder_costs_one_warning(tmp_path, monkeypatch, caplog, name
 
 
 @pytest.mark.cuda
-@pytest.mark.skipif(not torch.cuda.is_available(), reason="no GPU")
+@pytest.mark.skipif(not torch.cuda.is_available(), reason="needs a GPU")
 @pytest.mark.parametrize(("codec", "pix_fmt"), FORMATS)
 def test_a_gpu_gives_the_pictures_of_the_cpu(tmp_path, monkeypatch, caplog, codec, pix_fmt):
     source = noise(tmp_path, codec, pix_fmt, side=256)

@@ -48,7 +48,7 @@ def test_a_grey_image_is_measured_as_it_is(model: Path) -> None:
     assert metric(NOISE[..., 1]) == pytest.approx(13.11110827858847, abs=1e-4)
 
 
-@pytest.mark.skipif(not PUBLISHED.is_file(), reason=f"needs the published model, {PUBLISHED}")
+@pytest.mark.skipif(not PUBLISHED.is_file(), reason=f"needs published weights: {PUBLISHED}")
 @pytest.mark.parametrize("case", cases("basicsr", "niqe"), ids=str)
 def test_values_of_the_published_model_equal_basicsr(case: dict[str, Any]) -> None:
     kept = {key: case[key] for key in ("crop_border", "convert_to") if key in case}

@@ -257,7 +257,7 @@ def test_other_frames_are_refused(change: dict[str, Any], message: str) -> None:
 def test_official_weights_find_a_shift() -> None:
     path = Path(__file__).parents[2] / "experiments/pretrained_models/raft-small.pth"
     if not path.is_file():
-        pytest.skip(f"{path} is not there")
+        pytest.skip(f"needs published weights: {path}")
     noise = np.random.default_rng(0).integers(0, 256, (180, 220, 3), dtype=np.uint8)
     large = cv2.normalize(cv2.GaussianBlur(noise, (0, 0), 2), None, 0, 255, cv2.NORM_MINMAX)  # type: ignore[call-overload]
     centre, neighbour = large[10:150, 10:180], large[12:152, 7:177]  # what is at p is at p + (3, -2) in the second
