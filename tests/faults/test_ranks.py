@@ -28,18 +28,22 @@ def root_cause(output: str) -> str:
     return output.partition("Root Cause (first observed failure)")[2]
 
 
-def test_a_killed_process_is_named_and_all_others_stop(tiny: Path, tmp_path: Path) -> None:
+@pytest.mark.parametrize("interval", [0.1, 3], ids=["quick torchrun", "slow torchrun"])
+def test_a_killed_process_is_named_and_all_others_stop(tiny: Path, tmp_path: Path, interval: float) -> None:
     root = tmp_path / "experiments" / "tiny"
     arguments = ["-opt", str(tiny), "--set", *LONG, "datasets.train.num_worker_per_gpu=1"]
-    ended = run_ranks(2, "train.py", *arguments, kill={1: 5})
+    ended = run_ranks(2, "train.py", *arguments, kill={1: 5}, torchrun=[f"--monitor-interval={interval}"])
     took = time.time() - (root / "log.jsonl").stat().st_mtime  # since step 4
     assert_ended_well(ended, root)
     assert took < 10
     cause = root_cause(ended.output)
     assert re.search(r"rank\s+: 1 ", cause)
     assert "Signal 9 (SIGKILL)" in cause
-    assert ended.output.count("another process of the run has ended, or does not answer") <= 1  # of rank 0, if in time
-    assert "Connection closed" not in ended.output
+    # Rank 0 reports the loss unless torchrun stops it first. Only that line may quote gloo's error.
+    lines = ended.output.splitlines()
+    reports = [line for line in lines if "another process of the run has ended, or does not answer" in line]
+    assert len(reports) <= 1
+    assert [line for line in lines if "Connection closed" in line and line not in reports] == []
 
 
 def test_the_error_of_a_failed_process_is_printed_last(tiny: Path, tmp_path: Path) -> None:
