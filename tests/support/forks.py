@@ -42,6 +42,8 @@ class Fork(subprocess.Popen):
             status = 1
             try:
                 _become(cwd, env, (p2cread, c2pwrite, errwrite))
+                if preexec_fn is not None:
+                    preexec_fn()
                 status = _run([word for word in args[1:] if word != "-u"])
             finally:
                 os._exit(status)

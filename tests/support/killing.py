@@ -1,10 +1,12 @@
 """Killing scripts in the middle of their work, and comparing what they leave."""
 
 import contextlib
+import functools
 import hashlib
 import os
 import signal
 import subprocess
+import sys
 import tempfile
 import time
 from collections.abc import Sequence
@@ -44,9 +46,11 @@ def kill_and_repeat(
     Returns:
         The second run, which must have exited with status 0.
     """
+    watch = functools.partial(_die_after_outputs, target, after)
     with tempfile.TemporaryFile("w+", errors="replace") as output:
-        process, end = Fork(command, env=environment(), stdout=output, stderr=output), time.monotonic() + timeout
-        try:
+        process = Fork(command, env=environment(), stdout=output, stderr=output, preexec_fn=watch)
+        end = time.monotonic() + timeout
+        try:  # the script does not notice what its workers write
             while _outputs(target) < after and process.poll() is None:
                 assert time.monotonic() < end, f"no {after} outputs within {timeout} s"
                 time.sleep(0.001)
@@ -57,6 +61,19 @@ def kill_and_repeat(
     again = run_script(command, timeout)
     assert again.returncode == 0, again.stdout + again.stderr
     return again
+
+
+def _die_after_outputs(folder: Path, count: int) -> None:
+    """Let this process kill its group at the first file that it opens or renames once ``count`` outputs are there.
+
+    A script without workers can finish within milliseconds, before the test's process gets a core to kill it.
+    """
+
+    def check(event: str, _: object) -> None:
+        if event in ("open", "os.rename") and _outputs(folder) >= count:
+            os.killpg(0, signal.SIGKILL)
+
+    sys.addaudithook(check)
 
 
 def _kill(process: subprocess.Popen[str]) -> None:
