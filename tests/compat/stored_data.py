@@ -4,7 +4,6 @@ import csv
 import hashlib
 import json
 import os
-import subprocess
 import sys
 from pathlib import Path
 from typing import Any
@@ -12,6 +11,7 @@ from typing import Any
 import numpy as np
 import torch
 import yaml
+from kit import start
 
 import vsr
 from vsr.config import dump_options
@@ -119,10 +119,9 @@ def call(folder: Path, script: str, *arguments: str) -> None:
     """Run a script of this checkout in ``folder``, as a user does."""
     path = os.pathsep.join((str(ROOT), str(folder)))
     environment = {**os.environ, "PYTHONPATH": path, "VSR_OPS": "off", "OMP_NUM_THREADS": "1"}
-    run = subprocess.run(
-        [sys.executable, str(ROOT / script), *arguments], cwd=folder, env=environment, text=True, capture_output=True
-    )
-    assert run.returncode == 0, run.stdout + run.stderr
+    process = start([sys.executable, str(ROOT / script), *arguments], cwd=folder, env=environment)
+    output, _ = process.communicate()
+    assert process.returncode == 0, output
 
 
 def results_of(folder: Path, name: str) -> dict[str, list[float]]:

@@ -27,6 +27,14 @@ _MARK = "VSR_TEST_RUN"  # in the environment of what a test starts, and so of wh
 _marks: dict[int, str] = {}
 
 
+def start(command: Sequence[str], **arguments: Any) -> subprocess.Popen[str]:
+    """Start Python in a new session, by a fork where that works; its errors join its output."""
+    # Forks of a process that has looked for GPUs and found one can neither use it nor overlook it.
+    new = functools.partial(subprocess.Popen, start_new_session=True)
+    popen = new if torch.cuda.is_available() or not hasattr(os, "fork") else Fork
+    return popen(command, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, **arguments)
+
+
 def launch(
     script: str, *arguments: str, world: int = 1, torchrun: Sequence[str] = (),
     environment: Mapping[str, str] | None = None,
@@ -37,9 +45,7 @@ def launch(
         command += ["-m", "torch.distributed.run", "--standalone", f"--nproc_per_node={world}", *torchrun]
     paths = (str(ROOT), str(ROOT / "tests"), str(ROOT / "tests" / "support"), os.environ.get("PYTHONPATH", ""))
     mark = uuid.uuid4().hex
-    # Forks of a process that has looked for GPUs and found one can neither use it nor overlook it.
-    new = functools.partial(subprocess.Popen, start_new_session=True)
-    process = (new if torch.cuda.is_available() else Fork)(
+    process = start(
         [*command, str(ROOT / script), *arguments],
         env={
             **os.environ,
@@ -50,9 +56,6 @@ def launch(
             _MARK: mark,
         },
         cwd=ROOT,
-        text=True,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
     )
     _marks[process.pid] = mark
     return process
