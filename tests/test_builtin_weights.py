@@ -146,8 +146,17 @@ def test_an_output_below_a_file_is_refused(capfd):
     assert "w.pth: expected a folder for the results" in capfd.readouterr().err
 
 
+STAGES = {
+    "general": ("x4_stage1", "x4", "x2"),
+    "live": ("live_x2_stage1", "live_x2_stage2", "live_x2_stage3", "live_x2", "live_x4_stage1", "live_x4"),
+    "clean": ("clean_x4_stage1", "clean_x4"),
+}
+
+
 @pytest.mark.slow
-def test_the_recipes_train_one_after_the_other(tmp_path, monkeypatch):
+@pytest.mark.parametrize("family", STAGES)
+@pytest.mark.long_except("clean")
+def test_the_recipes_train_one_after_the_other(family, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     for folder in ("small", "large"):
         (tmp_path / "datasets" / "builtin" / folder).mkdir(parents=True)
@@ -156,7 +165,8 @@ def test_the_recipes_train_one_after_the_other(tmp_path, monkeypatch):
         (tmp_path / "datasets" / "open" / folder).mkdir(parents=True)
         for number in range(24):
             cv2.imwrite(f"datasets/open/{folder}/{number}.png", skimage.data.chelsea()[number:][:192, :320])
-    subprocess.run([sys.executable, ROOT / "scripts/open_material/encode.py", "--clips", "2"], check=True)
+    if family == "live":
+        subprocess.run([sys.executable, ROOT / "scripts/open_material/encode.py", "--clips", "2"], check=True)
     shutil.copytree(ROOT / "options" / "builtin", "options/builtin")
     for path in (tmp_path / "options" / "builtin").iterdir():
         text = path.read_text(encoding="utf-8").replace("[40, 104]", "[0, 4]").replace("[116, 131]", "[7, 9]")
@@ -167,7 +177,6 @@ def test_the_recipes_train_one_after_the_other(tmp_path, monkeypatch):
         text = re.sub(r"batch_size_per_gpu: \d+", "batch_size_per_gpu: 2", text)
         text = re.sub(r"num_feat: \d+, num_block: \d+", "num_feat: 16, num_block: 1", text)
         path.write_text(text, encoding="utf-8")
-    for_live_action = ("live_x2_stage1", "live_x2_stage2", "live_x2_stage3", "live_x2", "live_x4_stage1", "live_x4")
-    for name in ("x4_stage1", "x4", "x2", *for_live_action, "clean_x4_stage1", "clean_x4"):
+    for name in STAGES[family]:
         train(load_options(f"options/builtin/{name}.yml", ["datasets.val.gt_downscale=8", "logger.print_freq=1"]))
         assert sorted(history(tmp_path / "experiments" / f"builtin_{name}")) == [1, 2]

@@ -133,6 +133,7 @@ def test_patches_are_as_many_as_the_formula_says_and_equal_a_direct_computation(
 
 
 @pytest.mark.parametrize("scale", [2, 4])
+@pytest.mark.long_cases("4")
 def test_lmdbs_become_weights_and_one_table(
     prepared: Path, scale: int, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:

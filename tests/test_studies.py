@@ -89,6 +89,7 @@ def test_every_variant_trains_and_enters_the_table_and_the_picture(clone, name, 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", STUDIES)
+@pytest.mark.long_except("memory", "nafssr")
 def test_the_sweep_at_full_size_has_the_same_number_of_variants(name, monkeypatch) -> None:
     monkeypatch.chdir(ROOT)
     assert len(read_sweep(FOLDER / name / "full.yml")) == len(read_sweep(FOLDER / name / "sweep.yml"))

@@ -187,6 +187,7 @@ def test_each_run_has_the_probe_of_the_files_that_it_was_trained_with(lab, monke
     assert "got 1 that were trained in another way" in lab.refusal()
 
 
+@pytest.mark.long
 def test_a_set_in_the_order_of_its_hashes_is_the_same_in_each_process(one_run, monkeypatch):
     monkeypatch.setattr(child, "Popen", subprocess.Popen)
     edit("own_data.py", 'sorted(Path(folder).glob("*.npy"))', 'list(set(map(str, Path(folder).glob("*.npy"))))')
@@ -250,6 +251,7 @@ def test_old_weights_in_an_edited_network_get_a_warning_and_no_place_in_a_table(
     assert "edited: not the results of the run" in one_run.text
 
 
+@pytest.mark.long
 def test_old_weights_in_a_model_class_that_restores_in_another_way_get_a_warning(one_run):
     method = "    def restore(self, batch):\n        return 1.0 * super().restore(batch)\n\n"
     edit("own_model.py", "    def losses", f"{method}    def losses")
@@ -270,6 +272,7 @@ def test_old_weights_in_a_model_class_that_restores_in_another_way_get_a_warning
     assert "unchecked" not in one_run.text
 
 
+@pytest.mark.long
 def test_tests_of_the_user_keep_their_verdict_after_an_edit_that_their_metrics_do_not_read(lab):
     def test(variant):
         for seed in (0, 1):
@@ -434,6 +437,7 @@ def test_a_run_of_an_earlier_version_is_checked_by_one_frame(one_run):
     assert "was trained with other code" in one_run.text
 
 
+@pytest.mark.long
 def test_an_edit_of_a_first_stage_is_named_after_its_folder_is_gone(one_run):
     stage = "{pretrain_network_g: {stage: x.yml}}"
     Path("two.yml").write_text(f"base: x.yml\nname: two\npath: {stage}\ntrain: {{losses: {{pixel: {{type: L1Loss}}}}}}")
@@ -512,6 +516,7 @@ def test_the_network_of_a_notebook_is_checked_at_each_start(lab):
     assert train_until(3) == 1
 
 
+@pytest.mark.long
 def test_tables_name_a_seed_that_diverged_and_the_tests_that_a_new_seed_lacks(lab):
     lab.sweep("--test")
     edit("s.yml", "[0, 1]", "[0, 1, 2]")

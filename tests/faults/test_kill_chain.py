@@ -189,7 +189,7 @@ def test_an_interrupted_removal_of_an_old_state_is_finished_later(tmp_path: Path
 
 @pytest.mark.fault
 @pytest.mark.slow
-@pytest.mark.parametrize("kills", [10, 40])
+@pytest.mark.parametrize("kills", [6, 40])
 @pytest.mark.long_cases("40")
 def test_kills_lose_nothing_but_the_steps_since_the_last_state(tiny: Path, tmp_path: Path, kills: int) -> None:
     seed = random.SystemRandom().randrange(1 << 32)

@@ -78,6 +78,7 @@ def test_grey_and_transparent_pictures_keep_their_brightness(tmp_path: Path, pix
 
 @pytest.mark.slow  # ffmpeg computes a table of colours for 6 seconds
 @pytest.mark.parametrize(("transfer", "name"), [(16, "PQ"), (18, "HLG")])
+@pytest.mark.long_cases("*HLG")
 def test_highlights_of_hdr_are_kept_and_the_log_names_it(
     tmp_path: Path, transfer: int, name: str, caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -49,6 +49,7 @@ def assert_in_step(path: Path, count: int, tolerance: float = 0.035) -> list[flo
      ("mono.ts", [{"sound": "aac", "layout": "mono"}, {"sound": "aac"}]),
      ("codec.ts", [{}, {"sound": "ac3"}, {"sound": "aac"}]), ("size.ts", [{}, {"width": 96}])],
 )  # fmt: skip
+@pytest.mark.long_except("*-b.mkv", "again.ts-*", "codec.ts-*")
 def test_joined_recordings_keep_all_frames_and_their_sound(
     tmp_path: Path, name: str, parts: list[dict], target: str, caplog: pytest.LogCaptureFixture
 ) -> None:
