@@ -120,7 +120,8 @@ def test_a_run_resumes_tests_and_restores_and_its_psnr_is_that_of_the_saved_file
     assert load(Path("experiments/run/visualization/val/3", names[0])).dtype == dtype
 
     records = run_test(load_options("run.yml", ["train.total_iter=3"]))["val"]
-    assert main(["restore", "lq/clip" if names is CLIPS else "lq", "restored", "--weights", "experiments/run"]) == 0
+    source = "lq/clip" if names is CLIPS else "lq"
+    assert main(["restore", source, "restored", "--weights", "experiments/run", "--precision", "float32"]) == 0
     for name, record in zip(names, records, strict=True):
         gt = load(Path("gt", name))
         for saved in (load(Path("results/run/visualization/val", name)), load(Path("restored", Path(name).name))):

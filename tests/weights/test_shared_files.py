@@ -90,7 +90,8 @@ def test_a_shared_file_restores_a_photo_by_one_command(
     write_frames(tmp_path / "photos", 1, (12, 16), seed=0)
     photo, restored = tmp_path / "photos" / "0000.png", tmp_path / "restored.png"
 
-    assert main(["restore", str(photo), str(restored), "--weights", str(path)]) == 0
+    # A CPU with AMX would choose bfloat16.
+    assert main(["restore", str(photo), str(restored), "--weights", str(path), "--precision", "float32"]) == 0
 
     pixels = torch.from_numpy(cv2.imread(str(photo))[..., ::-1].copy()).movedim(-1, 0)[None] / 255
     with torch.no_grad():
