@@ -4,6 +4,7 @@ python benchmarks/long_clips.py                       EDVR and BasicVSR with 64 
 python benchmarks/long_clips.py --networks BasicVSR --commands restore --size 320 180
 
 Each command runs in a process of its own, on Linux or macOS. The number of blocks changes the time, not the growth.
+Both compute in float32. In bfloat16, which a CPU with AMX would choose, the peak settles about 10 % above that of 40.
 """
 
 import argparse
@@ -48,7 +49,7 @@ def measure(command: str, network: dict, size: tuple[int, int], frames: int) -> 
         torch.save({"params": vsr.build_network(network).state_dict()}, folder / "net.pth")
         if command == "restore":
             write_clip(folder / "in.mp4", size, frames)
-            return peak(folder, "restore", "in.mp4", "out.mp4", "--weights", "net.pth")
+            return peak(folder, "restore", "in.mp4", "out.mp4", "--weights", "net.pth", "--precision", "float32")
         write_clip(folder / "gt.mp4", (4 * size[0], 4 * size[1]), frames)
         options = {
             "name": "long",
