@@ -50,10 +50,10 @@ def exported(weights: Any, folder: Path, *flags: str) -> tuple[Path, Any]:
     return model.with_suffix(".vpy"), vsr.load_network(weights)
 
 
-def played(script: Path, frames: Tensor, plugin: str = "ort") -> Tensor:
+def played(script: Path, frames: Tensor, plugin: str = "ort", *tag: str) -> Tensor:
     source, target = script.with_name("in.npy"), script.with_name("out.npy")
     np.save(source, frames.numpy())
-    command = [PYTHON, "-I", ROOT / "tests/support/play_script.py", script, source, target, plugin]
+    command = [PYTHON, "-I", ROOT / "tests/support/play_script.py", script, source, target, plugin, *tag]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
     return torch.from_numpy(np.load(target))
@@ -88,6 +88,14 @@ def test_a_grey_network_shows_grey(tmp_path: Path) -> None:
     script, network = exported({**WEIGHTS["images"], "num_in_ch": 1, "num_out_ch": 1}, tmp_path)
     frames = torch.rand(2, 1, 20, 30)
     assert_shows(script, frames.expand(-1, 3, -1, -1), vsr.restore(network, frames, precision="float32"))
+
+
+@pytest.mark.parametrize(("tag", "black", "white"), [("limited", 16, 235), ("full", 0, 255)])
+def test_mpv_gets_the_result_in_the_range_of_its_input(tag: str, black: int, white: int, tmp_path: Path) -> None:
+    script, _ = exported("builtin_x4", tmp_path)  # it keeps flat colours as they are
+    for level in (black, 60, white):
+        yuv = torch.tensor([level, 128, 128], dtype=torch.uint8).view(1, 3, 1, 1).expand(5, 3, 32, 32)
+        assert played(script, yuv, "ort", tag)[:, 0].unique().tolist() == [level]
 
 
 def test_float16_plays_yuv_with_the_matrix_of_the_input_in_mpv_and_that_of_the_new_size_elsewhere(

@@ -114,6 +114,13 @@ def matrix_of(clip):
     return "709" if max(clip.width, clip.height) >= 1280 or min(clip.width, clip.height) > 576 else "170m"
 
 
+def has_full_range(props):
+    """Newer versions of VapourSynth call the property _Range, and swap its values."""
+    if "_Range" in props:
+        return props["_Range"] == 1
+    return props.get("_ColorRange") == 0
+
+
 def with_colours_of(video, restored):
     """Convert RGB to the matrix and range of each frame of the video: mpv shows the result with those of its input."""
 
@@ -123,7 +130,7 @@ def with_colours_of(video, restored):
         return core.resize.Bicubic(restored, format=video.format.id, range_s="full" if is_full else "limited", **named)
 
     def like_frame(n, f):
-        return converted(f.props.get("_Matrix"), f.props.get("_ColorRange") == 0)
+        return converted(f.props.get("_Matrix"), has_full_range(f.props))
 
     return core.std.FrameEval(converted(None, False), like_frame, prop_src=video)
 
@@ -146,7 +153,9 @@ if RETURNS_ALL:
 else:
     restored = model([shifted(clip, i - FRAMES // 2) for i in range(FRAMES)])
 
-restored = core.std.ShufflePlanes([restored], [0, 0, 0], vs.RGB) if GREY else restored
+if GREY:
+    restored = core.std.ShufflePlanes([restored], [0, 0, 0], vs.RGB)
+    restored = core.std.SetFrameProps(restored, _Matrix=vs.MATRIX_RGB)  # resize refuses RGB with the matrix of grey
 restored = core.std.Limiter(core.resize.Point(restored, format=vs.RGBS), 0, 1)
 restored = core.std.AssumeFPS(restored, video) if video.fps_num else restored
 restored = core.std.CopyFrameProps(restored, rgb)  # with the durations of the frames
