@@ -405,7 +405,6 @@ def test_every_task_trains_with_compression(task: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("new_network", [False, True])
-@pytest.mark.long_cases("True")
 def test_the_files_for_video_train(new_network: bool) -> None:
     images("data", pan(0, 20))
     new("data", None, steps=2, new_network=new_network)
