@@ -28,6 +28,7 @@ if sys.platform == "linux" and os.path.isdir("/dev/shm") and shutil.disk_usage("
 os.environ.setdefault("VSR_READ_WAIT", "1")  # seconds, not a minute, for folders that a test has removed
 gc.set_threshold(10_000, 5, 5)  # imports and the collection of tests make millions of objects
 torch.set_num_threads(1)  # the suite's sums must not depend on the machine's cores
+os.environ["OMP_NUM_THREADS"] = "1"  # likewise in the processes that tests start, whose threads would wait for a core
 torch.set_flush_denormal(True)  # features of untrained networks are often that small, and take 60 times as long
 
 # A suite that is started in the background or by nohup inherits these signals as ignored, and vsr leaves them so.

@@ -211,7 +211,7 @@ def test_the_launch_line_of_earlier_torch_versions_works(tiny: Path) -> None:
             "train.py", "-opt", str(tiny), "--launcher", "pytorch", "--set", "train.total_iter=2",
         ],
         cwd=ROOT,
-        env={**os.environ, "PYTHONPATH": str(ROOT / "tests" / "support"), "OMP_NUM_THREADS": "1"},
+        env={**os.environ, "PYTHONPATH": str(ROOT / "tests" / "support")},
         capture_output=True,
         text=True,
         timeout=120,

@@ -35,7 +35,7 @@ def folder(clips: Path, tmp_path: Path) -> Path:
 
 def execute(code: str, folder: Path) -> str:
     """Run a program in a separate process, in ``folder``; return what it prints."""
-    environment = {**os.environ, "PYTHONPATH": str(ROOT), "OMP_NUM_THREADS": "1"}
+    environment = {**os.environ, "PYTHONPATH": str(ROOT)}
     run = subprocess.run(
         [sys.executable, "-"], input=code, env=environment, cwd=folder, capture_output=True, text=True, timeout=300,
         check=False,

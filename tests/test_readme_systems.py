@@ -134,7 +134,6 @@ def test_each_system_has_a_line_that_tests_it():
 @pytest.mark.long_except("gopro")
 def test_each_system_is_prepared_and_trained_and_its_run_is_tested(name, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setenv("OMP_NUM_THREADS", "1")
     Path("options").symlink_to(ROOT / "options")
     DOWNLOADS[name]()
 

@@ -67,7 +67,7 @@ def test_an_installed_vsr_trains_its_demo_in_an_empty_folder(project: Path, tmp_
     (tmp_path / "empty").mkdir()
 
     def run(*arguments: str) -> subprocess.CompletedProcess[str]:
-        environment = {**os.environ, "PYTHONPATH": str(tmp_path / "site"), "VSR_OPS": "off", "OMP_NUM_THREADS": "1"}
+        environment = {**os.environ, "PYTHONPATH": str(tmp_path / "site"), "VSR_OPS": "off"}
         command = [sys.executable, "-m", "vsr", *arguments]
         return subprocess.run(
             command, cwd=tmp_path / "empty", env=environment, text=True, capture_output=True, check=False

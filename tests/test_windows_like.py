@@ -47,7 +47,7 @@ def test_a_run_trains_resumes_tests_and_restores_without_posix(tiny: Path, tmp_p
     run = subprocess.run(
         [sys.executable, program, tiny, tmp_path],
         env={
-            **os.environ, "PYTHONPATH": os.pathsep.join(map(str, paths)), "OMP_NUM_THREADS": "1",
+            **os.environ, "PYTHONPATH": os.pathsep.join(map(str, paths)),
             "PYTHONIOENCODING": "cp1252", "CUDA_VISIBLE_DEVICES": "",
         },
         cwd=tmp_path, capture_output=True, encoding="cp1252", timeout=300, check=False,

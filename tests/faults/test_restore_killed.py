@@ -61,7 +61,7 @@ def test_an_interrupted_job_gives_the_frames_of_an_uninterrupted_one(how, tmp_pa
     torch.manual_seed(0)
     network = vsr.build_network({"type": "BasicVSR", "num_feat": 8, "num_block": 1})
     torch.save({"params": network.state_dict()}, tmp_path / "weights.pth")
-    environment = {**os.environ, "PYTHONPATH": str(ROOT), "OMP_NUM_THREADS": "1"}
+    environment = {**os.environ, "PYTHONPATH": str(ROOT)}
     subprocess.run([sys.executable, "-c", PROGRAM, how], cwd=tmp_path, env=environment, timeout=300, check=True)
     disturbed, whole = (np.stack(list(VideoSource(tmp_path / f"{name}.mp4").read())) for name in ("out", "whole"))
     np.testing.assert_array_equal(disturbed, whole)
