@@ -66,6 +66,7 @@ def contents(folder):
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_the_compressed_clips_show_the_frames_of_their_gt_also_after_a_stop(prepare, tmp_path, monkeypatch, capsys):
     encode = importlib.import_module("encode").main  # by its name, so that its processes can import it
     with pytest.raises(SystemExit):
