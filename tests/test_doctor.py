@@ -166,7 +166,7 @@ def test_a_broken_torchvision_is_found_and_not_imported(tmp_path: Path, monkeypa
     (tmp_path / "torchvision").mkdir()
     (tmp_path / "torchvision" / "__init__.py").write_text("raise RuntimeError('operator nms does not exist')\n")
     monkeypatch.syspath_prepend(str(tmp_path))
-    assert "torchvision" not in sys.modules
+    monkeypatch.delitem(sys.modules, "torchvision", raising=False)  # an earlier test may have imported a real one
     assert "not needed" in doctor.torchvision()
     assert "not installed" not in doctor.torchvision()
     assert "torchvision" not in sys.modules

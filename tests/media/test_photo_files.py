@@ -6,7 +6,7 @@ from pathlib import Path
 import cv2
 import numpy as np
 import pytest
-from PIL import ExifTags, Image, ImageCms
+from PIL import ExifTags, Image, ImageCms, features
 from PIL.TiffImagePlugin import IFDRational
 
 from vsr.media import photo_files
@@ -126,6 +126,8 @@ def test_bad_files_are_refused_by_name(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("name", ["a.avif", "a.jpg", "a.tif"])
 def test_photos_in_avif_and_cmyk_are_read_in_rgb(tmp_path: Path, name: str) -> None:
+    if name == "a.avif" and not features.check("avif"):
+        pytest.skip("Pillow was built without AVIF")
     colour, exif = (230, 120, 40), Image.Exif()
     exif[ExifTags.Base.Make], exif[ExifTags.Base.Orientation] = "Camera", 6
     picture = Image.new("RGB", (8, 4), colour)
