@@ -4,8 +4,10 @@ import os
 import re
 import signal
 import sys
+import threading
 import time
 from dataclasses import replace
+from multiprocessing.queues import Queue
 from pathlib import Path
 from typing import Any
 
@@ -156,6 +158,26 @@ def test_unfinished_iterators_are_closed() -> None:
     loader.close()
     loader.close()
     assert children() <= before
+
+
+def test_a_closed_loader_has_waited_for_the_threads_of_its_queues(monkeypatch: pytest.MonkeyPatch) -> None:
+    feeders, awaited = [], threading.Event()
+    feed, join = Queue._feed, threading.Thread.join
+
+    def feed_and_stay(*arguments: Any) -> None:
+        feeders.append(threading.current_thread())
+        feed(*arguments)
+        awaited.wait()
+
+    def release_and_join(thread: threading.Thread, timeout: float | None = None) -> None:
+        awaited.set()
+        join(thread)
+
+    monkeypatch.setattr(Queue, "_feed", staticmethod(feed_and_stay))
+    monkeypatch.setattr(threading.Thread, "join", release_and_join)
+    loader = WatchedLoader([0, 1, 2, 3], key="val", num_workers=2, timeout=60, prefetch_factor=1)
+    assert len(list(loader)) == 4
+    assert [feeder.is_alive() for feeder in feeders] == [False, False]
 
 
 def runs(pid: int) -> bool:

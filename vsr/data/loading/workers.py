@@ -125,6 +125,7 @@ class WatchedLoader(DataLoader[Any]):
             _kill(running._workers)
             for worker in running._workers:
                 worker.join(timeout=GRACE)
+            _join_feeders(running)
 
     def _next(self, batches: Any) -> Any:
         began = time.monotonic()
@@ -233,6 +234,17 @@ def _kill(workers: list[Any]) -> None:
     for worker in workers:
         if worker.is_alive():
             worker.kill()
+
+
+def _join_feeders(batches: Any) -> None:
+    """Wait for the threads that have fed the closed queues, which PyTorch leaves running.
+
+    Such a thread may be the last owner of a semaphore. If the process exits while the thread removes it, Python warns
+    of a leak.
+    """
+    for queue in (*batches._index_queues, batches._worker_result_queue):
+        if queue._closed and queue._thread is not None:
+            queue._thread.join(timeout=GRACE)
 
 
 def _death(code: int) -> tuple[str, str]:
