@@ -118,7 +118,7 @@ def output_of(file: str, options: dict[str, Any] | None = None) -> dict[str, Any
 def call(folder: Path, script: str, *arguments: str) -> None:
     """Run a script of this checkout in ``folder``, as a user does."""
     path = os.pathsep.join((str(ROOT), str(folder)))
-    environment = {**os.environ, "PYTHONPATH": path, "VSR_OPS": "off", "OMP_NUM_THREADS": "1"}
+    environment = {**os.environ, "PYTHONPATH": path, "VSR_OPS": "off"}
     process = start([sys.executable, str(ROOT / script), *arguments], cwd=folder, env=environment)
     output, _ = process.communicate()
     assert process.returncode == 0, output

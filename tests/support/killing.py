@@ -19,7 +19,7 @@ from kit import ROOT
 def environment() -> dict[str, str]:
     """Return the environment that scripts are started with: no GPU, one thread."""
     path = os.pathsep.join((str(ROOT), str(ROOT / "tests" / "support")))
-    return {**os.environ, "PYTHONPATH": path, "OMP_NUM_THREADS": "1", "CUDA_VISIBLE_DEVICES": ""}
+    return {**os.environ, "PYTHONPATH": path, "CUDA_VISIBLE_DEVICES": ""}
 
 
 def run_script(command: Sequence[str], timeout: float = 120) -> subprocess.CompletedProcess[str]:

@@ -50,7 +50,6 @@ def launch(
         env={
             **os.environ,
             "PYTHONPATH": os.pathsep.join(paths),
-            "OMP_NUM_THREADS": "1",
             "CUDA_VISIBLE_DEVICES": "",
             **(environment or {}),
             _MARK: mark,

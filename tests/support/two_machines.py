@@ -129,7 +129,7 @@ class Machine:
         is_new = torch.cuda.is_available() or "NEW_PYTHON" in environment  # a fork keeps the modules of the tests
         new = functools.partial(subprocess.Popen, start_new_session=True) if is_new else Fork
         environment = {
-            **os.environ, "PYTHONPATH": os.pathsep.join([str(ROOT), str(folder)]), "OMP_NUM_THREADS": "1",
+            **os.environ, "PYTHONPATH": os.pathsep.join([str(ROOT), str(folder)]),
             "CUDA_VISIBLE_DEVICES": "", "GLOO_SOCKET_IFNAME": "lo", **environment,
         }  # fmt: skip
         with self._file.open("w", encoding="utf-8") as file:
