@@ -7,14 +7,13 @@ import os
 import random
 import signal
 import statistics
-import subprocess
 import sys
 
 import numpy as np
 import pytest
 import torch
 import yaml
-from kit import ROOT
+from kit import ROOT, start
 
 import vsr
 from vsr.cli.launch import train_main
@@ -141,10 +140,11 @@ pathlib.Path(f"rank{os.environ['RANK']}.json").write_text(json.dumps([str(run.we
 def test_under_torchrun_every_process_gets_the_result(tiny, tmp_path):
     (tmp_path / "script.py").write_text(SCRIPT)
     environment = os.environ | {"PYTHONPATH": os.pathsep.join([str(ROOT), str(ROOT / "tests/support")])}
-    command = [sys.executable, "-m", "torch.distributed.run", "--standalone", "--nproc_per_node=2", "script.py", tiny]
-    ended = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False)
-    assert ended.returncode == 0, ended.stderr
+    command = [sys.executable, "-m", "torch.distributed.run", "--standalone", "--nproc_per_node=2", "script.py"]
+    process = start([*command, str(tiny)], cwd=tmp_path, env=environment)
+    output, _ = process.communicate()
+    assert process.returncode == 0, output
     first, second = (json.loads((tmp_path / f"rank{rank}.json").read_text()) for rank in (0, 1))
     assert first == second
     assert first[1]["val"] == pytest.approx(first[2]["val"])
-    assert "2 processes" in ended.stderr
+    assert "2 processes" in output

@@ -29,9 +29,10 @@ def test_the_committed_page_is_current() -> None:
     assert page.count("](../options/") == len(TRAIN) + len(TEST)
 
 
-def test_the_table_is_printed(capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_table_is_printed(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(recipes, "page", lambda: "the table\n")  # the real one loads every recipe
     assert recipes.main([]) == 0
-    assert capsys.readouterr().out == recipes.page()
+    assert capsys.readouterr().out == "the table\n"
 
 
 def test_labels_titles_and_continued_lines_are_read(tmp_path: Path) -> None:

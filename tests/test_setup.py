@@ -102,6 +102,7 @@ def test_with_kernels_a_wheel_is_for_one_platform_and_any_python(project: Path) 
 
 @needs_compiler
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_source_that_does_not_compile_gives_a_pure_wheel_and_a_warning(project: Path) -> None:
     make(project, "build_wheel")
     (project / "csrc" / "tiny_cpu.cpp").write_text("int a = nonsense;\n")

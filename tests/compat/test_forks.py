@@ -139,6 +139,7 @@ def test_an_optimiser_of_pytorch_skips_a_broken_step(lab: Path, optimizer: str) 
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_copy_trains_in_two_processes_with_spawned_workers(lab: Path) -> None:
     changes = [*OF_COPY[1:], "find_unused_parameters=true", f"path.experiments_root={lab.parent}"]
     changes += ["datasets.train.num_worker_per_gpu=1", "datasets.train.worker_start_method=spawn"]

@@ -37,7 +37,8 @@ def times_of_weights():
     return {path: path.stat().st_mtime_ns for path in Path("experiments").glob("plain_seed=?/models/net_g_2.pth")}
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(1, 18))])
+@pytest.mark.long
+@pytest.mark.parametrize("seed", range(18))
 def test_after_random_edits_no_harmless_one_trains_again_and_no_other_gives_a_silent_verdict(lab, seed):
     chance = random.Random(seed)
     lab.sweep()

@@ -185,6 +185,7 @@ class Bicubic(nn.Upsample):
     ("scale", "align_corners", "half", "operator"),
     [(3, False, False, "Conv"), (4, False, True, "Conv"), (2, True, False, "Resize")],
 )
+@pytest.mark.long_cases("3-*")
 def test_plain_bicubic_enlargement_becomes_a_convolution(scale, align_corners, half, operator, tmp_path) -> None:
     network, path = Bicubic(scale_factor=scale, mode="bicubic", align_corners=align_corners), tmp_path / "a.onnx"
     export_for_players(for_players(network), path, precision="float16" if half else "float32")

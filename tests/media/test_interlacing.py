@@ -176,6 +176,7 @@ def test_a_slow_pan_over_fine_detail_is_no_combing(tmp_path: Path, across: int, 
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_copies_of_the_demo_clip_come_back(tmp_path: Path) -> None:
     film = [cv2.resize(frame, (360, 240), interpolation=cv2.INTER_AREA) for frame in VideoSource(DEMO).read()]
     plain = psnr(list(VideoSource(dvd(tmp_path / "a.mpg", film, FILM, marked=False)).read()), film)

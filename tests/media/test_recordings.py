@@ -104,6 +104,7 @@ def test_a_track_without_sound_is_named(tmp_path: Path) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("target", ["b.mp4", "b.mkv"])
 @pytest.mark.parametrize("seed", range(3))
+@pytest.mark.long_except("0-*")
 def test_bad_reception_stops_nothing(tmp_path: Path, seed: int, target: str) -> None:
     path, random = tmp_path / "a.ts", np.random.default_rng(seed)
     data = np.frombuffer(write_recording(path, sound="aac") * 2 + write_recording(path, sound="aac"), np.uint8).copy()

@@ -98,6 +98,7 @@ def test_the_compiled_kernels_match_the_definition(shape: tuple[int, int, int, i
 @pytest.mark.slow
 @compiled
 @pytest.mark.parametrize("isa", ["portable", "avx2"])
+@pytest.mark.long_except("portable")
 def test_all_instruction_sets_agree_and_the_number_of_threads_changes_no_bit(isa: str) -> None:
     code = (
         "import sys; sys.path.insert(0, 'tests/ops'); import torch; from test_naf_block import *\n"
