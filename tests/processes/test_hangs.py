@@ -47,7 +47,7 @@ def test_the_stack_of_the_process_that_hangs_is_shown_and_all_end(
 # ---- the watch alone, in a program without torch ------------------------------------------------
 
 WATCHED = """
-import ctypes, os, subprocess, threading, time
+import ctypes, os, pathlib, subprocess, threading, time
 from vsr.processes import hangs
 from vsr.utils.progress import Progress
 
@@ -65,11 +65,15 @@ HANGS = {
     "endless loop": "while True: pass",
     "polling": "while not threading.Event().wait(0.01): now = time.monotonic()",
     "step that counts for ever": "hangs.begin_step()\nfor attempt in range(10**12): pass",
+    "beside a path that is half made": "path = object.__new__(pathlib.PurePosixPath)\nthreading.Event().wait()",
 }
 SLOW = {
     "numbers": "for number in range(20): time.sleep(0.1)",
     "second pass": "for epoch in 'ab':\n    for number in range(12): time.sleep(0.1)",
     "records": "for sample in [{'path': f'{i}.png'} for i in range(20)]: time.sleep(0.1)",
+    "beside a path that is half made": (
+        "path = object.__new__(pathlib.PurePosixPath)\nfor number in range(20): time.sleep(0.1)"
+    ),
     "another thread": (
         "scan = Progress('scan', 20)\n"
         "reader = threading.Thread(target=lambda: [scan.step() or time.sleep(0.1) for _ in range(20)])\n"
@@ -97,7 +101,7 @@ def test_a_hang_ends_with_its_stack_and_the_option(kind: str) -> None:
 @pytest.mark.parametrize("kind", SLOW)
 def test_slow_work_continues(kind: str) -> None:
     ended = watched(SLOW[kind])
-    assert ended.returncode == 0, ended.stderr
+    assert (ended.returncode, ended.stderr) == (0, "")
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="needs the C library")
@@ -152,7 +156,8 @@ def test_a_job_ends_if_all_its_machines_hang(tmp_path: Path, place: str) -> None
         ended = [machine.end() for machine in both]
     assert [each.status for each in ended] == [1, 1]
     assert re.search(r"in wait\n.*lab\.py|in _shutdown", ended[0].output, re.DOTALL)
-    assert all("dist.timeout" in each.output for each in ended)
+    for each in ended:
+        assert "dist.timeout" in each.output, each.output
 
 
 SLOW_SCAN = """

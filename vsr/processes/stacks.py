@@ -1,5 +1,6 @@
 """Read the stacks of running threads. Nothing here opens a file, because a disk may be what blocks them."""
 
+import contextlib
 import os
 import sys
 import threading
@@ -36,7 +37,9 @@ def state_of(thread: int) -> int:
     for frame, line in walk_stack(innermost) if innermost else ():
         state += [frame.f_code.co_filename, line]
         for variable in list(frame.f_locals.values()):
-            state += _names_and_numbers(variable)
+            # The thread runs on: a path may be half made, and a dict may grow. No variable may end the watch for hangs.
+            with contextlib.suppress(Exception):
+                state += _names_and_numbers(variable)
     return hash(tuple(state))
 
 
