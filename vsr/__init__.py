@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from vsr._legacy import finder as _finder
 
-__version__ = "0.3.0"
+__version__ = "0.3.1.dev0"
 
 if TYPE_CHECKING:
     from vsr.calls import test as test
