@@ -16,6 +16,7 @@ from vsr.config import annotations
 from vsr.config.annotations import MismatchError
 from vsr.config.dialects.hints import advice
 from vsr.config.dump import to_data
+from vsr.config.fields import rest_of
 from vsr.config.reader import Mark, Node, one, plain, show
 from vsr.config.schema import Component, FileOptions, Options, key_of
 from vsr.registry import Registry, measures_images, parameters_of, suggest, takes_any_option
@@ -97,7 +98,7 @@ class Checker:
             self.add(mark, f"expected a mapping, got {show(value)}. Write its keys below it.")
             return INVALID
         hints = typing.get_type_hints(cls)
-        rest = next((f for f in dataclasses.fields(cls) if f.metadata.get("rest")), None)
+        rest = rest_of(cls)
         fields = {key_of(f): f for f in dataclasses.fields(cls) if f is not rest}
         found: dict[str, Any] = {}
         if rest:

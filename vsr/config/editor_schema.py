@@ -17,7 +17,7 @@ from typing import Any
 from vsr.config import schema
 from vsr.config.annotations import origin_and_arguments, section_of, table_of
 from vsr.config.check import COMMON_KEYS, table_named
-from vsr.config.fields import Trait, trait_in, trait_of
+from vsr.config.fields import Trait, rest_of, trait_in, trait_of
 from vsr.config.signatures import arguments, comments, documented_arguments, with_trait
 from vsr.config.traits import sections
 
@@ -89,7 +89,7 @@ class _Writer:
         if cls.__name__ not in self.entries:
             entry = self.entries[cls.__name__] = {"type": ["object", "null"]}
             entry["properties"] = self._properties(cls)
-            if rest := _rest_of(cls):  # also the keys of a component, which depend on its type
+            if rest := _table_of_rest(cls):  # also the keys of a component, which depend on its type
                 entry["properties"] |= {key: False for key in _section_keys(rest) if key not in entry["properties"]}
                 entry["allOf"] = [self.component(rest)]
             else:
@@ -292,15 +292,16 @@ def _typed(names: list[str]) -> Schema:
     return {"properties": {"type": {"enum": names}}, "required": ["type"]}
 
 
-def _rest_of(cls: Any) -> str | None:
+def _table_of_rest(cls: Any) -> str | None:
     """Return the table of the component whose keys are in the section itself."""
-    return next((f.metadata["registry"] for f in dataclasses.fields(cls) if f.metadata.get("rest")), None)
+    rest = rest_of(cls)
+    return rest.metadata["registry"] if rest else None
 
 
 @functools.cache
 def _section_keys(table: str) -> list[str]:
     """Return the keys of the sections that contain the keys of a component of ``table``."""
-    fields = [field for cls in sections() if _rest_of(cls) == table for field in dataclasses.fields(cls)]
+    fields = [field for cls in sections() if _table_of_rest(cls) == table for field in dataclasses.fields(cls)]
     return list(dict.fromkeys(schema.key_of(field) for field in fields if not field.metadata.get("rest")))
 
 

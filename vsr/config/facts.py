@@ -1,10 +1,12 @@
 """Access to options and their lines by key path, for rules that compare several options."""
 
 import dataclasses
+import functools
 from collections.abc import Mapping
 from typing import Any
 
 from vsr.config.check import INVALID
+from vsr.config.fields import rest_of
 from vsr.config.own_sections import own_sections
 from vsr.config.reader import Mark, Node
 from vsr.config.schema import Component, Options, key_of
@@ -69,10 +71,18 @@ def entries(value: Any) -> Mapping[str, Any]:
     """Return the entries of a section, a component or a mapping by key, and those of a list by index."""
     if isinstance(value, Component):
         return value.args
-    if dataclasses.is_dataclass(value):
-        found = {key_of(f): getattr(value, f.name) for f in dataclasses.fields(value)}
-        rest = next((f.name for f in dataclasses.fields(value) if f.metadata.get("rest")), None)
-        return {**found[rest].args, **found} if rest and isinstance(found[rest], Component) else found
+    section: type = type(value)
+    if dataclasses.is_dataclass(section):
+        found = {key: getattr(value, name) for key, name in _attributes(section).items()}
+        rest = rest_of(section)
+        component = found[rest.name] if rest else None
+        return {**component.args, **found} if isinstance(component, Component) else found
     if isinstance(value, list):
         return {str(number): entry for number, entry in enumerate(value)}
     return value if isinstance(value, Mapping) else {}
+
+
+@functools.cache
+def _attributes(section: Any) -> Mapping[str, str]:
+    """Return the name of each field of a section by its key."""
+    return {key_of(field): field.name for field in dataclasses.fields(section)}

@@ -1,6 +1,7 @@
 """What an option says about itself: ``Trait``, and the functions that make the fields of ``schema.py``."""
 
 import dataclasses
+import functools
 import typing
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -184,9 +185,15 @@ def default_of(entry: "dataclasses.Field[Any]") -> Any:
     return entry.default if entry.default_factory is dataclasses.MISSING else entry.default_factory()
 
 
+@functools.cache
+def rest_of(section: Any) -> "dataclasses.Field[Any] | None":
+    """Return the field of the component whose keys are in a section itself; None if the section has none."""
+    return next((entry for entry in dataclasses.fields(section) if entry.metadata.get("rest")), None)
+
+
 def trait_of(entry: "dataclasses.Field[Any]") -> Trait:
     """Return what a field says about itself."""
-    trait: Trait = entry.metadata.get("trait", Trait())
+    trait: Trait = entry.metadata.get("trait") or Trait()
     return trait
 
 

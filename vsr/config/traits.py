@@ -19,7 +19,7 @@ from typing import Any
 from vsr.config.annotations import hints_of, section_of, table_of
 from vsr.config.check import is_plain, supplied_arguments, table_named
 from vsr.config.facts import entries
-from vsr.config.fields import REQUIRED, Component, Decides, Trait, default_of, key_of, trait_in, trait_of
+from vsr.config.fields import REQUIRED, Component, Decides, Trait, default_of, key_of, rest_of, trait_in, trait_of
 from vsr.config.schema import DatasetPart, FileOptions, Options
 from vsr.registry import parameters_of
 
@@ -73,6 +73,8 @@ class Setting:
 
     def children(self) -> list["Setting"]:
         """Return the settings one level below, as far as the value has them."""
+        if isinstance(self.value, str | int | float | None):  # most settings; this spares looking up their sections
+            return []
         return [self.child(name) for name in self._entries]
 
     def child(self, name: str) -> "Setting":
@@ -116,8 +118,7 @@ class Setting:
     @functools.cached_property
     def _rest(self) -> "dataclasses.Field[Any] | None":
         """The field of the component whose keys are in this section itself."""
-        fields = dataclasses.fields(self._section) if self._section else ()
-        return next((field for field in fields if field.metadata.get("rest")), None)
+        return rest_of(self._section) if self._section else None
 
     @functools.cached_property
     def _class(self) -> tuple[str, Callable[..., Any]] | None:
