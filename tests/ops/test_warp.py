@@ -71,6 +71,17 @@ def test_at_half_precision_places_far_right_are_still_found(dtype: torch.dtype) 
     torch.testing.assert_close(warped[..., :-1], x[..., 1:], atol=0.01, rtol=0)
 
 
+@pytest.mark.parametrize("is_trained", [False, True])
+def test_a_dry_run_gives_the_shape_and_the_type_of_a_real_one(is_trained: bool) -> None:
+    x = torch.rand(2, 3, 4, 5, dtype=torch.bfloat16, requires_grad=True)
+    flow = torch.zeros(2, 2, 4, 5)
+    with torch.set_grad_enabled(is_trained):
+        real = flow_warp(x, flow)
+        dry = flow_warp(x.to("meta"), flow.to("meta"))
+    assert dry.is_meta
+    assert (dry.shape, dry.dtype, dry.requires_grad) == (real.shape, real.dtype, real.requires_grad)
+
+
 def test_gradients_are_those_of_finite_differences() -> None:
     torch.manual_seed(0)
     x = torch.rand(1, 2, 3, 4, dtype=torch.float64, requires_grad=True)

@@ -47,6 +47,8 @@ def flow_warp(x: Tensor, flow: Tensor, interp_mode: str = "bilinear", padding_mo
             f"interp_mode, padding_mode: expected one of {', '.join(MODES)} and one of {', '.join(PADDINGS)}, "
             f"got {interp_mode!r} and {padding_mode!r}."
         )
+    if x.is_meta and not torch.is_grad_enabled():  # a dry run; grid_sample would trace hundreds of operations
+        return x.new_empty(x.shape)
     height, width = x.shape[2:]
     dtype = torch.promote_types(torch.promote_types(x.dtype, flow.dtype), torch.float32)
     at_corners = padding_mode == "reflection"  # the only mode for which grid_sample's two scales really differ
