@@ -166,7 +166,8 @@ def forbidden_calls(source: str) -> list[str]:
             names |= {alias.name: f"{base}{alias.name}" for alias in node.names if base and not alias.asname}
 
     def full(node: ast.AST) -> str:
-        first, dot, rest = ast.unparse(node).partition(".")
+        text = node.id if isinstance(node, ast.Name) else ast.unparse(node)  # unparse is slow, and most nodes are names
+        first, dot, rest = text.partition(".")
         return f"{names.get(first, first)}{dot}{rest}"
 
     found = {name: 0 for name in imports(tree, "") if name.split(".")[0] in PICKLES or name in RUN_CODE}

@@ -88,8 +88,11 @@ def _run(words: list[str]) -> int:
             sys.argv = words[1:]
             if words[1] == "torch.distributed.run":
                 from torch.distributed.elastic.multiprocessing.subprocess_handler import subprocess_handler
+                from torch.distributed.elastic.rendezvous import dynamic_rendezvous
 
                 subprocess_handler.Popen, _torchrun = Fork, True
+                # It only labels torchrun's own events, but searches all modules for each frame of pytest's stack.
+                dynamic_rendezvous.get_method_name = lambda depth=2: "rendezvous"
             runpy.run_module(words[1], run_name="__main__", alter_sys=True)
         else:
             sys.argv = words
