@@ -75,8 +75,9 @@ def entries(value: Any) -> Mapping[str, Any]:
     if dataclasses.is_dataclass(section):
         found = {key: getattr(value, name) for key, name in _attributes(section).items()}
         rest = rest_of(section)
-        component = found[rest.name] if rest else None
-        return {**component.args, **found} if isinstance(component, Component) else found
+        if rest and isinstance(found[rest.name], Component):
+            return {**found[rest.name].args, **found}
+        return found
     if isinstance(value, list):
         return {str(number): entry for number, entry in enumerate(value)}
     return value if isinstance(value, Mapping) else {}

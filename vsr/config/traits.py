@@ -73,8 +73,6 @@ class Setting:
 
     def children(self) -> list["Setting"]:
         """Return the settings one level below, as far as the value has them."""
-        if isinstance(self.value, str | int | float | None):  # most settings; this spares looking up their sections
-            return []
         return [self.child(name) for name in self._entries]
 
     def child(self, name: str) -> "Setting":
@@ -104,9 +102,8 @@ class Setting:
         if isinstance(self.value, tuple):
             return entries(list(self.value))
         found = entries(self.value)
-        rest = self._rest
-        if rest is not None and dataclasses.is_dataclass(self.value):  # its arguments are among the keys already
-            return {name: value for name, value in found.items() if name != rest.name}
+        if dataclasses.is_dataclass(self.value) and self._rest:  # its arguments are among the keys already
+            return {name: value for name, value in found.items() if name != self._rest.name}
         return found
 
     @functools.cached_property
