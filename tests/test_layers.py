@@ -23,6 +23,7 @@ from graphlib import TopologicalSorter
 from pathlib import Path
 
 import pytest
+from offenders import assert_no_offenders
 
 ROOT = Path(__file__).parents[1]
 LAYERS = {
@@ -79,19 +80,19 @@ LIBRARY = sorted((ROOT / "vsr").rglob("*.py"))
 ENTRIES = [*(ROOT / "scripts").rglob("*.py"), *ROOT.glob("*.py")]
 
 
-def imports(tree: ast.AST, package: str) -> Iterator[str]:
-    """Yield every module that the source imports, inside functions too, as 'torch.nn' or 'vsr.ops'.
+def imports(tree: ast.AST, package: str) -> Iterator[tuple[int, str]]:
+    """Yield the line and the name of every import, inside functions too, as 'torch.nn' or 'vsr.ops'.
 
     Args:
         package: Where the source stands, 'vsr.archs', for relative imports.
     """
     for node in ast.walk(tree):
         if isinstance(node, ast.Import):
-            yield from (alias.name for alias in node.names)
+            yield from ((alias.lineno, alias.name) for alias in node.names)
         elif isinstance(node, ast.ImportFrom):
             parents = package.split(".")[: len(package.split(".")) + 1 - node.level] if node.level else []
             base = ".".join([*parents, *([node.module] if node.module else [])])
-            yield from (f"{base}.{alias.name}" for alias in node.names)
+            yield from ((alias.lineno, f"{base}.{alias.name}") for alias in node.names)
 
 
 def room(path: str) -> str:
@@ -108,38 +109,40 @@ def layer_name(module: str) -> str:
     return with_own_layer if with_own_layer in LAYERS else parts[0]
 
 
-def broken_rules(source: str, path: str) -> list[str]:
-    """Return what a library file ('archs/edvr.py') imports against the rules above, and why it may not."""
+def broken_rule(name: str, path: str) -> str | None:
+    """Return why a library file ('archs/edvr.py') may not import a name, or `None` if it may."""
     own = layer_name(".".join(Path(path).with_suffix("").parts))
-    found = []
-    for name in imports(ast.parse(source), ".".join(["vsr", *Path(path).parent.parts])):
-        if name.startswith("vsr."):
-            other = layer_name(name.removeprefix("vsr."))
-            if other == "__version__":
-                continue
-            if name.startswith("vsr.cli.main") and own in COMMANDS:
-                continue
-            if other != own and LAYERS.get(other, 99) >= LAYERS[own]:
-                found.append(f"{name}: vsr.{other} does not lie below vsr.{own}")
-            elif own == other == "data" and DATA.get(name.split(".")[2], 0) > DATA.get(room(path), 0) and room(path):
-                found.append(f"{name}: vsr.data.{name.split('.')[2]} does not lie below vsr.data.{room(path)}")
-            elif (
-                Path(path).parent.name == "archs"
-                and name.startswith(("vsr.archs.fast", "vsr.ops.library"))
-                and room(path)
-            ):
-                found.append(f"{name}: fast paths are put on a network from outside")
-            elif own == "inference" and other == "media":
-                found.append(f"{name}: vsr.inference takes tensors, not files")
-            elif own == "archs" and other not in ("archs", "ops", "registry", "interfaces", "propagation"):
-                found.append(f"{name}: a network file is to be read alone")
-        elif own == "archs" and name.split(".")[0] not in {"torch", *sys.stdlib_module_names}:
-            found.append(
-                f"{name}: a network imports torch, vsr.ops, vsr.registry, vsr.interfaces and its siblings only"
-            )
-        elif own == "utils" and name.startswith("torch.nn"):
-            found.append(f"{name}: vsr.utils knows no networks")
-    return found
+    if not name.startswith("vsr."):
+        if own == "archs" and name.split(".")[0] not in {"torch", *sys.stdlib_module_names}:
+            return "a network imports torch, vsr.ops, vsr.registry, vsr.interfaces and its siblings only"
+        if own == "utils" and name.startswith("torch.nn"):
+            return "vsr.utils knows no networks"
+        return None
+
+    other = layer_name(name.removeprefix("vsr."))
+    if other == "__version__" or (name.startswith("vsr.cli.main") and own in COMMANDS):
+        return None
+    if other != own and LAYERS.get(other, 99) >= LAYERS[own]:
+        return f"vsr.{other} does not lie below vsr.{own}"
+    if own == other == "data" and DATA.get(name.split(".")[2], 0) > DATA.get(room(path), 0) and room(path):
+        return f"vsr.data.{name.split('.')[2]} does not lie below vsr.data.{room(path)}"
+    if Path(path).parent.name == "archs" and name.startswith(("vsr.archs.fast", "vsr.ops.library")) and room(path):
+        return "fast paths are put on a network from outside"
+    if own == "inference" and other == "media":
+        return "vsr.inference takes tensors, not files"
+    if own == "archs" and other not in ("archs", "ops", "registry", "interfaces", "propagation"):
+        return "a network file is to be read alone"
+    return None
+
+
+def broken_rules(source: str, path: str) -> list[str]:
+    """Return 'line: name: reason' for each import of a library file that breaks the rules above."""
+    package = ".".join(["vsr", *Path(path).parent.parts])
+    return [
+        f"{line}: {name}: {reason}"
+        for line, name in imports(ast.parse(source), package)
+        if (reason := broken_rule(name, path))
+    ]
 
 
 SAFE_LOADERS = ("SafeLoader", "CSafeLoader")
@@ -156,7 +159,7 @@ METHODS = {  # of whatever object: archives that are unpacked unseen; pickles th
 
 
 def forbidden_calls(source: str) -> list[str]:
-    """Return what could run what a file or a user's text contains: calls, mentions and imports, one a line of it."""
+    """Return what could run what a file or a user's text contains: calls, mentions and imports, as 'line: name'."""
     tree = ast.parse(source)
     names = {"np": "numpy"}  # name in the source -> module or function
     for node in ast.walk(tree):
@@ -170,7 +173,7 @@ def forbidden_calls(source: str) -> list[str]:
         first, dot, rest = text.partition(".")
         return f"{names.get(first, first)}{dot}{rest}"
 
-    found = {name: 0 for name in imports(tree, "") if name.split(".")[0] in PICKLES or name in RUN_CODE}
+    found = {name: line for line, name in imports(tree, "") if name.split(".")[0] in PICKLES or name in RUN_CODE}
     allowed: set[int] = set()  # the torch.load and yaml.load that are called as they should be
     for node in ast.walk(tree):
         if not isinstance(node, ast.Call):
@@ -194,16 +197,20 @@ def forbidden_calls(source: str) -> list[str]:
             found.setdefault(name, node.lineno)
         if name in ("torch.load", "yaml.load"):
             found[f"{name}, not the safe way"] = node.lineno
-    return [f"line {line}: {name}" for name, line in found.items()]
+    return [f"{line}: {name}" for name, line in found.items()]
 
 
-@pytest.mark.parametrize("path", LIBRARY, ids=lambda p: str(p.relative_to(ROOT)))
-def test_imports_go_downwards_only(path: Path) -> None:
-    inside = str(path.relative_to(ROOT / "vsr"))
-    if inside == "__init__.py":  # names of every layer, imported at first use: see the test of `import vsr` below
-        return
-    assert inside.split("/")[0].removesuffix(".py") in LAYERS, "a new package: give it a layer above"
-    assert broken_rules(path.read_text(encoding="utf-8"), inside) == []
+def test_imports_go_downwards_only() -> None:
+    offenders = []
+    for path in LIBRARY:
+        inside = path.relative_to(ROOT / "vsr").as_posix()
+        if inside == "__init__.py":  # names of every layer, imported at first use: see the test of `import vsr` below
+            continue
+        if inside.split("/")[0].removesuffix(".py") in LAYERS:
+            offenders += [f"vsr/{inside}:{found}" for found in broken_rules(path.read_text(encoding="utf-8"), inside)]
+        else:
+            offenders.append(f"vsr/{inside}:1: a new package. Add it to LAYERS")
+    assert_no_offenders("A module imports only from lower layers", offenders)
 
 
 def test_no_modules_import_each_other_in_a_circle() -> None:
@@ -212,14 +219,18 @@ def test_no_modules_import_each_other_in_a_circle() -> None:
     }
     graph = {}
     for module, path in files.items():
-        names = set(imports(ast.parse(path.read_text(encoding="utf-8")), module.rpartition(".")[0]))
+        names = {name for _, name in imports(ast.parse(path.read_text(encoding="utf-8")), module.rpartition(".")[0])}
         graph[module] = files.keys() & {*names, *(name.rpartition(".")[0] for name in names)}
     assert len(list(TopologicalSorter(graph).static_order())) == len(files)
 
 
-@pytest.mark.parametrize("path", [*LIBRARY, *ENTRIES], ids=lambda p: str(p.relative_to(ROOT)))
-def test_nothing_runs_what_a_file_contains(path: Path) -> None:
-    assert forbidden_calls(path.read_text(encoding="utf-8")) == []
+def test_nothing_runs_what_a_file_contains() -> None:
+    offenders = [
+        f"{path.relative_to(ROOT).as_posix()}:{found}"
+        for path in [*LIBRARY, *ENTRIES]
+        for found in forbidden_calls(path.read_text(encoding="utf-8"))
+    ]
+    assert_no_offenders("No code runs what a file or a user's text contains", offenders)
 
 
 @pytest.mark.parametrize(
@@ -326,7 +337,7 @@ re.compile(text)
 
 def test_importing_vsr_imports_no_network_and_no_heavy_library() -> None:
     code = "import sys, vsr; print(' '.join(sys.modules))"
-    run = subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, text=True, check=True)
+    run = subprocess.run([sys.executable, "-c", code], cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True)
     loaded = run.stdout.split()
     heavy = {"cv2", "av", "lmdb", "tensorboard", "torchvision", "PIL", "scipy", "matplotlib"}
     assert "vsr" in loaded
