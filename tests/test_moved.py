@@ -67,3 +67,11 @@ def test_a_file_that_has_its_final_name_can_be_recorded(tmp_path: Path) -> None:
     results.record("a.png", [], size=6)
     results.check(["a.png"], [])
     assert results.knows("a.png")
+
+
+def test_a_moved_module_stays_an_attribute_of_a_package_that_imports_lazily(monkeypatch) -> None:
+    models = importlib.import_module("vsr.models")
+    monkeypatch.delitem(vars(models), "restorer", raising=False)  # an import by the old path has set it
+    assert models.restorer.Restorer in models.VideoModel.__mro__
+    with pytest.raises(AttributeError, match="no_such_name"):
+        models.no_such_name  # noqa: B018

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from vsr.engine.validating.callback import Validated as Validated
     from vsr.inference.complexity import complexity as complexity
     from vsr.jobs.run import restore as restore
-    from vsr.models.build import build_model as build_model
+    from vsr.models.support.build import build_model as build_model
     from vsr.results import TestResult as TestResult
     from vsr.results import TrainResult as TrainResult
     from vsr.weights.load import build_network as build_network
@@ -37,7 +37,7 @@ _LAZY = {
     "load_options": "vsr.config",
     "build_network": "vsr.weights.load",
     "build_dataset": "vsr.data.build",
-    "build_model": "vsr.models.build",
+    "build_model": "vsr.models.support.build",
     "load_network": "vsr.weights.load",
     "list_networks": "vsr.weights.load",
     "restore": "vsr.jobs.run",

@@ -16,7 +16,7 @@ from vsr.config import OffsetWatchOptions
 from vsr.inference.export import export_onnx
 from vsr.inference.features import FeatureCache
 from vsr.inference.identity import identity_of
-from vsr.models.offset_watch import OffsetWatch
+from vsr.models.support.offset_watch import OffsetWatch
 from vsr.ops import accelerated
 from vsr.ops.deform_conv import ModulatedDeformConv2dPack
 from vsr.ops.warp import flow_warp

@@ -14,7 +14,7 @@ from vsr.archs import from_spandrel
 from vsr.archs.from_spandrel import PUBLISHED, Spandrel, recognise
 from vsr.cli.launch import train_main
 from vsr.inference.export import export_program
-from vsr.models.gradients import check_gradients
+from vsr.models.support.gradients import check_gradients
 from vsr.registry import NETWORKS
 from vsr.weights.describe import describe_use
 from vsr.weights.load import convert

@@ -12,7 +12,7 @@ from test_end_to_end import interrupted
 
 from vsr.config import dump_options, load_options
 from vsr.engine.train import train
-from vsr.models.corrected_recipes import keep_as_begun
+from vsr.models.support.corrected_recipes import keep_as_begun
 
 RECIPES = Path(__file__).parents[2] / "options" / "train"
 

@@ -18,7 +18,7 @@ from vsr.config import load_options
 from vsr.media.images import read_image
 from vsr.media.source import VideoSource
 from vsr.models.prediction import constant_frame
-from vsr.models.prediction_verdict import default_metric, log_verdict
+from vsr.models.support.prediction_verdict import default_metric, log_verdict
 from vsr.reports.summary import Results
 from vsr.utils.records import Record
 from vsr.weights.detect import deduce_option

@@ -15,8 +15,8 @@ from test_restoration import make_model
 from vsr.config import load_options
 from vsr.data.build import build_dataset
 from vsr.engine.train import train
-from vsr.models.algorithms import MOST_SIZES, Benchmark, warn_of_atomics
 from vsr.models.restoration import RestorationModel
+from vsr.models.support.algorithms import MOST_SIZES, Benchmark, warn_of_atomics
 from vsr.ops.deform_conv import ModulatedDeformConv2d
 from vsr.registry import MODELS
 
@@ -82,7 +82,7 @@ def graphs(monkeypatch: pytest.MonkeyPatch) -> Iterator[list[str | None]]:
         return compile_(function, backend=backend, fullgraph=True, **arguments)
 
     monkeypatch.setattr(torch, "compile", cheaply)
-    monkeypatch.setattr("vsr.models.algorithms.find_compiler", lambda _: None)
+    monkeypatch.setattr("vsr.models.support.algorithms.find_compiler", lambda _: None)
     monkeypatch.setitem(SETTINGS["layout"], "compiled", ("train.compile=reduce-overhead",))
     torch.compiler.reset()
     yield found

@@ -10,8 +10,8 @@ from kit import tensors
 from test_restoration import batch, make_model
 from torch import Tensor, nn
 
-from vsr.models.examine import describe, examine
 from vsr.models.restoration import RestorationModel
+from vsr.models.support.examine import describe, examine
 
 pytestmark = pytest.mark.fault
 

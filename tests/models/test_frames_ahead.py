@@ -18,7 +18,7 @@ from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.media.images import read_image
 from vsr.models.prediction import READS_TRUTH
-from vsr.models.prediction_rollout import Rollout
+from vsr.models.support.prediction_rollout import Rollout
 from vsr.registry import MODELS
 
 DIGITS = """\

@@ -7,7 +7,7 @@ import torch
 from torch import nn
 
 from vsr.config import ClipGradOptions
-from vsr.models.gradients import Gradients
+from vsr.models.support.gradients import Gradients
 
 CPU = torch.device("cpu")
 

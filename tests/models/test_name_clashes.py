@@ -7,7 +7,7 @@ from kit import ROOT
 
 import vsr
 from vsr.models import VideoModel
-from vsr.models.name_clashes import OVERRIDABLE, SETTABLE, names_of_vsr
+from vsr.models.support.name_clashes import OVERRIDABLE, SETTABLE, names_of_vsr
 from vsr.registry import MODELS
 
 

@@ -7,7 +7,7 @@ from torch.utils._python_dispatch import TorchDispatchMode
 
 import vsr
 from vsr.archs.matching_flow import shifted_copies
-from vsr.models.algorithms import attention_kernels
+from vsr.models.support.algorithms import attention_kernels
 from vsr.ops import pooling
 
 

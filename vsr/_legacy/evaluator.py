@@ -13,7 +13,7 @@ from vsr.engine.evaluation.progress import SetProgress
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.guards.stopping import StopRequest
 from vsr.models.restoration import RestorationModel
-from vsr.models.restorer import OnFrame, Restore
+from vsr.models.support.inference_parts import OnFrame, Restore
 from vsr.reports.summary import Results
 from vsr.runs.origin import Origin
 from vsr.utils.records import Record

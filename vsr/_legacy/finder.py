@@ -32,12 +32,16 @@ class WithOldNames(SourceFileLoader):
     def exec_module(self, module: ModuleType) -> None:
         def find(name: str) -> Any:
             place = _place_of(self.name, name)
-            if place is None:
-                raise AttributeError(f"module '{self.name}' has no attribute '{name}'", name=name, obj=module)
-            return pkgutil.resolve_name(place)
+            if place is not None:
+                return pkgutil.resolve_name(place)
+            if find_own is not find:
+                return find_own(name)
+            raise AttributeError(f"module '{self.name}' has no attribute '{name}'", name=name, obj=module)
 
-        vars(module)["__getattr__"] = find
+        find_own = vars(module)["__getattr__"] = find
         super().exec_module(module)
+        find_own = vars(module)["__getattr__"]  # a package such as vsr.models has set its own
+        vars(module)["__getattr__"] = find
 
 
 class MovedModules(importlib.abc.MetaPathFinder, importlib.abc.InspectLoader):

@@ -13,7 +13,7 @@ from vsr.config.sections.datasets import validation_keys
 from vsr.config.traits import trait_at
 from vsr.data.sample import collated
 from vsr.engine.evaluation.sets import LoadedSet
-from vsr.models.restorer import on_set
+from vsr.models.support.inference_parts import on_set
 from vsr.registry import METRICS, MODELS
 from vsr.reports.measured import read_measured
 from vsr.runs import names

@@ -48,6 +48,38 @@ _REPORTS = (
     "trackers",
     "visdom_plots",
 )
+_MODEL_SUPPORT = (
+    "added_layers",
+    "adversary",
+    "algorithms",
+    "alone",
+    "average",
+    "bands",
+    "batching",
+    "build",
+    "corrected_recipes",
+    "criteria",
+    "examine",
+    "extra_inputs",
+    "fmanet_options",
+    "freezing",
+    "gradients",
+    "measures",
+    "name_clashes",
+    "no_network",
+    "offset_watch",
+    "own_code",
+    "parallel",
+    "prediction_options",
+    "prediction_results",
+    "prediction_rollout",
+    "prediction_verdict",
+    "samples",
+    "teacher",
+    "terms",
+    "training_parts",
+    "weight_pictures",
+)
 _EXPERIMENTS = ("checks", "originals", "page", "pictures", "publish", "runs", "table", "text", "watch")
 _ROOMS = {  # new package: {old name: new name in that package}
     "vsr": {
@@ -251,7 +283,9 @@ _ROOMS = {  # new package: {old name: new name in that package}
         "vsr.models.clip_values": "clip_values",
         "vsr.metrics.following": "previous_frame",
     },
-    "vsr.models": {
+    "vsr.models.support": {
+        **{f"vsr.models.{name}": name for name in _MODEL_SUPPORT},
+        "vsr.models.restorer": "inference_parts",
         "vsr.config.fmanet": "fmanet_options",
         "vsr.engine.prediction_results": "prediction_results",
     },

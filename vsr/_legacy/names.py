@@ -1,5 +1,7 @@
 """The old names of functions, classes and constants that have moved or were renamed."""
 
+from vsr._legacy.modules import MOVED
+
 _OF_TEST_REPORT = ("facts", "pictures_of", "saves", "write_more", "write_table", "write_totals")
 
 RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or ':name' in the same module}
@@ -40,7 +42,7 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
     "vsr.archs.spynet": {"PAIR_PIXELS": "vsr.ops.warp:PAIR_PIXELS"},
     "vsr.archs.stereo_fusion": {"rows_at_once": "vsr.archs.fast.stereo_fusion:rows_at_once"},
     "vsr.compat.registries": {name: f"vsr.compat.metrics:{name}" for name in ("FunctionMetric", "calculate_metric")},
-    "vsr.config": {"FMANET_LOSSES": "vsr.models.fmanet_options:FMANET_LOSSES"},
+    "vsr.config": {"FMANET_LOSSES": "vsr.models.support.fmanet_options:FMANET_LOSSES"},
     "vsr.config.dialects.forks": {"drop_outdated": "vsr.config.dialects.unread:drop_outdated"},
     "vsr.config.manual": {"json_schema": "vsr.config.editor_schema:json_schema"},
     "vsr.config.published": {"Figure": ":PublishedResult"},
@@ -184,20 +186,22 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
     },
     "vsr.media.encoding.segments": {"appearing": "vsr.utils.files:replacing"},
     "vsr.media.images": {"upright": "vsr.media.image_decoding:upright"},
-    "vsr.models": {"weights": "vsr.weights"},
-    "vsr.models.average": {"follow": ":update_ema"},
-    "vsr.models.fmanet_options": {"expand_protocol": "vsr.config.protocols:expand_protocol"},
-    "vsr.models.prediction_results": {
-        "WORDS_HEIGHT": "vsr.models.weight_pictures:WORDS_HEIGHT",
-        "WORDS_WIDTH": "vsr.models.weight_pictures:WORDS_WIDTH",
+    "vsr.models": {old.split(".")[2]: new for old, new in MOVED.items() if old.rpartition(".")[0] == "vsr.models"},
+    "vsr.models.support.average": {"follow": ":update_ema"},
+    "vsr.models.support.fmanet_options": {"expand_protocol": "vsr.config.protocols:expand_protocol"},
+    "vsr.models.support.prediction_results": {
+        "WORDS_HEIGHT": "vsr.models.support.weight_pictures:WORDS_HEIGHT",
+        "WORDS_WIDTH": "vsr.models.support.weight_pictures:WORDS_WIDTH",
     },
     "vsr.models.restoration": {
-        "OnFrame": "vsr.models.restorer:OnFrame",
+        "OnFrame": "vsr.models.support.inference_parts:OnFrame",
         "Pictures": "vsr.metrics.meter:Pictures",
-        "Restorer": "vsr.models.restorer:Restorer",
+        "Restorer": "vsr.models.support.inference_parts:Restorer",
     },
-    "vsr.models.restorer": {"Pictures": "vsr.metrics.meter:Pictures"},
-    "vsr.models.samples": {name: f"vsr.metrics.rounding:{name}" for name in ("as_measured", "plain", "to_floats")},
+    "vsr.models.support.inference_parts": {"Pictures": "vsr.metrics.meter:Pictures"},
+    "vsr.models.support.samples": {
+        name: f"vsr.metrics.rounding:{name}" for name in ("as_measured", "plain", "to_floats")
+    },
     "vsr.ops.deform_conv": {
         "ARGUMENTS": "vsr.ops.deform_definition:ARGUMENTS",
         "BLOCK_BYTES": "vsr.ops.deform_definition:BLOCK_BYTES",

@@ -76,7 +76,7 @@ def _load_with_any_network(given: argparse.Namespace) -> "Options":
     except OptionError as error:
         if not any("network_g" in problem for problem in error.problems):
             raise
-    importlib.import_module("vsr.models.no_network")
+    importlib.import_module("vsr.models.support.no_network")
     return load_options(given.opt, [*given.overrides, "network_g={type: NoNetwork}"], kind="test")
 
 

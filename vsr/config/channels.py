@@ -1,6 +1,6 @@
 """Check that the channels of networks fit the data: three for RGB, one for `color: gray`.
 
-With `color: bands` only the data know their channels: see ``vsr.models.bands``.
+With `color: bands` only the data know their channels: see ``vsr.models.support.bands``.
 """
 
 from typing import TYPE_CHECKING

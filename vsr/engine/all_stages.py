@@ -30,7 +30,7 @@ from vsr.engine.run_folder import RunFolder
 from vsr.engine.stages import is_finished
 from vsr.engine.train import Outcome, train
 from vsr.engine.validating.callback import CallbackFunction
-from vsr.models.algorithms import deterministic
+from vsr.models.support.algorithms import deterministic
 from vsr.processes import dist, logs
 from vsr.processes.failures import MachineLeftError
 from vsr.processes.rendezvous import SharedError

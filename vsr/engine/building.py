@@ -10,8 +10,8 @@ from vsr.engine.guards.memory import try_largest
 from vsr.engine.planning.batch_fitting import fit_batches
 from vsr.engine.planning.reference_batch import has_own_step
 from vsr.engine.steps import StepBatches
-from vsr.models.build import build_model
 from vsr.models.restoration import RestorationModel
+from vsr.models.support.build import build_model
 from vsr.processes import dist
 from vsr.utils.memory import empty_cache
 

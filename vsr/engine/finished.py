@@ -17,7 +17,7 @@ from vsr.engine.identities import data_record
 from vsr.engine.planning.plan import Launch, as_planned
 from vsr.engine.planning.stage_changes import BUDGET_KEYS, is_the_same
 from vsr.engine.stages import starting_weights
-from vsr.models.corrected_recipes import keep_as_begun
+from vsr.models.support.corrected_recipes import keep_as_begun
 from vsr.processes import dist, logs
 from vsr.processes.rendezvous import SharedError
 from vsr.runs.checks import last_good_sources, read_checks

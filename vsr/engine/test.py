@@ -23,8 +23,8 @@ from vsr.engine.probing.recording import edits_since_training, record_test
 from vsr.engine.run_folder import ResultsFolder
 from vsr.engine.stages import run_options
 from vsr.engine.test_report import Report, Subject, subject_of
-from vsr.models.build import build_model
 from vsr.models.restoration import RestorationModel
+from vsr.models.support.build import build_model
 from vsr.processes import dist, hangs, logs
 from vsr.reports.ema_lag import decay_of_run, warn_of_lagging_average
 from vsr.reports.summary import Results

@@ -19,7 +19,7 @@ from vsr.engine.evaluation.restored_frames import RestoredFrames
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.machines.folders import collect_pictures, pictures_folder
 from vsr.models.restoration import RestorationModel
-from vsr.models.restorer import OnFrame
+from vsr.models.support.inference_parts import OnFrame
 from vsr.processes import dist
 from vsr.reports.checks import remark_on_edits
 from vsr.reports.costs import Cost, cost_to_store

@@ -28,7 +28,7 @@ from vsr.engine.starting import StartedRun, start_run
 from vsr.engine.validating.callback import Callback, CallbackFunction
 from vsr.engine.validating.from_weights import validate_from_weights
 from vsr.engine.validating.validation import Validation
-from vsr.models.algorithms import deterministic
+from vsr.models.support.algorithms import deterministic
 from vsr.processes import dist, hangs, logs
 from vsr.reports.ema_lag import warn_of_lagging_average
 from vsr.reports.tracking.log import TrainLog

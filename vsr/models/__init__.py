@@ -5,14 +5,14 @@ from typing import TYPE_CHECKING
 from vsr.registry import MODELS, importable
 
 if TYPE_CHECKING:  # for type checkers and editors; a test compares them with the registry
-    from vsr.models.build import build_model as build_model
     from vsr.models.fmanet import FMANetModel as FMANetModel
     from vsr.models.image import ImageModel as ImageModel
     from vsr.models.prediction import PredictionModel as PredictionModel
     from vsr.models.restoration import RestorationModel as RestorationModel
     from vsr.models.stereo import StereoModel as StereoModel
+    from vsr.models.support.build import build_model as build_model
     from vsr.models.video import VideoModel as VideoModel
 
 __getattr__, __dir__ = importable(
-    globals(), MODELS, build_model="vsr.models.build", RestorationModel="vsr.models.restoration"
+    globals(), MODELS, build_model="vsr.models.support.build", RestorationModel="vsr.models.restoration"
 )

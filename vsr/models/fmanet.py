@@ -12,8 +12,8 @@ from torch import Tensor, nn
 from vsr.archs.fmanet import channels_first
 from vsr.config import Options
 from vsr.interfaces import Loss, with_defaults
-from vsr.models.fmanet_options import FMANET_LOSSES, check_fmanet
 from vsr.models.restoration import Batch, RestorationModel
+from vsr.models.support.fmanet_options import FMANET_LOSSES, check_fmanet
 from vsr.ops import accelerated
 from vsr.registry import MODELS
 

@@ -13,15 +13,23 @@ from torch import Tensor
 
 from vsr.config import Options, PredictionOptions
 from vsr.interfaces import Array, Metric, spec_of
-from vsr.models.batching import is_for_batches, takes_batches
-from vsr.models.prediction_options import check_prediction
-from vsr.models.prediction_results import PredictionResults, write_pictures
-from vsr.models.prediction_rollout import Forecast, Rollout, as_frame, with_time
-from vsr.models.prediction_verdict import CONSTANT, COPY, LOSS, Contrast, default_metric, judging_metric, log_verdict
 from vsr.models.restoration import Batch, RestorationModel
-from vsr.models.restorer import OnFrame, Restore, Totals
-from vsr.models.samples import frame_keys
-from vsr.models.terms import Term
+from vsr.models.support.batching import is_for_batches, takes_batches
+from vsr.models.support.inference_parts import OnFrame, Restore, Totals
+from vsr.models.support.prediction_options import check_prediction
+from vsr.models.support.prediction_results import PredictionResults, write_pictures
+from vsr.models.support.prediction_rollout import Forecast, Rollout, as_frame, with_time
+from vsr.models.support.prediction_verdict import (
+    CONSTANT,
+    COPY,
+    LOSS,
+    Contrast,
+    default_metric,
+    judging_metric,
+    log_verdict,
+)
+from vsr.models.support.samples import frame_keys
+from vsr.models.support.terms import Term
 from vsr.ops import accelerated
 from vsr.registry import MODELS, NETWORKS
 from vsr.utils.records import Record, names_ahead

@@ -12,8 +12,8 @@ from torch import Tensor, nn
 from vsr.data.batch_augment import augment_batch, warn_of_unknown_augments
 from vsr.interfaces import outputs_of
 from vsr.losses.routes import Route
-from vsr.models import criteria
-from vsr.models.algorithms import (
+from vsr.models.support import criteria
+from vsr.models.support.algorithms import (
     Benchmark,
     attention_kernels,
     compiled,
@@ -21,13 +21,13 @@ from vsr.models.algorithms import (
     warn_of_atomics,
     warn_of_wrong_pooling,
 )
-from vsr.models.average import take_average, update_ema
-from vsr.models.gradients import check_gradients, check_learns
-from vsr.models.own_code import replaces, warn_of_own_step
-from vsr.models.parallel import averaging, averaging_afterwards, check_equal_weights, parallel
-from vsr.models.restorer import Batch as Batch
-from vsr.models.terms import Term, describe_terms
-from vsr.models.training_parts import TrainingParts
+from vsr.models.support.average import take_average, update_ema
+from vsr.models.support.gradients import check_gradients, check_learns
+from vsr.models.support.inference_parts import Batch as Batch
+from vsr.models.support.own_code import replaces, warn_of_own_step
+from vsr.models.support.parallel import averaging, averaging_afterwards, check_equal_weights, parallel
+from vsr.models.support.terms import Term, describe_terms
+from vsr.models.support.training_parts import TrainingParts
 from vsr.ops import accelerated, synchronized
 from vsr.ops.recompute import checkpoint_activations
 from vsr.optim import take_step

@@ -11,10 +11,10 @@ from torch import Tensor
 from vsr.data.sample import to_float
 from vsr.inference.restore import stacked
 from vsr.interfaces import has_frames, outputs_of, spec_of
-from vsr.models.extra_inputs import of_clip, per_frame
-from vsr.models.own_code import replaces
 from vsr.models.restoration import Batch, RestorationModel
-from vsr.models.restorer import OnDemand
+from vsr.models.support.extra_inputs import of_clip, per_frame
+from vsr.models.support.inference_parts import OnDemand
+from vsr.models.support.own_code import replaces
 from vsr.network_io import flow_there_and_back, flows_among, is_clip_flow
 from vsr.network_spec import FLOW
 from vsr.registry import MODELS

@@ -13,8 +13,8 @@ from vsr.config.sections.val import ValOptions
 from vsr.config.traits import top_level
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.interfaces import Metric, spec_of
-from vsr.models.own_code import replaces
 from vsr.models.restoration import RestorationModel
+from vsr.models.support.own_code import replaces
 from vsr.registry import DATASETS, METRICS, parameters_of
 from vsr.reports.results import REFERENCES
 from vsr.runs.origin import Origin, digest_of, listed

@@ -9,9 +9,9 @@ from vsr.engine.evaluation.memory_pictures import memory_pictures
 from vsr.engine.evaluation.methods import INPUT, Method, alone_of, baselines_of
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.guards.stopping import StopRequest
-from vsr.models.alone import describe_alone
 from vsr.models.restoration import RestorationModel
-from vsr.models.restorer import OnFrame
+from vsr.models.support.alone import describe_alone
+from vsr.models.support.inference_parts import OnFrame
 from vsr.processes import dist
 from vsr.reports.summary import Results
 

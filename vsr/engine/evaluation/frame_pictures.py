@@ -16,8 +16,8 @@ from vsr.engine.evaluation.sets import LoadedSet
 from vsr.inference import AHEAD, BEHIND
 from vsr.media.images import write_image
 from vsr.models.restoration import Batch, RestorationModel
-from vsr.models.restorer import OnFrame, on_set
-from vsr.models.samples import frame_keys
+from vsr.models.support.inference_parts import OnFrame, on_set
+from vsr.models.support.samples import frame_keys
 from vsr.reports.file_names import frame_file
 from vsr.reports.pages.report import pick_examples
 from vsr.reports.saved_frames import read_saved, save_frame, saved_file

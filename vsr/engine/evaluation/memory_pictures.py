@@ -12,7 +12,7 @@ from torch.utils.data import default_collate
 from vsr.engine.evaluation.frame_pictures import to_show
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.models.restoration import RestorationModel
-from vsr.models.weight_pictures import arrow_picture, drawn_indices, slot_pictures
+from vsr.models.support.weight_pictures import arrow_picture, drawn_indices, slot_pictures
 from vsr.network_spec import spec_of
 from vsr.utils.levels import to_levels
 

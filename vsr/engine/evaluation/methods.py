@@ -14,10 +14,10 @@ from vsr.engine.evaluation.definitions import warn_of_unapplied_methods
 from vsr.engine.evaluation.frame_pictures import beside, enlarged_input, examples_of
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.guards.stopping import StopRequest
-from vsr.models.alone import restore_alone
-from vsr.models.batching import takes_batches
 from vsr.models.restoration import RestorationModel
-from vsr.models.restorer import OnFrame, Restore, SetRules, on_set
+from vsr.models.support.alone import restore_alone
+from vsr.models.support.batching import takes_batches
+from vsr.models.support.inference_parts import OnFrame, Restore, SetRules, on_set
 from vsr.processes import dist
 from vsr.reports.summary import Example, Results
 from vsr.runs.origin import listed

@@ -24,9 +24,9 @@ from vsr.engine.guards.stopping import StopRequest
 from vsr.interfaces import with_defaults
 from vsr.media.tiff_marks import TiffMarks, marks_of_picture
 from vsr.metrics.rounding import Rounding, rounding_of
-from vsr.models.own_code import replaces
 from vsr.models.restoration import RestorationModel
-from vsr.models.restorer import Batch, SetRules, on_set
+from vsr.models.support.inference_parts import Batch, SetRules, on_set
+from vsr.models.support.own_code import replaces
 from vsr.processes import dist
 from vsr.reports.saved_frames import reading_of_results, source_for_result
 from vsr.utils.records import Record

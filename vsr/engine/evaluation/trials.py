@@ -19,10 +19,10 @@ from vsr.engine.evaluation.frame_pictures import output_pictures
 from vsr.engine.evaluation.memory_pictures import memory_pictures
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.interfaces import spec_of
-from vsr.models.alone import check_alone, restore_alone
-from vsr.models.own_code import warning_of_raw_weights
 from vsr.models.restoration import RestorationModel
-from vsr.models.restorer import Batch, SetRules, measure, meter_of, on_set
+from vsr.models.support.alone import check_alone, restore_alone
+from vsr.models.support.inference_parts import Batch, SetRules, measure, meter_of, on_set
+from vsr.models.support.own_code import warning_of_raw_weights
 from vsr.processes import dist
 from vsr.utils.memory import out_of_memory
 from vsr.utils.progress import Progress

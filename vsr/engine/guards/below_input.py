@@ -16,7 +16,7 @@ from vsr.engine.evaluation.methods import network_of
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.guards.stopping import StopRequest
 from vsr.models.restoration import RestorationModel
-from vsr.models.restorer import measure, meter_of
+from vsr.models.support.inference_parts import measure, meter_of
 from vsr.reports.results import rows, totals
 from vsr.reports.summary import Results
 

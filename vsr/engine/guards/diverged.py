@@ -14,8 +14,8 @@ from torch import Tensor
 from vsr.engine.guards.offsets import judge_offsets
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.states import newest_valid, note_roll_backs, set_aside
-from vsr.models.examine import describe, examine
 from vsr.models.restoration import Batch, RestorationModel
+from vsr.models.support.examine import describe, examine
 from vsr.optim import check_parts
 from vsr.processes import dist
 from vsr.runs.names import BAD_STEPS, DIVERGED, bad_step_name, description_of, state_name

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 import torch
 from torch import Tensor, nn
 
-from vsr.models import parallel
 from vsr.models.restoration import RestorationModel
+from vsr.models.support import parallel
 from vsr.processes import dist, logs
 from vsr.processes.transfer import broadcast_state
 from vsr.utils.seeds import seeded

@@ -15,7 +15,7 @@ from vsr.engine.guards.memory import memory_advice, trial_step
 from vsr.engine.planning.size_schedule import Phase
 from vsr.engine.steps import StepBatches
 from vsr.models.restoration import Batch, RestorationModel
-from vsr.models.terms import term_name
+from vsr.models.support.terms import term_name
 from vsr.processes import dist, logs
 from vsr.reports.tracking.log import memory as peak_megabytes
 from vsr.utils.devices import device_name

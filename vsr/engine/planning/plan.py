@@ -17,7 +17,7 @@ from vsr.engine.planning.hours_to_steps import Unplanned, plan_hours, stored_bud
 from vsr.engine.planning.reference_batch import batch_factor, report_batch, samples_a_step
 from vsr.engine.planning.scaling import budget_by_fraction, describe_scaling, scaled
 from vsr.engine.validating.callback import CallbackFunction
-from vsr.models.corrected_recipes import keep_as_begun
+from vsr.models.support.corrected_recipes import keep_as_begun
 from vsr.processes import dist, logs
 from vsr.registry import SCHEDULERS
 from vsr.runs.budget import Budget, budget_from, read_budget

@@ -27,7 +27,7 @@ from vsr.engine.guards.stopping import StopRequest
 from vsr.engine.planning.size_schedule import Phase
 from vsr.engine.steps import StepBatches
 from vsr.models.restoration import Batch, RestorationModel
-from vsr.models.restorer import OnFrame
+from vsr.models.support.inference_parts import OnFrame
 from vsr.processes import dist, logs
 from vsr.utils.precision import set_tf32
 from vsr.utils.tensorboard import summary_writer_class

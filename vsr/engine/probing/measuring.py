@@ -12,9 +12,9 @@ from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.probing.samples import evaluation_samples, sample_readings, small
 from vsr.engine.probing.training import SIDE, Findings, build_model
 from vsr.interfaces import spec_of
-from vsr.models.own_code import replaces
 from vsr.models.restoration import Batch, RestorationModel
-from vsr.models.restorer import SetRules, measure, on_set
+from vsr.models.support.inference_parts import SetRules, measure, on_set
+from vsr.models.support.own_code import replaces
 from vsr.registry import METRICS
 from vsr.runs.code import named_entries, reached_code
 from vsr.runs.differences import unprobed_edits

@@ -23,7 +23,7 @@ from vsr.engine.validating import verdict
 from vsr.engine.validating.best_weights import BestWeights, Remeasured, note_infinite_values
 from vsr.engine.validating.callback import Callback, Validated
 from vsr.models.restoration import RestorationModel
-from vsr.models.restorer import OnFrame
+from vsr.models.support.inference_parts import OnFrame
 from vsr.processes import dist
 from vsr.reports.costs import Cost, cost_to_store
 from vsr.reports.ema_lag import warn_of_lagging_average

@@ -58,7 +58,7 @@ def originals(
             continue
         try:
             if run.restored_by:  # its options may name this stand-in
-                importlib.import_module("vsr.models.no_network")
+                importlib.import_module("vsr.models.support.no_network")
             options = load_options(run.root / OPTIONS)
             dataset = _dataset(options, name)
             if dataset is None:

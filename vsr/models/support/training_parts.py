@@ -17,19 +17,19 @@ from vsr.inference import Settings, Tiling
 from vsr.interfaces import Metric, spec_of
 from vsr.losses import build as build_loss
 from vsr.losses.routes import split_route
-from vsr.models import criteria
-from vsr.models.added_layers import BuiltLayers, StrayLayers, parameters_in
-from vsr.models.adversary import take_adversary
-from vsr.models.extra_inputs import DefaultInputs, check_extra_inputs, check_flow_inputs, take_extra_inputs
-from vsr.models.freezing import Freezing
-from vsr.models.gradients import Gradients, TermGradients
-from vsr.models.measures import build_metrics, check_measurable
-from vsr.models.offset_watch import OffsetWatch
-from vsr.models.own_code import replaces, warn_of_unused_forward
-from vsr.models.parallel import share_buffers
-from vsr.models.restorer import Batch, Restorer
-from vsr.models.samples import check_sizes
-from vsr.models.teacher import Teacher
+from vsr.models.support import criteria
+from vsr.models.support.added_layers import BuiltLayers, StrayLayers, parameters_in
+from vsr.models.support.adversary import take_adversary
+from vsr.models.support.extra_inputs import DefaultInputs, check_extra_inputs, check_flow_inputs, take_extra_inputs
+from vsr.models.support.freezing import Freezing
+from vsr.models.support.gradients import Gradients, TermGradients
+from vsr.models.support.inference_parts import Batch, Restorer
+from vsr.models.support.measures import build_metrics, check_measurable
+from vsr.models.support.offset_watch import OffsetWatch
+from vsr.models.support.own_code import replaces, warn_of_unused_forward
+from vsr.models.support.parallel import share_buffers
+from vsr.models.support.samples import check_sizes
+from vsr.models.support.teacher import Teacher
 from vsr.network_spec import extra_inputs_of
 from vsr.optim import build_optimizer, build_schedule, load_by_name, state_by_name
 from vsr.optim.optional import ScheduleFree

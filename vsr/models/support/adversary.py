@@ -11,8 +11,8 @@ from vsr.config import Options
 from vsr.data.sample import to_float
 from vsr.interfaces import Loss, with_defaults
 from vsr.losses.gan import gradient_penalty_loss, r1_penalty
-from vsr.models.gradients import Gradients
-from vsr.models.parallel import averaging, parallel
+from vsr.models.support.gradients import Gradients
+from vsr.models.support.parallel import averaging, parallel
 from vsr.ops import accelerate
 from vsr.optim import build_optimizer, build_schedule, load_by_name, take_step
 from vsr.processes import dist

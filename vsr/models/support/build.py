@@ -6,8 +6,8 @@ import torch
 
 from vsr.config import load_options
 from vsr.config.load import Source
-from vsr.models.name_clashes import check_class, check_model
 from vsr.models.restoration import RestorationModel
+from vsr.models.support.name_clashes import check_class, check_model
 from vsr.registry import MODELS
 from vsr.utils.devices import choose_device
 

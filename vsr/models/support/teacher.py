@@ -13,7 +13,7 @@ from vsr.inference import Runner, Settings
 from vsr.inference.inputs import check_restores
 from vsr.interfaces import has_frames, spec_of
 from vsr.media.array_settings import array_settings_of
-from vsr.models.extra_inputs import DefaultInputs, is_image, per_view, take_extra_inputs
+from vsr.models.support.extra_inputs import DefaultInputs, is_image, per_view, take_extra_inputs
 from vsr.utils.frame_indices import generate_frame_indices
 from vsr.weights.load import load_network
 from vsr.weights.trained_with import TrainedWith, warn_of_other_settings

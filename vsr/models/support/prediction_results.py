@@ -25,8 +25,8 @@ from torch import Tensor, nn
 
 from vsr.config import Options, PredictionOptions
 from vsr.media.images import Frame, write_image
-from vsr.models.prediction_rollout import Forecast, with_time
-from vsr.models.weight_pictures import drawn_indices, slot_pictures
+from vsr.models.support.prediction_rollout import Forecast, with_time
+from vsr.models.support.weight_pictures import drawn_indices, slot_pictures
 from vsr.optim import state_by_name
 from vsr.utils.background import handing_over
 from vsr.utils.files import atomic_write

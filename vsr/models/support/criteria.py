@@ -9,8 +9,8 @@ from torch import Tensor, nn
 
 from vsr.config import Options
 from vsr.losses.routes import ALL, Route, reduce_target
-from vsr.models.samples import check_output
-from vsr.models.terms import term_name
+from vsr.models.support.samples import check_output
+from vsr.models.support.terms import term_name
 
 log = logging.getLogger(__name__)
 

@@ -18,11 +18,11 @@ from vsr.interfaces import Metric, Model, with_defaults
 from vsr.metrics.meter import Frame, Meter
 from vsr.metrics.meter import OnFrame as OnFrame
 from vsr.metrics.rounding import Rounding
-from vsr.models.bands import check_network_g, check_restored_bands
-from vsr.models.batching import in_batches, is_for_batches, takes_batches
-from vsr.models.gradients import autocast
-from vsr.models.own_code import replaces
-from vsr.models.samples import frame_keys
+from vsr.models.support.bands import check_network_g, check_restored_bands
+from vsr.models.support.batching import in_batches, is_for_batches, takes_batches
+from vsr.models.support.gradients import autocast
+from vsr.models.support.own_code import replaces
+from vsr.models.support.samples import frame_keys
 from vsr.utils.precision import tf32
 from vsr.utils.records import Record
 

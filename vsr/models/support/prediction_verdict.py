@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from torch import Tensor
 
 from vsr.config import Options
-from vsr.models.restorer import Totals
+from vsr.models.support.inference_parts import Totals
 from vsr.processes import dist
 
 log = logging.getLogger(__name__)
