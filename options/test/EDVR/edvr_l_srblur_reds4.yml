@@ -12,7 +12,7 @@ datasets:
     dataroot_lq: datasets/REDS/prepared/train_blur_bicubic/X4
     clips: [000, 011, 015, 020]
     num_frame: 5
-    padding: reflection_circle
+    padding: replicate # as BasicSR tests blurred frames
 
 network_g:
   type: EDVR

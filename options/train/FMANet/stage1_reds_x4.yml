@@ -71,7 +71,7 @@ val:
   val_freq: 16290 # 5 epochs
   tile_overlap: 32 # for tiles, which are used if the memory is short
   metrics: # of the blurred frame that Net^D makes, compared with LQ
-    psnr: {type: calculate_psnr, crop_border: 4}
+    psnr: {type: calculate_psnr, crop_border: 0} # the authors leave out a border only in their test
 
 logger:
   print_freq: 100

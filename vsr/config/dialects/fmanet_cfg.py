@@ -275,7 +275,7 @@ class _Reader:
     def _val(self, stage: int, data: _Data) -> dict[str, Any]:
         val = {"val_freq": self.get("validation", "val_period", int) * self._steps(data)}
         val["save_img"] = self.get("training", "save_train_img", bool)
-        psnr = {"metrics": {"psnr": {"type": "calculate_psnr", "crop_border": 4}}}
+        psnr = {"metrics": {"psnr": {"type": "calculate_psnr", "crop_border": 0}}}
         return val | (psnr if stage == 1 else {"protocol": "FMANet"})
 
 
