@@ -16,7 +16,6 @@ from vsr.data.augment import (
     draw_region,
     draw_stereo_flips,
     draw_stereo_regions,
-    reverse_flows,
 )
 
 GOLDEN = json.loads((Path(__file__).parents[1] / "golden" / "reds_sampling.json").read_text())["items"]
@@ -119,18 +118,6 @@ def test_flows_of_several_frames_turn_alike_and_the_given_ones_stay() -> None:
     assert turned.shape == (2, 2, 56, 40)
     np.testing.assert_array_equal(turned[1], Flips(True, False, True).apply_flow(flows[1]))
     np.testing.assert_array_equal(flows, before)
-
-
-def test_reversed_frames_take_the_flows_of_the_other_direction() -> None:
-    frames = [moving(i) for i in range(4)]
-    forward = np.stack([flow_between(i, i + 1) for i in range(3)])
-    backward = np.stack([flow_between(i + 1, i) for i in range(3)])
-    frames.reverse()
-    new_forward, new_backward = reverse_flows(forward, backward)
-    for i in range(3):
-        assert warp_error(new_forward[i], frames[i], frames[i + 1]) < 0.01
-        assert warp_error(new_backward[i], frames[i + 1], frames[i]) < 0.01
-        assert warp_error(forward[i], frames[i], frames[i + 1]) > 0.1  # kept as they were they would be wrong
 
 
 def stereo(disparity: int = 5) -> tuple[np.ndarray, np.ndarray]:

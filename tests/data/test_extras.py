@@ -10,7 +10,7 @@ import pytest
 import torch
 
 from vsr.data import build_dataset, to_device
-from vsr.data.loading.verify import every_sample
+from vsr.data.loading.verify import items_of, read_item
 from vsr.data.sample import collated
 from vsr.registry import BATCH_AUGMENTS
 
@@ -90,7 +90,8 @@ def test_maps_are_cropped_flipped_and_reversed_with_their_images(root, kind, arg
 )
 def test_test_sets_have_whole_maps_for_the_frames_of_their_windows(root, kind, arguments):
     dataset = build(root, kind, "mask", "guide", "events", key="val", **arguments)
-    for sample in [dataset[0], *every_sample(dataset)]:
+    checked_at_start = [read_item(dataset, item) for item in items_of(dataset, 0, 1)]
+    for sample in [dataset[0], *checked_at_start]:
         assert_maps_follow(sample)
 
 
@@ -199,8 +200,13 @@ def test_a_missing_or_unfit_file_is_named(root, tmp_path, file, content, message
     (tmp_path / file).unlink()
     if content is not None:
         save(tmp_path / file, content)
+
+    def read_every_frame():
+        dataset = build(root, "VideoRecurrentTestDataset", key="val", extra={name: str(tmp_path / name)})
+        return [read_item(dataset, item) for item in items_of(dataset, 0, 1)]
+
     with pytest.raises(ValueError, match=message):
-        list(every_sample(build(root, "VideoRecurrentTestDataset", key="val", extra={name: str(tmp_path / name)})))
+        read_every_frame()
 
 
 def test_arrays_beside_pictures_of_the_same_names_are_refused(root, tmp_path):

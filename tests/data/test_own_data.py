@@ -14,7 +14,7 @@ from vsr import load_options
 from vsr.data import build_dataset
 from vsr.data.files.affixes import find_affixes, several_lq
 from vsr.data.inventory import compare_inventories, inventory
-from vsr.data.loading.verify import every_sample
+from vsr.data.loading.verify import items_of, read_item
 from vsr.engine.planning.size_schedule import phases_of
 from vsr.registry import DATASETS, parameters_of
 
@@ -84,7 +84,7 @@ def test_the_log_shows_three_pairs_and_a_missing_file_is_named_with_its_affix(ca
     with caplog.at_level(logging.INFO):
         dataset = build()
     assert "a_HR.png with a_LR.png, c_HR.png with c_LR.png, e_HR.png with e_LR.png" in caplog.text
-    assert all(torch.equal(sample["lq"], sample["gt"]) for sample in every_sample(dataset))
+    assert all(torch.equal(sample["lq"], sample["gt"]) for sample in dataset)
     Path("lq/d_LR.png").unlink()
     with pytest.raises(ValueError, match=r"1 of GT are missing in LQ \(d_LR\)\. Complete"):
         build()
@@ -96,7 +96,7 @@ def test_one_gt_has_several_lq_in_one_folder_unless_that_is_ambiguous():
     write("lq/{}_rain", ["1", "11"])
     dataset = build()
     assert dataset.keys == ["1_0.8", "1_rain", "11_0.8", "11_rain"]
-    assert all(torch.equal(sample["lq"], sample["gt"]) for sample in every_sample(dataset))
+    assert all(torch.equal(sample["lq"], sample["gt"]) for sample in dataset)
     assert not several_lq(["1", "1_1"], ["1_2", "1_1_1", "1_1_2"])
     assert not several_lq(["1", "2"], ["1", "1 (copy)", "2"])
 
@@ -165,7 +165,7 @@ def test_a_damaged_frame_late_in_a_validation_set_is_found_with_its_name():
     file.write_bytes(file.read_bytes()[:-30])
     dataset = build("VideoRecurrentTestDataset", "val", 2, dataroot_lq=None)
     with pytest.raises(ValueError, match=r"sample a/3: .*3\.png: expected a complete image"):
-        list(every_sample(dataset))
+        [read_item(dataset, item) for item in items_of(dataset, 0, 1)]
 
 
 def test_a_resumed_run_notices_a_changed_mask():

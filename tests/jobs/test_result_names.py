@@ -10,8 +10,9 @@ from hypothesis import strategies as st
 from PIL import Image
 from videos import counting, numbers, write_video
 
+from vsr.interfaces import spec_of
 from vsr.jobs.clips import SEGMENT, segments_of
-from vsr.jobs.inputs import Found, find_inputs, has_videos
+from vsr.jobs.inputs import Found, Inputs
 from vsr.jobs.names import folded, lengthened, numbered
 from vsr.jobs.photos import result_names
 from vsr.jobs.run import restore_files
@@ -21,6 +22,14 @@ from vsr.media.photo_files import FORMATS
 STEMS = st.sampled_from(
     ["a", "A", "a_2", "a.png", "a.avi", "\u00e9", "e\u0301", "5%d", "\u96ea" * 83, "\u96ea" * 83 + "b"]
 )
+
+
+def find_inputs(network, names):
+    return Inputs(names).find(spec_of(network))
+
+
+def has_videos(names):
+    return Inputs(names).has_videos()
 
 
 def files(*suffixes):

@@ -8,7 +8,7 @@ import pytest
 import tifffile
 from PIL import Image
 
-from vsr.media.array_writing import write_array, write_array_clip, write_into
+from vsr.media.array_writing import from_unit_range, write_array, write_into, write_stored
 from vsr.media.arrays import ArrayRules, Crop, array_header, read_array, read_stored
 
 PICTURE = np.random.default_rng(0).random((40, 52, 5), np.float32)
@@ -90,7 +90,7 @@ def test_every_form_of_a_clip_gives_the_same_frames_and_is_written_back(tmp_path
         read_array(path, rules)
 
     result = tmp_path / f"result{header.suffix}"
-    write_array_clip(result, iter(CLIP), 6, header, rules)
+    write_stored(result, (from_unit_range(frame, header.dtype, rules) for frame in CLIP), 6, header)
     assert np.array_equal(load(result), stored)
     assert np.array_equal(read_array(result, rules, frame=5), CLIP[5])
 

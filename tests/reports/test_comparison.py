@@ -11,7 +11,7 @@ from PIL import Image
 
 from vsr.jobs.frame_files import FrameFolder
 from vsr.media.photo_files import Photo, write_photo
-from vsr.reports.pages.comparison import compare_clips, compare_photos, detailed_part, spread
+from vsr.reports.pages.comparison import detailed_part, page_of_clips, page_of_photos, spread
 
 
 @pytest.fixture
@@ -25,7 +25,7 @@ def photos(tmp_path: Path) -> list[tuple[Path, Path]]:
 
 @needs_chromium
 def test_the_slider_moves_and_the_page_fits_a_phone(photos: list[tuple[Path, Path]], tmp_path: Path) -> None:
-    compare_photos(tmp_path / "page.html", photos)
+    (tmp_path / "page.html").write_bytes(page_of_photos(photos))
     with chromium_page(tmp_path / "profile") as page:
         page.open(tmp_path / "page.html", width=360, height=640)
         assert page.value("document.documentElement.scrollWidth") == 360
@@ -67,8 +67,7 @@ def test_some_frames_of_a_clip_are_shown(tmp_path: Path) -> None:
         (tmp_path / folder).mkdir()
         for number in range(20):
             write_photo(tmp_path / folder / f"{number}.png", Photo(np.zeros((side, side, 3), np.uint8)))
-    compare_clips(tmp_path / "page.html", "clip", FrameFolder(tmp_path / "in"), FrameFolder(tmp_path / "out"))
-    page = (tmp_path / "page.html").read_text(encoding="utf-8")
+    page = page_of_clips("clip", FrameFolder(tmp_path / "in"), FrameFolder(tmp_path / "out")).decode()
     assert "8 of 20 frames" in page
     assert [page.count(f"> clip, frame {number} <") for number in (1, 2, 20)] == [1, 0, 1]
     assert page.count("<figure>") == 8

@@ -7,6 +7,7 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
+from vsr.archs.head import OutputLayers
 from vsr.inference.chunks import even_borders, overlapping
 from vsr.inference.features import FeatureCache
 from vsr.inference.recurrent import Loop, loop_for
@@ -121,3 +122,7 @@ def frame_by_frame(block: Callable[[Tensor], Tensor], x: Tensor) -> Tensor:
 
 
 STILL = 0.2  # pixels per frame
+
+
+def enlarged_detail(network: Any, feature: Tensor) -> Tensor:
+    return OutputLayers.upsample(network, feature)

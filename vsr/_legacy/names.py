@@ -34,7 +34,7 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
     "vsr.archs.fmanet_blocks": {
         name: f"vsr._legacy.functions:{name}" for name in ("ClipConv", "FrameConv", "bands", "frame_by_frame", "joined")
     },
-    "vsr.archs.head": {"TILE": "vsr.archs.fast.head:TILE"},
+    "vsr.archs.head": {"TILE": "vsr.archs.fast.head:TILE", "enlarged_detail": "vsr._legacy.functions:enlarged_detail"},
     "vsr.archs.iart": {"State": "vsr.archs.recurrent:SecondOrder"},
     "vsr.archs.nafnet": {"fold": "vsr.ops.folding:fold", "laid_out": "vsr.archs.fast.nafnet:laid_out"},
     "vsr.archs.nafssr": {"DropPath": ":StochasticDepth"},

@@ -127,17 +127,6 @@ def draw_flips(rng: np.random.Generator, *, use_hflip: bool, use_rot: bool, squa
     return Flips(use_hflip and horizontal, use_rot and vertical, use_rot and square and transposed)
 
 
-def reverse_flows(forward: Flow, backward: Flow) -> tuple[Flow, Flow]:
-    """Return (forward, backward) flows of the same frames in reversed order.
-
-    Args:
-        forward: (t - 1, 2, h, w), number i from frame i to i + 1.
-        backward: (t - 1, 2, h, w), number i from frame i + 1 to i. Reversing swaps the two, so a sequence with flows
-            can only be reversed if it has both.
-    """
-    return backward[::-1], forward[::-1]
-
-
 def draw_stereo_flips(
     rng: np.random.Generator,
     *,

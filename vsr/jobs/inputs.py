@@ -14,7 +14,7 @@ from typing import NamedTuple, TypeVar
 
 from vsr.data.files.folders import ArraySearch, kind_of, walk
 from vsr.data.files.stereo_layouts import pairs_in
-from vsr.interfaces import NetworkSpec, spec_of
+from vsr.interfaces import NetworkSpec
 from vsr.jobs.names import absolute, distinct, is_pattern, is_pipe, lengthened, listed, matching, output_path
 from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.picture_files import NPY, PictureFiles
@@ -297,18 +297,6 @@ class Inputs:
                 found.warnings.append(f"{listed(videos)}: skipped, because the network restores stereo pairs")
             found.photos += pairs_in(folder)
         found.named = len(found) == 1 and not folders
-
-
-def find_inputs(network: object, inputs: Iterable[str | Path], output: str | Path | None = None) -> Found:
-    """Return the inputs for a network among files, folders and patterns; see ``Inputs.find``."""
-    found = Inputs(inputs, output).find(spec_of(network))
-    found.report()
-    return found
-
-
-def has_videos(inputs: Iterable[str | Path]) -> bool:
-    """See ``Inputs.has_videos``."""
-    return Inputs(inputs).has_videos()
 
 
 def _stereo_advice(videos: list[Path]) -> str:

@@ -59,13 +59,6 @@ def write_array(
         write_into(file, path, [from_unit_range(picture, like.dtype, rules)], None, like, same_area=same_area)
 
 
-def write_array_clip(
-    path: str | Path, frames: Iterable[Array], count: int, like: ArrayHeader, rules: ArrayRules
-) -> None:
-    """Like ``write_array`` for ``count`` frames in one file. One frame at a time is in memory."""
-    write_stored(path, (from_unit_range(frame, like.dtype, rules) for frame in frames), count, like)
-
-
 def write_stored(path: str | Path, frames: Iterable[Array], count: int | None, like: ArrayHeader) -> None:
     """Write frames (h, w, c) of file values with the axes of ``like``: a clip of ``count``, or for None one picture."""
     with atomic_write(Path(path)) as file:

@@ -199,11 +199,6 @@ class ClipSet:
             self.clips = fit
             self._count()
 
-    def shorten(self, count: int) -> None:
-        """Restrict each clip to its first ``count`` frames."""
-        self.clips = [clip.cut(slice(0, count)) for clip in self.clips]
-        self._count()
-
     def _count(self) -> None:
         if not self.clips:
             raise ValueError("frames: expected [first, last] within one of the shots, but all are shorter. Lower it.")

@@ -60,11 +60,6 @@ class SweepFile:
     test: bool
 
 
-def plan_runs(path: Path) -> list[PlannedRun]:
-    """Return the runs of a sweep file, see ``read_sweep_file``."""
-    return read_sweep_file(path).runs
-
-
 def read_sweep_file(path: Path, common: Sequence[str] = ()) -> SweepFile:
     """Read a sweep file; ``common`` are the command's overrides, which all runs get.
 

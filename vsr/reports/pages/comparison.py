@@ -15,7 +15,6 @@ from vsr.media.photo_files import Photo, Pixels, over_white, read_photo
 from vsr.reports.pages.report_page import END_OF_PAGE, start_page
 from vsr.reports.pages.side_by_side import PLAIN, enlarge
 from vsr.reports.pages.slider import HINT, Layer, figure
-from vsr.utils.files import atomic_write
 
 MOST = 8  # pictures on a page
 LARGEST = (2000, 1500)  # pixels, width and height; larger pictures are cropped
@@ -30,16 +29,6 @@ class Frames(Protocol):
         """Yield the frames from number ``first`` up to ``stop``."""
 
 
-def compare_photos(page: str | Path, photos: Sequence[tuple[Path, Path]]) -> None:
-    """Write a page with up to 8 of the photos, evenly spread.
-
-    Args:
-        page: The HTML file, self-contained.
-        photos: Files of a photo and of the restored one.
-    """
-    _write(Path(page), page_of_photos(photos))
-
-
 def _read_both(before: Path, after: Path) -> tuple[Photo, Photo]:
     return read_photo(before), read_photo(after, limit=False)
 
@@ -47,23 +36,19 @@ def _read_both(before: Path, after: Path) -> tuple[Photo, Photo]:
 def page_of_photos(
     photos: Sequence[tuple[Path, Path]], read: Callable[[Path, Path], tuple[Photo, Photo]] = _read_both
 ) -> bytes:
-    """Return the page of ``compare_photos``; ``read`` returns the pictures of a photo and its result."""
+    """Return a self-contained page with up to 8 of the photos, evenly spread.
+
+    Args:
+        photos: The files of each photo and of its result.
+        read: Returns the pictures in two such files.
+    """
     chosen = [photos[number] for number in spread(len(photos))]
     figures = (_figure(before.name, *read(before, after)) for before, after in chosen)
     return _page(figures, len(photos), "photos")
 
 
-def compare_clips(page: str | Path, name: str, before: Frames, after: Frames) -> None:
-    """Write a page with 8 frames of a clip, including the first, a middle and the last one.
-
-    Args:
-        page: The HTML file, self-contained.
-    """
-    _write(Path(page), page_of_clips(name, before, after))
-
-
 def page_of_clips(name: str, before: Frames, after: Frames) -> bytes:
-    """Return the page of ``compare_clips``."""
+    """Return a self-contained page with 8 frames of a clip, including the first, a middle and the last one."""
     frames = (
         _figure(
             f"{name}, frame {number + 1}", *(Photo(next(clip.read(number, number + 1))) for clip in (before, after))
@@ -119,11 +104,6 @@ def _page(figures: Iterable[str], count: int, kind: str) -> bytes:
     hint = f'<p class="faint">{shown}Left of the slider: the input, enlarged bicubically.</p>\n{HINT}'
     text = "".join([start_page("Restored and bicubic"), hint, *figures, END_OF_PAGE])
     return text.encode(errors="replace")  # the name of a file may be in another encoding
-
-
-def _write(page: Path, data: bytes) -> None:
-    with atomic_write(page) as file:
-        file.write(data)
 
 
 def _figure(name: str, before: Photo, after: Photo) -> str:

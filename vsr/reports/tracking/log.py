@@ -218,10 +218,6 @@ class TrainLog:
                     line = f"\n{line}"
             file.write(f"{line}\n".encode())
 
-    def scalar(self, tag: str, value: float, step: int) -> None:
-        """Add a point to one curve."""
-        self.scalars({tag: value}, step)
-
     def scalars(self, values: Mapping[str, float], step: int) -> None:
         """Add a point to each curve in TensorBoard and the trackers."""
         for tag, value in values.items():
