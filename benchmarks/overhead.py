@@ -190,7 +190,7 @@ def main() -> None:
 
         val_set, before = LoadedSet("val", options), read_use(os.getpid(), 0).children
         for _ in range(3):
-            network_of(model).measure(val_set)
+            network_of(model).validate_on(val_set)
         left = read_use(os.getpid(), 0).children - before
         print(f"| worker processes after 3 validations with 2 each | | {left} | | 0 |")
 

@@ -73,7 +73,7 @@ def test_the_baseline_of_a_prediction_is_that_nothing_moves(option: Path) -> Non
     options = load_options(option, WINDOWS)
     model = MODELS.build({"type": "VideoModel"}, options=options, device=torch.device("cpu"))
     val_set = LoadedSet("val", options)
-    records = input_of(model, val_set).measure(val_set)
+    records = input_of(model, val_set).validate_on(val_set)
     assert records is not None
     for record, sample in zip(records, (val_set.dataset[i] for i in range(3)), strict=True):
         error = (sample["lq"][-1].double() - sample["gt"].double()).square().mean().item()

@@ -71,7 +71,7 @@ def test_the_flows_between_copies_of_a_frame_are_zero(tmp_path, network, val, ov
     text = flow_lab.OPTIONS.format(root=tmp_path, roots=roots, network=network, train="VideoTrainDataset", val=val)
     (tmp_path / "run.yml").write_text(text)
     options = load_options(tmp_path / "run.yml", [ALONE, *overrides])
-    records = alone_of(model_of(options)).measure(LoadedSet("val", options))
+    records = alone_of(model_of(options)).validate_on(LoadedSet("val", options))
     assert [record.metrics["l1"] for record in records] == [0] * 7
 
 
@@ -126,9 +126,11 @@ def test_the_values_alone_are_those_of_clips_that_stand_still(tiny, tmp_path, ov
     for parameter in model.inference_network.parameters():
         torch.nn.init.normal_(parameter, std=0.1)
     moving = LoadedSet("val", options("moving"))
-    alone = values(alone_of(model).measure(moving))
-    assert alone == pytest.approx(values(network_of(model).measure(LoadedSet("val", options("still"))))[::3], abs=1e-4)
-    assert alone != values(network_of(model).measure(moving))
+    alone = values(alone_of(model).validate_on(moving))
+    assert alone == pytest.approx(
+        values(network_of(model).validate_on(LoadedSet("val", options("still"))))[::3], abs=1e-4
+    )
+    assert alone != values(network_of(model).validate_on(moving))
 
 
 @pytest.mark.slow

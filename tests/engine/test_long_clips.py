@@ -57,7 +57,7 @@ def build(tiny: Path, clips: Path, network: str, *overrides: str) -> tuple[Loade
 
 def measure(tiny: Path, clips: Path, network: str, *overrides: str) -> tuple[LoadedSet, VideoModel, Any, Any]:
     (part, model), frames = build(tiny, clips, network, *overrides), dict[str, np.ndarray]()
-    return part, model, network_of(model).measure(part, frames.__setitem__), frames
+    return part, model, network_of(model).validate_on(part, frames.__setitem__), frames
 
 
 @pytest.mark.parametrize(("network", "chunk"), [(EDVR, 0), (BASICVSR, 100)])
@@ -158,7 +158,7 @@ def test_measuring_400_frames_takes_as_much_memory_as_40(tiny: Path, tmp_path: P
         write_frames(tmp_path / f"{frames}/val/a", frames, (32, 32), seed=0)
         options = ("val.chunk=20", "val.metrics={psnr: {type: calculate_psnr}}")
         part, model = build(tiny, tmp_path / f"{frames}", network, *options)
-        return allocated_by(lambda: network_of(model).measure(part), torch.device("cpu"))
+        return allocated_by(lambda: network_of(model).validate_on(part), torch.device("cpu"))
 
     peak(21)  # the first use of a fast path compares it with the written code, which takes memory once
     assert peak(400) <= 1.05 * peak(40)

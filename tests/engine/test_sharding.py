@@ -34,7 +34,7 @@ for file in KINDS:
     model = MODELS.build({"type": options.model_type}, options=options, device=torch.device("cpu"), train=False)
     for key in options.datasets:
         if key != "train":
-            records = network_of(model).measure(LoadedSet(key, options))
+            records = network_of(model).validate_on(LoadedSet(key, options))
             found[f"{file}: {key}"] = [[record.key, dict(record.metrics)] for record in records]
 children = Path(f"/proc/{os.getpid()}/task/{os.getpid()}/children").read_text().split()
 assert not children, "validation left workers behind"
@@ -103,7 +103,7 @@ def alone(files: list[str]) -> dict[str, list[list[object]]]:
         options = load_options(file)
         model = MODELS.build({"type": options.model_type}, options=options, device=torch.device("cpu"), train=False)
         for key in options.datasets:
-            records = network_of(model).measure(LoadedSet(key, options))
+            records = network_of(model).validate_on(LoadedSet(key, options))
             found[f"{file}: {key}"] = [[record.key, dict(record.metrics)] for record in records]
     return json.loads(json.dumps(found))
 

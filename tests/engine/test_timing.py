@@ -74,7 +74,9 @@ def test_a_validation_is_timed_with_its_pictures(tiny, tmp_path, clock, monkeypa
         clock.now += 4
 
     monkeypatch.setattr("vsr.engine.evaluation.frame_pictures.write_image", write_image)
-    monkeypatch.setattr("vsr.engine.evaluation.methods.beside", nullcontext)  # a thread would move the clock at random
+    monkeypatch.setattr(
+        "vsr.engine.evaluation.methods.writing_in_thread", nullcontext
+    )  # a thread would move the clock at random
     root = tmp_path / "run"
     root.mkdir()
     assert measure(load_options(tiny, [*LONG, f"val.save_img={save_img}"]), root).validation == seconds

@@ -275,7 +275,7 @@ def test_frames_that_are_not_consecutive_are_not_compared_over_time(tiny: Path, 
     of_set = f"{{type: {kind}, dataroot_gt: {tmp_path}/gaps, num_frame: 3, allow_gaps: true, padding: replicate}}"
     options = options_of(tiny, f"datasets.val={of_set}", "val.metrics={tof: {type: calculate_tof}}")
     model = MODELS.build({"type": "VideoModel"}, options=options, device=torch.device("cpu"), train=False)
-    records = network_of(model).measure(LoadedSet("val", options))
+    records = network_of(model).validate_on(LoadedSet("val", options))
     assert len(records) == 8
     measured = [record.key for record in records if "tof" in record.metrics]
     assert measured == ["a/008", "a/009", "a/012", "b/001", "b/002"]

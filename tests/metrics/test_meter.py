@@ -30,13 +30,15 @@ def test_it_measures_two_tensors():
     frame = Frame(
         key="grey", restored=torch.full((3, 4, 4), 10.4 / 255), target=torch.zeros(3, 4, 4, dtype=torch.uint8)
     )
-    (record,) = Meter(built("psnr")).read([frame])
+    (record,) = Meter(built("psnr")).measure_frames([frame])
     assert (record.key, record.metrics["psnr"]) == ("grey", pytest.approx(20 * math.log10(255 / 10)))  # it was rounded
 
 
 def test_a_frame_that_is_left_out_is_saved_but_neither_measured_nor_compared_with():
     saved = []
-    records = Meter(built("psnr", "tof"), left_out={"clip/1"}).read(frames(4), lambda key, _: saved.append(key))
+    records = Meter(built("psnr", "tof"), left_out={"clip/1"}).measure_frames(
+        frames(4), lambda key, _: saved.append(key)
+    )
     assert len(saved) == 4
     assert {record.key: list(record.metrics) for record in records} == {
         "clip/0": ["psnr"],
@@ -60,8 +62,10 @@ def test_threads_give_the_same_values_in_the_same_order_and_spare_the_users_metr
 
     subclassed = built("psnr")["psnr"]
     subclassed.__class__ = Careless
-    alone = Meter(built("ssim", "tof") | {"own": subclassed} | built("psnr"), threads=False).read(frames(12))
-    beside = Meter(built("ssim", "tof") | {"own": subclassed} | built("psnr") | {"erasing": Erasing()}).read(frames(12))
+    alone = Meter(built("ssim", "tof") | {"own": subclassed} | built("psnr"), threads=False).measure_frames(frames(12))
+    beside = Meter(built("ssim", "tof") | {"own": subclassed} | built("psnr") | {"erasing": Erasing()}).measure_frames(
+        frames(12)
+    )
     assert [list(record.metrics.items())[:-1] for record in beside] == [list(each.metrics.items()) for each in alone]
     assert threads == {threading.current_thread()}
 
@@ -87,11 +91,11 @@ def test_the_next_frames_are_restored_while_one_is_measured_but_only_a_few(monke
             ahead.append(index - len(measured))
             yield frame
 
-    assert len(Meter({"waiting": Waiting()}).read(restoring())) == 20
+    assert len(Meter({"waiting": Waiting()}).measure_frames(restoring())) == 20
     assert max(ahead) <= meter.WAITING_FRAMES
 
 
 def test_an_error_in_a_thread_reaches_the_caller():
     frame = Frame(key="a", restored=torch.rand(3, SIDE, SIDE), target=torch.zeros(3, SIDE, SIDE + 1, dtype=torch.uint8))
     with pytest.raises(ValueError, match="expected equal sizes"):
-        Meter(built("psnr")).read([frame])
+        Meter(built("psnr")).measure_frames([frame])

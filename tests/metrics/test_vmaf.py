@@ -133,7 +133,7 @@ def test_a_clip_that_is_split_has_the_same_values(file: Path, processes: int, mo
     monkeypatch.setattr(dist, "world_size", lambda: processes)
     for rank in range(processes):  # one after the other; the last one gets what all have sent
         monkeypatch.setattr(dist, "rank", lambda rank=rank: rank)
-        records = network_of(model).measure(part)
+        records = network_of(model).validate_on(part)
     assert [record.metrics["vmaf"] for record in records] == pytest.approx(2 * FFMPEG[False], abs=0.01)
 
 

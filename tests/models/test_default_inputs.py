@@ -55,7 +55,7 @@ def checked(root, *overrides):
 def results(root, *overrides):
     model, batch, val = checked(root, *overrides)
     loss = float(model.train_step([batch], 1)["total"])
-    return loss, [record.metrics["l1"] for record in network_of(model).measure(val)]
+    return loss, [record.metrics["l1"] for record in network_of(model).validate_on(val)]
 
 
 def test_pairs_without_maps_train_and_validate_as_with_maps_of_default_noise(root, caplog):

@@ -54,7 +54,7 @@ def errors_of(file, *overrides):
     model = MODELS.build({"type": options.model_type}, options=options, device=torch.device("cpu"))
     val = LoadedSet("val", options)
     model.check_sample(val.first_sample(model), "datasets.val", train=False)
-    return [record.metrics["l1"] for record in network_of(model).measure(val)]
+    return [record.metrics["l1"] for record in network_of(model).validate_on(val)]
 
 
 def samples_of(section, count=12, **arguments):

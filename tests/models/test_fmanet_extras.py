@@ -77,7 +77,7 @@ def test_both_stages_train_and_validate_in_tiles_with_extra_inputs(root, stage):
     assert model.network_g.gain != 0
 
     CheckingFMANet.sizes.clear()
-    assert len(network_of(model).measure(LoadedSet("val", model.options))) == 1
+    assert len(network_of(model).validate_on(LoadedSet("val", model.options))) == 1
     assert CheckingFMANet.sizes == [((16, 16), True)] * (2 if stage == 1 else 16)
 
 

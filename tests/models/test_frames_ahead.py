@@ -114,7 +114,7 @@ def test_a_sample_of_a_clip_has_the_targets_and_flows_of_the_following_samples(t
 def test_the_training_loss_is_the_mean_of_the_losses_of_the_steps_ahead(tmp_path, overrides):
     options = load_options(write_humaneva(tmp_path), [*THREE_AHEAD, *overrides])
     model, part = model_of(options), LoadedSet("val", options)
-    records = network_of(model).measure(part)[:3]
+    records = network_of(model).validate_on(part)[:3]
     assert [record.ahead for record in records] == [1, 2, 3]
     batch = model.prepare(torch.utils.data.default_collate([part.dataset[0]]))
     loss = model.losses(model.forward(batch), batch, 1)["pixel"].item()
@@ -213,5 +213,5 @@ def test_the_progress_counts_every_predicted_frame(digits, monkeypatch, caplog):
     monkeypatch.setattr("vsr.engine.evaluation.progress.SECONDS_BETWEEN_LINES", 0)
     options = load_options(digits)
     with caplog.at_level("INFO", logger="vsr"):
-        network_of(model_of(options)).measure(LoadedSet("val", options))
+        network_of(model_of(options)).validate_on(LoadedSet("val", options))
     assert "30 of 30 frames, about 0 s left" in caplog.text

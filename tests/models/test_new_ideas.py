@@ -65,7 +65,7 @@ def test_extra_inputs_and_targets_stay_in_place_under_augmentation_tiles_and_sel
     losses = ALL_LOSSES if kind != "window" else ALL_LOSSES.partition(", hole")[0] + "}"  # patch has three frames
     inference = ["val.tile=12", "val.tile_overlap=4", "val.self_ensemble=true", "val.chunk=3", "val.chunk_overlap=1"]
     model = model_of(file, *KINDS[kind], losses, AUGMENTS, *inference)
-    records = network_of(model).measure(LoadedSet("val", model.options))
+    records = network_of(model).validate_on(LoadedSet("val", model.options))
     assert {record.metrics["l1"] for record in records} == {0}
     data = model.options.datasets["train"].dataset.args["layout"]
     terms = model.train_step([batch_of(data), batch_of(data, 2)], 1)
@@ -103,7 +103,7 @@ def test_clips_from_folders_stream_with_their_extra_inputs(file, tmp_path) -> No
     )
     part = LoadedSet("val", model.options)
     assert part.reads_by_frame(model)
-    assert [record.metrics["l1"] for record in network_of(model).measure(part)] == [0] * idea_lab.FRAMES
+    assert [record.metrics["l1"] for record in network_of(model).validate_on(part)] == [0] * idea_lab.FRAMES
 
 
 @pytest.mark.slow
@@ -226,7 +226,7 @@ def test_results_name_no_method_that_a_restore_of_the_users_has_not_applied(file
 def test_the_network_of_a_model_keeps_the_layers_of_pytorch(file) -> None:
     model = model_of(file, STAGES)
     model.train_step([batch_of()], 1)
-    network_of(model).measure(LoadedSet("val", model.options))
+    network_of(model).validate_on(LoadedSet("val", model.options))
     assert type(model.network_g.second) is torch.nn.Conv2d
 
 

@@ -24,6 +24,8 @@ Item = TypeVar("Item")
 class Evaluator(LoadedSet):
     """Measures a model and its baselines on one section of ``datasets``."""
 
+    beside = LoadedSet.baseline_kind
+
     def measure(
         self,
         model: RestorationModel,
@@ -33,18 +35,18 @@ class Evaluator(LoadedSet):
         restore: Restore | None = None,
     ) -> list[Record]:
         method = network_of(model) if restore is None else Method(NETWORK, model, restore)
-        return method.measure(self, on_frame, stop)
+        return method.validate_on(self, on_frame, stop)
 
     def baseline(self, model: RestorationModel, *, stop: StopRequest | None = None) -> list[Record] | None:
         method = baselines_of(model, self).get(INPUT)
-        return method.measure(self, stop=stop) if method else None
+        return method.validate_on(self, stop=stop) if method else None
 
     def baselines(self, model: RestorationModel, *, stop: StopRequest | None = None) -> dict[str, list[Record]]:
         methods = baselines_of(model, self)
-        return {name: method.measure(self, stop=stop) for name, method in methods.items() if name != INPUT}
+        return {name: method.validate_on(self, stop=stop) for name, method in methods.items() if name != INPUT}
 
     def alone(self, model: RestorationModel, *, stop: StopRequest | None = None) -> list[Record] | None:
-        return alone_of(model).measure(self, stop=stop) if self.options.val.compare_alone else None
+        return alone_of(model).validate_on(self, stop=stop) if self.options.val.compare_alone else None
 
     def pictures(self, model: RestorationModel, key: str, restored: np.ndarray | None = None) -> tuple[Any, ...]:
         return pictures_of(self, model, key, restored)

@@ -77,6 +77,7 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
         "note_roll_backs": "vsr.engine.states:note_roll_backs",
         "set_aside": "vsr.engine.states:set_aside",
     },
+    "vsr.engine.evaluation.frame_pictures": {"beside": ":writing_in_thread"},
     "vsr.engine.guards.sanity_checks": {
         "LARGEST_LAG": "vsr.reports.ema_lag:LARGEST_LAG",
         "warn_of_lagging_average": "vsr.reports.ema_lag:warn_of_lagging_average",
@@ -198,7 +199,7 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
         "Pictures": "vsr.metrics.meter:Pictures",
         "Restorer": "vsr.models.support.inference_parts:Restorer",
     },
-    "vsr.models.support.inference_parts": {"Pictures": "vsr.metrics.meter:Pictures"},
+    "vsr.models.support.inference_parts": {"Pictures": "vsr.metrics.meter:Pictures", "measure": ":restore_and_measure"},
     "vsr.models.support.samples": {
         name: f"vsr.metrics.rounding:{name}" for name in ("as_measured", "plain", "to_floats")
     },

@@ -177,7 +177,7 @@ class PortedModel(BuiltModel):
         with keeping_modes(self.own), torch.no_grad():
             self.inference_network.eval()
             if self_ensemble:
-                return self._restored(lq, self_ensemble=True)
+                return self._runner_with(self_ensemble=True).run(lq)
             if lq.dim() == 5 and self._tested is None and spec_of(self.inference_network).temporal == "image":
                 # The class feeds it windows, although it has failed vsr's trial with them.
                 vars(self.inference_network).update(temporal="window", num_frame=lq.shape[1])

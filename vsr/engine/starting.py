@@ -75,7 +75,7 @@ def _build(plan: RunPlan, folder: RunFolder, launch: Launch) -> StartedRun:
     set_tf32(options.training.tf32)
     data = StepBatches(options, plan.start, plan.draw)
     val_sets = [LoadedSet(key, options) for key in validation_keys(options.datasets)]
-    datasets = {"train": data.dataset, **{part.key: part.dataset for part in val_sets}}
+    datasets = {"train": data.dataset, **{val_set.key: val_set.dataset for val_set in val_sets}}
     check_data(datasets)
     folder.data = inventories(datasets)
     warn_of_faulty_pairs(datasets)

@@ -62,15 +62,15 @@ def fault_of(path: Path) -> str | None:
     Raises:
         OSError: The file cannot be read, which says nothing about its content.
     """
-    beside = names.description_of(path)
-    if not beside.exists():
-        return f"{beside.name} is missing beside it: it was not completely written, or copied without that file"
+    description = names.description_of(path)
+    if not description.exists():
+        return f"{description.name} is missing beside it: it was not completely written, or copied without that file"
     try:
-        about = json.loads(_patiently(beside.read_bytes, beside))
+        about = json.loads(_patiently(description.read_bytes, description))
         size = int(about["size"])
         digest = str(about["sha256"])
     except (ValueError, KeyError, TypeError) as error:
-        return f"{beside.name} is damaged ({error})"
+        return f"{description.name} is damaged ({error})"
     if path.stat().st_size != size:
         return f"expected {size} bytes, found {path.stat().st_size}"
     if _patiently(lambda: sha256(path), path) != digest:
@@ -101,8 +101,8 @@ def _patiently(read: Callable[[], Result], path: Path) -> Result:
 
 def read_about(path: Path) -> dict[str, Any]:
     """Return the description beside a valid state: step, size, sha256, resumed_from ..."""
-    beside = names.description_of(path)
-    about: dict[str, Any] = json.loads(_patiently(beside.read_bytes, beside) if beside.exists() else b"")
+    description = names.description_of(path)
+    about: dict[str, Any] = json.loads(_patiently(description.read_bytes, description) if description.exists() else b"")
     return about
 
 

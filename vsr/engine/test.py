@@ -86,16 +86,16 @@ def run_test(options: Options, *, named: bool | None = None, overrides: Sequence
         edits = edits_since_training(weights, options) if dist.is_main() else CodeEdits()
         dist.wait_for_all()
         test_sets = [LoadedSet(key, options) for key in keys]
-        for part in test_sets:
-            model.check_sample(part.first_sample(model), f"datasets.{part.key}", train=False)
+        for test_set in test_sets:
+            model.check_sample(test_set.first_sample(model), f"datasets.{test_set.key}", train=False)
         subject = replace(subject_of(model, weights), edits=edits)
         report = _begin(model, test_sets, subject, folder)
 
         measured = {}
-        for part in test_sets:
-            results = measured[part.key] = _evaluated(network_of(model), part, test_sets, report)
-            save_outputs(model, part, report.output_writer)
-            report.add(part, results)
+        for test_set in test_sets:
+            results = measured[test_set.key] = _evaluated(network_of(model), test_set, test_sets, report)
+            save_outputs(model, test_set, report.output_writer)
+            report.add(test_set, results)
         report.finish()
         _warn_of_lag(options, weights, subject.step)
         return Tested(folder=folder.root, weights=weights, sets=measured)
@@ -134,7 +134,7 @@ def measure_restored(options: Options, restored: Path) -> dict[str, list[Record]
         network_of(model).check_replaceable()
         test_sets = [LoadedSet(key, options) for key in keys]
         frames = find_restored(restored, test_sets, stereo=model.of_pairs)
-        test_sets = [part for part in test_sets if part.key in frames]
+        test_sets = [test_set for test_set in test_sets if test_set.key in frames]
         subject = Subject(digest=place_digest(restored), frames=frames, restored_by=place_name(restored))
         with contextlib.ExitStack() as opened:
             for each in frames.values():
@@ -142,9 +142,11 @@ def measure_restored(options: Options, restored: Path) -> dict[str, list[Record]
             report = _begin(model, test_sets, subject, folder)
 
             measured = {}
-            for part in test_sets:
-                measured[part.key] = _evaluated(Method(NETWORK, model, frames[part.key]), part, test_sets, report)
-                report.add(part, measured[part.key])
+            for test_set in test_sets:
+                measured[test_set.key] = _evaluated(
+                    Method(NETWORK, model, frames[test_set.key]), test_set, test_sets, report
+                )
+                report.add(test_set, measured[test_set.key])
             report.finish()
         return _records(measured)
 
@@ -178,7 +180,7 @@ def _begin(model: RestorationModel, test_sets: Sequence[LoadedSet], subject: Sub
     root = folder.root
     for test_set in test_sets:
         network_of(model).check(test_set)
-    check_data({part.key: part.dataset for part in test_sets})
+    check_data({test_set.key: test_set.dataset for test_set in test_sets})
     if subject.weights:
         check_model(model)
     folder.start(options)
@@ -187,20 +189,20 @@ def _begin(model: RestorationModel, test_sets: Sequence[LoadedSet], subject: Sub
     if dist.is_main():
         write_identity(root, identity_of_test(model, subject.weights))
         if subject.weights and is_of_run(subject.weights):  # before any result, which it may have to disown
-            keys = [part.key for part in test_sets]
+            keys = [test_set.key for test_set in test_sets]
             record_test(root, options, keys, subject.edits)
     dist.wait_for_all()
-    warn_of_faulty_pairs({part.key: part.dataset for part in test_sets})
+    warn_of_faulty_pairs({test_set.key: test_set.dataset for test_set in test_sets})
     if subject.budget:
         log.info("the training of these weights was %s", subject.budget)
     return Report(model, subject, root)
 
 
-def _evaluated(method: Method, part: LoadedSet, test_sets: Sequence[LoadedSet], report: Report) -> Results:
+def _evaluated(method: Method, test_set: LoadedSet, test_sets: Sequence[LoadedSet], report: Report) -> Results:
     """Measure a set, save its frames, and show its table."""
-    results = evaluate(method, part, report.frame_writer(part), among=test_sets)
+    results = evaluate(method, test_set, report.frame_writer(test_set), among=test_sets)
     assert results is not None, "nothing stops it"
-    report.show(part, results)
+    report.show(test_set, results)
     return results
 
 

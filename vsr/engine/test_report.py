@@ -93,36 +93,36 @@ class Report:
         self._results: list[Results] = []  # on rank 0, with their pictures and origins
         self._published: list[str] = []
 
-    def frame_writer(self, part: LoadedSet) -> OnFrame | None:
+    def frame_writer(self, test_set: LoadedSet) -> OnFrame | None:
         """Return the function that saves the restored frames of a set; None: they are not saved."""
         options = self._model.options
-        return frame_writer(pictures_of(part, self._root), options.val.suffix, part) if saves(options) else None
+        return frame_writer(pictures_of(test_set, self._root), options.val.suffix, test_set) if saves(options) else None
 
     def output_writer(self, name: str) -> OnFrame:
         """Return the function that saves further pictures into the folder of this name."""
         return frame_writer(pictures_folder(self._root) / name, self._model.options.val.suffix)
 
-    def show(self, part: LoadedSet, results: Results) -> None:
+    def show(self, test_set: LoadedSet, results: Results) -> None:
         """Log the table of a set, and what the user should know to read it."""
         log.info("\n%s", results.table())
         subject = self._subject
         if subject.weights:
-            self._published.append(_compare_with_published(self._model, part, results))
-        elif shift := subject.frames[part.key].shift_watch.warn(results.name):
+            self._published.append(_compare_with_published(self._model, test_set, results))
+        elif shift := subject.frames[test_set.key].shift_watch.warn(results.name):
             self._subject = replace(subject, restored_by=f"{subject.restored_by} (shifted in time: {shift})")
 
-    def add(self, part: LoadedSet, results: Results) -> None:
+    def add(self, test_set: LoadedSet, results: Results) -> None:
         """Write the values of a set's frames, once its pictures are saved."""
         collect_pictures(self._root)
         self._model.compare(results.name, results.totals, results.baselines)
-        self._sets.append(part)
+        self._sets.append(test_set)
         if not dist.is_main():
             return
         subject = self._subject
-        log.debug("data of %s: %s", results.name, part.fingerprint)
-        write_table(self._root / values_name(results.name), results, part.fingerprint)
-        examples = network_of(self._model).examples(part, results, pictures_of(part, self._root))
-        origin = origin_of(part, self._model, subject.digest)
+        log.debug("data of %s: %s", results.name, test_set.fingerprint)
+        write_table(self._root / values_name(results.name), results, test_set.fingerprint)
+        examples = network_of(self._model).examples(test_set, results, pictures_of(test_set, self._root))
+        origin = origin_of(test_set, self._model, subject.digest)
         if subject.frames:
             origin = replace(origin, method="", auto_tile=None)
         self._results.append(replace(results, examples=examples, origin=origin))
@@ -142,7 +142,9 @@ class Report:
         model = self._model
         root = self._root
         write_totals(root / TOTALS, self._results)
-        shown = _facts(model, self._subject, self._results, {part.name: part.fingerprint for part in self._sets})
+        shown = _facts(
+            model, self._subject, self._results, {test_set.name: test_set.fingerprint for test_set in self._sets}
+        )
         if any(self._published):
             shown["Published"] = ". ".join(filter(None, self._published))
         write_report(root / REPORT, title=model.options.name, facts=shown, sets=self._results)
@@ -153,19 +155,19 @@ class Report:
         log.info("report: %s", root / REPORT)
 
 
-def _compare_with_published(model: RestorationModel, part: LoadedSet, results: Results) -> str:
+def _compare_with_published(model: RestorationModel, test_set: LoadedSet, results: Results) -> str:
     """Log the published results of the recipe that this test repeats, and return them. Every process calls it."""
     options = model.options
-    match = match_recipe(options, part.key)
+    match = match_recipe(options, test_set.key)
     if match is None or not results.totals:
         return ""
     match = with_data(match, results)
     notes = notes_on_conditions(match, options.val, auto_tile=model.tiling.tile != options.val.tile)
-    if match.bicubic and (bicubic := input_of(model, part)):
-        of_bicubic = totals(bicubic.measure(part), results.definitions)
+    if match.bicubic and (bicubic := input_of(model, test_set)):
+        of_bicubic = totals(bicubic.validate_on(test_set), results.definitions)
         notes += notes_on_bicubic(match.bicubic, of_bicubic)
         match = with_bicubic(match, of_bicubic)
-    if match.results and dist.is_main() and keeps_first_pixel(part.dataset):
+    if match.results and dist.is_main() and keeps_first_pixel(test_set.dataset):
         match = with_shifted_lq(match)
     log.info("\n%s", format_published(results.name, match, results.totals, notes))
     return published_fact(results.name, match, results.totals, notes)
@@ -190,8 +192,8 @@ def write_totals(path: Path, sets: Sequence[Results]) -> None:
 def write_more(model: RestorationModel, test_sets: Sequence[LoadedSet], root: Path) -> None:
     """Let the model class write additional results; a failure is logged and does not stop the test."""
     try:
-        for part in test_sets:
-            model.write_results(root, part.name, part.dataset)
+        for test_set in test_sets:
+            model.write_results(root, test_set.name, test_set.dataset)
     except Exception as error:  # disk errors, and errors in the user's own classes
         name = type(model).__name__
         log.warning("%s: could not write results of %s: %s; the test continues", root, name, error)
@@ -202,9 +204,9 @@ def saves(options: Options) -> bool:
     return options.val.save_img is not False
 
 
-def pictures_of(part: LoadedSet, root: Path) -> Path:
+def pictures_of(test_set: LoadedSet, root: Path) -> Path:
     """Return the folder of a set's restored frames."""
-    return pictures_folder(root) / part.name
+    return pictures_folder(root) / test_set.name
 
 
 def facts(

@@ -84,7 +84,7 @@ def _measured_plainly(metric: Metric, restored: np.ndarray, target: np.ndarray |
 
 @dataclass(frozen=True)
 class Meter:
-    """Rounds frames, measures them, and gathers the records of all processes. Start at ``read``.
+    """Rounds frames, measures them, and gathers the records of all processes. Start at ``measure_frames``.
 
     Args:
         metrics: The metrics, by name.
@@ -108,7 +108,7 @@ class Meter:
     threads: bool = True
     warns: bool = True
 
-    def read(self, frames: Iterable[Frame], on_frame: OnFrame | None = None, lead: int = 0) -> list[Record]:
+    def measure_frames(self, frames: Iterable[Frame], on_frame: OnFrame | None = None, lead: int = 0) -> list[Record]:
         """Return a record for each frame of all processes that is not ``left_out``, in order. All processes call it.
 
         Args:

@@ -54,11 +54,11 @@ class DeviceMetric(ImageMetric):
 
     def __call__(self, restored: Any, target: Any = None) -> float:
         """Return the value. Images as for all image metrics; ``target`` only if the metric needs it."""
-        return super().__call__(restored, self._beside(restored, target))
+        return super().__call__(restored, self._target_or_restored(restored, target))
 
     def measure(self, restored: Array, target: Array | None = None, **_: object) -> float:
         """As ``ImageMetric.measure``; ``target`` only if the metric needs it."""
-        return super().measure(restored, self._beside(restored, target))
+        return super().measure(restored, self._target_or_restored(restored, target))
 
     def compare(self, restored: Array, target: Array) -> float:
         images = (restored, target) if self.needs_gt else (restored,)
@@ -74,7 +74,7 @@ class DeviceMetric(ImageMetric):
         with torch.inference_mode(), tf32(False):  # independent of train.tf32, so that values stay comparable
             return float(self.judge(*(image.to(self.dtype).to(self.device)[None] for image in pair)))
 
-    def _beside(self, restored: Any, target: Any) -> Any:
+    def _target_or_restored(self, restored: Any, target: Any) -> Any:
         if not self.needs_gt:
             return restored
         if target is None:

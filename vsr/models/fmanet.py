@@ -132,7 +132,7 @@ class FMANetModel(RestorationModel):
         joined = torch.cat((batch["lq"], large), 2)
         extras = self.extra_inputs_of(batch)
         blur = _Blur(accelerated(self.inference_network), self.options.scale, tuple(extras))
-        return self._restored(joined, self_ensemble=False, network=blur, extras=extras)
+        return self._runner_with(self_ensemble=False, network=blur).run(joined, extras=extras)
 
     # --- checks --------------------------------------------------------------------------------
 

@@ -27,20 +27,20 @@ _APPLIED = [key_of(each) for each in fields(ValOptions) if trait_of(each).compar
 METHOD = [name for name in dict.fromkeys([*stored.METHOD, *_APPLIED]) if not name.endswith("_overlap")]
 
 
-def origin_of(part: LoadedSet, model: RestorationModel, weights: str, revision: int = 0) -> Origin:
+def origin_of(eval_set: LoadedSet, model: RestorationModel, weights: str, revision: int = 0) -> Origin:
     """Return the origin of results on a set.
 
     Args:
-        part: The set.
+        eval_set: The set.
         model: The model that has measured the values.
         weights: Digest of the measured weights.
         revision: Number of times that the set's files have changed during a run.
     """
     options = model.options
-    section = part.section
+    section = eval_set.section
     arguments = section.dataset.args
 
-    making_of_lq = {"scale": part.scale, "gt_downscale": arguments.get("gt_downscale"), "color": options.color}
+    making_of_lq = {"scale": eval_set.scale, "gt_downscale": arguments.get("gt_downscale"), "color": options.color}
     making_of_lq |= {name: value for name in ("lq_range", "axes") if (value := getattr(options.arrays, name))}
     for number, stage in enumerate(to_data(section.degradations), start=1):
         making_of_lq[f"degradation {number}"] = stage
@@ -49,23 +49,25 @@ def origin_of(part: LoadedSet, model: RestorationModel, weights: str, revision: 
     is_averaged = model.inference_network is model.network_ema
     return Origin(
         weights=weights,
-        definitions={name: text + _arguments(options, name) for name, text in definitions(model, [part]).items()},
+        definitions={name: text + _arguments(options, name) for name, text in definitions(model, [eval_set]).items()},
         totals=options.val.totals,
-        data=part.fingerprint or "",
+        data=eval_set.fingerprint or "",
         lq=listed(making_of_lq),
         method=listed(_method_options(model)),
         auto_tile=0 if model.tiling.tile == options.val.tile else model.tiling.tile,
-        section=digest_of([section.dataset.type, _content(part), len(part.dataset), seed, is_averaged, revision]),
+        section=digest_of(
+            [section.dataset.type, _content(eval_set), len(eval_set.dataset), seed, is_averaged, revision]
+        ),
     )
 
 
-def _content(part: LoadedSet) -> dict[str, Any]:
+def _content(eval_set: LoadedSet) -> dict[str, Any]:
     """Return the arguments of a data set that determine its samples, wherever its files are.
 
     An argument that a built-in set gains later counts only if it is set, so that stored results stay valid.
     """
-    dataset = part.section.dataset
-    section = top_level(part.options).child("datasets").child(part.key)
+    dataset = eval_set.section.dataset
+    section = top_level(eval_set.options).child("datasets").child(eval_set.key)
     kind = DATASETS.get(dataset.type)
     is_built_in = dataset.type in DATASETS.table and kind.__module__.startswith("vsr.")
     defaults = {name: to_data(each.default) for name, each in parameters_of(kind).items()} if is_built_in else {}
@@ -104,22 +106,22 @@ def restores_itself(model: RestorationModel) -> bool:
     return replaces(model, "restore", "restored")
 
 
-def warn_of_unapplied_methods(model: RestorationModel, part: LoadedSet) -> None:
+def warn_of_unapplied_methods(model: RestorationModel, eval_set: LoadedSet) -> None:
     """Warn once of ``unapplied_methods``, after the model has restored a sample of this set."""
-    if part.methods_checked:
+    if eval_set.methods_checked:
         return
-    part.methods_checked = True
+    eval_set.methods_checked = True
     keys = ", ".join(f"val.{name}" for name in unapplied_methods(model))
     if keys and restores_itself(model):
         log.warning(
             "%s: not applied by vsr on %s, because %s replaces restore; the results do not name it. Call "
             "super().restore(batch) there, or remove the option",
             keys,
-            part.name,
+            eval_set.name,
             type(model).__name__,
         )
     elif keys:
-        log.info("ignored on %s: %s, as network_g is not a clip network", part.name, keys)
+        log.info("ignored on %s: %s, as network_g is not a clip network", eval_set.name, keys)
 
 
 def definitions(model: RestorationModel, sets: Sequence[LoadedSet]) -> Mapping[str, str]:
@@ -140,11 +142,13 @@ def _of_frames(cropped: int) -> str:
 def _of_data(model: RestorationModel, metric: Metric, sets: Sequence[LoadedSet]) -> str:
     """Return the range, the rounding and the note of GT, if any, with the names of the sets if they differ in these."""
     set_names: dict[str, list[str]] = {}  # by the words for them
-    for part in sets:
-        ends = part.applied_range  # its width is the peak of a PSNR
+    for eval_set in sets:
+        ends = eval_set.applied_range  # its width is the peak of a PSNR
         of_range = f"range {ends[0]:.9g} to {ends[1]:.9g}" if ends else ""
-        words = ", ".join(filter(None, (of_range, part.rounding(model).describe(metric), part.facts.protocol_note)))
-        set_names.setdefault(words, []).append(part.name)
+        words = ", ".join(
+            filter(None, (of_range, eval_set.rounding(model).describe(metric), eval_set.facts.protocol_note))
+        )
+        set_names.setdefault(words, []).append(eval_set.name)
     if len(set_names) == 1:
         return "".join(f", {words}" for words in set_names if words)
     return "".join(f"; {words} on {', '.join(names)}" for words, names in set_names.items() if words)
@@ -153,10 +157,10 @@ def _of_data(model: RestorationModel, metric: Metric, sets: Sequence[LoadedSet])
 def _disparity_reference(model: RestorationModel, sets: Sequence[LoadedSet]) -> str:
     """Return what disparities are compared with: 'by ...', with the names of the sets if they differ in that."""
     set_names: dict[str, list[str]] = {}  # by their reference
-    for part in sets:
-        reference = part.reference(model)
+    for eval_set in sets:
+        reference = eval_set.reference(model)
         if reference is not None:
-            set_names.setdefault(REFERENCES[reference], []).append(part.name)
+            set_names.setdefault(REFERENCES[reference], []).append(eval_set.name)
     if len(set_names) == 1:
         return f"by {next(iter(set_names))}"
     return "; ".join(f"by {reference} on {', '.join(names)}" for reference, names in set_names.items())

@@ -4,7 +4,7 @@ import time
 from collections.abc import Callable, Sequence
 
 from vsr.engine.evaluation.definitions import definitions, higher_is_better
-from vsr.engine.evaluation.frame_pictures import beside, output_pictures
+from vsr.engine.evaluation.frame_pictures import output_pictures, writing_in_thread
 from vsr.engine.evaluation.memory_pictures import memory_pictures
 from vsr.engine.evaluation.methods import INPUT, Method, alone_of, baselines_of
 from vsr.engine.evaluation.sets import LoadedSet
@@ -18,7 +18,7 @@ from vsr.reports.summary import Results
 
 def evaluate(
     method: Method,
-    part: LoadedSet,
+    eval_set: LoadedSet,
     on_frame: OnFrame | None = None,
     *,
     stop: StopRequest | None = None,
@@ -36,30 +36,36 @@ def evaluate(
     """
     model = method.model
     began = time.perf_counter()
-    part.progress.begin()
-    records = method.measure(part, on_frame, stop)
+    eval_set.progress.begin()
+    records = method.validate_on(eval_set, on_frame, stop)
     seconds_of_all_processes = (time.perf_counter() - began) * dist.world_size()
-    baselines = {name: baseline.measure(part, stop=stop) for name, baseline in baselines_of(model, part).items()}
-    alone = alone_of(model).measure(part, stop=stop) if with_alone and model.options.val.compare_alone else None
+    baselines = {
+        name: baseline.validate_on(eval_set, stop=stop) for name, baseline in baselines_of(model, eval_set).items()
+    }
+    alone = alone_of(model).validate_on(eval_set, stop=stop) if with_alone and model.options.val.compare_alone else None
     if stop is not None and stop.asked():
         return None
     return Results(
-        name=part.name,
+        name=eval_set.name,
         records=records,
         baseline=baselines.pop(INPUT, None),
-        beside=part.beside,
+        beside=eval_set.baseline_kind,
         others=baselines,
         alone=alone,
         alone_means=describe_alone(model) if alone is not None else "",
-        reference=part.reference(model),
-        definitions=definitions(model, among or [part]),
+        reference=eval_set.reference(model),
+        definitions=definitions(model, among or [eval_set]),
         higher_is_better={name: higher_is_better(model.options, model, name) for name in model.metrics},
         seconds=seconds_of_all_processes / max(len(records), 1),
     )
 
 
 def save_outputs(
-    model: RestorationModel, part: LoadedSet, writer_of: Callable[[str], OnFrame], *, stop: StopRequest | None = None
+    model: RestorationModel,
+    eval_set: LoadedSet,
+    writer_of: Callable[[str], OnFrame],
+    *,
+    stop: StopRequest | None = None,
 ) -> None:
     """Save the pictures of val.save_outputs and val.draw_memory; every process calls it.
 
@@ -70,12 +76,12 @@ def save_outputs(
         stop: A process that is asked to stop skips the rest.
     """
     for name in model.options.val.save_outputs:
-        saving = beside(writer_of(f"{part.name}_{name}"))
-        with part.batches(model, f"{part.name}, {name}", stop=stop) as batches, saving as write:
+        saving = writing_in_thread(writer_of(f"{eval_set.name}_{name}"))
+        with eval_set.batches(model, f"{eval_set.name}, {name}", stop=stop) as batches, saving as write:
             for key, picture in output_pictures(model, batches, name):
                 write(key, picture)
         dist.wait_for_all()
     if model.options.val.draw_memory and dist.is_main():
-        write = writer_of(f"{part.name}_memory")
-        for key, picture in memory_pictures(part, model):
+        write = writer_of(f"{eval_set.name}_memory")
+        for key, picture in memory_pictures(eval_set, model):
             write(key, picture)

@@ -30,15 +30,15 @@ PAIR_CHANNELS = (2, 6)  # of a picture with two grey or two RGB views
 WAITING_PICTURES = 4  # for the thread that writes them
 
 
-def frame_writer(root: Path, suffix: str | None, part: LoadedSet | None = None) -> OnFrame:
+def frame_writer(root: Path, suffix: str | None, eval_set: LoadedSet | None = None) -> OnFrame:
     """Return a function that writes a frame below ``root`` under its key; of a stereo pair KEY_L and KEY_R.
 
     Args:
-        part: The set whose restored frames they are: they get the format of its files. None: pictures of 8 bits.
+        eval_set: The set whose restored frames they are: they get the format of its files. None: pictures of 8 bits.
     """
-    of_bands = part is not None and part.options.color == "bands"
-    if part is not None:
-        part.source("")  # it lists the files once, and a user's data set must not do that in the thread that writes
+    of_bands = eval_set is not None and eval_set.options.color == "bands"
+    if eval_set is not None:
+        eval_set.source("")  # it lists the files once, and a user's data set must not do that in the thread that writes
 
     def write(key: str, image: np.ndarray) -> None:
         views = {key: image}
@@ -48,16 +48,18 @@ def frame_writer(root: Path, suffix: str | None, part: LoadedSet | None = None) 
         for name, view in views.items():
             path = frame_file(root, suffix, name)
             path.parent.mkdir(parents=True, exist_ok=True)
-            if part is None:
+            if eval_set is None:
                 write_image(path, view)
             else:
-                save_frame(path, view, part.source(key), part.results_reading, part.marks(key, *view.shape[:2]))
+                save_frame(
+                    path, view, eval_set.source(key), eval_set.results_reading, eval_set.marks(key, *view.shape[:2])
+                )
 
     return write
 
 
 @contextmanager
-def beside(write: OnFrame) -> Iterator[OnFrame]:
+def writing_in_thread(write: OnFrame) -> Iterator[OnFrame]:
     """Give the block a function that lets a thread call ``write``. The block ends when all frames are written."""
 
     def write_all(frames: Iterator[tuple[str, np.ndarray]]) -> None:
@@ -94,18 +96,18 @@ def output_picture(output: Tensor, views: int = 1) -> np.ndarray:
     return to_levels(output, 8)
 
 
-def enlarged_input(part: LoadedSet, batch: Batch, scale: int, *, of_pairs: bool) -> Tensor:
+def enlarged_input(eval_set: LoadedSet, batch: Batch, scale: int, *, of_pairs: bool) -> Tensor:
     """Upsample the LQ of a prepared batch of a set by antialiased bicubic, to the shape of its restored frames."""
     lq = batch["lq"]
     if "interval" in batch and "frames" in batch:  # several frames are predicted
-        last = -1 if part.facts.baseline_frame is None else part.facts.baseline_frame
+        last = -1 if eval_set.facts.baseline_frame is None else eval_set.facts.baseline_frame
         lq = lq[:, last, None].expand(-1, len(batch["frames"]), -1, -1, -1)
     elif lq.dim() == 5 and "frames" not in batch:  # a window
-        shown = part.facts.baseline_frame  # set if the next frame is predicted
+        shown = eval_set.facts.baseline_frame  # set if the next frame is predicted
         lq = lq[:, lq.shape[1] // 2 if shown is None else shown]
     views = 2 if of_pairs else 1
-    colours = batch["gt"].shape[-3] // views if "gt" in batch else part.colours
-    if part.options.color != "bands":
+    colours = batch["gt"].shape[-3] // views if "gt" in batch else eval_set.colours
+    if eval_set.options.color != "bands":
         lq = _colour_channels(lq, views, colours)
     frames = lq.flatten(0, -4).cpu()
     if scale > 1:
@@ -121,7 +123,7 @@ def _colour_channels(lq: Tensor, views: int, colours: int) -> Tensor:
     return of_views[..., :colours, :, :].flatten(-4, -3)
 
 
-def examples_of(part: LoadedSet, model: RestorationModel, results: Results, pictures: Path) -> list[Example]:
+def examples_of(eval_set: LoadedSet, model: RestorationModel, results: Results, pictures: Path) -> list[Example]:
     """Return the pictures of a set's best, median and worst frame by the first metric.
 
     Saved frames are read back; frames that were not saved, which is rare, are restored again.
@@ -132,29 +134,29 @@ def examples_of(part: LoadedSet, model: RestorationModel, results: Results, pict
         return []
     examples = []
     for label, key in pick_examples(results.records, first, results.higher_is_better[first]):
-        restored = _read_saved(pictures, part, key)
-        before, after, target = pictures_of(part, model, key, restored)
+        restored = _read_saved(pictures, eval_set, key)
+        before, after, target = pictures_of(eval_set, model, key, restored)
         examples.append(Example(label=label, key=key, metrics=values[key], before=before, after=after, target=target))
     return examples
 
 
-def _read_saved(pictures: Path, part: LoadedSet, key: str) -> np.ndarray | None:
+def _read_saved(pictures: Path, eval_set: LoadedSet, key: str) -> np.ndarray | None:
     """Return a saved frame, or both views of a saved pair as six channels; None if it was not saved."""
     for names in ([key], [f"{key}_L", f"{key}_R"]):
-        files = [file for name in names if (file := saved_file(pictures, part.options.val.suffix, name))]
+        files = [file for name in names if (file := saved_file(pictures, eval_set.options.val.suffix, name))]
         if len(files) == len(names):
-            return np.concatenate([read_saved(file, part.results_reading) for file in files], axis=2)
+            return np.concatenate([read_saved(file, eval_set.results_reading) for file in files], axis=2)
     return None
 
 
 @torch.inference_mode()
 def pictures_of(
-    part: LoadedSet, model: RestorationModel, key: str, restored: np.ndarray | None = None
+    eval_set: LoadedSet, model: RestorationModel, key: str, restored: np.ndarray | None = None
 ) -> tuple[np.ndarray, np.ndarray, np.ndarray | None]:
     """Return the bicubically upsampled input, the restored frame and the ground truth of one record.
 
     Args:
-        part: The set.
+        eval_set: The set.
         model: What restores.
         key: The record's, of a sample or of a frame within a clip.
         restored: The restored frame, if it is already there; None restores it again.
@@ -162,14 +164,14 @@ def pictures_of(
     Returns:
         Three pictures from ``to_show``; the last is None without ground truth.
     """
-    with on_set(model, part.rules(model)):
-        return _pictures_of(part, model, key, restored)
+    with on_set(model, eval_set.rules(model)):
+        return _pictures_of(eval_set, model, key, restored)
 
 
 def _pictures_of(
-    part: LoadedSet, model: RestorationModel, key: str, restored: np.ndarray | None
+    eval_set: LoadedSet, model: RestorationModel, key: str, restored: np.ndarray | None
 ) -> tuple[np.ndarray, np.ndarray, np.ndarray | None]:
-    samples = _samples_of(part, model, key, with_neighbours=restored is None)
+    samples = _samples_of(eval_set, model, key, with_neighbours=restored is None)
     batches = (default_collate([sample]) for sample in samples)
     if restored is None:
         model.inference_network.eval()
@@ -180,22 +182,22 @@ def _pictures_of(
 
     index = _frame_index(batch, key) or 0
     prepared = model.prepare(batch)
-    target = to_show(_picture(prepared["gt"], index), part.options) if "gt" in prepared else None
+    target = to_show(_picture(prepared["gt"], index), eval_set.options) if "gt" in prepared else None
     if "frames" in prepared and "interval" not in prepared:  # upsample only the displayed frame of a clip
         prepared["lq"] = prepared["lq"][:, index : index + 1]
-    enlarged = enlarged_input(part, prepared, model.enlarges, of_pairs=model.of_pairs)
-    return to_show(_picture(enlarged, 0), part.options), to_show(restored, part.options), target
+    enlarged = enlarged_input(eval_set, prepared, model.enlarges, of_pairs=model.of_pairs)
+    return to_show(_picture(enlarged, 0), eval_set.options), to_show(restored, eval_set.options), target
 
 
-def _samples_of(part: LoadedSet, model: RestorationModel, key: str, *, with_neighbours: bool) -> Iterator[Any]:
+def _samples_of(eval_set: LoadedSet, model: RestorationModel, key: str, *, with_neighbours: bool) -> Iterator[Any]:
     """Yield the sample of a record; for a clip that is read frame by frame, the frame, and perhaps its neighbours."""
-    dataset = part.dataset
+    dataset = eval_set.dataset
     if key in dataset.keys:
         yield dataset[dataset.keys.index(key)]
         return
     clip_name, _, frame_name = key.rpartition("/")
     clip_index = dataset.keys.index(clip_name)
-    if not part.reads_by_frame(model):
+    if not eval_set.reads_by_frame(model):
         yield dataset[clip_index]
         return
     clip = dataset.clips.clips[clip_index]

@@ -20,7 +20,7 @@ SIDE = 64  # of the middle of the features, which is drawn
 PANEL_WIDTH = 384  # at least, in pixels of the picture
 
 
-def memory_pictures(part: LoadedSet, model: RestorationModel) -> Iterator[tuple[str, np.ndarray]]:
+def memory_pictures(eval_set: LoadedSet, model: RestorationModel) -> Iterator[tuple[str, np.ndarray]]:
     """Yield the key and the picture of samples that are spread evenly over the set; of a clip, of its first window.
 
     Raises:
@@ -28,12 +28,12 @@ def memory_pictures(part: LoadedSet, model: RestorationModel) -> Iterator[tuple[
     """
     memory = _memory_of(model)
     center_index = spec_of(model.network_g).center_frame_idx
-    for index in drawn_indices(len(part.dataset), model.options.val.draw_memory):
+    for index in drawn_indices(len(eval_set.dataset), model.options.val.draw_memory):
         with torch.inference_mode(), model.uncompiled():
-            window = _middle(_window(part, model, index), model)
+            window = _middle(_window(eval_set, model, index), model)
             weights = _weights(model.inference_network, memory, window)
         center = to_levels(window[0, window.shape[1] // 2 if center_index is None else center_index], 8)
-        yield part.dataset.keys[index], _picture(weights[0], to_show(center, model.options), memory.slots)
+        yield eval_set.dataset.keys[index], _picture(weights[0], to_show(center, model.options), memory.slots)
 
 
 def _memory_of(model: RestorationModel) -> Any:
@@ -47,14 +47,14 @@ def _memory_of(model: RestorationModel) -> Any:
     return memories[0]
 
 
-def _window(part: LoadedSet, model: RestorationModel, index: int) -> Tensor:
+def _window(eval_set: LoadedSet, model: RestorationModel, index: int) -> Tensor:
     """Return the LQ window (1, t, c, h, w) of a sample. A clip that is too short repeats its last frame."""
     length = spec_of(model.network_g).num_frame or 1
-    if part.reads_by_frame(model):
-        available = len(part.dataset.clips.clips[index])
-        samples = [part.dataset.frame(index, frame) for frame in range(min(length, available))]
+    if eval_set.reads_by_frame(model):
+        available = len(eval_set.dataset.clips.clips[index])
+        samples = [eval_set.dataset.frame(index, frame) for frame in range(min(length, available))]
     else:
-        samples = [part.dataset[index]]
+        samples = [eval_set.dataset[index]]
     frames = torch.cat([model.prepare(default_collate([sample]))["lq"] for sample in samples], 1)
     return frames[:, [min(frame, frames.shape[1] - 1) for frame in range(length)]]
 

@@ -11,7 +11,7 @@ from torch import Tensor
 
 from vsr.engine.evaluation import trials
 from vsr.engine.evaluation.definitions import warn_of_unapplied_methods
-from vsr.engine.evaluation.frame_pictures import beside, enlarged_input, examples_of
+from vsr.engine.evaluation.frame_pictures import enlarged_input, examples_of, writing_in_thread
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.guards.stopping import StopRequest
 from vsr.models.restoration import RestorationModel
@@ -42,8 +42,8 @@ class Method:
     restore: Restore | None = None
     is_fixed: bool = False
 
-    def measure(
-        self, part: LoadedSet, on_frame: OnFrame | None = None, stop: StopRequest | None = None
+    def validate_on(
+        self, eval_set: LoadedSet, on_frame: OnFrame | None = None, stop: StopRequest | None = None
     ) -> list[Record]:
         """Restore and measure the whole set, split over the processes; every process returns all records.
 
@@ -51,46 +51,46 @@ class Method:
             on_frame: Saves a restored frame; it runs in a thread.
             stop: A process that is asked to stop skips the rest of its share.
         """
-        if self.is_fixed and self.name in part.fixed_records:
-            return part.fixed_records[self.name]
+        if self.is_fixed and self.name in eval_set.fixed_records:
+            return eval_set.fixed_records[self.name]
         model = self.model
-        lead = part.lead(model)
-        title = part.name if self.name == NETWORK else f"{part.name}, {self.name}"
-        saving = beside(on_frame) if on_frame else nullcontext()
-        with part.batches(model, title, stop=stop, lead=lead) as batches, saving as hand_over:
+        lead = eval_set.lead(model)
+        title = eval_set.name if self.name == NETWORK else f"{eval_set.name}, {self.name}"
+        saving = writing_in_thread(on_frame) if on_frame else nullcontext()
+        with eval_set.batches(model, title, stop=stop, lead=lead) as batches, saving as hand_over:
             records = model.validate(
-                batches, restore=self.restore, on_frame=hand_over, lead=lead, after_gaps=part.after_gaps()
+                batches, restore=self.restore, on_frame=hand_over, lead=lead, after_gaps=eval_set.after_gaps()
             )
         dist.wait_for_all()  # for their last pictures
-        part.share_rounding(model)
+        eval_set.share_rounding(model)
         if self.is_fixed and (stop is None or not stop.asked()):
-            part.fixed_records[self.name] = records
+            eval_set.fixed_records[self.name] = records
         return records
 
 
 class NetworkMethod(Method):
     """The network of a model class, in vsr's validation."""
 
-    def measure(
-        self, part: LoadedSet, on_frame: OnFrame | None = None, stop: StopRequest | None = None
+    def validate_on(
+        self, eval_set: LoadedSet, on_frame: OnFrame | None = None, stop: StopRequest | None = None
     ) -> list[Record]:
         self.model.share_statistics()
-        records = super().measure(part, on_frame, stop)
-        warn_of_unapplied_methods(self.model, part)
+        records = super().validate_on(eval_set, on_frame, stop)
+        warn_of_unapplied_methods(self.model, eval_set)
         return records
 
-    def check(self, part: LoadedSet) -> None:
+    def check(self, eval_set: LoadedSet) -> None:
         """Raise ValueError if the options of val have no meaning on a set, or its workers would lack memory."""
-        trials.check_alone_on(part, self.model)
-        part.check_memory(self.model)
+        trials.check_alone_on(eval_set, self.model)
+        eval_set.check_memory(self.model)
 
-    def check_samples(self, part: LoadedSet) -> None:
+    def check_samples(self, eval_set: LoadedSet) -> None:
         """Raise an error, with its name, for a sample that cannot be read or does not fit."""
-        trials.check_samples(part, self.model)
+        trials.check_samples(eval_set, self.model)
 
-    def try_out(self, part: LoadedSet) -> None:
+    def try_out(self, eval_set: LoadedSet) -> None:
         """Restore and measure the first samples, so that errors show before the first step."""
-        trials.try_first_samples(part, self.model)
+        trials.try_first_samples(eval_set, self.model)
 
     @property
     def bicubic(self) -> Callable[..., Tensor] | None:
@@ -100,34 +100,36 @@ class NetworkMethod(Method):
     def check_replaceable(self) -> None:
         """Raise ValueError unless the frames of another program can be measured in place of the network's."""
 
-    def examples(self, part: LoadedSet, results: Results, pictures: Path) -> list[Example]:
+    def examples(self, eval_set: LoadedSet, results: Results, pictures: Path) -> list[Example]:
         """Return pictures of a set for a report; ``pictures`` is the folder of its saved frames."""
-        return examples_of(part, self.model, results, pictures)
+        return examples_of(eval_set, self.model, results, pictures)
 
 
 class OwnValidation(NetworkMethod):
     """The network of a model class that loads and measures whole sets itself, so that vsr sees no frame."""
 
-    def measure(
-        self, part: LoadedSet, on_frame: OnFrame | None = None, stop: StopRequest | None = None
+    def validate_on(
+        self, eval_set: LoadedSet, on_frame: OnFrame | None = None, stop: StopRequest | None = None
     ) -> list[Record]:
         self.model.share_statistics()
-        with on_set(self.model, SetRules(key=part.key)):
-            return self.model.validate_set(part.dataset, part.key, stop=lambda: stop is not None and stop.asked())
+        with on_set(self.model, SetRules(key=eval_set.key)):
+            return self.model.validate_set(
+                eval_set.dataset, eval_set.key, stop=lambda: stop is not None and stop.asked()
+            )
 
-    def check(self, part: LoadedSet) -> None:
+    def check(self, eval_set: LoadedSet) -> None:
         val = self.model.options.val
         for key, unset in (("crop_frames", "0"), ("compare_alone", "false"), ("save_outputs", "none")):
             if value := getattr(val, key):
                 raise ValueError(f"val.{key}: expected {unset} for {self._described}, got {listed(value)}. Remove it.")
 
-    def check_samples(self, part: LoadedSet) -> None:
+    def check_samples(self, eval_set: LoadedSet) -> None:
         """Leave the samples to the class."""
 
-    def try_out(self, part: LoadedSet) -> None:
-        with on_set(self.model, SetRules(key=part.key)):
-            trials.try_memory_pictures(part, self.model)
-            self.model.validate_set(part.dataset, part.key, stop=lambda: False, trial=True)
+    def try_out(self, eval_set: LoadedSet) -> None:
+        with on_set(self.model, SetRules(key=eval_set.key)):
+            trials.try_memory_pictures(eval_set, self.model)
+            self.model.validate_set(eval_set.dataset, eval_set.key, stop=lambda: False, trial=True)
 
     @property
     def bicubic(self) -> None:
@@ -139,7 +141,7 @@ class OwnValidation(NetworkMethod):
             "VideoModel or StereoModel."
         )
 
-    def examples(self, part: LoadedSet, results: Results, pictures: Path) -> list[Example]:
+    def examples(self, eval_set: LoadedSet, results: Results, pictures: Path) -> list[Example]:
         return []
 
     @property
@@ -152,26 +154,26 @@ def network_of(model: RestorationModel) -> NetworkMethod:
     return OwnValidation(NETWORK, model) if model.validates_itself else NetworkMethod(NETWORK, model)
 
 
-def baselines_of(model: RestorationModel, part: LoadedSet) -> dict[str, Method]:
+def baselines_of(model: RestorationModel, eval_set: LoadedSet) -> dict[str, Method]:
     """Return the methods without a network that a model is compared with; ``INPUT`` has a column of the table."""
     baselines = {}
-    if (model.options.val.compare_bicubic or model.compares_input) and (enlarged := input_of(model, part)):
-        if INPUT in part.fixed_records or part.compares_input(model):
+    if (model.options.val.compare_bicubic or model.compares_input) and (enlarged := input_of(model, eval_set)):
+        if INPUT in eval_set.fixed_records or eval_set.compares_input(model):
             baselines[INPUT] = enlarged
-        elif not part.has_noted_bands:
-            part.has_noted_bands = True
-            log.info("%s: val.compare_bicubic is ignored, as there is no GT with the bands of LQ", part.name)
+        elif not eval_set.has_noted_bands:
+            eval_set.has_noted_bands = True
+            log.info("%s: val.compare_bicubic is ignored, as there is no GT with the bands of LQ", eval_set.name)
     for name, restore in model.baselines().items():
         baselines[name] = Method(name, model, restore, is_fixed=True)
     return baselines
 
 
-def input_of(model: RestorationModel, part: LoadedSet) -> Method | None:
+def input_of(model: RestorationModel, eval_set: LoadedSet) -> Method | None:
     """Return the method that only enlarges the input, by antialiased bicubic; None: it cannot be measured."""
     bicubic = network_of(model).bicubic
     if bicubic is None:
         return None
-    return Method(INPUT, model, takes_batches(partial(bicubic, part, scale=part.scale)), is_fixed=True)
+    return Method(INPUT, model, takes_batches(partial(bicubic, eval_set, scale=eval_set.scale)), is_fixed=True)
 
 
 def alone_of(model: RestorationModel) -> Method:

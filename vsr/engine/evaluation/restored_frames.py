@@ -161,15 +161,15 @@ def find_restored(root: Path, test_sets: Sequence[LoadedSet], *, stereo: bool) -
         raise FileNotFoundError(f"--restored: expected a folder or a video, found no {root}.")
     if (root / PICTURES).is_dir():  # the results of vsr or BasicSR
         root = root / PICTURES
-    sources = {part.key: source for part in test_sets if (source := _named(root, part.name, part))}
+    sources = {test_set.key: source for test_set in test_sets if (source := _named(root, test_set.name, test_set))}
     if not sources and len(test_sets) > 1:
-        names = and_more([part.name for part in test_sets], 8)
+        names = and_more([test_set.name for test_set in test_sets], 8)
         raise ValueError(f"{root}: expected a folder for at least one of the sets {names}, found none. Name it so.")
     sources = sources or {test_sets[0].key: root}
-    if skipped := [part.name for part in test_sets if part.key not in sources]:
+    if skipped := [test_set.name for test_set in test_sets if test_set.key not in sources]:
         log.warning("%s: has no folder for %s; these sets are skipped", root, and_more(skipped, 8))
-    found = [part for part in test_sets if part.key in sources]
-    return {part.key: RestoredFrames(sources[part.key], part, stereo=stereo) for part in found}
+    found = [test_set for test_set in test_sets if test_set.key in sources]
+    return {test_set.key: RestoredFrames(sources[test_set.key], test_set, stereo=stereo) for test_set in found}
 
 
 def _names_by_clip(dataset: Any) -> dict[str, list[str]]:

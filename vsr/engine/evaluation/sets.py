@@ -262,7 +262,7 @@ class LoadedSet:
         return "truth" if self.facts.has_disparity else "SGBM"
 
     @property
-    def beside(self) -> str:
+    def baseline_kind(self) -> str:
         """Return the kind of ``baseline``, a key of ``vsr.reports.results.BESIDE``."""
         if self.facts.baseline_frame is not None:
             return "copy"

@@ -21,7 +21,7 @@ from vsr.engine.evaluation.sets import LoadedSet
 from vsr.interfaces import spec_of
 from vsr.models.restoration import RestorationModel
 from vsr.models.support.alone import check_alone, restore_alone
-from vsr.models.support.inference_parts import Batch, SetRules, measure, meter_of, on_set
+from vsr.models.support.inference_parts import Batch, SetRules, meter_of, on_set, restore_and_measure
 from vsr.models.support.own_code import warning_of_raw_weights
 from vsr.processes import dist
 from vsr.utils.memory import out_of_memory
@@ -35,22 +35,22 @@ SPREAD = 32  # of those, at most
 LEAST = 4  # of those, however long they take
 
 
-def check_alone_on(part: LoadedSet, model: RestorationModel) -> None:
+def check_alone_on(eval_set: LoadedSet, model: RestorationModel) -> None:
     """Raise ValueError if val.compare_alone has no meaning for this model on this set."""
     if not model.options.val.compare_alone:
         return
     with seeded(0):  # a user's data set may draw from the global random numbers
-        sample = part.first_sample(model)
-    check_alone(model, sample, f"datasets.{part.key}")
+        sample = eval_set.first_sample(model)
+    check_alone(model, sample, f"datasets.{eval_set.key}")
     if not model.metrics:
         raise ValueError("val.compare_alone: expected a metric in val.metrics to compare by, got none. Add one.")
 
 
-def check_samples(part: LoadedSet, model: RestorationModel) -> None:
+def check_samples(eval_set: LoadedSet, model: RestorationModel) -> None:
     """Raise an error, with its name, for a sample of this process's share that cannot be read or does not fit."""
-    where = f"datasets.{part.key}"
+    where = f"datasets.{eval_set.key}"
     progress = Progress(f"{where}: checking", None, unit="samples")
-    samples = samples_to_check(part.dataset, rank=dist.rank(), world_size=dist.world_size())
+    samples = samples_to_check(eval_set.dataset, rank=dist.rank(), world_size=dist.world_size())
     while True:
         with prefixed(where):
             sample = next(samples, None)
@@ -79,47 +79,47 @@ def samples_to_check(dataset: Any, *, rank: int = 0, world_size: int = 1) -> Ite
             return
 
 
-def try_first_samples(part: LoadedSet, model: RestorationModel) -> None:
+def try_first_samples(eval_set: LoadedSet, model: RestorationModel) -> None:
     """Restore and measure as few samples as run the network, every metric and every option of val."""
-    with on_set(model, SetRules(key=part.key)):  # no frame is left out: these may be the only ones
-        try_memory_pictures(part, model)
-        _try_batches(part, model, [default_collate([sample]) for sample in _trial_samples(part, model)])
+    with on_set(model, SetRules(key=eval_set.key)):  # no frame is left out: these may be the only ones
+        try_memory_pictures(eval_set, model)
+        _try_batches(eval_set, model, [default_collate([sample]) for sample in _trial_samples(eval_set, model)])
 
 
-def try_memory_pictures(part: LoadedSet, model: RestorationModel) -> None:
+def try_memory_pictures(eval_set: LoadedSet, model: RestorationModel) -> None:
     """Draw the first picture of val.draw_memory, if that is set."""
     if model.options.val.draw_memory:
-        next(memory_pictures(part, model))
+        next(memory_pictures(eval_set, model))
 
 
-def _try_batches(part: LoadedSet, model: RestorationModel, batches: Sequence[Batch]) -> None:
+def _try_batches(eval_set: LoadedSet, model: RestorationModel, batches: Sequence[Batch]) -> None:
     meter = replace(meter_of(model), warns=False)  # the frames of an untrained network may well have no value
     try:
         with warning_of_raw_weights(model, model.network_g, model.inference_network):
-            measure(model, batches, meter=meter)
+            restore_and_measure(model, batches, meter=meter)
             if model.options.val.compare_alone:
-                measure(model, batches[:1], restore=functools.partial(restore_alone, model), meter=meter)
+                restore_and_measure(model, batches[:1], restore=functools.partial(restore_alone, model), meter=meter)
         for name in model.options.val.save_outputs:
             list(output_pictures(model, batches, name))
     except (RuntimeError, MemoryError) as error:
         if not out_of_memory(error):  # the first step reports that, with advice
             raise
-        log.warning("datasets.%s: restoring a sample ran out of memory. Set val.tile, or val.chunk", part.key)
+        log.warning("datasets.%s: restoring a sample ran out of memory. Set val.tile, or val.chunk", eval_set.key)
         return
-    warn_of_unapplied_methods(model, part)
+    warn_of_unapplied_methods(model, eval_set)
 
 
-def _trial_samples(part: LoadedSet, model: RestorationModel) -> list[Any]:
+def _trial_samples(eval_set: LoadedSet, model: RestorationModel) -> list[Any]:
     """Return the first sample, or two if metrics compare frames. Of clips the shortest, which may be too short."""
-    dataset = part.dataset
+    dataset = eval_set.dataset
     clips = getattr(dataset, "clips", None)
     if hasattr(dataset, "frame") and isinstance(clips, ClipSet):
         shortest = min(range(len(dataset)), key=clips.lengths.__getitem__)
-        if not part.reads_by_frame(model):
+        if not eval_set.reads_by_frame(model):
             return [dataset[shortest]]
         needed = max(2, spec_of(model.network_g).num_frame or 0, model.options.val.chunk)
         return [dataset.frame(shortest, frame) for frame in range(min(needed, clips.lengths[shortest]))]
     compares_frames = any(metric.follows for metric in model.metrics.values())
-    if compares_frames and part.facts.consecutive and len(dataset) > 1:
+    if compares_frames and eval_set.facts.consecutive and len(dataset) > 1:
         return [dataset[0], dataset[1]]
-    return [part.first_sample(model)]
+    return [eval_set.first_sample(model)]

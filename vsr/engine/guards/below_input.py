@@ -16,7 +16,7 @@ from vsr.engine.evaluation.methods import network_of
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.guards.stopping import StopRequest
 from vsr.models.restoration import RestorationModel
-from vsr.models.support.inference_parts import measure, meter_of
+from vsr.models.support.inference_parts import meter_of, restore_and_measure
 from vsr.reports.results import rows, totals
 from vsr.reports.summary import Results
 
@@ -73,7 +73,7 @@ def warn_if_below_input(
 
 
 def _on_validation_set(
-    model: RestorationModel, part: LoadedSet, results: Results, bicubic: Callable[..., Tensor], stop: StopRequest
+    model: RestorationModel, val_set: LoadedSet, results: Results, bicubic: Callable[..., Tensor], stop: StopRequest
 ) -> Comparison | None:
     kinds = {name: entry.metric.type for name, entry in model.options.val.metrics.items()}
     name = next((name for name in results.totals if kinds.get(name) in _PSNR_TYPES), None)
@@ -81,16 +81,16 @@ def _on_validation_set(
         return None
     baseline = results.baseline
     if baseline is None:
-        if not part.compares_input(model):  # LQ has other bands than GT
+        if not val_set.compares_input(model):  # LQ has other bands than GT
             return None
-        enlarge = partial(bicubic, part, scale=model.enlarges)
-        with part.batches(model, f"{part.name}, input", stop=stop) as batches:
+        enlarge = partial(bicubic, val_set, scale=model.enlarges)
+        with val_set.batches(model, f"{val_set.name}, input", stop=stop) as batches:
             meter = replace(meter_of(model), metrics={name: model.metrics[name]})  # others may take minutes
-            baseline = measure(model, batches, restore=enlarge, meter=meter)
+            baseline = restore_and_measure(model, batches, restore=enlarge, meter=meter)
     *clips, _ = rows(results.records, [name], baseline)
     better = sum((clip.gain(name) or 0) > 0 for clip in clips)
     of_input = totals(baseline, [name]).get(name, math.nan)
-    return Comparison(part.name, results.totals[name], of_input, gains_on_most=2 * better > len(clips))
+    return Comparison(val_set.name, results.totals[name], of_input, gains_on_most=2 * better > len(clips))
 
 
 @torch.inference_mode()

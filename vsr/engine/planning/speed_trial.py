@@ -269,7 +269,7 @@ def _time_validation(model: RestorationModel, val_set: LoadedSet, folder: Path, 
     on_frame = None
     if model.options.val.save_img:
         on_frame = writer_of(val_set.name)
-    network_of(model).measure(val_set, on_frame, deadline)
+    network_of(model).validate_on(val_set, on_frame, deadline)
     save_outputs(model, val_set, writer_of, stop=deadline)
     return time.perf_counter() - began + deadline.seconds_left
 

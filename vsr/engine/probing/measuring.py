@@ -13,7 +13,7 @@ from vsr.engine.probing.samples import evaluation_samples, sample_readings, smal
 from vsr.engine.probing.training import SIDE, Findings, build_model
 from vsr.interfaces import spec_of
 from vsr.models.restoration import Batch, RestorationModel
-from vsr.models.support.inference_parts import SetRules, measure, on_set
+from vsr.models.support.inference_parts import SetRules, on_set, restore_and_measure
 from vsr.models.support.own_code import replaces
 from vsr.registry import METRICS
 from vsr.runs.code import named_entries, reached_code
@@ -91,7 +91,7 @@ def _probe_set(model: RestorationModel, part: LoadedSet, found: Findings) -> Non
     crops = [measured, *(small(each, SIDE, part.scale, length) for each in others)]
     found.readings[f"datasets.{part.key}"] = sample_readings(crops)
 
-    validate = type(model).validate if replaces(model, "validate") else measure
+    validate = type(model).validate if replaces(model, "validate") else restore_and_measure
     records = validate(model, [collated([measured])], restore=lambda batch: _with_error(batch, part.scale))
     for record in records:
         for name, value in record.metrics.items():

@@ -65,7 +65,7 @@ class BestWeights:
     @property
     def selecting_set(self) -> LoadedSet:
         key = self.model.options.val.best.set
-        return next(part for part in self.sets if key in (None, part.key))
+        return next(val_set for val_set in self.sets if key in (None, val_set.key))
 
     @property
     def first_metric(self) -> str | None:
@@ -86,30 +86,30 @@ class BestWeights:
 
     def note_changed_files(self, state: ValidationState) -> None:
         """Count a revision of each set whose files have changed; its fingerprint only covers some of them."""
-        for part in self.sets:
-            now = self.folder.data.get(part.key)
-            before = state.files.get(part.name)
+        for val_set in self.sets:
+            now = self.folder.data.get(val_set.key)
+            before = state.files.get(val_set.name)
             if now and before and compare_inventories(before, now):
-                state.revisions[part.name] = state.revisions.get(part.name, 0) + 1
-                state.uncounted.pop(part.name, None)
-            state.files[part.name] = now
+                state.revisions[val_set.name] = state.revisions.get(val_set.name, 0) + 1
+                state.uncounted.pop(val_set.name, None)
+            state.files[val_set.name] = now
 
-    def comparable(self, state: ValidationState, part: LoadedSet, results: Results) -> Results:
+    def comparable(self, state: ValidationState, val_set: LoadedSet, results: Results) -> Results:
         """Return the results with their origin, and without the values of frames that were infinite before.
 
         So all validations of a run are totals of the same frames: a black frame cannot select the best weights.
         """
-        uncounted = {metric: set(keys) for metric, keys in state.uncounted.get(part.name, {}).items()}
+        uncounted = {metric: set(keys) for metric, keys in state.uncounted.get(val_set.name, {}).items()}
         records = _counted(results.records, uncounted)
         alone = None if results.alone is None else _counted(results.alone, uncounted)
         origin = None
         if dist.is_main():
-            origin = self._origin(state, part, weights_digest(self.model.inference_network.state_dict()))
+            origin = self._origin(state, val_set, weights_digest(self.model.inference_network.state_dict()))
         return replace(results, records=records, alone=alone, origin=origin)
 
-    def _origin(self, state: ValidationState, part: LoadedSet, weights: str) -> Origin:
-        origin = origin_of(part, self.model, weights, state.revisions.get(part.name, 0))
-        uncounted = {metric: len(keys) for metric, keys in state.uncounted.get(part.name, {}).items()}
+    def _origin(self, state: ValidationState, val_set: LoadedSet, weights: str) -> Origin:
+        origin = origin_of(val_set, self.model, weights, state.revisions.get(val_set.name, 0))
+        uncounted = {metric: len(keys) for metric, keys in state.uncounted.get(val_set.name, {}).items()}
         return replace(origin, uncounted=uncounted)
 
     def _definitions(self, origin: Origin) -> dict[str, str]:
@@ -124,10 +124,11 @@ class BestWeights:
         if state.best and (state.best.set, state.best.metric) != self.selection:
             return True
         return any(
-            state.definitions.get(part.name) != self._definitions(self._origin(state, part, "")) for part in self.sets
+            state.definitions.get(val_set.name) != self._definitions(self._origin(state, val_set, ""))
+            for val_set in self.sets
         )
 
-    def measure(self, state: ValidationState, weights: Mapping[str, Tensor]) -> Results | None:
+    def evaluate_weights(self, state: ValidationState, weights: Mapping[str, Tensor]) -> Results | None:
         """Measure other weights on the selecting set; None if they do not fit the network. Every process calls it."""
         network = self.model.inference_network
         if dist.any_process(_shapes(weights) != _shapes(network.state_dict())):
@@ -184,7 +185,7 @@ class BestWeights:
         if self.model.inference_network is self.model.network_ema:
             weights = entries.get("params_ema") or weights
         step = dist.broadcast_json(step_of(self.file, state) if dist.is_main() and entries else None)
-        results = None if step is None else self.measure(state, weights)
+        results = None if step is None else self.evaluate_weights(state, weights)
 
         bests = state.bests.setdefault(set_name, {})
         bests.pop(metric, None)

@@ -26,22 +26,22 @@ def check_validation(
     if model.options.val.compare_alone and set(model.options.datasets) == {"train"}:
         raise ValueError("val.compare_alone: expected a validation set, got none. Add datasets.val, or remove this.")
     network = network_of(model)
-    for part in sets:
-        network.check(part)
+    for val_set in sets:
+        network.check(val_set)
     if is_finished:
         # Only a trial shows which methods a user's ``restore`` applies, and so whether the stored results still hold.
         if restores_itself(model):
-            for part in sets:
-                network.try_out(part)
+            for val_set in sets:
+                network.try_out(val_set)
         return
     try:
         state = read_state(folder.root)
     except (ValueError, OSError):  # the validation reports it
         state = ValidationState()
-    for part in sets:
-        files = folder.data.get(part.key)
-        validated = state.files.get(part.name)
+    for val_set in sets:
+        files = folder.data.get(val_set.key)
+        validated = state.files.get(val_set.name)
         if not files or not validated or compare_inventories(validated, files):
-            network.check_samples(part)
+            network.check_samples(val_set)
         dist.wait_for_all()
-        network.try_out(part)
+        network.try_out(val_set)

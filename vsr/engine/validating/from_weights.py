@@ -66,7 +66,7 @@ def _last_step(options: Options, folder: RunFolder) -> int | None:
 def _validate(options: Options, folder: RunFolder, step: int, device: torch.device, recorder: RunRecorder) -> None:
     """Validate the weights of ``step`` and the best ones, unless their stored results still hold."""
     sets = [LoadedSet(key, options) for key in validation_keys(options.datasets)]
-    datasets = {part.key: part.dataset for part in sets}
+    datasets = {val_set.key: val_set.dataset for val_set in sets}
     check_data(datasets)
     folder.data = inventories(datasets)
 
@@ -80,8 +80,8 @@ def _validate(options: Options, folder: RunFolder, step: int, device: torch.devi
     if model.network_ema is not None:
         fill(model.network_ema, entries.get("params_ema") or entries["params"], source=str(weights))
     check_model(model)
-    for part in sets:
-        model.check_sample(part.first_sample(model), f"datasets.{part.key}", train=False)
+    for val_set in sets:
+        model.check_sample(val_set.first_sample(model), f"datasets.{val_set.key}", train=False)
     check_validation(model, sets, folder, is_finished=True)
 
     if dist.is_main():

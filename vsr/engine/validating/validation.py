@@ -83,19 +83,19 @@ class Validation:
         state = self._load_state()
         self._best.note_changed_files(state)
         found = []
-        for part in self.sets:
-            on_frame = self._on_frame(part, step)
-            measured = evaluate(network_of(self.model), part, on_frame, stop=self.stop, among=self.sets)
+        for val_set in self.sets:
+            on_frame = self._on_frame(val_set, step)
+            measured = evaluate(network_of(self.model), val_set, on_frame, stop=self.stop, among=self.sets)
             if measured is None:
                 break
             note_infinite_values(state, measured)
-            results = self._best.comparable(state, part, measured)
+            results = self._best.comparable(state, val_set, measured)
             found.append(results)
-            if part is self._best.selecting_set:
-                self._last = (part, results)
+            if val_set is self._best.selecting_set:
+                self._last = (val_set, results)
             log.info("step %d\n%s", step, results.table())
-            self._show_first_frame(part, step)
-            save_outputs(self.model, part, functools.partial(self._writer, step=step), stop=self.stop)
+            self._show_first_frame(val_set, step)
+            save_outputs(self.model, val_set, functools.partial(self._writer, step=step), stop=self.stop)
             collect_pictures(self.folder.root, required=False)
             dist.wait_for_all()  # rank 0 needs minutes for the fingerprint of large sets
         # A budget chooses the decay for the last step, so the user can do nothing about an earlier one.
@@ -243,33 +243,33 @@ class Validation:
     def _cost(self) -> Cost:
         return cost_to_store(self.options.network_g.as_option(), self.model.network_g)
 
-    def _on_frame(self, part: LoadedSet, step: int) -> OnFrame | None:
+    def _on_frame(self, val_set: LoadedSet, step: int) -> OnFrame | None:
         """Return the function to call with each restored frame: it keeps rank 0's first one, and saves all if asked."""
-        self._first_frames.pop(part.name, None)
-        save = self._writer(part.name, step=step, part=part) if self.options.val.save_img else None
+        self._first_frames.pop(val_set.name, None)
+        save = self._writer(val_set.name, step=step, val_set=val_set) if self.options.val.save_img else None
         if not (save or self.progress.shows_pictures):
             return None
 
         def on_frame(key: str, restored: np.ndarray) -> None:
             if self.progress.shows_pictures:
-                self._first_frames.setdefault(part.name, (key, restored))
+                self._first_frames.setdefault(val_set.name, (key, restored))
             if save:
                 save(key, restored)
 
         return on_frame
 
-    def _writer(self, name: str, *, step: int, part: LoadedSet | None = None) -> OnFrame:
+    def _writer(self, name: str, *, step: int, val_set: LoadedSet | None = None) -> OnFrame:
         """Return a function that saves pictures in visualization/NAME/STEP; a failure does not stop the run."""
-        write = frame_writer(self.folder.visualization / name / str(step), self.options.val.suffix, part)
+        write = frame_writer(self.folder.visualization / name / str(step), self.options.val.suffix, val_set)
         return lambda key, picture: self.progress.guarded("a picture of validation", write, key, picture, again=True)
 
-    def _show_first_frame(self, part: LoadedSet, step: int) -> None:
+    def _show_first_frame(self, val_set: LoadedSet, step: int) -> None:
         """Show a frame in TensorBoard and trackers: input upsampled, restored, ground truth, side by side."""
-        if part.name not in self._first_frames:
+        if val_set.name not in self._first_frames:
             return
-        key, restored = self._first_frames.pop(part.name)
-        pictures = [picture for picture in pictures_of(part, self.model, key, restored) if picture is not None]
-        tag = f"val/{part.name}/{key} (input, restored, ground truth)"
+        key, restored = self._first_frames.pop(val_set.name)
+        pictures = [picture for picture in pictures_of(val_set, self.model, key, restored) if picture is not None]
+        tag = f"val/{val_set.name}/{key} (input, restored, ground truth)"
         self.progress.image(tag, np.concatenate(pictures, axis=1), step)
 
     # ---------------------------------------------------------------- further results of the model class

@@ -146,12 +146,10 @@ class Restorer(Model):
         """Restore a prepared batch with ``inference_network``, using tiles and self-ensemble as configured."""
         return self.runner.run(batch["lq"], extras=self.extra_inputs_of(batch))
 
-    def _restored(
-        self, x: Tensor, *, self_ensemble: bool, network: AnyNetwork | None = None, extras: Batch | None = None
-    ) -> Tensor:
-        """Restore frames with another function than the network, or another choice of the self-ensemble."""
+    def _runner_with(self, *, self_ensemble: bool, network: AnyNetwork | None = None) -> Runner:
+        """Return a runner like ``runner``, with another choice of the self-ensemble, or for another function."""
         settings = dataclasses.replace(self._settings, self_ensemble=self_ensemble)
-        return Runner(network or self.inference_network, settings).run(x, extras=extras)
+        return Runner(network or self.inference_network, settings)
 
     @takes_batches
     def restore_at_precision(self, batch: Batch) -> Tensor:
@@ -168,11 +166,7 @@ class Restorer(Model):
 
     def restored(self, batches: Iterable[Batch]) -> Iterator[tuple[Batch, Tensor]]:
         """Restore this process's share of an evaluation set; yield each batch with its restored frames."""
-        return self._restored_by(self.restore_at_precision, batches)
-
-    def _restored_by(self, restore: Restore, batches: Iterable[Batch]) -> Iterator[tuple[Batch, Tensor]]:
-        size = self.options.val.batch_size if is_for_batches(restore) else 1
-        return in_batches(lambda batch: restore(self._on_demand(batch)), batches, size)
+        return _restore_batches(self, self.restore_at_precision, batches)
 
     def uncompiled(self) -> contextlib.AbstractContextManager[Any]:
         """Run a compiled network uncompiled: compiling it for each frame size would take minutes."""
@@ -203,7 +197,7 @@ class Restorer(Model):
             One record per frame that is not ``left_out``, in the set's order: the same list on every process, for any
             number of processes.
         """
-        return measure(self, loader, restore=restore, on_frame=on_frame, lead=lead, after_gaps=after_gaps)
+        return restore_and_measure(self, loader, restore=restore, on_frame=on_frame, lead=lead, after_gaps=after_gaps)
 
     @contextlib.contextmanager
     def _validating(self) -> Iterator[None]:
@@ -305,7 +299,7 @@ def meter_of(model: Restorer) -> Meter:
 
 
 @torch.inference_mode()
-def measure(
+def restore_and_measure(
     model: Restorer,
     batches: Iterable[Batch],
     *,
@@ -319,14 +313,30 @@ def measure(
 
     Trials and checks call this function, and not that method: a subclass may count its validations.
     """
+
+    def frames(results: Iterable[tuple[Batch, Tensor]]) -> Iterator[Frame]:
+        for batch, restored in results:
+            yield from _frames_of(model, batch, restored, after_gaps)
+
     model.inference_network.eval()
     with model._validating():
-        results = model.restored(batches) if restore is None else model._restored_by(restore, batches)
-        frames = (frame for batch, restored in results for frame in _frames(model, batch, restored, after_gaps))
-        return (meter or meter_of(model)).read(frames, on_frame, lead)
+        # The results are lazy: the network runs when the meter takes the next frame.
+        results = model.restored(batches) if restore is None else _restore_batches(model, restore, batches)
+        meter = meter or meter_of(model)
+        return meter.measure_frames(frames(results), on_frame, lead)
 
 
-def _frames(model: Restorer, batch: Batch, restored: Tensor, after_gaps: Collection[str]) -> Iterator[Frame]:
+def _restore_batches(model: Restorer, restore: Restore, batches: Iterable[Batch]) -> Iterator[tuple[Batch, Tensor]]:
+    """Yield each batch of one sample with its frames from ``restore``, which gets val.batch_size samples if it can."""
+
+    def prepare_and_restore(batch: Batch) -> Tensor:
+        return restore(model._on_demand(batch))
+
+    size = model.options.val.batch_size if is_for_batches(restore) else 1
+    return in_batches(prepare_and_restore, batches, size)
+
+
+def _frames_of(model: Restorer, batch: Batch, restored: Tensor, after_gaps: Collection[str]) -> Iterator[Frame]:
     """Yield each restored frame of a batch of one, with its name and its ground truth."""
     arranged = model.arranged(batch)
     keys = frame_keys(arranged)
