@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 import torch
 from kit import ROOT, logged_steps, validations
-from test_end_to_end import interrupted
+from runs_in_parts import interrupted
 
 from vsr.config import load_options
 from vsr.engine.test import test as run_test

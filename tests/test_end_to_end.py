@@ -10,36 +10,13 @@ from pathlib import Path
 import pytest
 import torch
 from kit import ROOT, assert_same_run, history, kill, launch, logged_steps, run, wait_for_steps
+from runs_in_parts import interrupted, options_of
 
 from vsr.config import load_options
 from vsr.data.loading.sampler import TrainSampler
 from vsr.engine.checkpoint import newest_valid
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
-from vsr.models.restoration import RestorationModel
-
-
-class StopHereError(BaseException):
-    pass
-
-
-def options_of(tiny: Path, *overrides: str, name: str = "tiny"):
-    return load_options(tiny, [f"name={name}", *overrides])
-
-
-def interrupted(monkeypatch: pytest.MonkeyPatch, options, before: int) -> None:
-    """Train until just before a step."""
-    original = RestorationModel.train_step
-
-    def stopping(self, batches, step):
-        if step == before:
-            raise StopHereError
-        return original(self, batches, step)
-
-    with monkeypatch.context() as patch:
-        patch.setattr(RestorationModel, "train_step", stopping)
-        with pytest.raises(StopHereError):
-            train(options)
 
 
 def test_training_writes_all_documented_files(tiny: Path, tmp_path: Path) -> None:

@@ -10,7 +10,7 @@ import pytest
 import torch
 from exactness import ROWS, SETTINGS, Row, train_whole_and_in_parts
 from kit import assert_same_run, final_state, logged_steps, run
-from test_end_to_end import interrupted, options_of
+from runs_in_parts import interrupted, options_of
 
 from vsr.engine import resume
 from vsr.engine.train import train

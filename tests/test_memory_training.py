@@ -8,7 +8,7 @@ import pytest
 import torch
 import torch.nn.functional as F
 from kit import ROOT, history, write_frames
-from test_end_to_end import interrupted
+from runs_in_parts import interrupted
 from torch import Tensor, nn
 
 from vsr.archs.edvr import EDVR

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 import torch
 from kit import run
-from test_end_to_end import options_of
+from runs_in_parts import options_of
 
 from vsr.config import load_options
 from vsr.engine.train import train

@@ -7,7 +7,7 @@ import numpy as np
 import pytest
 import torch
 from kit import final_state, run, validations
-from test_end_to_end import interrupted, options_of
+from runs_in_parts import interrupted, options_of
 
 from vsr.config import load_options
 from vsr.engine.evaluation.methods import alone_of, network_of

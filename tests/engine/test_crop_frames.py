@@ -2,7 +2,7 @@
 
 import pytest
 import torch
-from test_end_to_end import options_of
+from runs_in_parts import options_of
 
 from vsr.engine.evaluation.definitions import origin_of
 from vsr.engine.evaluation.evaluate import evaluate

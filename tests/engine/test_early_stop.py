@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 from kit import logged_steps
+from runs_in_parts import interrupted
 from test_best import quick, script
-from test_end_to_end import interrupted
 
 from vsr.config import OptionError, dump_options
 from vsr.engine.stages import starting_weights

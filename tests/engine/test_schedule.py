@@ -8,7 +8,7 @@ import lmdb
 import pytest
 import torch
 from kit import assert_same_run, history, run
-from test_end_to_end import interrupted, options_of
+from runs_in_parts import interrupted, options_of
 from tiny_networks import ClipNet
 
 from vsr.compat.datasets import adapt_dataset

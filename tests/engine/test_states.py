@@ -11,7 +11,7 @@ import pytest
 import torch
 from faultkit import faulty_writes, in_child, truncate
 from kit import history, logged_steps
-from test_end_to_end import interrupted
+from runs_in_parts import interrupted
 
 from vsr.config import load_options
 from vsr.engine import states

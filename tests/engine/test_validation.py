@@ -10,7 +10,7 @@ import numpy as np
 import pytest
 import torch
 from kit import validations, write_frames
-from test_end_to_end import interrupted, options_of
+from runs_in_parts import interrupted, options_of
 
 from vsr.config import OptionError
 from vsr.engine.evaluation import progress

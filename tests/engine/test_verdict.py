@@ -8,7 +8,7 @@ import pytest
 import torch
 from idea_lab import OPTIONS
 from kit import validations
-from test_end_to_end import interrupted
+from runs_in_parts import interrupted
 
 from vsr.config import dump_options, load_options
 from vsr.engine.train import train

@@ -3,7 +3,7 @@
 import pytest
 import torch
 from kit import assert_same_run, run
-from test_end_to_end import interrupted
+from runs_in_parts import interrupted
 
 from vsr.config import load_options
 from vsr.engine.train import Outcome, train

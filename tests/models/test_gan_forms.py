@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 import torch
 from kit import assert_same_run, run
+from runs_in_parts import interrupted, options_of
 from test_adversary import GAN, changed, weights_of
-from test_end_to_end import interrupted, options_of
 from test_restoration import batch, make_model
 
 from vsr.config import OptionError

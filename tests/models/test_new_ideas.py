@@ -10,8 +10,8 @@ import pytest
 import torch
 import torch.nn.functional as F
 from kit import assert_same_run, history, run, validations
+from runs_in_parts import interrupted
 from test_algorithms import graphs  # noqa: F401  (a fixture)
-from test_end_to_end import interrupted
 from torch.utils.data import default_collate
 
 from vsr.config import OptionError, load_options

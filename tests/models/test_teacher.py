@@ -7,8 +7,8 @@ import numpy as np
 import pytest
 import torch
 from kit import assert_same_run, history, validations
+from runs_in_parts import interrupted, options_of
 from test_algorithms import graphs  # noqa: F401  (a fixture)
-from test_end_to_end import interrupted, options_of
 
 import vsr
 from vsr.config import OptionError

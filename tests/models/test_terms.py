@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 from kit import history
+from runs_in_parts import options_of
 from test_adversary import GAN
-from test_end_to_end import options_of
 from test_restoration import batch, make_model
 from torch import Tensor, nn
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 import torch
-from test_end_to_end import interrupted, options_of
+from runs_in_parts import interrupted, options_of
 
 from vsr.engine.train import train
 from vsr.processes import dist
