@@ -1,5 +1,7 @@
 """Fixtures of the whole suite: small clips on disk and a small option file that trains on them."""
 
+# ruff: noqa: E402  (the helpers must be registered before their first import)
+
 import atexit
 import gc
 import os
@@ -14,6 +16,13 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+
+# pytest shows the values of a failed assert only in tests and conftest.py, unless it is given further modules.
+for helper in Path(__file__).parent.glob("*/*.py"):
+    if not helper.name.startswith(("test_", "conftest")):
+        pytest.register_assert_rewrite(helper.stem, f"{helper.parent.name}.{helper.stem}")
+
+import child_output
 import second_device
 import torch
 from clip_fixtures import photos, textured, write_clip  # noqa: F401  (fixtures)
@@ -62,6 +71,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
+    child_output.install()
     if config.getoption("--simulated-gpu"):
         if reason := second_device.misfit():
             pytest.exit(reason, pytest.ExitCode.NO_TESTS_COLLECTED)
@@ -113,10 +123,16 @@ def pytest_collection_finish() -> None:
     gc.freeze()  # modules and tests stay: no collection of garbage needs to search them
 
 
+def pytest_runtest_logstart() -> None:
+    child_output.forget()
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """Escape file names that are not UTF-8 in captured logs: pytest-xdist crashes when it sends them."""
     report = yield
+    if report.failed:
+        report.sections += child_output.sections()
+    # Escape file names that are not UTF-8 in captured logs: pytest-xdist crashes when it sends them.
     report.sections = [(name, text.encode(errors="backslashreplace").decode()) for name, text in report.sections]
     return report
 

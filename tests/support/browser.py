@@ -86,7 +86,7 @@ def chromium_page(profile: Path) -> Iterator[Page]:
         os.dup2(spare, 4)
 
     command = [str(CHROMIUM), *_QUIET, *root, f"--user-data-dir={profile}"]
-    process = subprocess.Popen(command, pass_fds=(3, 4), preexec_fn=as_expected, stderr=subprocess.DEVNULL)
+    process = subprocess.Popen(command, pass_fds=(3, 4), preexec_fn=as_expected)
     os.close(their_in)
     os.close(their_out)
     try:

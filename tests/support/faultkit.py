@@ -193,7 +193,7 @@ def in_child(function: Callable[[], object], *, timeout: float = 60) -> int:
             function()
             status = 0
         except BaseException:
-            traceback.print_exc()
+            os.write(2, traceback.format_exc().encode(errors="backslashreplace"))  # capsys's stream dies with the fork
         finally:
             os._exit(status)
     end = time.monotonic() + timeout

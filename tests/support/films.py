@@ -104,7 +104,7 @@ def delay(path: Path) -> float:
                 loud = np.abs(part.to_ndarray()[0]) > 0.2
                 if loud.any():
                     return flash - (part.time + loud.argmax() / SECOND)
-    raise AssertionError("no beep")
+    raise AssertionError(f"{path} has no beep")
 
 
 def subtitles_of(path: Path) -> list[tuple[str, float]]:

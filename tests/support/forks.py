@@ -45,6 +45,8 @@ class Fork(subprocess.Popen):
                 if preexec_fn is not None:
                     preexec_fn()
                 status = _run([word for word in args[1:] if word != "-u"])
+            except BaseException:  # from the preparation, such as a missing folder
+                os.write(2, traceback.format_exc().encode(errors="backslashreplace"))
             finally:
                 os._exit(status)
         self._child_created = True

@@ -17,6 +17,7 @@ from unittest import mock
 import cv2
 import numpy as np
 import torch
+from differences import describe_differences
 from forks import Fork
 from torch import Tensor
 
@@ -114,7 +115,8 @@ def wait_for_steps(root: Path, count: int, process: subprocess.Popen[str], timeo
         if process.poll() is not None:
             raise AssertionError(f"the run ended before step {count}:\n{process.communicate()[0]}")
         time.sleep(0.02)
-    raise AssertionError(f"no {count} steps within {timeout} s")
+    kill(process)
+    raise AssertionError(f"no {count} steps within {timeout} s:\n{process.communicate()[0]}")
 
 
 def history(root: Path) -> dict[int, dict[str, Any]]:
@@ -164,11 +166,16 @@ def final_state(root: Path, step: int) -> dict[str, Tensor]:
 
 def assert_same_run(first: Path, second: Path, step: int) -> None:
     """Weights, average, optimiser, losses, learning rates, sample keys and validations are equal bit for bit."""
-    a, b = final_state(first, step), final_state(second, step)
-    assert a.keys() == b.keys()
-    assert [k for k in a if not torch.equal(a[k], b[k])] == []
-    assert history(first) == history(second)
-    assert validations(first) == validations(second) != {}
+    readers = {  # the log is first, as it shows from which step on the runs differ
+        "log, by step": history,
+        "validations, by step and set": validations,
+        f"training state of step {step}": functools.partial(final_state, step=step),
+    }
+    found = {part: describe_differences(read(second), read(first)) for part, read in readers.items()}
+    lines = [f"{part}: {text}" for part, text in found.items() if text]
+    if lines:
+        raise AssertionError("\n".join([f"the run {second.name} is not the same as {first.name}", *lines]))
+    assert validations(first), f"the run {first.name} has no validation"
     assert sorted(history(first)) == list(range(1, step + 1))
 
 

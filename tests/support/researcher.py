@@ -138,7 +138,7 @@ def forget():
 
 def edit(name, old, new):
     text = Path(name).read_text(encoding="utf-8")
-    assert old in text
+    assert old in text, f"{name} lacks {old!r}"
     Path(name).write_text(text.replace(old, new), encoding="utf-8")
     forget()
 

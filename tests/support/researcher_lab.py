@@ -36,8 +36,8 @@ class Lab:
         return self.jobs
 
     def refusal(self):
-        assert self.run("sweep", "s.yml") == 1
-        assert self.jobs == []
+        assert self.run("sweep", "s.yml") == 1, self.text
+        assert self.jobs == [], self.text
         return self.text
 
     def table(self, *runs):

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
+import child_output
 import psutil
 import torch
 from forks import Fork
@@ -111,7 +112,7 @@ def two_copies(folder: Path, *, shared: bool = True) -> tuple[Path, Path]:
 
 def edit(file: Path, old: str, new: str) -> None:
     text = file.read_text(encoding="utf-8")
-    assert old in text
+    assert old in text, f"{file} lacks {old!r}"
     file.write_text(text.replace(old, new), encoding="utf-8")
 
 
@@ -149,10 +150,12 @@ class Machine:
     def end(self) -> Ended:
         try:
             return Ended(self.process.wait(120), self.output)
-        except subprocess.TimeoutExpired as error:
-            raise AssertionError(f"it still runs:\n{self.output}") from error
+        finally:
+            child_output.remember(self.process, self.output)
 
     def kill(self) -> None:
+        with contextlib.suppress(OSError, UnicodeError):  # the test may have removed the folder
+            child_output.remember(self.process, self.output)
         if self.process.poll() is None:
             for process in psutil.Process(self.process.pid).children(recursive=True):
                 with contextlib.suppress(psutil.NoSuchProcess):
