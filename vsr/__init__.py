@@ -1,4 +1,44 @@
-"""vsr: a config-driven training framework for video, stereo and image restoration."""
+"""vsr: a config-driven training framework for video, stereo and image restoration.
+
+The package has three parts. To learn how a network is trained and tested, read only the first.
+
+**The framework** computes a training and a test.
+
+- ``archs/``: the networks.
+- ``data/``: the data sets, their augmentation and degradations, and the loaders.
+- ``models/``: the model classes, which compute the losses of a step and update the network.
+- ``losses/``, ``metrics/``, ``optim/``: the losses, the metrics, the optimisers and the learning rate schedules.
+- ``engine/``: the training loop (``train.py``), validation, testing and resuming.
+- ``inference/``, ``propagation.py``: run a network on tiles, windows and clips; the loop of recurrent networks.
+- ``ops/``: operators that PyTorch lacks, such as the deformable convolution.
+- ``config/``, ``registry.py``: read an option file, and find the class that a ``type`` names.
+- ``interfaces.py``, ``network_spec.py``, ``network_io.py``: what vsr asks of your network, data set, loss or metric.
+- ``__init__.py``, ``calls.py``, ``results.py``: ``vsr.train``, ``vsr.test`` and the other calls from Python.
+
+**The support** reads, writes and communicates for the framework and the tools.
+
+- ``media/``: read and write images, arrays and videos.
+- ``weights/``: find, download and load checkpoints.
+- ``runs/``: the files of a run folder, and the status and identity of a run.
+- ``reports/``: the logs of a training, and the results of validations and tests.
+- ``processes/``: work in several processes and on several machines.
+- ``utils/``: files, locks, devices and text.
+- ``guesses.py``, ``py.typed``: hints for a wrong name in Python; the mark for type checkers.
+- ``_legacy/``: the names and stored records of earlier versions.
+
+**The tools** build on the framework. The framework and its support do not import them, with a few exceptions.
+
+- ``cli/``, ``__main__.py``: the command ``vsr``, with one module for each subcommand.
+- ``jobs/``: ``vsr restore``, which restores videos and photos.
+- ``prepare/``: ``vsr data``, which prepares and checks data sets.
+- ``engine/sweeps/``: ``vsr sweep``, which trains variants and seeds.
+- ``reports/pages/``: the HTML pages of ``vsr compare``, ``vsr watch`` and a test.
+- ``reports/tables/``, ``reports/publish.py``: ``vsr table`` and ``vsr publish``, which compare and share results.
+- ``compat/``: run code that was written for BasicSR.
+- ``doctor.py``, ``info.py``, ``recipes.py``: describe the installation, a network and the recipes.
+
+``tests/test_package_parts.py`` checks this list and the imports, and gives the reason for each exception.
+"""
 
 import importlib
 import os
