@@ -87,7 +87,7 @@ def plan_run(stated: Options, root: Path, found: Found | None, launch: Launch) -
         start = int(state["step"])
         draw = int(state["draw"])
 
-    stated = keep_as_begun(stated, state, force=launch.force)
+    stated = keep_as_begun(stated, state, force=launch.force, of_sweep=launch.of_sweep)
     check_same_budget(stated, found, force=launch.force)
     report_batch(stated)
     budget = _choose_budget(stated, root, state, launch)

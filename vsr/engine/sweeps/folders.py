@@ -131,7 +131,7 @@ def _free_root(root: Path, taken: Collection[Path]) -> Path:
 def _renamed(run: SweepRun, name: str) -> SweepRun:
     if name == run.options.name:
         return run
-    return replace(run, options=replace(run.options, name=name), arguments=_with(run, override("name", name)))
+    return replace(run, options=replace(run.options, name=name), arguments=run.arguments_with(override("name", name)))
 
 
 def _moved(run: SweepRun, roots: dict[Path, Path]) -> SweepRun:
@@ -146,10 +146,5 @@ def _moved(run: SweepRun, roots: dict[Path, Path]) -> SweepRun:
         return replace(moved, earlier=earlier)
     stage_file = (earlier.root / OPTIONS).as_posix()
     path = replace(run.options.path, pretrain_network_g=replace(named, stage=stage_file))
-    arguments = _with(moved, override(STAGE_FILE, stage_file))
+    arguments = moved.arguments_with(override(STAGE_FILE, stage_file))
     return replace(moved, options=replace(moved.options, path=path), arguments=arguments, earlier=earlier)
-
-
-def _with(run: SweepRun, argument: str) -> list[str]:
-    """Return the arguments of a run with one more override."""
-    return [*run.arguments, argument] if "--set" in run.arguments else [*run.arguments, "--set", argument]

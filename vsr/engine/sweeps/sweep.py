@@ -12,6 +12,7 @@ from pathlib import Path
 from vsr.config import OptionError, Options, load_options
 from vsr.config.effects import differences
 from vsr.engine.sweeps.checking import WAYS_OUT, check_runs, probe_before, record, record_measuring, unchecked_files
+from vsr.engine.sweeps.corrected_border import with_border_as_begun
 from vsr.engine.sweeps.earlier_stages import with_earlier_stages
 from vsr.engine.sweeps.equal_time import share_steps, with_seeds
 from vsr.engine.sweeps.flags import NO_FLAGS, Flags, stored_flags
@@ -75,7 +76,8 @@ def read_sweep(path: Path, flags: Flags = NO_FLAGS, *, probes: bool = True) -> l
     if twice := [root.name for root in roots if roots.count(root) > 1]:
         raise OptionError([f"{path}: expected distinct names of runs, got {twice[0]} twice. Rename or remove one."])
     present.roots = roots
-    return with_seeds(in_their_folders(_with_comparison(runs, stated)))
+    runs = in_their_folders(_with_comparison(runs, stated))
+    return with_seeds(with_border_as_begun(runs))
 
 
 def _with_comparison(runs: Sequence[SweepRun], stated: Sequence[Options]) -> list[SweepRun]:

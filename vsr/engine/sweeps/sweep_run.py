@@ -127,6 +127,10 @@ class SweepRun:
         """Its identity as far as the options state it."""
         return Identity(options=to_data(self.options), edits=())
 
+    def arguments_with(self, override: str) -> list[str]:
+        """Return its arguments with one more override."""
+        return [*self.arguments, override] if "--set" in self.arguments else [*self.arguments, "--set", override]
+
     def is_named(self, named: Collection[str]) -> bool:
         """Return whether one of these names is that of the run or of its variant."""
         return self.root.name in named or bool(self.membership and self.membership.variant in named)

@@ -6,16 +6,20 @@ from dataclasses import replace
 from typing import Any
 
 from vsr.config import Options
-from vsr.config.dump import stored_options
+from vsr.config.dump import stored_options, to_data
 from vsr.config.schema import Component
 
 log = logging.getLogger(__name__)
 
 NET_D = "degradation_learning_network"
 NET_D_FACTOR = 1 / 16  # on the learning rate of FMA-Net's Net^D in stage 2; earlier recipes had 1
+BORDER = "val.metrics.psnr.crop_border"
+FORMER_BORDER = 4  # pixels that earlier recipes of FMA-Net's stage 1 ignored in validation; its authors ignore none
 
 
-def keep_as_begun(options: Options, state: Mapping[str, Any] | None, *, force: bool = False) -> Options:
+def keep_as_begun(
+    options: Options, state: Mapping[str, Any] | None, *, force: bool = False, of_sweep: bool = False
+) -> Options:
     """Return the options with which a run continues.
 
     Args:
@@ -23,6 +27,7 @@ def keep_as_begun(options: Options, state: Mapping[str, Any] | None, *, force: b
             corrected.
         state: The training state that the run resumes from; None for a new run.
         force: Continue with the corrected settings.
+        of_sweep: A sweep has started the run, and has chosen one border for all its runs.
     """
     if state is None or force:
         return options
@@ -30,6 +35,8 @@ def keep_as_begun(options: Options, state: Mapping[str, Any] | None, *, force: b
     if not stored.get("train"):
         return options
     options = _keep_rate_of_net_d(options, stored)
+    if not of_sweep:
+        options = _keep_border(options, stored)
     return _keep_sharpened_real_images(options, stored)
 
 
@@ -43,6 +50,38 @@ def _keep_rate_of_net_d(options: Options, stored: Mapping[str, Any]) -> Options:
         NET_D_FACTOR,
     )
     return replace(options, train=replace(options.training, lr_mul={**options.training.lr_mul, NET_D: 1.0}))
+
+
+def border_of_stage_1(options: Options | Mapping[str, Any]) -> int | None:
+    """Return the border that the PSNR ignores in FMA-Net's stage 1; None for other options."""
+    data = to_data(options)
+    # The stage is found by its loss, because the model class and the network may be subclasses with any names.
+    losses = (data.get("train") or {}).get("losses") or {}
+    if "recon" not in losses or (data.get("network_g") or {}).get("stage") != 1:
+        return None
+    metrics = (data.get("val") or {}).get("metrics") or {}
+    border: int | None = (metrics.get("psnr") or {}).get("crop_border")
+    return border
+
+
+def with_former_border(options: Options) -> Options:
+    """Return the options of FMA-Net's stage 1 with the border of earlier recipes."""
+    psnr = options.val.metrics["psnr"]
+    metric = replace(psnr.metric, args={**psnr.metric.args, "crop_border": FORMER_BORDER})
+    metrics = {**options.val.metrics, "psnr": replace(psnr, metric=metric)}
+    return replace(options, val=replace(options.val, metrics=metrics))
+
+
+def _keep_border(options: Options, stored: Mapping[str, Any]) -> Options:
+    """Keep the border that has selected the best weights so far: stage 2 may have started from them."""
+    if border_of_stage_1(stored) != FORMER_BORDER or border_of_stage_1(options) != 0:
+        return options
+    log.warning(
+        "%s: stays %d, as when the run began; new runs use 0, as FMA-Net's authors do. --force changes it",
+        BORDER,
+        FORMER_BORDER,
+    )
+    return with_former_border(options)
 
 
 def _keep_sharpened_real_images(options: Options, stored: Mapping[str, Any]) -> Options:
