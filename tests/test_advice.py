@@ -4,6 +4,7 @@ import re
 
 import pytest
 from kit import ROOT
+from offenders import assert_no_offenders, numbered_lines
 
 _INSTALLS_VSR = re.compile(
     r"""(\b(pip[3x]?|uv|conda|poetry)\b[\w -]*?\b(install|add|run)|\buvx)"""
@@ -22,11 +23,8 @@ def test_such_advice_is_found(line: str) -> None:
 def test_no_message_and_no_page_installs_vsr_by_its_name() -> None:
     places = [ROOT / name for name in ("vsr", "docs", "scripts", "options", "examples", "benchmarks")]
     files = [*ROOT.glob("*"), *(file for place in places for file in place.rglob("*"))]
+    texts = [file for file in files if file.suffix in (".py", ".md", ".yml", ".toml", ".json", ".ipynb")]
     found = [
-        f"{file.relative_to(ROOT)}: {line}"
-        for file in files
-        if file.suffix in (".py", ".md", ".yml", ".toml", ".json", ".ipynb")
-        for line in file.read_text(encoding="utf-8").splitlines()
-        if "vsr" in line and _INSTALLS_VSR.search(line)
+        f"{where}: {line}" for where, line in numbered_lines(texts) if "vsr" in line and _INSTALLS_VSR.search(line)
     ]
-    assert not found
+    assert_no_offenders("Nothing advises to install vsr by its name", found)

@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 from kit import ROOT
+from offenders import assert_no_offenders, dead_links
 from torch.distributed.run import get_args_parser
 from videos import counting, write_video
 
@@ -176,10 +177,10 @@ def test_every_yaml_snippet_is_a_part_of_an_option_file(tmp_path: Path) -> None:
     assert not wrong, "\n".join(wrong)
 
 
-@pytest.mark.parametrize("name", ["README.md", "CONTRIBUTING.md", "SECURITY.md"])  # Sphinx checks the links in docs/
-def test_links_outside_of_the_site_name_files_that_exist(name: str) -> None:
-    links = re.findall(r"\]\((?!http)([^)#]+)", (ROOT / name).read_text(encoding="utf-8"))
-    assert [link for link in links if not (ROOT / link).exists()] == []
+def test_links_outside_of_the_site_name_files_that_exist() -> None:
+    pages = ["README.md", "CONTRIBUTING.md", "SECURITY.md"]  # Sphinx checks the links in docs/
+    offenders = [link for page in pages for link in dead_links(ROOT / page, r"\]\((?!http)([^)#]+)")]
+    assert_no_offenders("A link names a file that exists", offenders)
 
 
 def test_python_snippets_compile_and_import_what_there_is() -> None:

@@ -7,6 +7,7 @@ from pathlib import Path
 import numpy as np
 import pytest
 import torch
+from offenders import assert_no_offenders, place
 from plain_lab import BareSet
 from torch import nn
 
@@ -175,11 +176,11 @@ def test_no_module_uses_getattr_for_attributes_of_metrics_and_data_sets() -> Non
     assert {"follows", "is_train"} <= declared
     sources = {path: path.read_text(encoding="utf-8") for path in Path(vsr.__file__).parent.rglob("*.py")}
     found = [
-        f"{path}:{node.lineno}: {ast.unparse(node)}"
+        f"{place(path, node.lineno)}: {ast.unparse(node)}"
         for path, source in sources.items()
         if "getattr(" in source or "hasattr(" in source
         for node in ast.walk(ast.parse(source))
         if isinstance(node, ast.Call) and ast.unparse(node.func) in ("getattr", "hasattr")
         if isinstance(node.args[1], ast.Constant) and node.args[1].value in declared
     ]
-    assert found == []
+    assert_no_offenders("Declared attributes are read without getattr and hasattr", found)

@@ -1,5 +1,6 @@
 """The generated manual: complete, current, and a schema that accepts and refuses what the loader does."""
 
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -7,11 +8,12 @@ import jsonschema
 import pytest
 import yaml
 from kit import ROOT
+from offenders import assert_no_offenders
 
 from vsr.config import dump_options, load_options
 from vsr.config.__main__ import manual
 from vsr.config.editor_schema import json_schema
-from vsr.config.reader import plain, read_file
+from vsr.config.reader import Node, plain, read_file
 
 FILES = sorted(path.relative_to(ROOT).as_posix() for path in (ROOT / "options").rglob("*.yml"))
 
@@ -37,16 +39,30 @@ def test_every_key_of_a_section_has_its_meaning() -> None:
     assert all("Options](" in line for line in unexplained), unexplained  # sections are explained by their own tables
 
 
-@pytest.mark.parametrize("file", FILES)
-def test_the_schema_accepts_every_shipped_file(file: str, validator: Any) -> None:
-    assert [error.message for error in validator.iter_errors(plain(read_file(ROOT / file)))] == []
+def refusals(validator: Any, path: Path) -> Iterator[tuple[int, str]]:
+    """Yield the line and the text of each error that the schema finds in an option file."""
+    options = read_file(path)
+    for error in validator.iter_errors(plain(options)):
+        value, line = options, 1
+        for key in error.absolute_path:
+            if isinstance(value, Node):  # an entry of a list gets the line of the list
+                line = value.where(key).line
+            value = value[key]
+        yield line, f"{error.json_path}: {error.message}"
 
 
-@pytest.mark.parametrize("file", {Path(file).parent: file for file in FILES}.values())  # one of each folder
-def test_the_schema_accepts_complete_copies(file: str, validator: Any, tmp_path: Path) -> None:
-    complete = tmp_path / "complete.yml"
-    complete.write_text(dump_options(load_options(ROOT / file)), encoding="utf-8")
-    assert [error.message for error in validator.iter_errors(plain(read_file(complete)))] == []
+def test_the_schema_accepts_every_shipped_file(validator: Any) -> None:
+    offenders = [f"{file}:{line}: {text}" for file in FILES for line, text in refusals(validator, ROOT / file)]
+    assert_no_offenders("The schema accepts every shipped file", offenders)
+
+
+def test_the_schema_accepts_complete_copies(validator: Any, tmp_path: Path) -> None:
+    offenders = []
+    for number, file in enumerate({Path(file).parent: file for file in FILES}.values()):  # one of each folder
+        complete = tmp_path / f"{number}.yml"
+        complete.write_text(dump_options(load_options(ROOT / file)), encoding="utf-8")
+        offenders += [f"{complete}:{line}: the copy of {file}: {text}" for line, text in refusals(validator, complete)]
+    assert_no_offenders("The schema accepts the complete copies that runs write", offenders)
 
 
 @pytest.mark.parametrize(

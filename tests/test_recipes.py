@@ -3,9 +3,11 @@
 import argparse
 import dataclasses
 import re
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
+from offenders import assert_no_offenders, place
 
 from vsr import recipes
 from vsr.cli.main import COMMANDS, make_parser
@@ -16,10 +18,6 @@ from vsr.weights.published import TABLE
 
 ROOT = Path(__file__).parent.parent
 TRAIN, TEST = recipes.files("train"), recipes.files("test")
-
-
-def name(path: Path) -> str:
-    return path.relative_to(ROOT).as_posix()
 
 
 @pytest.mark.slow
@@ -43,40 +41,85 @@ def test_labels_titles_and_continued_lines_are_read(tmp_path: Path) -> None:
     assert recipes.header(path) == ("A net, wide.", {"Batch": "8, 2 processes x 4", "Loss": "L1"})
 
 
-@pytest.mark.parametrize("path", TRAIN, ids=name)
-def test_the_comments_of_a_training_recipe_match_its_values(path: Path) -> None:
+def wrong_comments(paths: list[Path], checks: list[tuple[str, Callable[[Path], None]]]) -> Iterator[str]:
+    """Run each check on each recipe; yield the failures, at the line of the check's label or else at the first."""
+    for path in paths:
+        lines = path.read_text(encoding="utf-8").splitlines()
+        for label, check in checks:
+            try:
+                check(path)
+            except Exception as error:  # such as KeyError for a missing label: the other recipes are still checked
+                line = next((number for number, text in enumerate(lines, 1) if text.startswith(f"# {label}: ")), 1)
+                reason = " ".join(f"{type(error).__name__}: {error}".split())
+                yield f"{place(path, line)}: {check.__name__}: {reason}"
+
+
+def comment(path: Path, label: str) -> str:
+    return recipes.header(path)[1][label]
+
+
+def check_training_labels(path: Path) -> None:
     title, printed = recipes.header(path)
     assert title
     assert tuple(printed) == recipes.LABELS["train"]
-    assert all(printed.values())
-    options = recipes.load(path)
-    train, data = options.train, options.datasets["train"]
-    assert train is not None
-    found = re.match(r"(\d+), (\d+) process(?:es)? x (\d+)", printed["Batch"])
-    assert found is not None
+    assert [label for label, text in printed.items() if not text] == []
+
+
+def check_batch(path: Path) -> None:
+    options, text = recipes.load(path), comment(path, "Batch")
+    found = re.match(r"(\d+), (\d+) process(?:es)? x (\d+)", text)
+    assert found is not None, f"expected 'N, P processes x B', got {text!r}"
     total, processes, each = map(int, found.groups())
-    assert total == processes * each == train.reference_batch
-    assert each == data.batch_size_per_gpu
-    launched = re.search(r"--nproc_per_node=(\d+)", printed["Batch"])
+    reference_batch, batch_size_per_gpu = options.train.reference_batch, options.datasets["train"].batch_size_per_gpu
+    assert total == processes * each == reference_batch
+    assert each == batch_size_per_gpu
+    launched = re.search(r"--nproc_per_node=(\d+)", text)
     assert (int(launched[1]) if launched else 1) == processes
-    for steps in re.findall(r"after (\d+)k steps", printed["Expected"]):
-        assert int(steps) * 1000 == train.total_iter
+
+
+def check_expected_results(path: Path) -> None:
+    options, text = recipes.load(path), comment(path, "Expected")
+    total_iter = options.train.total_iter
+    for steps in re.findall(r"after (\d+)k steps", text):
+        assert int(steps) * 1000 == total_iter
+    assert_metrics_match(options, text)
+
+
+def check_starting_weights(path: Path) -> None:
+    options, text = recipes.load(path), comment(path, "Before")
     named = options.path.pretrain_network_g
-    stages = re.findall(r"^options/train/\S+\.yml", printed["Before"])
+    stages = re.findall(r"^options/train/\S+\.yml", text)
     assert stages == ([named.stage] if isinstance(named, StageOptions) else [])
-    downloads = [TABLE[entry].file for entry in re.findall(r"vsr weights get (\w+)", printed["Before"])]
+    downloads = [TABLE[entry].file for entry in re.findall(r"vsr weights get (\w+)", text)]
     for file in (named, options.path.pretrain_network_d):  # of a path vsr cannot check that its stage is finished
         assert isinstance(file, StageOptions | None) or file.removeprefix("experiments/pretrained_models/") in downloads
     arguments = options.network_g.args
-    assert bool(arguments.get("spynet_path", arguments.get("spynet_pretrained"))) == (
-        "pretrained SpyNet" in printed["Before"]
-    )
-    assert bool(options.network_g.args.get("edvr_path")) == ("EDVR-M" in printed["Before"])
-    main = next(loss for name, loss in train.losses.items() if name in ("pixel", "output", "recon")).args["reduction"]
-    assert ("summed over one process's batch" in printed["Loss"]) == (main == "sum")
-    for command in re.findall(r"vsr ((?:[a-z]\w+ ?)+)", printed["Data"]):
-        assert command.strip() in COMMANDS
-    assert_metrics_match(options, printed["Expected"])
+    assert bool(arguments.get("spynet_path", arguments.get("spynet_pretrained"))) == ("pretrained SpyNet" in text)
+    assert bool(arguments.get("edvr_path")) == ("EDVR-M" in text)
+
+
+def check_reduction(path: Path) -> None:
+    losses = recipes.load(path).train.losses
+    main = next(loss for name, loss in losses.items() if name in ("pixel", "output", "recon")).args["reduction"]
+    text = comment(path, "Loss")
+    assert ("summed over one process's batch" in text) == (main == "sum")
+
+
+def check_commands(path: Path) -> None:
+    commands = [command.strip() for command in re.findall(r"vsr ((?:[a-z]\w+ ?)+)", comment(path, "Data"))]
+    assert [command for command in commands if command not in COMMANDS] == []
+
+
+def test_the_comments_of_the_training_recipes_match_their_values() -> None:
+    checks = [
+        ("", check_training_labels),
+        ("Batch", check_batch),
+        ("Expected", check_expected_results),
+        ("Before", check_starting_weights),
+        ("Loss", check_reduction),
+        ("Data", check_commands),
+    ]
+    assert_no_offenders("The comments of a training recipe match its values", wrong_comments(TRAIN, checks))
 
 
 def roots(path: Path, key: str | None = None) -> set[Path]:
@@ -133,31 +176,41 @@ def test_recipes_on_flickr1024_read_the_patches_that_their_command_prepares() ->
             assert roots(path, part) == {folder / "hr", folder / f"lr_x{scale}"}
 
 
-@pytest.mark.parametrize("path", TEST, ids=name)
-def test_the_comments_of_a_test_recipe_match_its_values(path: Path) -> None:
+def check_test_labels(path: Path) -> None:
     title, printed = recipes.header(path)
     assert title
     assert tuple(printed) == recipes.LABELS["test"]
-    options = recipes.load(path)
-    assert options.train is None
+    assert recipes.load(path).train is None
+
+
+def check_tested_weights(path: Path) -> None:
+    options, text = recipes.load(path), comment(path, "Weights")
     weights = options.path.pretrain_network_g
     assert isinstance(weights, str | None)
     if weights is None:  # the weights of the training run with this name
-        stage = re.search(r"options/train/\S+\.yml", printed["Weights"])
+        stage = re.search(r"options/train/\S+\.yml", text)
         assert stage is not None
         before = recipes.load(ROOT / stage[0])
         assert (before.name, before.network_g) == (options.name, options.network_g)
-    elif found := re.fullmatch(r"vsr weights get (\w+)", printed["Weights"]):
+    elif found := re.fullmatch(r"vsr weights get (\w+)", text):
         entry = TABLE[found[1]]
         assert weights == f"experiments/pretrained_models/{entry.file}"
         assert entry.network == options.network_g.type.removesuffix("Local")
     else:
-        assert Path(weights).name in printed["Weights"]
-    recipe = recipes.recipe_name(path)
+        assert Path(weights).name in text
+
+
+def check_published_results(path: Path) -> None:
+    options, recipe = recipes.load(path), recipes.recipe_name(path)
     assert_metrics_match(options, in_words(recipe))
     for result in [*published().results.get(recipe, ()), *published().bicubic.get(recipe, ())]:
         assert result.set in [section.name for section in options.datasets.values()]
         assert set(result.values) <= set(options.val.metrics)
+
+
+def test_the_comments_of_the_test_recipes_match_their_values() -> None:
+    checks = [("", check_test_labels), ("Weights", check_tested_weights), ("", check_published_results)]
+    assert_no_offenders("The comments of a test recipe match its values", wrong_comments(TEST, checks))
 
 
 def test_each_test_recipe_has_results_or_a_reason_and_no_other_has() -> None:

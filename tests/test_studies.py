@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 from kit import ROOT, history, validations, write_frames
 from mnist_files import write_mnist
+from offenders import assert_no_offenders, dead_links, place
 from stereo_pairs import made_pair, write_pair
 
 from vsr.cli.main import run_command
@@ -136,9 +137,12 @@ def test_the_study_without_noise_repeats_variants_of_that_with_noise(monkeypatch
         assert [name for name, section in run.options.datasets.items() if section.degradations] == []
 
 
-@pytest.mark.parametrize("name", STUDIES)
-def test_a_page_names_its_commands_and_files_that_exist(name) -> None:
-    page = (FOLDER / name / "README.md").read_text(encoding="utf-8")
-    assert f"python examples/studies/run.py {name}\n" in page
-    assert f"vsr sweep examples/studies/{name}/full.yml" in page
-    assert [link for link in re.findall(r"\]\(([^)#]+)", page) if not (FOLDER / name / link).exists()] == []
+def test_the_pages_name_their_commands_and_files_that_exist() -> None:
+    offenders = []
+    for name in STUDIES:
+        page = FOLDER / name / "README.md"
+        text = page.read_text(encoding="utf-8")
+        commands = [f"python examples/studies/run.py {name}\n", f"vsr sweep examples/studies/{name}/full.yml"]
+        offenders += [f"{place(page, 1)}: lacks {command!r}" for command in commands if command not in text]
+        offenders += dead_links(page, r"\]\(([^)#]+)")
+    assert_no_offenders("The page of a study names its commands, and files that exist", offenders)

@@ -11,6 +11,7 @@ import numpy as np
 import pytest
 import torch
 from kit import ROOT, write_frames
+from offenders import assert_no_offenders, numbered_lines
 
 from vsr.cli.launch import train_main
 from vsr.config import load_options
@@ -137,5 +138,6 @@ def test_train_py_reaches_the_optimiser_in_six_calls_and_the_loop_fits_on_a_scre
 
 
 def test_the_engine_names_no_paper() -> None:
-    files = (ROOT / "vsr" / "engine").rglob("*.py")
-    assert [path for path in files if re.search("fma-?net|prediction", path.read_text("utf-8"), re.IGNORECASE)] == []
+    lines = numbered_lines((ROOT / "vsr" / "engine").rglob("*.py"))
+    found = [f"{where}: {line}" for where, line in lines if re.search("fma-?net|prediction", line, re.IGNORECASE)]
+    assert_no_offenders("The engine names no paper", found)

@@ -5,14 +5,15 @@ import re
 from pathlib import Path
 
 import pytest
+from offenders import assert_no_offenders, numbered_lines
 
 pytestmark = pytest.mark.fault
 TESTS = Path(__file__).parents[1]
-ROWS = [
-    line.split("|")[1:-1]
-    for line in (TESTS / "faults" / "README.md").read_text(encoding="utf-8").splitlines()
+ROWS = {
+    where: line.split("|")[1:-1]
+    for where, line in numbered_lines([TESTS / "faults" / "README.md"])
     if line.startswith("| F")
-]
+}
 
 
 def marked(path: Path) -> dict[str, bool]:
@@ -25,17 +26,18 @@ def marked(path: Path) -> dict[str, bool]:
 
 
 def test_every_fault_has_its_row() -> None:
-    assert [row[0].strip() for row in ROWS] == [f"F{number}" for number in range(1, 23)]
+    assert [row[0].strip() for row in ROWS.values()] == [f"F{number}" for number in range(1, 23)]
 
 
-@pytest.mark.parametrize(("number", "tests"), [(row[0].strip(), row[2]) for row in ROWS])
-def test_the_tests_of_a_row_exist_and_are_marked(number: str, tests: str) -> None:
-    named: list[str] = []
-    for entry in tests.split(";"):
-        file, *names = re.findall(r"`([\w/.]+)`", entry)
-        assert names, f"{number}: {file}: no test is named"
-        there = marked(TESTS / file)
-        named += names
-        assert [name for name in names if name not in there] == [], f"{number}: not in {file}"
-        assert [name for name in names if not there[name]] == [], f"{number}: without the mark in {file}"
-    assert named
+def test_the_tests_of_the_rows_exist_and_are_marked() -> None:
+    offenders = []
+    for where, row in ROWS.items():
+        for entry in row[2].split(";"):
+            file, *names = re.findall(r"`([\w/.]+)`", entry) or [""]
+            if not names or not (TESTS / file).is_file():
+                offenders.append(f"{where}: expected a file and its tests, got {entry.strip()!r}")
+                continue
+            there = marked(TESTS / file)
+            offenders += [f"{where}: {file} has no {name}" for name in names if name not in there]
+            offenders += [f"{where}: {name} in {file} lacks the mark" for name in names if there.get(name) is False]
+    assert_no_offenders("Each row names tests that are marked as those of faults", offenders)
