@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 import torch
+from differences import assert_identical
 from torch import Tensor, nn
 
 from vsr.inference import frames_first
@@ -290,8 +291,8 @@ def test_a_run_of_the_network_changes_neither_its_input_nor_its_state(name: str)
     x_before, before = [image.clone() for image in x], {k: v.clone() for k, v in network.state_dict().items()}
     with torch.no_grad():
         network(*x)
-    assert all(torch.equal(image, image_before) for image, image_before in zip(x, x_before, strict=True))
-    assert all(torch.equal(v, before[k]) for k, v in network.state_dict().items())
+    assert_identical(list(x), list(x_before))
+    assert_identical(network.state_dict(), before)
 
 
 @pytest.mark.parametrize("name", quick_but(SLOW_IN_BFLOAT16))

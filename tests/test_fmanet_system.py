@@ -8,6 +8,7 @@ import cv2
 import numpy as np
 import pytest
 import torch
+from differences import assert_identical
 from kit import ROOT, history, run, validations
 
 from vsr.config import load_options
@@ -99,7 +100,7 @@ def test_reds_becomes_results_of_reds4_in_five_steps(
     chosen = json.loads((two / "validation.json").read_text())["best"]  # by the restored frame, not by recon
     assert (chosen["metric"], chosen["value"]) == ("psnr", max(scores.values()))
     kept, then = (read_weights(two / "models" / f"net_g_{name}.pth") for name in ("best", chosen["step"]))
-    assert all(torch.equal(kept[name], then[name]) for name in then)
+    assert_identical(kept, then)
     last = torch.load(two / "models" / "net_g_4.pth", weights_only=True)["params"]
     moved = [float((last[name] - value).abs().max()) for name, value in best.items()]
     assert 0 < max(moved) <= 4.4e-3  # four steps of Adam from there

@@ -6,6 +6,7 @@ from typing import Any
 import numpy as np
 import pytest
 import torch
+from differences import assert_identical
 from golden import fmanet_recipe as recipe
 from naive_fmanet import Naive
 from torch import Tensor, nn
@@ -230,7 +231,7 @@ def test_restoring_needs_no_sharp_frames() -> None:
     with torch.no_grad():
         alone, beside = network(x), network(x, y)
     assert list(alone) == ["output", "lr_warp", "F_sharp_R"]
-    assert all(torch.equal(alone[key], beside[key]) for key in alone)
+    assert_identical({key: beside[key] for key in alone}, alone)
 
 
 @pytest.mark.parametrize("scale", [2, 3, 4])

@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 import torch
+from differences import assert_identical
 
 from vsr.archs.basicvsr import BasicVSR, IconVSR
 from vsr.archs.basicvsrpp import BasicVSRPlusPlus
@@ -20,8 +21,8 @@ def filled(network: torch.nn.Module) -> dict[str, torch.Tensor]:
 
 
 def assert_same(part: torch.nn.Module, weights: dict[str, torch.Tensor]) -> None:
-    for key, value in part.state_dict().items():
-        assert torch.equal(value, weights[key]), key
+    found = part.state_dict()
+    assert_identical(found, {key: weights[key] for key in found})
 
 
 @pytest.mark.parametrize("form", ["params", "params_ema", "plain", "data parallel", "without buffers", "in BasicVSR"])

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 import torch
+from differences import assert_identical
 from kit import write_frames
 
 import vsr
@@ -67,7 +68,7 @@ def test_a_network_of_spandrel_trains_resumes_tests_and_exports(arch: str, tmp_p
     whole, resumed = (torch.load(path, weights_only=True) for path in weights.values())
     assert whole.keys() == resumed.keys() == {"params", "params_ema"}
     for entry, tensors in whole.items():
-        assert [name for name, value in tensors.items() if not torch.equal(value, resumed[entry][name])] == []
+        assert_identical(resumed[entry], tensors)
 
     shared = shutil.copy(weights["whole"], tmp_path / "2x_shared.pth")  # away from the options of its run
     testing = {

@@ -6,6 +6,7 @@ import cv2
 import numpy as np
 import pytest
 import torch
+from differences import assert_identical
 from kit import ROOT
 from videos import write_video
 
@@ -127,8 +128,7 @@ def check_bands(root, name, cell):
 
 
 def check_same_as_pictures(root, name, kind):
-    for read, expected in zip(images_of(sample_of(root, name, kind)), images_of(sample_of(root, name)), strict=True):
-        assert torch.equal(read, expected)
+    assert_identical(list(images_of(sample_of(root, name, kind))), list(images_of(sample_of(root, name))))
 
 
 CHECKS = {

@@ -5,7 +5,7 @@ from typing import Any
 
 import numpy as np
 import pytest
-import torch
+from differences import assert_identical
 
 from vsr.data.files.images import pair_roots
 from vsr.media.images import write_image
@@ -40,8 +40,7 @@ def build(kind: str, **arguments: Any) -> Any:
 
 
 def assert_equal(one: Any, other: Any) -> None:
-    for name in ("lq", "gt"):
-        assert torch.equal(one[name], other[name])
+    assert_identical({name: one[name] for name in ("lq", "gt")}, {name: other[name] for name in ("lq", "gt")})
 
 
 @pytest.mark.parametrize("kind", KINDS)

@@ -6,6 +6,7 @@ import flow_lab
 import numpy as np
 import pytest
 import torch
+from differences import assert_identical
 from kit import final_state, run, validations
 from runs_in_parts import interrupted, options_of
 
@@ -144,7 +145,7 @@ def test_a_resumed_run_that_compares_has_the_same_weights_and_prints_the_differe
     plain, compared = (tmp_path / "experiments" / name for name in ("plain", "tiny"))
 
     expected = final_state(plain, 8)
-    assert all(torch.equal(tensor, expected[name]) for name, tensor in final_state(compared, 8).items())
+    assert_identical(final_state(compared, 8), expected)
     assert "measured again" not in caplog.text
     logged = validations(compared)[8, "val"]
     assert logged["psnr"] == validations(plain)[8, "val"]["psnr"]

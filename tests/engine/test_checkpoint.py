@@ -13,6 +13,7 @@ from typing import Any
 
 import pytest
 import torch
+from differences import assert_identical
 from faultkit import flip_byte, truncate
 from kit import ROOT, final_state, history
 
@@ -69,7 +70,7 @@ def test_a_run_whose_newest_state_is_damaged_continues_from_the_one_before(tiny:
     damage(states / "8.state", "50%")
     train(load_options(tiny))
     again = final_state(states.parent, 8)
-    assert all(torch.equal(expected[key], again[key]) for key in expected)
+    assert_identical(again, expected)
 
 
 @pytest.mark.fault
@@ -211,4 +212,4 @@ def test_pretrained_weights_start_the_network_and_its_average(tiny: Path, tmp_pa
     expected = torch.load(weights, weights_only=True)["params_ema"]
     found = torch.load(tmp_path / "experiments" / "tiny" / "models" / "net_g_1.pth", weights_only=True)
     for entry in ("params", "params_ema"):
-        assert all(torch.equal(found[entry][key], expected[key]) for key in expected)
+        assert_identical(found[entry], expected)

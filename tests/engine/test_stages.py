@@ -4,7 +4,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-import torch
+from differences import assert_identical
 from edits import edit_window_net
 
 from vsr.config import load_options
@@ -26,8 +26,7 @@ def test_the_second_stage_starts_from_the_weights_of_the_first(tiny: Path, tmp_p
     train(load_options(tiny))
     train(load_options(tiny, second(tiny, *STILL)))
     first = read_weights(tmp_path / "experiments/tiny/models/net_g_8.pth")
-    assert all(torch.equal(value, first[name]) for name, value in read_weights(
-        tmp_path / "experiments/second/models/net_g_1.pth").items())  # fmt: skip
+    assert_identical(read_weights(tmp_path / "experiments/second/models/net_g_1.pth"), first)
     written = load_options(tmp_path / "experiments/second/options.yml")
     assert written == load_options(tiny, second(tiny, *STILL))
 

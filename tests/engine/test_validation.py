@@ -9,6 +9,7 @@ from typing import Any
 import numpy as np
 import pytest
 import torch
+from differences import assert_identical
 from kit import validations, write_frames
 from runs_in_parts import interrupted, options_of
 
@@ -165,7 +166,7 @@ def test_a_validation_before_the_first_step_leaves_the_run_as_it_is(tiny: Path, 
     train(options_of(tiny, *SHORT, "val.val_at=[0]", name="asked"))
     files = [tmp_path / "experiments" / name / "models" / "net_g_4.pth" for name in ("plain", "asked")]
     plain, asked = (torch.load(file, weights_only=True) for file in files)
-    assert all(torch.equal(plain["params"][name], value) for name, value in asked["params"].items())
+    assert_identical(asked["params"], plain["params"])
 
 
 @pytest.mark.slow

@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 import torch
-from faultkit import faulty_writes, fill_up, in_child, run_ranks, state_hash, tmpfs, truncate
+from differences import assert_identical
+from faultkit import faulty_writes, fill_up, in_child, run_ranks, tmpfs, truncate
 from kit import assert_same_run, final_state, history
 
 from vsr.cli.launch import train_main
@@ -125,14 +126,14 @@ def test_a_full_disk_stops_the_run_before_anything_is_lost(tiny: Path, tmp_path:
         overrides = [f"path.experiments_root={disk}", "network_g.width=64", EVERY_2]
         train(load_options(tiny, [*overrides, "train.total_iter=2"]))
         states = disk / "tiny" / "training_states"
-        before = state_hash(final_state(disk / "tiny", 2))
+        before = final_state(disk / "tiny", 2)
         filler = fill_up(disk, leave=60_000)
         with pytest.raises(
             OSError, match=r"no space left on the disk: need [\d.]+ MB or more, free 0\.\d MB at .*disk"
         ):
             train(load_options(tiny, overrides))
         assert newest_valid(states) == states / "2.state"
-        assert state_hash(final_state(disk / "tiny", 2)) == before
+        assert_identical(final_state(disk / "tiny", 2), before)
         assert leftovers(disk) == []
         filler.unlink()
         train(load_options(tiny, overrides))
@@ -232,10 +233,10 @@ def test_a_run_continues_from_the_newest_whole_state_bit_for_bit(
     tiny: Path, tmp_path: Path, root: Path, break_it: Callable[[Path], None], caplog: pytest.LogCaptureFixture
 ) -> None:
     train(load_options(tiny))
-    expected = state_hash(final_state(root, 8))
+    expected = final_state(root, 8)
     break_it(root / "training_states" / "8.state")
     train(load_options(tiny))
-    assert state_hash(final_state(root, 8)) == expected
+    assert_identical(final_state(root, 8), expected)
     assert "8.state: skipped: " in caplog.text
     kept = list((root / "training_states").glob("abandoned_*/8.state"))
     assert len(kept) == 1, "what is broken is set aside, not deleted"

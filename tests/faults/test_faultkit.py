@@ -8,7 +8,6 @@ from pathlib import Path
 import cv2
 import numpy as np
 import pytest
-import torch
 from faultkit import (
     FaultyFile,
     bomb_png,
@@ -18,12 +17,10 @@ from faultkit import (
     in_child,
     make_read_only,
     run_ranks,
-    state_hash,
     stub_program,
     tmpfs,
     truncate,
 )
-from torch import nn
 
 from vsr.utils.files import atomic_write
 
@@ -85,20 +82,13 @@ def test_a_small_disk_can_be_filled_and_made_read_only(tmp_path: Path) -> None:
     assert list((tmp_path / "disk").iterdir()) == []
 
 
-def test_one_flipped_bit_and_a_cut_change_a_file_and_a_hash(tmp_path: Path) -> None:
+def test_one_flipped_bit_and_a_cut_change_a_file(tmp_path: Path) -> None:
     path = tmp_path / "file"
     path.write_bytes(bytes(10))
     flip_byte(path)
     assert path.read_bytes() == bytes([0, 0, 0, 0, 0, 1, 0, 0, 0, 0])
     truncate(path, 0.3)
     assert path.read_bytes() == bytes(3)
-
-    network = nn.Linear(2, 2)
-    before = state_hash(network, {"step": 1})
-    assert state_hash(network, {"step": 1}) == before != state_hash(network, {"step": 2})
-    with torch.no_grad():
-        network.weight[0, 0] = torch.nextafter(network.weight[0, 0], torch.tensor(9.0))
-    assert state_hash(network, {"step": 1}) != before
 
 
 @pytest.mark.slow

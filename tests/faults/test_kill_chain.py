@@ -13,6 +13,7 @@ from typing import Any
 
 import pytest
 import torch
+from differences import assert_identical
 from faultkit import faulty_writes, in_child
 from kit import assert_same_run, final_state, history, kill, launch, run, wait_for_steps
 
@@ -86,9 +87,7 @@ class Chain:
         assert newest >= max(self.newest, (self.printed() - 1) // EVERY * EVERY)
         assert len(list(self.root.rglob(".*.tmp"))) <= 1  # the one that was being written
         if newest > self.newest:
-            one, other = final_state(self.whole, newest), final_state(self.root, newest)
-            assert one.keys() == other.keys()
-            assert [key for key in one if not torch.equal(one[key], other[key])] == []
+            assert_identical(final_state(self.root, newest), final_state(self.whole, newest))
             for network in ("net_g", "net_d"):
                 torch.load(self.root / "models" / f"{network}_{newest}.pth", weights_only=True)
         self.newest = newest

@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 import torch
 import torch.nn.functional as F
+from differences import assert_identical
 from golden.verify import manifest
 from torch import Tensor, nn
 from torch.nn.attention import SDPBackend, sdpa_kernel
@@ -103,7 +104,7 @@ def test_counting_leaves_the_network_as_it_was() -> None:
     complexity(network, memory=True)
     assert network.training
     assert not network.conv0_0.training
-    assert all(torch.equal(value, before[name]) for name, value in network.state_dict().items())
+    assert_identical(network.state_dict(), before)
     assert all(p.grad is None and p.device.type == "cpu" for p in network.parameters())
 
 

@@ -6,6 +6,7 @@ import numpy as np
 import pytest
 import torch
 import torch.nn.functional as F
+from differences import assert_identical
 from torch import Tensor, nn
 
 from vsr.inference import infer, restore
@@ -136,6 +137,6 @@ def test_as_many_frames_come_out_as_go_in_whatever_the_network_the_clip_and_the_
         assert whole.shape == (total, 3, height * network.scale, width * network.scale)
         stream = list(restore(network, iter(clip), **common))
         assert len(stream) == total
-        assert all(torch.equal(a, b) for a, b in zip(whole, stream, strict=True))
+        assert_identical(list(stream), list(whole))
         if temporal == "image":
             torch.testing.assert_close(whole, network(clip), rtol=0, atol=1e-6)

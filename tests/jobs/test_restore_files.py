@@ -8,6 +8,7 @@ import av
 import numpy as np
 import pytest
 import torch
+from differences import assert_identical
 from doubling import Doubled, DoubledClip, frames_of
 from films import write_film
 from videos import counting, numbers, write_video
@@ -54,7 +55,7 @@ def test_a_stopped_job_leaves_playable_parts_and_continues_to_the_same_video(tmp
     network = Doubled()
     restore_files(network, [source], target)
     assert network.calls == 12  # not those of the first part
-    assert all(map(np.array_equal, frames_of(target), frames_of(tmp_path / "whole.mp4")))
+    assert_identical(frames_of(target), frames_of(tmp_path / "whole.mp4"))
     assert not (tmp_path / "out.mp4.parts").exists()
 
 

@@ -4,6 +4,7 @@ import math
 
 import pytest
 import torch
+from differences import assert_identical
 from torch import nn
 
 from vsr.config import ClipGradOptions
@@ -31,7 +32,7 @@ def test_the_norm_is_that_of_all_gradients_and_bounds_them_as_torchs_own_functio
 def test_a_gradient_within_the_bounds_stays_as_it_is() -> None:
     mine = gradients()
     Gradients("float32", ClipGradOptions(norm=13.1, value=12.0), CPU).finish(mine)
-    assert all(map(torch.equal, mine, gradients()))
+    assert_identical(mine, gradients())
 
 
 def test_values_are_bounded_one_by_one() -> None:

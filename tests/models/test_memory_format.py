@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 import torch
+from differences import assert_identical
 from test_restoration import batch, make_model
 
 from vsr.models.restoration import RestorationModel
@@ -79,8 +80,7 @@ def test_a_run_continues_in_another_memory_format(tiny: Path, optimizer: str, be
     for one, two in pairs:
         for (parameter, mine), (same, theirs) in zip(moments(one), moments(two), strict=True):
             assert torch.equal(parameter, same)
-            assert mine.keys() == theirs.keys()
-            assert all(torch.equal(mine[key], theirs[key]) for key in mine)
+            assert_identical(mine, theirs)
             parameter.grad = torch.randn(parameter.shape, generator=torch.Generator().manual_seed(0))
             parameter.grad = torch.empty_like(parameter).copy_(parameter.grad)
             same.grad = torch.empty_like(same).copy_(parameter.grad)

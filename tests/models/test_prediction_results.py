@@ -9,6 +9,7 @@ from typing import Any
 import numpy as np
 import pytest
 import torch
+from differences import assert_identical
 from kit import assert_same_run, run, validations
 from prediction_sets import write_humaneva
 from torch import Tensor, nn
@@ -166,8 +167,7 @@ def test_a_run_leaves_the_tree_with_its_best_and_its_newest_state(option: Path, 
     assert best["best_loss"] == last["best_loss"] == min(losses.values())
     trained = torch.load(run_root / "models" / "net_g_2.pth", weights_only=True)["params"]
     parts = {f"{part}.{key}": value for part in ("encoder", "decoder", "mem_net") for key, value in last[part].items()}
-    assert parts.keys() == trained.keys()
-    assert all(torch.equal(parts[key], trained[key]) for key in parts)
+    assert_identical(parts, trained)
     for kind, shape in (("out_image", (16, 24, 3)), ("weight_image", (7 * 16 + 16, 7 * 24, 3))):
         assert {read_image(picture).shape for picture in (folder / "last" / kind).rglob("*.jpg")} == {shape}
     # 20 frames, items at t = 10, 13 and 15; two of three, spread: the first and the last, whose targets are 13 and 18
@@ -241,7 +241,7 @@ def test_a_run_stopped_and_continued_equals_one_that_was_not(
     whole, parts = (next((tmp_path / "experiments" / name).rglob("weight/last.pth")) for name in ("whole", "parts"))
     first, second = (torch.load(path, weights_only=True) for path in (whole, parts))
     assert first["best_loss"] == second["best_loss"]
-    assert all(torch.equal(value, second["mem_net"][key]) for key, value in first["mem_net"].items())
+    assert_identical(second["mem_net"], first["mem_net"])
 
 
 def test_load_needs_a_state(option: Path) -> None:

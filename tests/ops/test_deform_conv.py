@@ -13,6 +13,7 @@ import numpy as np
 import pytest
 import torch
 import torch.nn.functional as F
+from differences import assert_identical
 from golden.verify import deform_conv_cases
 from torch import Tensor, nn
 from torch.library import opcheck
@@ -256,7 +257,7 @@ def test_the_stride_of_a_dimension_of_size_1_is_ignored(path: str, size: tuple[i
     out.backward(strange(grad.clone()).detach())
     expected.backward(grad)
     assert torch.equal(out, expected)
-    assert all(torch.equal(a.grad, b.grad) for a, b in zip(given, plain, strict=True))
+    assert_identical([tensor.grad for tensor in given], [tensor.grad for tensor in plain])
 
 
 @pytest.mark.parametrize("path", PATHS[2:], indirect=True)
@@ -277,7 +278,7 @@ def test_the_number_of_threads_changes_no_bit(path: str, deform_groups: int) -> 
     finally:
         torch.set_num_threads(threads)
     for other in found[1:]:
-        assert all(torch.equal(a, b) for a, b in zip(found[0], other, strict=True))
+        assert_identical(other, found[0])
 
 
 @pytest.mark.parametrize("path", PATHS[2:], indirect=True)

@@ -4,6 +4,7 @@ import copy
 
 import pytest
 import torch
+from differences import assert_identical
 from kit import assert_same_run, run_in_processes
 from torch import nn
 
@@ -25,10 +26,6 @@ def step(net, optimizer, seed, *, bad=False):
     images = torch.rand(2, 3, 8, 8, generator=torch.Generator().manual_seed(seed)).to(device)
     (net(images).square().mean() * (torch.nan if bad else 1)).backward()
     take_step(optimizer, torch.full((), float(bad), device=device))
-
-
-def equal(one, other):
-    return all(torch.equal(a, b) for a, b in zip(one.parameters(), other.parameters(), strict=True))
 
 
 @pytest.mark.skipif(not hasattr(torch.optim, "Muon"), reason="needs PyTorch 2.9")
@@ -70,7 +67,7 @@ def test_skipped_steps_and_a_resume_change_nothing():
     load_by_name(optimizer, net.named_parameters(), state)
     step(net, optimizer, 1)
     step(net, optimizer, 2)
-    assert equal(net, plain)
+    assert_identical(net.state_dict(), plain.state_dict())
 
 
 def test_a_layer_that_stops_getting_a_gradient_comes_to_rest():
@@ -95,7 +92,7 @@ def test_lr_mul_freezing_and_adamw_parts_apply():
     step(plain, muon(plain), 0)
     step(net, optimizer, 0)
     torch.testing.assert_close(net[0].weight - start[0].weight, (plain[0].weight - start[0].weight) / 2)
-    assert equal(net[1], start[1])
+    assert_identical(net[1].state_dict(), start[1].state_dict())
     assert net[1].weight not in optimizer.state
     assert "exp_avg" in optimizer.state[net[3].weight]
 

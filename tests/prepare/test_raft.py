@@ -14,6 +14,7 @@ import cv2
 import numpy as np
 import pytest
 import torch
+from differences import assert_identical
 from torch import Tensor, nn
 
 from vsr.media.images import Frame
@@ -100,7 +101,7 @@ def test_weights_of_the_large_network_are_loaded_into_the_large_network(
     if not with_torchvision:
         monkeypatch.setattr("vsr.prepare.raft._raft", {"large": with_tensors(by_name)}.__getitem__)
     loaded = load_raft(tmp_path / "raft-sintel.pth").state_dict()
-    assert all(torch.equal(loaded[name], value) for name, value in by_name.items())
+    assert_identical({name: loaded[name] for name in by_name}, by_name)
 
 
 def with_tensors(like: dict[str, Tensor]) -> nn.Module:

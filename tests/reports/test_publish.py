@@ -4,8 +4,8 @@ import shutil
 from pathlib import Path
 
 import pytest
-import torch
 import yaml
+from differences import assert_identical
 from run_folders import write_run
 
 import vsr
@@ -27,8 +27,7 @@ def test_a_published_folder_opens_as_the_same_network(
     target = tmp_path / "shared" / "edvr"
     assert main(["publish", str(run), str(target), "--licence", "cc-by-4.0"]) == 0
     published, trained = (vsr.load_network(find_weights(folder)).state_dict() for folder in (target, run))
-    assert published.keys() == trained.keys()
-    assert all(torch.equal(published[name], trained[name]) for name in trained)
+    assert_identical(published, trained)
     files = {path.name: path.read_bytes() for path in target.iterdir()}
     assert set(files) == {"README.md", "example.py", "model.safetensors", "options.yml"}
     assert yaml.safe_load(files["README.md"].decode().split("---")[1])["license"] == "cc-by-4.0"

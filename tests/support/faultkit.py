@@ -7,7 +7,6 @@ import contextlib
 import errno
 import fnmatch
 import functools
-import hashlib
 import json
 import os
 import runpy
@@ -26,8 +25,7 @@ from typing import IO, Any, NamedTuple
 
 import pytest
 from kit import kill as kill_all
-from kit import launch, members, tensors
-from torch import nn
+from kit import launch, members
 
 FAULTS = "VSR_TEST_FAULTS"  # in the environment: JSON of what happens to whom, and when
 HANG_SECONDS = 600.0
@@ -137,16 +135,6 @@ def flip_byte(path: Path, at: float = 0.5) -> None:
 def truncate(path: Path, fraction: float) -> None:
     """Leave this fraction of a file's beginning."""
     os.truncate(path, int(path.stat().st_size * fraction))
-
-
-def state_hash(*parts: Any) -> str:
-    """Return the SHA-256 of all tensors and numbers of modules, state dicts, lists; equal: equal bit for bit."""
-    digest = hashlib.sha256()
-    nested = [part.state_dict() if isinstance(part, nn.Module) else part for part in parts]
-    for name, tensor in sorted(tensors(nested).items()):
-        digest.update(f"{name} {tensor.dtype} {tuple(tensor.shape)} ".encode())
-        digest.update(tensor.detach().cpu().contiguous().view(-1).numpy().tobytes())
-    return digest.hexdigest()
 
 
 @functools.cache

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 import torch
+from differences import assert_identical
 from torch import Tensor, nn
 
 import vsr
@@ -85,7 +86,7 @@ def test_the_colours_stay_if_bgr_is_false(tmp_path: Path) -> None:
     save_as_official(official, tmp_path)
     found = read_weights(tmp_path, bgr=False)
     assert list(found) == list(official.state_dict())
-    assert all(torch.equal(found[name], value) for name, value in official.state_dict().items())
+    assert_identical(found, official.state_dict())
     turned = read_weights(tmp_path)
     assert {name for name in found if not torch.equal(found[name], turned[name])} == {
         f"{D}.feature_extractor.0.weight",
@@ -98,7 +99,7 @@ def test_the_colours_stay_if_bgr_is_false(tmp_path: Path) -> None:
     torch.save({"params": found}, tmp_path / "ours.pth")
     for output, wanted in ((True, turned), (None, found)):
         ours = read_weights(tmp_path / "ours.pth", bgr=output)
-        assert all(torch.equal(ours[name], value) for name, value in wanted.items())
+        assert_identical(ours, wanted)
 
 
 def test_two_files_become_one_that_needs_no_turning(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -111,7 +112,7 @@ def test_two_files_become_one_that_needs_no_turning(tmp_path: Path, monkeypatch:
     converted, loaded = vsr.load_network(tmp_path / "new" / "fmanet.pth"), vsr.load_network(tmp_path)
     x, y = torch.rand(1, 3, 3, 5, 6), torch.rand(1, 3, 3, 20, 24)
     found, wanted = results(converted, x, y), results(loaded, x, y)
-    assert all(torch.equal(found[key], wanted[key]) for key in wanted)
+    assert_identical(found, wanted)
 
 
 @pytest.mark.parametrize("name", ["FMANet_REDS_{}_best.pt", "my_Run_{}.pt", "net_{}.pth"])

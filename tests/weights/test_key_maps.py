@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 import torch
+from differences import assert_identical
 from kit import ROOT
 from torch import Tensor, nn
 
@@ -34,7 +35,7 @@ def foreign(name: str) -> tuple[dict[str, Any], dict[str, Tensor], dict[str, Ten
 
 def assert_holds(network: nn.Module, weights: dict[str, Tensor]) -> None:
     found = network.state_dict()
-    assert [name for name, value in weights.items() if not torch.equal(found[name], value)] == []
+    assert_identical({name: found[name] for name in weights}, weights)
 
 
 @pytest.mark.parametrize("name", DIALECTS)

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 import torch
+from differences import assert_identical
 from torch import Tensor, nn
 
 import vsr
@@ -128,7 +129,7 @@ def test_the_averaged_generator_of_realbasicvsr_is_taken(tmp_path: Path) -> None
     )
     loaded = vsr.load_network(tmp_path / "net.pth")
     assert type(loaded) is type(network)
-    assert all(torch.equal(value, weights[name]) for name, value in loaded.state_dict().items())
+    assert_identical(loaded.state_dict(), weights)
 
 
 def esrgan_2018(weights: Tensors, doublings: int) -> Tensors:

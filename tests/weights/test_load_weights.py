@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 import tiny_networks
 import torch
+from differences import assert_identical
 
 import vsr
 from vsr.config import load_options
@@ -27,7 +28,7 @@ def test_every_spelling_of_a_checkpoint_is_read(
     weights = {prefix + key: value for key, value in network.state_dict().items()}
     torch.save({entry: weights} if entry else weights, tmp_path / "net.pth")
     read = read_weights(tmp_path / "net.pth")
-    assert all(torch.equal(read[key], value) for key, value in network.state_dict().items())
+    assert_identical(read, network.state_dict())
 
 
 def test_the_average_is_taken_unless_another_entry_is_named(tmp_path: Path) -> None:
@@ -136,7 +137,7 @@ def test_weights_are_converted_to_safetensors_and_back(tmp_path: Path) -> None:
     convert(tmp_path / "a.pth", tmp_path / "b.safetensors")
     convert(tmp_path / "b.safetensors", tmp_path / "c.pth")
     found = read_weights(tmp_path / "c.pth")
-    assert all(torch.equal(found[name], value) for name, value in network.state_dict().items())
+    assert_identical(found, network.state_dict())
     with pytest.raises(ValueError, match="`vsr export` exports programs"):
         convert(tmp_path / "a.pth", tmp_path / "d.onnx")
 
@@ -190,7 +191,7 @@ def test_load_network_without_options_deduces_the_network(tmp_path: Path) -> Non
     network = vsr.load_network(tmp_path / "net.pth")
     assert type(network).__name__ == "EDVR"
     assert not network.training
-    assert all(torch.equal(network.state_dict()[name], value) for name, value in saved.state_dict().items())
+    assert_identical(network.state_dict(), saved.state_dict())
 
 
 def test_the_files_that_training_started_from_are_not_needed_again(tmp_path: Path) -> None:

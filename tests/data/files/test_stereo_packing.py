@@ -4,7 +4,7 @@ import os
 
 import numpy as np
 import pytest
-import torch
+from differences import assert_identical
 from stereo_pairs import made_pair, write_pair
 from videos import write_video
 
@@ -43,7 +43,7 @@ def assert_same_samples(packed, apart):
     for index in range(len(apart)):
         item = (index, 3) if apart.is_train else index
         for entry in ("lq", "gt"):
-            assert torch.equal(packed[item][entry], apart[item][entry])
+            assert_identical({(item, entry): packed[item][entry]}, {(item, entry): apart[item][entry]})
 
 
 @pytest.mark.parametrize("packing", PACK)

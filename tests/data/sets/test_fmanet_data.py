@@ -11,6 +11,7 @@ import numpy as np
 import pytest
 import torch
 from clip_fixtures import coordinates
+from differences import assert_identical
 from golden.fmanet_recipe import FOLDER
 
 from vsr.data.files.flow import flow_name, flow_pairs
@@ -114,8 +115,7 @@ def test_flips_are_options_each_and_a_draw_gives_one_sample(flat: dict[str, str]
         assert any(x[1, 0, 0] > x[1, 0, 1] for x in found) == horizontal
         assert any(x[0, 0, 0] > x[0, 1, 0] for x in found) == vertical
     one, other = (build(**flat)[3, 7] for _ in range(2))
-    assert one["key"] == other["key"]
-    assert all(torch.equal(one[name], other[name]) for name in one if name != "key")
+    assert_identical(other, one)
 
 
 def test_lmdbs_and_kept_frames_give_the_samples_of_files(flat: dict[str, str], tmp_path: Path) -> None:
@@ -128,9 +128,7 @@ def test_lmdbs_and_kept_frames_give_the_samples_of_files(flat: dict[str, str], t
         in_lmdb[name] = str(tmp_path / f"{name}.lmdb")
         make_lmdb(Recipe(root, in_lmdb[name], "tiles"))
     for dataset in (build(**in_lmdb, io_backend={"type": "lmdb"}), build(**flat, cache_data=True)):
-        sample = dataset[2, 1]
-        assert sample["key"] == expected["key"]
-        assert all(torch.equal(sample[name], expected[name]) for name in expected if name != "key")
+        assert_identical(dataset[2, 1], expected)
 
 
 def test_the_clips_of_reds4_are_left_out_and_taken_and_share_nothing(

@@ -6,6 +6,7 @@ from typing import Any
 import numpy as np
 import pytest
 import torch
+from differences import assert_identical
 
 from vsr.config import load_options
 from vsr.data import TrainSampler, build_dataset, build_train_loader
@@ -164,4 +165,4 @@ def test_training_from_each_encoding_ends_in_the_same_weights(roots: Path, tmp_p
     expected = trained(roots, tmp_path, "", "disk")
     for encoding in ENCODINGS:
         found = trained(roots, tmp_path, f"_{encoding}.lmdb", "lmdb")
-        assert all(torch.equal(one, other) for one, other in zip(expected, found, strict=True))
+        assert_identical(found, expected)

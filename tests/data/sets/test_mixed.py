@@ -7,6 +7,7 @@ from typing import Any
 import jsonschema
 import pytest
 import torch
+from differences import assert_identical
 from kit import final_state, history
 
 from vsr.config import OptionError, dump_options, load_options
@@ -196,7 +197,7 @@ def test_a_run_on_a_mix_resumes_as_an_unbroken_one_and_its_complete_options_repe
     one, two = (history(tmp_path / "experiments" / name) for name in ("one", "two"))
     assert [one[step]["keys"] for step in (1, 2, 3)] == [two[step]["keys"] for step in (1, 2, 3)]
     first, second = (final_state(tmp_path / "experiments" / name, 3) for name in ("one", "two"))
-    assert [key for key in first if not torch.equal(first[key], second[key])] == []
+    assert_identical(second, first)
 
 
 def test_all_mistakes_of_a_nested_set_are_shown_with_their_lines(tmp_path: Path) -> None:

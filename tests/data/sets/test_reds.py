@@ -6,6 +6,7 @@ from typing import Any
 import numpy as np
 import pytest
 import torch
+from differences import assert_identical
 from kit import final_state, history
 
 from vsr.config import load_options
@@ -75,7 +76,7 @@ def test_flat_and_nested_folders_give_the_same_samples(reds: Path) -> None:
     for kind in KINDS:
         nested, flat = build(kind, **roots(reds)), build(kind, **inner)
         for item in [(0, 0), (7, 3), (23, 9)]:
-            assert_equal(nested[item], flat[item])
+            assert_identical(nested[item], flat[item])
             assert flat[item]["key"].count("/") == 1
 
 
@@ -87,7 +88,7 @@ def test_samples_are_those_of_the_general_set_on_the_clips_that_are_left(reds: P
         ours = build(kind, **roots(reds), **more)
         theirs = build(general, **inner, **more, exclude_clips=["000", "011", "015", "020"])
         for index in range(len(ours)):
-            assert_equal(ours[index, index], theirs[index, index])
+            assert_identical(ours[index, index], theirs[index, index])
 
 
 def test_a_window_holds_the_frames_that_its_key_and_options_ask_for(reds: Path) -> None:
@@ -135,12 +136,6 @@ def test_a_partition_that_is_not_there_and_two_kinds_in_one_root_are_named(reds:
 # --- LMDB ----------------------------------------------------------------------------------------
 
 
-def assert_equal(one: Any, other: Any) -> None:
-    assert one.keys() == other.keys()
-    for key, value in one.items():
-        assert torch.equal(value, other[key]) if isinstance(value, torch.Tensor) else value == other[key]
-
-
 @pytest.mark.parametrize("encoding", ENCODINGS)
 def test_lmdbs_and_folders_beside_lmdbs_give_the_same_samples(reds: Path, encoding: str) -> None:
     made = {}
@@ -157,7 +152,7 @@ def test_lmdbs_and_folders_beside_lmdbs_give_the_same_samples(reds: Path, encodi
             stored = build(kind, **mixed, io_backend={"type": "lmdb"})
             assert stored.clip_names == files.clip_names
             for index in (0, 5, 17):
-                assert_equal(stored[index, 2], files[index, 2])
+                assert_identical(stored[index, 2], files[index, 2])
 
 
 # --- flows ---------------------------------------------------------------------------------------
@@ -294,7 +289,7 @@ def test_a_run_trains_resumes_and_gives_what_an_unbroken_one_gives(reds: Path, f
     train(options_of(reds, "'000'", "name=two", "datasets.train.num_worker_per_gpu=2"))
     assert sorted(history(reds / "experiments/two")) == [1, 2]
     one, two = (final_state(reds / "experiments" / name, 2) for name in ("one", "two"))
-    assert [key for key in one if not torch.equal(one[key], two[key])] == []
+    assert_identical(two, one)
 
 
 def test_validating_on_a_clip_of_the_training_set_is_an_error(reds: Path) -> None:

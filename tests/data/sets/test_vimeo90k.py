@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 import torch
+from differences import assert_identical
 from kit import final_state, history
 
 from vsr.config import load_options
@@ -47,12 +48,6 @@ def build(kind: str, *, seed: int = 3, **arguments: Any) -> Any:
 def frames_of(images: torch.Tensor) -> list[int]:
     """Numbers of the frames, im1 is 1: the blue channel holds them from 0."""
     return [int(value) + 1 for value in images[:, 2, 0, 0]]
-
-
-def assert_equal(one: Any, other: Any) -> None:
-    assert one.keys() == other.keys()
-    for key, value in one.items():
-        assert torch.equal(value, other[key]) if isinstance(value, torch.Tensor) else value == other[key]
 
 
 # BasicSR's table for odd lengths, and its formula i + (9 - num_frame) // 2, i = 0, 1 ..., worked out for even ones.
@@ -133,7 +128,7 @@ def test_every_second_sample_is_reversed_if_asked_and_crops_and_flips_stay(vimeo
         one, other = straight[0, draw], reversing[0, draw]
         assert frames_of(one["lq"]) == NUMBERED
         if frames_of(other["lq"]) == NUMBERED:
-            assert_equal(one, other)
+            assert_identical(one, other)
             continue
         turned += 1
         assert torch.equal(other["lq"], one["lq"].flip(0))
@@ -157,7 +152,7 @@ def test_lmdbs_give_the_same_samples(vimeo: Path, encoding: str) -> None:
             stored = build(kind, **where, **listed, io_backend={"type": "lmdb"})
             assert stored.clip_names == files.clip_names == CLIPS[:3]
             for index in range(3):
-                assert_equal(
+                assert_identical(
                     stored[(index, 2) if files.is_train else index], files[(index, 2) if files.is_train else index]
                 )
 
@@ -177,7 +172,7 @@ def test_gt_may_be_im4_alone_as_in_basicsrs_lmdb(vimeo: Path, stored: bool) -> N
     where = {"dataroot_gt": gt, "dataroot_lq": str(vimeo / "BIx4"), "meta_info_file": listed}
     dataset = build("Vimeo90KDataset", **where, num_frame=5)
     for index in range(3):
-        assert_equal(dataset[index, 1], expected[index])
+        assert_identical(dataset[index, 1], expected[index])
     assert frames_of(build("VideoTestVimeo90KDataset", **where)[2]["lq"]) == NUMBERED
     with pytest.raises(
         ValueError, match=r"expected the same frames of clip '00001/0001' as in dataroot_gt \(1\), got 7"
@@ -241,7 +236,7 @@ def test_a_run_trains_validates_resumes_and_tests(vimeo: Path) -> None:
     train(load_options(path, ["name=two", "datasets.train.num_worker_per_gpu=2"]))
     assert sorted(history(vimeo / "experiments/two")) == [1, 2]
     one, two = (final_state(vimeo / "experiments" / name, 2) for name in ("one", "two"))
-    assert [key for key in one if not torch.equal(one[key], two[key])] == []
+    assert_identical(two, one)
     weights = vimeo / "experiments/one/models/net_g_2.pth"
     (records,) = run_test(load_options(path, [f"path.pretrain_network_g={weights}"])).values()
     assert [record.key for record in records] == ["00002/0002/im4"]
