@@ -16,7 +16,7 @@ from videos import counting, numbers, write_video
 import vsr
 from vsr._legacy.jobs import VideoJob
 from vsr.jobs import chain, clips
-from vsr.jobs.inputs import has_videos
+from vsr.jobs.inputs import Inputs
 from vsr.jobs.run import restore_files
 from vsr.media.photo_files import Photo, read_photo, write_photo
 from vsr.media.source import VideoSource
@@ -170,7 +170,7 @@ def test_outputs_and_options_that_cannot_be_met_are_refused(tmp_path, source, ta
 def test_a_picture_in_a_foreign_format_is_no_video(tmp_path):
     photos(tmp_path, "a.png")
     (tmp_path / "a.png").rename(tmp_path / "a.dng")
-    assert not has_videos([tmp_path / "a.dng"])
+    assert not Inputs([tmp_path / "a.dng"]).has_videos()
     assert "raw photo" in restore_files(Doubled(), [tmp_path / "a.dng"]).failed[tmp_path / "a.dng"]
 
 
