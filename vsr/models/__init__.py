@@ -1,4 +1,8 @@
-"""Model classes: a network with its losses, optimiser, moving average and inference."""
+"""Model classes: a network with its losses, optimiser, moving average and inference.
+
+``restoration.py`` has their base class with the training step. Each other file has the class for one kind of data or
+one network, and begins with what it computes: ``forward``, ``losses`` and ``restore``. ``support/`` has the rest.
+"""
 
 from typing import TYPE_CHECKING
 

@@ -43,6 +43,62 @@ class FMANetModel(RestorationModel):
     check_options = staticmethod(check_fmanet)
     takes_teacher = False
 
+    def forward(self, batch: Batch) -> dict[str, Tensor]:
+        # A batch has (b, t, c, h, w); the network takes and returns (b, c, t, h, w).
+        x = batch["lq"].transpose(1, 2)
+        y = batch["gt_frames"].transpose(1, 2)
+        extras = channels_first(self.extra_inputs_of(batch), batch["lq"])
+        outputs: dict[str, Tensor] = self.parallel(x, y, **extras)
+        restored = outputs["recon"] if self.stage == 1 else outputs["output"]
+        return {"restored": restored, **outputs}
+
+    def losses(self, outputs: Mapping[str, Tensor], batch: Batch, step: int) -> dict[str, Tensor]:
+        """Return the terms of the table above. train.losses gives each its function, such as L1, and its weight."""
+        x = batch["lq"].transpose(1, 2)
+        y = batch["gt_frames"].transpose(1, 2)
+        sharp = batch["lq_sharp"].transpose(1, 2)
+        flow = batch.get("flow")
+        if flow is not None:
+            flow = flow.transpose(1, 2)
+        compared = {  # term: (name of the network's output, its target)
+            "recon": ("recon", _center(x)),
+            "hr_warp": ("hr_warp", _center_repeated(y)),
+            "flow": ("image_flow", flow),
+            "D_TA": ("F_sharp_D", sharp),
+            "output": ("output", _center(y)),
+            "lr_warp": ("lr_warp", _center_repeated(x)),
+            "R_TA": ("F_sharp_R", sharp),
+        }
+        terms = {}
+        for name, criterion in self.criteria.items():
+            output_name, target = compared[name]
+            if target is not None:  # a data set may have no flow
+                terms[name] = criterion(outputs[output_name], target)
+        return terms
+
+    def restore(self, batch: Batch) -> Tensor:
+        """Restore the centre frames; in stage 1, reconstruct blurred LQ frames from ``gt_frames``."""
+        if self.stage == 2:
+            return super().restore(batch)  # does not use GT
+
+        # The runner cuts one tensor into tiles, so GT joins LQ as further channels of LQ's size.
+        unshuffled_gt = F.pixel_unshuffle(batch["gt_frames"], self.options.scale)
+        joined = torch.cat((batch["lq"], unshuffled_gt), 2)
+        extras = self.extra_inputs_of(batch)
+        blur = _Blur(accelerated(self.inference_network), self.options.scale, tuple(extras))
+        return self._runner_with(self_ensemble=False, network=blur).run(joined, extras=extras)
+
+    def arranged(self, batch: Batch) -> Batch:
+        """Return a batch whose ``gt`` is the measured frame; GT of whole windows is moved to ``gt_frames``."""
+        gt_frames = batch.get("gt")
+        if gt_frames is None or gt_frames.dim() != 5:
+            return batch
+        targets = batch["lq"] if self.stage == 1 else gt_frames  # stage 1 reconstructs the blurred frame
+        center = targets.shape[1] // 2
+        return {**batch, "gt": targets[:, center], "gt_frames": gt_frames}
+
+    # ---------------------------------------------------------------- construction and checks
+
     def __init__(self, *, options: Options, device: torch.device, train: bool = True) -> None:
         super().__init__(options=options, device=device, train=train)
         stage = getattr(self.network_g, "stage", None)
@@ -56,11 +112,9 @@ class FMANetModel(RestorationModel):
             for metric in self.metrics.values():
                 metric.definition += ", of the blurred LQ frame as reconstructed from GT (stage 1)"
         if train:
-            losses = {name: with_defaults(loss, Loss) for name, loss in self.criteria.items()}
-            weights = {name: loss.loss_weight for name, loss in losses.items()}
-            off = [name for name in FMANET_LOSSES[self.stage] if weights.get(name, 0) == 0]
-            disabled = ", ".join(off) or "none"
-            log.info("FMA-Net, stage %d; loss terms disabled by the options: %s", self.stage, disabled)
+            weights = {name: with_defaults(loss, Loss).loss_weight for name, loss in self.criteria.items()}
+            disabled = [name for name in FMANET_LOSSES[self.stage] if weights.get(name, 0) == 0]
+            log.info("FMA-Net, stage %d; loss terms disabled by the options: %s", stage, ", ".join(disabled) or "none")
 
     def load_pretrained(self, source: str) -> set[str]:
         """Load a checkpoint. If stage 2 starts without Net^R, as from stage 1, the weights of Net^D must be complete.
@@ -70,71 +124,20 @@ class FMANetModel(RestorationModel):
         """
         loaded = super().load_pretrained(source)
         of_net_d = [name for name in self.network_g.state_dict() if name.startswith("degradation_learning_network.")]
+        lacks_net_r = self.stage == 2 and loaded.issubset(of_net_d)
         lacking = [name for name in of_net_d if name not in loaded]
-        if self.stage == 2 and lacking and loaded.issubset(of_net_d):
+        if lacks_net_r and lacking:
             raise ValueError(
                 f"{source}: expected all {len(of_net_d)} tensors of Net^D to start stage 2 from, but {lacking[0]} is "
                 "missing or has another shape. Use the same arguments of network_g as in stage 1, or set "
                 "path.pretrain_network_g to weights of a stage 1 with these arguments."
             )
-        if self.stage == 2 and not self.trains and loaded.issubset(of_net_d):
+        if lacks_net_r and not self.trains:
             raise ValueError(
                 f"{source}: expected the weights of a stage 2 for restoring, got those of a stage 1, without Net^R. "
                 "Set path.pretrain_network_g to models/net_g_best.pth of a stage 2."
             )
         return loaded
-
-    # --- training ------------------------------------------------------------------------------
-
-    def arranged(self, batch: Batch) -> Batch:
-        """Return a batch whose ``gt`` is the measured frame; GT of whole windows is moved to ``gt_frames``."""
-        frames = batch.get("gt")
-        if frames is None or frames.dim() != 5:
-            return batch
-        measured = batch["lq"] if self.stage == 1 else frames
-        return {**batch, "gt": measured[:, measured.shape[1] // 2], "gt_frames": frames}
-
-    def forward(self, batch: Batch) -> dict[str, Tensor]:
-        x, y = batch["lq"], batch["gt_frames"]
-        extras = channels_first(self.extra_inputs_of(batch), x)
-        outputs: dict[str, Tensor] = self.parallel(x.transpose(1, 2), y.transpose(1, 2), **extras)
-        return {"restored": outputs["recon" if self.stage == 1 else "output"], **outputs}
-
-    def losses(self, outputs: Mapping[str, Tensor], batch: Batch, step: int) -> dict[str, Tensor]:
-        # the network's outputs are (b, channels, t, h, w)
-        x = batch["lq"].transpose(1, 2)
-        y = batch["gt_frames"].transpose(1, 2)
-        sharp = batch["lq_sharp"].transpose(1, 2)
-        flow = batch.get("flow")
-        compared = {
-            "recon": ("recon", _center(x)),
-            "hr_warp": ("hr_warp", _center(y)[:, :, None].expand_as(y)),
-            "flow": ("image_flow", None if flow is None else flow.transpose(1, 2)),
-            "D_TA": ("F_sharp_D", sharp),
-            "output": ("output", _center(y)),
-            "lr_warp": ("lr_warp", _center(x)[:, :, None].expand_as(x)),
-            "R_TA": ("F_sharp_R", sharp),
-        }
-        terms = {}
-        for name, criterion in self.criteria.items():
-            output, target = compared[name]
-            if target is not None:
-                terms[name] = criterion(outputs[output], target)
-        return terms
-
-    # --- inference -----------------------------------------------------------------------------
-
-    def restore(self, batch: Batch) -> Tensor:
-        """Restore the centre frames; in stage 1, reconstruct blurred LQ frames from ``gt_frames``."""
-        if self.stage == 2:
-            return super().restore(batch)  # does not use GT
-        large = F.pixel_unshuffle(batch["gt_frames"], self.options.scale)  # to LQ's size, so that the same tiles fit
-        joined = torch.cat((batch["lq"], large), 2)
-        extras = self.extra_inputs_of(batch)
-        blur = _Blur(accelerated(self.inference_network), self.options.scale, tuple(extras))
-        return self._runner_with(self_ensemble=False, network=blur).run(joined, extras=extras)
-
-    # --- checks --------------------------------------------------------------------------------
 
     def check_sample(self, sample: Batch, where: str, *, train: bool) -> None:
         shape: Any = tuple(sample["lq"].shape)
@@ -148,13 +151,13 @@ class FMANetModel(RestorationModel):
             raise ValueError(
                 f"{where}.num_frame: expected {window}, num_seq of network_g, got {shape[0]}. Make them equal."
             )
-        of_windows = "gt" in sample and sample["gt"].dim() == 4
-        if train and ("lq_sharp" not in sample or not of_windows):
+        has_gt_of_all_frames = "gt" in sample and sample["gt"].dim() == 4
+        if train and ("lq_sharp" not in sample or not has_gt_of_all_frames):
             raise ValueError(
                 f"{where}.type: expected GT and sharp LQ of all frames for training FMA-Net, got "
                 f"{', '.join(key for key in sample if key != 'key')}. Use FMANetDataset."
             )
-        if not train and self.stage == 1 and not of_windows:
+        if not train and self.stage == 1 and not has_gt_of_all_frames:
             raise ValueError(
                 f"{where}.gt_frames: expected all, since stage 1 makes the blurred frame from sharp ones, got samples "
                 "without. Use FMANetTestDataset with gt_frames: all and dataroot_gt."
@@ -177,12 +180,17 @@ class _Blur:
 
     def __call__(self, joined: Tensor, **extras: Any) -> Tensor:
         channels = joined.shape[2] // (1 + self.factor**2)
-        x, large = joined[:, :, :channels], joined[:, :, channels:]
-        y = F.pixel_shuffle(large, self.factor)
-        recon: Tensor = self.network(x.transpose(1, 2), y.transpose(1, 2), **channels_first(extras, x))["recon"]
-        return recon
+        x = joined[:, :, :channels]
+        y = F.pixel_shuffle(joined[:, :, channels:], self.factor)
+        outputs: dict[str, Tensor] = self.network(x.transpose(1, 2), y.transpose(1, 2), **channels_first(extras, x))
+        return outputs["recon"]
 
 
 def _center(frames: Tensor) -> Tensor:
     """Return the centre frames of (b, channels, t, h, w)."""
     return frames[:, :, frames.shape[2] // 2]
+
+
+def _center_repeated(frames: Tensor) -> Tensor:
+    """Return (b, channels, t, h, w) with the centre frame in the place of every frame."""
+    return _center(frames)[:, :, None].expand_as(frames)

@@ -1,4 +1,4 @@
-"""The model class: a network with its losses, optimiser, schedule and moving average. Read ``train_step`` first."""
+"""The base of all model classes: what it computes, and the training step."""
 
 import contextlib
 import gc
@@ -60,6 +60,183 @@ class RestorationModel(TrainingParts):
         train: Also build what training needs.
     """
 
+    def forward(self, batch: Batch) -> dict[str, Tensor]:
+        """Run the network on a prepared batch; return ``restored`` and further outputs that the losses need.
+
+        Called under autocast if train.precision requires it; the losses are not, and get float32.
+        """
+        network = self.parallel  # network_g, in DDP if there are several processes
+        return outputs_of(network(batch["lq"], **self.extra_inputs_of(batch)))
+
+    def losses(self, outputs: Mapping[str, Tensor], batch: Batch, step: int) -> dict[str, Tensor]:
+        """Return the weighted loss terms, scalars, by the names of ``train.losses``; a loss may have several terms."""
+        terms: dict[str, Tensor] = {}
+        for name, criterion in self.criteria.items():
+            route = self.loss_routes.get(name, Route())
+            criteria.check_targets({name: route}, batch.keys(), "datasets.train")
+            with_target = {**batch, "gt": self._target_of(name, batch, route.target)}
+            terms |= criteria.compute_terms(name, criterion, route, outputs, with_target, self.network_g)
+        return terms
+
+    def restore(self, batch: Batch) -> Tensor:
+        """Restore a prepared batch with ``inference_network``, using tiles and self-ensemble as configured."""
+        return self.runner.run(batch["lq"], extras=self.extra_inputs_of(batch))
+
+    # ---------------------------------------------------------------- one training step
+
+    def train_step(self, batches: list[Batch], step: int) -> dict[str, Tensor]:
+        """Run forward, backward and update on one step's micro-batches.
+
+        The gradient is the mean over micro-batches and processes; so a loss with reduction 'sum' only sums within one
+        process's micro-batch. Nothing here synchronises with the device: the host runs ahead. A step with a non-finite
+        gradient is counted but changes nothing (the optimiser reads ``found_inf`` on the device); so is one that the
+        offset watch skips.
+
+        Args:
+            batches: The batches from the loader: one batch, or several to accumulate over.
+            step: The step, from 1. It determines the learning rate and random numbers.
+
+        Returns:
+            Scalars on the device, not yet averaged over processes: each loss term by name,
+            ``total``, the gradient's norm ``grad_norm``, and the deformable layers' ``offset/<layer>``.
+        """
+        self._set_rates(step)
+        self._start_phase(step)
+        with self._undoing_statistics(), self._on_twin():
+            terms = self.accumulate(batches, step)
+            self._check_layers()
+            if not self.gradients_checked:
+                self.gradients_checked = check_gradients(self.network_g, allow_unused=self.allows_unused)
+            offsets, has_large_offsets = self.offsets.read(step)
+            terms["grad_norm"] = self._update(has_large_offsets)
+        self._update_average()
+        return terms | offsets
+
+    def accumulate(self, batches: list[Batch], step: int) -> dict[str, Tensor]:
+        """Replace the gradient by that of one step's micro-batches; return the means of the terms.
+
+        Depends only on the weights, the batches, the step and the rank, including random numbers.
+        """
+        torch.manual_seed(derive_seed(self.options.manual_seed, step, dist.rank()))  # for dropout and the like
+        self.network_g.train()
+        self.optimizer.zero_grad()
+        if self.adversary:
+            self.adversary.start_step()
+        count = self.batches_per_process or len(batches)  # with train.fit_batch, processes may have different numbers
+        means: dict[str, Tensor] = {}
+        for index, batch in enumerate(batches):
+            is_last = index == len(batches) - 1
+            prepared = self._augmented_batch(batch, step, index)
+            with self.benchmark.of(prepared), attention_kernels(self._train_options, self.device):
+                terms = self._backward(prepared, step, count, is_last=is_last)
+            if self._replays and index == 0 and not is_last:  # the next replay of the CUDA graph would overwrite them
+                own_gradients(self.network_g.parameters())
+            for name, term in terms.items():
+                means[name] = means.get(name, 0) + term.detach() / count
+        return means
+
+    def _augmented_batch(self, batch: Batch, step: int, index: int) -> dict[str, Any]:
+        """Prepare and augment micro-batch ``index`` of a step."""
+        self._has_augmented = True
+        prepared = self.prepare(batch)
+        if self.frozen_teacher:
+            prepared = self.frozen_teacher.with_gt(prepared)
+        seeds = (self.options.manual_seed, step, dist.rank(), index)
+        return augment_batch(self.batch_augments, prepared, seeds, self.network_spec.flow_inputs)
+
+    def _backward(self, batch: Batch, step: int, count: float, *, is_last: bool) -> dict[str, Tensor]:
+        """Add the gradients of one of ``count`` micro-batches, of network_g and then network_d; return the terms."""
+        if self.frozen_teacher:
+            batch = self.frozen_teacher.add_teacher_targets(batch)
+        trains_g = self.adversary is None or self.adversary.teaches(step)
+        frozen_d = self.adversary.frozen() if self.adversary else contextlib.nullcontext()
+        # DDP sees only the calls of self.parallel, and a user's ``forward`` may call self.network_g.
+        average = averaging_afterwards if replaces(self, "forward") else averaging
+        with average(self.parallel, now=is_last):  # the processes exchange gradients once in a step
+            with torch.set_grad_enabled(trains_g), frozen_d:
+                result = self._run_pass(batch, step)
+            if trains_g:
+                self._check_pass(result, step)
+                self.gradients.scaled(result.terms["total"] / count).backward()
+        if self.adversary is None:
+            return result.terms
+        real = self._target_of(self.adversary.name, batch, "real")
+        return result.terms | self.adversary.learn(result.restored, real, step, share=1 / count, last=is_last)
+
+    def _forward_and_losses(self, batch: Batch, step: int) -> Pass:
+        """Run the network and the losses; train.compile makes this one graph."""
+        with self.gradients.autocast():
+            produced = outputs_of(self.forward(batch))
+        outputs = {name: _in_float32(output) for name, output in produced.items()}
+        restored = outputs["restored"]
+        if not torch.is_grad_enabled():  # this step trains only the discriminator
+            return Pass({}, restored, tuple(outputs))
+        terms = self.losses(outputs, batch, step)
+        if self.adversary:
+            real = self._target_of(self.adversary.name, batch, "real")
+            terms[self.adversary.name] = self.adversary.loss(restored, real)
+        for name, factor in self.loss_factors.items():  # only with train.fit_batch
+            if name in terms:
+                terms[name] = factor * terms[name]
+        terms["total"] = criteria.total_of(terms)
+        return Pass(terms, restored, tuple(outputs))
+
+    def _target_of(self, loss: str, batch: Batch, entry: str) -> Tensor:
+        """Return what a loss compares with: the teacher's output, else this entry ('real': see SharpenGT), else GT."""
+        if self.frozen_teacher is not None and loss in self.frozen_teacher.losses:
+            entry = "teacher"
+        target: Tensor = batch.get(entry, batch["gt"])
+        return target
+
+    def _update(self, drop: Tensor | None) -> Tensor:
+        """Apply the gradients to the weights, or skip the update if ``drop`` is true; return the norm."""
+        gradients = [parameter.grad for parameter in self.network_g.parameters() if parameter.grad is not None]
+        norm = self.gradients.finish(gradients)  # undoes the loss scale of float16, and clips
+        finite = torch.isfinite(norm)  # equal on all processes, since gradients have been averaged
+        if self.adversary:
+            finite &= torch.isfinite(self.adversary.finish())
+        skips = ~finite
+        if drop is not None:
+            skips |= drop
+        self.skipped = skips.float()
+        take_step(self.optimizer, self.skipped)
+        if self.adversary:
+            self.adversary.update(self.skipped)
+        # One more after a skipped step, else 0. An ``if`` would wait for the device.
+        self.bad_steps_in_a_row = (self.bad_steps_in_a_row + self.skipped) * self.skipped
+        return norm
+
+    def _update_average(self) -> None:
+        if self.network_ema is None:
+            return
+        if isinstance(self.optimizer, ScheduleFree):
+            take_average(self.network_ema, self.network_g, self.optimizer)
+        else:
+            weight = (1 - self._train_options.ema_decay) * (1 - self.skipped)  # 0 after a skipped step
+            update_ema(self.network_ema, self.network_g, weight)
+
+    # ---------------------------------------------------------------- the learning rate
+
+    def rate(self, step: int) -> float:
+        """Return the learning rate of ``step``.
+
+        ``schedule`` is train.scheduler with the warm-up; its formula is in ``vsr/optim/schedules.py``.
+        """
+        return self.schedule(step) * self._slowdown()
+
+    def _slowdown(self) -> float:
+        """Return the factor by which roll-backs have lowered the rate of all parameters; 1 in most runs."""
+        return math.prod(entry["lr_mul"] for entry in self.roll_backs if not entry["parts"])
+
+    def _set_rates(self, step: int) -> None:
+        rate = self.rate(step)
+        for group in self.optimizer.param_groups:
+            group["lr"] = rate * group["lr_mul"]  # the group's factor in train.lr_mul
+        if self.adversary:
+            self.adversary.set_rate(step, self._slowdown())
+
+    # ---------------------------------------------------------------- before and around a step
+
     def _prepare_training(self) -> None:
         """Build the parts, then apply the options that change how a step is computed, but not its result."""
         super()._prepare_training()
@@ -87,7 +264,8 @@ class RestorationModel(TrainingParts):
                 self.offsets.keep_in_place()
             if self._train_options.checkpoint_activations:
                 checkpoint_activations(self._twin)
-        if dist.world_size() > 1 and (changed or self.parallel is self.network_g):
+        has_no_wrapper = self.parallel is self.network_g
+        if dist.world_size() > 1 and (changed or has_no_wrapper):
             self.parallel = self.network_g
             gc.collect()  # the old wrapper is in reference cycles, and its hooks would continue to exchange gradients
             self.parallel = parallel(self._twin, self.device, find_unused=self.options.find_unused_parameters)
@@ -113,89 +291,12 @@ class RestorationModel(TrainingParts):
                 self.network_g = network
                 self.parallel = wrapper
 
-    def forward(self, batch: Batch) -> dict[str, Tensor]:
-        """Run the network on a prepared batch; return ``restored`` and further outputs that the losses need.
-
-        Called under autocast if train.precision requires it; the losses are not, and get float32.
-        """
-        return outputs_of(self.parallel(batch["lq"], **self.extra_inputs_of(batch)))
-
-    def losses(self, outputs: Mapping[str, Tensor], batch: Batch, step: int) -> dict[str, Tensor]:
-        """Return the weighted loss terms, scalars, by the names of ``train.losses``; a loss may have several terms."""
-        terms: dict[str, Tensor] = {}
-        for name, criterion in self.criteria.items():
-            route = self.loss_routes.get(name, Route())
-            criteria.check_targets({name: route}, batch.keys(), "datasets.train")
-            with_target = {**batch, "gt": self._target_of(name, batch, route.target)}
-            terms |= criteria.compute_terms(name, criterion, route, outputs, with_target, self.network_g)
-        return terms
-
-    def _target_of(self, loss: str, batch: Batch, entry: str) -> Tensor:
-        """Return what a loss compares with: the teacher's output, else this entry ('real': see SharpenGT), else GT."""
-        if self.frozen_teacher is not None and loss in self.frozen_teacher.losses:
-            entry = "teacher"
-        target: Tensor = batch.get(entry, batch["gt"])
-        return target
-
-    def loss_terms(self, values: int) -> dict[str, Term]:
-        """Return the properties of network_g's loss terms, for logging; ``values``: number of values in a GT batch."""
-        adversarial = {self.adversary.name: self.adversary.criterion} if self.adversary else {}
-        return describe_terms({**self.criteria, **adversarial}, values, self._term_gradients.missing)
-
-    def rate(self, step: int) -> float:
-        """Return the learning rate of ``step``: the schedule's, times the factors of roll-backs that affect all."""
-        return self.schedule(step) * self._slowdown()
-
-    def _slowdown(self) -> float:
-        return math.prod(entry["lr_mul"] for entry in self.roll_backs if not entry["parts"])
-
-    def train_step(self, batches: list[Batch], step: int) -> dict[str, Tensor]:
-        """Run forward, backward and update on one step's micro-batches.
-
-        The gradient is the mean over micro-batches and processes; so a loss with reduction 'sum' only sums within one
-        process's micro-batch. Nothing here synchronises with the device: the host runs ahead. A step with a non-finite
-        gradient is counted but changes nothing (the optimiser reads ``found_inf`` on the device); so is one that the
-        offset watch skips.
-
-        Args:
-            batches: The batches from the loader: one batch, or several to accumulate over.
-            step: The step, from 1. It determines the learning rate and random numbers.
-
-        Returns:
-            Scalars on the device, not yet averaged over processes: each loss term by name,
-            ``total``, the gradient's norm ``grad_norm``, and the deformable layers' ``offset/<layer>``.
-        """
-        self._set_rates(step)
-        self._start_phase(step)
-        with self._undoing_statistics(), self._on_twin():
-            terms = self.accumulate(batches, step)
-            self._check_layers()
-            if not self.gradients_checked:
-                self.gradients_checked = check_gradients(self.network_g, allow_unused=self.allows_unused)
-            offsets, drop = self.offsets.read(step)
-            terms["grad_norm"] = self._update(drop)
-        self._update_average()
-        return terms | offsets
-
-    def _check_layers(self) -> None:
-        """Refuse layers that nothing trains. Runs that have begun with them, and forks, only get a warning."""
-        assert self._stray_layers is not None, "_start_phase sets it"
-        if self.gradients_checked and not replaces(self, "__init__", "forward", "losses", "train_step"):
-            return
-        refuses = not self._is_resumed and self.options.basicsr is None
-        self._stray_layers.check(self, saves_itself=replaces(self, "state_dict"), refuses=refuses)
-
-    def _set_rates(self, step: int) -> None:
-        rate = self.rate(step)
-        for group in self.optimizer.param_groups:
-            group["lr"] = rate * group["lr_mul"]
-        if self.adversary:
-            self.adversary.set_rate(step, self._slowdown())
-
     @contextlib.contextmanager
     def _undoing_statistics(self) -> Iterator[None]:
         """Restore running statistics if the step in this block is skipped or fails."""
-        buffers = [buffer for network in self.trained_networks().values() for buffer in network.buffers()]
+        buffers: list[Tensor] = []
+        for network in self.trained_networks().values():
+            buffers += network.buffers()
         before = [buffer.clone() for buffer in buffers]
         try:
             yield
@@ -207,111 +308,14 @@ class RestorationModel(TrainingParts):
         for buffer, kept in zip(buffers, before, strict=True):
             buffer.copy_(torch.where(self.skipped > 0, kept, buffer))
 
-    def _update_average(self) -> None:
-        if self.network_ema is None:
-            return
-        if isinstance(self.optimizer, ScheduleFree):
-            take_average(self.network_ema, self.network_g, self.optimizer)
-        else:
-            weight = (1 - self._train_options.ema_decay) * (1 - self.skipped)
-            update_ema(self.network_ema, self.network_g, weight)
-
-    def accumulate(self, batches: list[Batch], step: int) -> dict[str, Tensor]:
-        """Replace the gradient by that of one step's micro-batches; return the means of the terms.
-
-        Depends only on the weights, the batches, the step and the rank, including random numbers.
-        """
-        torch.manual_seed(derive_seed(self.options.manual_seed, step, dist.rank()))  # for dropout and the like
-        self.network_g.train()
-        self.optimizer.zero_grad()
+    def loss_terms(self, values: int) -> dict[str, Term]:
+        """Return the properties of network_g's loss terms, for logging; ``values``: number of values in a GT batch."""
+        losses = dict(self.criteria)
         if self.adversary:
-            self.adversary.start_step()
-        count = self.batches_per_process or len(batches)
-        means: dict[str, Tensor] = {}
-        for index, batch in enumerate(batches):
-            is_last = index == len(batches) - 1
-            prepared = self._augmented_batch(batch, step, index)
-            with self.benchmark.of(prepared), attention_kernels(self._train_options, self.device):
-                terms = self._backward(prepared, step, count, is_last=is_last)
-            if self._replays and index == 0 and not is_last:
-                own_gradients(self.network_g.parameters())
-            for name, term in terms.items():
-                means[name] = means.get(name, 0) + term.detach() / count
-        return means
+            losses[self.adversary.name] = self.adversary.criterion
+        return describe_terms(losses, values, self._term_gradients.missing)
 
-    def _augmented_batch(self, batch: Batch, step: int, index: int) -> dict[str, Any]:
-        """Prepare and augment micro-batch ``index`` of a step."""
-        self._has_augmented = True
-        prepared = self.prepare(batch)
-        if self.frozen_teacher:
-            prepared = self.frozen_teacher.with_gt(prepared)
-        seeds = (self.options.manual_seed, step, dist.rank(), index)
-        return augment_batch(self.batch_augments, prepared, seeds, self.network_spec.flow_inputs)
-
-    def _backward(self, batch: Batch, step: int, count: float, *, is_last: bool) -> dict[str, Tensor]:
-        """Add the gradients of one of ``count`` micro-batches, of network_g and then network_d; return the terms."""
-        if self.frozen_teacher:
-            batch = self.frozen_teacher.add_teacher_targets(batch)
-        trains_g = self.adversary is None or self.adversary.teaches(step)
-        frozen_d = self.adversary.frozen() if self.adversary else contextlib.nullcontext()
-        # DDP sees only the calls of self.parallel, and a user's ``forward`` may call self.network_g.
-        average = averaging_afterwards if replaces(self, "forward") else averaging
-        with average(self.parallel, now=is_last):
-            with torch.set_grad_enabled(trains_g), frozen_d:
-                result = self._run_pass(batch, step)
-            if trains_g:
-                self._check_pass(result, step)
-                self.gradients.scaled(result.terms["total"] / count).backward()
-        if self.adversary is None:
-            return result.terms
-        real = self._target_of(self.adversary.name, batch, "real")
-        return result.terms | self.adversary.learn(result.restored, real, step, share=1 / count, last=is_last)
-
-    def _forward_and_losses(self, batch: Batch, step: int) -> Pass:
-        """Run the network and the losses; train.compile makes this one graph."""
-        with self.gradients.autocast():
-            produced = outputs_of(self.forward(batch))
-        outputs = {name: _in_float32(output) for name, output in produced.items()}
-        restored = outputs["restored"]
-        if not torch.is_grad_enabled():
-            return Pass({}, restored, tuple(outputs))
-        terms = self.losses(outputs, batch, step)
-        if self.adversary:
-            real = self._target_of(self.adversary.name, batch, "real")
-            terms[self.adversary.name] = self.adversary.loss(restored, real)
-        for name, factor in self.loss_factors.items():
-            if name in terms:
-                terms[name] = factor * terms[name]
-        terms["total"] = criteria.total_of(terms)
-        return Pass(terms, restored, tuple(outputs))
-
-    def _check_pass(self, result: Pass, step: int) -> None:
-        """Report losses that cannot train the network, and outputs that no loss reads."""
-        is_first_pass = not self._term_gradients.checked
-        if is_first_pass:
-            warn_of_wrong_pooling(result.terms["total"])
-        if is_first_pass and replaces(self, "losses"):
-            criteria.warn_of_unused_losses(self.criteria, result.terms, type(self).__name__)
-        elif is_first_pass and type(self).losses is RestorationModel.losses:  # others read outputs without routes
-            criteria.log_unused_outputs(result.output_names, self.criteria, self.loss_routes)
-        self._term_gradients.check(result.terms, result.restored, self.network_g, step)
-        check_learns(result.terms["total"])
-
-    def _update(self, drop: Tensor | None) -> Tensor:
-        """Apply the gradients to the weights, or skip the update if ``drop`` is true; return the norm."""
-        norm = self.gradients.finish([p.grad for p in self.network_g.parameters() if p.grad is not None])
-        finite = torch.isfinite(norm)  # equal on all processes, since gradients have been averaged
-        if self.adversary:
-            finite &= torch.isfinite(self.adversary.finish())
-        skips = ~finite
-        if drop is not None:
-            skips |= drop
-        self.skipped = skips.float()
-        take_step(self.optimizer, self.skipped)
-        if self.adversary:
-            self.adversary.update(self.skipped)
-        self.bad_steps_in_a_row = (self.bad_steps_in_a_row + self.skipped) * self.skipped
-        return norm
+    # ---------------------------------------------------------------- checks
 
     def check_step(self, step: int, start: int) -> None:
         """Check what only a step shows. The loop calls it on every process after each step of a run from ``start``.
@@ -327,6 +331,26 @@ class RestorationModel(TrainingParts):
         if step - start in COMPARED_STEPS:
             for option, network in self.trained_networks().items():
                 check_equal_weights(network, option, step)
+
+    def _check_pass(self, result: Pass, step: int) -> None:
+        """Report losses that cannot train the network, and outputs that no loss reads."""
+        is_first_pass = not self._term_gradients.checked
+        if is_first_pass:
+            warn_of_wrong_pooling(result.terms["total"])
+            if replaces(self, "losses"):
+                criteria.warn_of_unused_losses(self.criteria, result.terms, type(self).__name__)
+            elif type(self).losses is RestorationModel.losses:  # vsr's other classes read outputs without routes
+                criteria.log_unused_outputs(result.output_names, self.criteria, self.loss_routes)
+        self._term_gradients.check(result.terms, result.restored, self.network_g, step)
+        check_learns(result.terms["total"])
+
+    def _check_layers(self) -> None:
+        """Refuse layers that nothing trains. Runs that have begun with them, and forks, only get a warning."""
+        assert self._stray_layers is not None, "_start_phase sets it"
+        if self.gradients_checked and not replaces(self, "__init__", "forward", "losses", "train_step"):
+            return
+        refuses = not self._is_resumed and self.options.basicsr is None
+        self._stray_layers.check(self, saves_itself=replaces(self, "state_dict"), refuses=refuses)
 
 
 def _in_float32(output: Any) -> Any:

@@ -24,16 +24,46 @@ class StereoModel(RestorationModel):
 
     of_pairs = True
 
-    def __init__(self, *, options: Options, device: torch.device, train: bool = True) -> None:
-        super().__init__(options=options, device=device, train=train)
-        for metric in self.metrics.values():
-            if not (metric.left_only or metric.of_pairs):
-                metric.definition += ", mean of both views"
+    def forward(self, batch: Batch) -> dict[str, Tensor]:
+        if self.sees_both:
+            return super().forward(batch)
+
+        # An image network gets the views as one batch of images.
+        pairs = batch["lq"]
+        extras = per_view(self.extra_inputs_of(batch), pairs)
+        outputs = outputs_of(self.parallel(_apart(pairs), **extras))
+        return {name: _as_pairs(output, pairs) for name, output in outputs.items()}
+
+    def restore(self, batch: Batch) -> Tensor:
+        """Restore a batch as in the base class; self-ensemble uses the four flips that preserve a pair's geometry."""
+        if self.sees_both:
+            return super().restore(batch)
+        pairs = batch["lq"]
+        extras = per_view(self.extra_inputs_of(batch), pairs)
+        return _joined(self.runner.run(_apart(pairs), extras=extras))
 
     @property
     def sees_both(self) -> bool:
         """Whether the network takes both views together."""
         return getattr(self.network_g, "kind", None) == "stereo"
+
+    def prepare(self, batch: Batch) -> dict[str, Any]:
+        """Prepare a batch as in the base class, but keep the true disparity on the host, where metrics read it."""
+        return super().prepare({name: entry for name, entry in batch.items() if name != "disparity"})
+
+    def measured(self, metric: Metric, restored: np.ndarray, target: np.ndarray | None, batch: Batch) -> float:
+        disparity = batch.get("disparity")
+        if disparity is not None:
+            disparity = disparity[0].numpy()
+        return float(metric.measure(restored, target, disparity=disparity))  # type: ignore[arg-type]
+
+    # ---------------------------------------------------------------- construction and checks
+
+    def __init__(self, *, options: Options, device: torch.device, train: bool = True) -> None:
+        super().__init__(options=options, device=device, train=train)
+        for metric in self.metrics.values():
+            if not (metric.left_only or metric.of_pairs):
+                metric.definition += ", mean of both views"
 
     def check_sample(self, sample: Batch, where: str, *, train: bool) -> None:
         shape = tuple(sample["lq"].shape)
@@ -51,32 +81,12 @@ class StereoModel(RestorationModel):
             )
         super().check_sample(sample, where, train=train)
 
-    def prepare(self, batch: Batch) -> dict[str, Any]:
-        """Prepare a batch as in the base class, but keep the true disparity on the host, where metrics read it."""
-        return super().prepare({name: part for name, part in batch.items() if name != "disparity"})
 
-    def measured(self, metric: Metric, restored: np.ndarray, target: np.ndarray | None, batch: Batch) -> float:
-        known = batch.get("disparity")
-        truth = None if known is None else known[0].numpy()
-        return float(metric.measure(restored, target, disparity=truth))  # type: ignore[arg-type]
-
-    def forward(self, batch: Batch) -> dict[str, Tensor]:
-        if self.sees_both:
-            return super().forward(batch)
-        pairs = batch["lq"]
-        outputs = outputs_of(self.parallel(_apart(pairs), **per_view(self.extra_inputs_of(batch), pairs)))
-        return {name: _joined(output) if _is_of_views(output, pairs) else output for name, output in outputs.items()}
-
-    def restore(self, batch: Batch) -> Tensor:
-        """Restore a batch as in the base class; self-ensemble uses the four flips that preserve a pair's geometry."""
-        if self.sees_both:
-            return super().restore(batch)
-        pairs = batch["lq"]
-        return _joined(self.runner.run(_apart(pairs), extras=per_view(self.extra_inputs_of(batch), pairs)))
-
-
-def _is_of_views(output: Any, pairs: Tensor) -> bool:
-    return isinstance(output, Tensor) and output.dim() > 1 and len(output) == 2 * len(pairs)
+def _as_pairs(output: Any, pairs: Tensor) -> Any:
+    """Join the views of an output for ``_apart(pairs)``; other outputs, such as a penalty, stay."""
+    if isinstance(output, Tensor) and output.dim() > 1 and len(output) == 2 * len(pairs):
+        return _joined(output)
+    return output
 
 
 def _apart(pairs: Tensor) -> Tensor:

@@ -46,7 +46,8 @@ class Benchmark:
             self._on = len(self._sizes) <= MOST_SIZES
             if not self._on:
                 log.info("train.cudnn_benchmark: off from now on, as batches have more than %d sizes", MOST_SIZES)
-        before, torch.backends.cudnn.benchmark = torch.backends.cudnn.benchmark, self._on
+        before = torch.backends.cudnn.benchmark
+        torch.backends.cudnn.benchmark = self._on
         try:
             yield
         finally:

@@ -35,28 +35,35 @@ def compute_terms(
     """
     option = f"train.losses.{name}"
     of_step = getattr(criterion, "of_step", None)
-    parts = getattr(criterion, "parts", None)
     terms: dict[str, Tensor] = {}
     for output_name in route.output_names(outputs, option):
         output = outputs[output_name]
         target = batch["gt"]
-        if output_name == "restored" and route.target == "gt":  # never reduced: that would hide a wrong scale
-            if of_step is None:
-                check_output(output, target, type(network).__name__)
-        elif of_step is None:
-            target = _fitting_target(output, target, option, output_name, route.target)
-        else:
-            target = reduce_target(target, output)
+        # GT is never reduced to the size of the restored images: that would hide a wrong scale.
+        is_main_pair = output_name == "restored" and route.target == "gt"
 
-        if of_step is not None:
+        if of_step is not None:  # the loss reads all outputs and the batch, in any shapes
+            if not is_main_pair:
+                target = reduce_target(target, output)
             values = {name: of_step({**outputs, "restored": output}, {**batch, "gt": target}, network)}
-        elif parts is not None:
-            values = {term_name(name, part): value for part, value in parts(output, target).items()}
+        elif is_main_pair:
+            check_output(output, target, type(network).__name__)
+            values = _terms_of_pair(name, criterion, output, target)
         else:
-            values = {name: criterion(output, target)}
+            target = _fitting_target(output, target, option, output_name, route.target)
+            values = _terms_of_pair(name, criterion, output, target)
+
         for term, value in values.items():
             terms[term] = terms[term] + value if term in terms else value
     return terms
+
+
+def _terms_of_pair(name: str, criterion: nn.Module, output: Tensor, target: Tensor) -> dict[str, Tensor]:
+    """Return the one term of a loss that compares two tensors; or several, if it has the method ``parts``."""
+    parts = getattr(criterion, "parts", None)
+    if parts is None:
+        return {name: criterion(output, target)}
+    return {term_name(name, part): value for part, value in parts(output, target).items()}
 
 
 def _fitting_target(output: Any, target: Any, option: str, output_name: str, target_name: str) -> Tensor:

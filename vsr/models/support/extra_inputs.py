@@ -102,16 +102,20 @@ def per_frame(extras: Mapping[str, Any], lq: Tensor, windows: list[list[int]] | 
             frames = entry if windows is None else entry[:, windows]
             arranged[name] = frames.flatten(0, 1)
         else:
-            arranged[name] = _select(entry, clips, [clip for clip in range(clips) for _ in range(length)])
+            clip_of_each_frame = [frame // length for frame in range(clips * length)]
+            arranged[name] = _select(entry, clips, clip_of_each_frame)
     return arranged
 
 
 def of_clip(extras: Mapping[str, Any], lq: Tensor, index: int) -> dict[str, Any]:
     """Return the extra inputs of one of the clips ``lq``, for a stream: its frames, or else a batch of one."""
-    return {
-        name: entry[index] if has_frames(entry, lq, batched=True) else _select(entry, len(lq), [index])
-        for name, entry in extras.items()
-    }
+    arranged = {}
+    for name, entry in extras.items():
+        if has_frames(entry, lq, batched=True):
+            arranged[name] = entry[index]
+        else:
+            arranged[name] = _select(entry, len(lq), [index])
+    return arranged
 
 
 def per_view(extras: Mapping[str, Any], pairs: Tensor) -> dict[str, Any]:

@@ -71,16 +71,20 @@ class Freezing:
     def apply(self, step: int) -> bool:
         """Set ``requires_grad`` for step ``step``; return whether anything has changed since the last call."""
         frozen = self.frozen(step)
-        changed, self._frozen = frozen != self._frozen, frozen
-        if changed:
-            for parameter in self._parameters.values():
-                parameter.requires_grad_(not frozen)
-            log.info(
-                "step %d: %d tensors of network_g %s%s", step, len(self._parameters),
-                "are frozen" if frozen else "are trained from now on",
-                f" until step {self.until}" if frozen and self.until else "",
-            )  # fmt: skip
-        return changed
+        if frozen == self._frozen:
+            return False
+        self._frozen = frozen
+        for parameter in self._parameters.values():
+            parameter.requires_grad_(not frozen)
+
+        if not frozen:
+            state = "are trained from now on"
+        elif self.until:
+            state = f"are frozen until step {self.until}"
+        else:
+            state = "are frozen"
+        log.info("step %d: %d tensors of network_g %s", step, len(self._parameters), state)
+        return True
 
 
 def _has(name: str, parts: Sequence[str]) -> bool:

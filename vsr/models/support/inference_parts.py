@@ -1,4 +1,8 @@
-"""The inference half of a model class: restore frames, and pass them to a meter. Sufficient for testing."""
+"""The inference half of a model class: restore frames, and pass them to a meter.
+
+The way of a frame: ``validate`` calls ``restore_and_measure``, which takes the frames of a set from ``restored``. That
+method prepares each batch and calls ``restore_at_precision``, which calls the model class's ``restore``.
+"""
 
 import contextlib
 import dataclasses
@@ -141,10 +145,6 @@ class Restorer(Model):
     def extra_inputs_of(self, batch: Batch) -> dict[str, Any]:
         """Return the entries of a batch that the network takes as ``extra_inputs``."""
         raise NotImplementedError
-
-    def restore(self, batch: Batch) -> Tensor:
-        """Restore a prepared batch with ``inference_network``, using tiles and self-ensemble as configured."""
-        return self.runner.run(batch["lq"], extras=self.extra_inputs_of(batch))
 
     def _runner_with(self, *, self_ensemble: bool, network: AnyNetwork | None = None) -> Runner:
         """Return a runner like ``runner``, with another choice of the self-ensemble, or for another function."""

@@ -49,14 +49,19 @@ class OffsetWatch:
         """
         if self.options is None or not self.names:
             return {}, None
-        sums = torch.stack(self._sums)
+        totals, counts = torch.stack(self._sums).unbind(1)
         torch._foreach_zero_(self._sums)
-        means = sums[:, 0] / sums[:, 1].clamp(min=1)  # 0 for a layer that was not called
+        means = totals / counts.clamp(min=1)  # 0 for a layer that was not called
         self._peaks = torch.maximum(self._peaks, means)  # keeps NaN
         exceeded = ~(means <= self.options.limit).all()  # NaN exceeds every limit
-        self._first = torch.where(exceeded & (self._first == 0), step, self._first)
-        drop = dist.mean(exceeded.float()) > 0 if self.options.action == "skip" else None
-        return {PREFIX + name: mean for name, mean in zip(self.names, means.unbind(), strict=True)}, drop
+        is_first_time = exceeded & (self._first == 0)
+        self._first = torch.where(is_first_time, step, self._first)
+
+        by_layer = {PREFIX + name: mean for name, mean in zip(self.names, means.unbind(), strict=True)}
+        if self.options.action != "skip":
+            return by_layer, None
+        on_any_process = dist.mean(exceeded.float()) > 0
+        return by_layer, on_any_process
 
     def forget(self) -> None:
         """Discard the offsets recorded since the last ``read``."""

@@ -68,35 +68,51 @@ class Rollout:
             feed: Replaces each frame that the network reads again; None: it reads its own.
             with_weights, with_inputs: Passed to the first call.
         """
-        asked = {name: True for name, ask in (("with_weights", with_weights), ("with_inputs", with_inputs)) if ask}
-        result = network(x, **extras, **self._horizon(0, count, feed), **asked)
-        result, weights = result if with_weights else (result, {})
-        outputs = outputs_of(result)
-        out = with_time(outputs["restored"])
-        of_inputs = None
+        length = x.shape[1]
+        arguments = self._horizon(0, count, feed)
+        if with_weights:
+            arguments["with_weights"] = True
         if with_inputs:
-            of_inputs, out = out[:, : x.shape[1] - 1], out[:, x.shape[1] - 1 :]
+            arguments["with_inputs"] = True
+        result = network(x, **extras, **arguments)
+        weights: Weights = {}
+        if with_weights:
+            result, weights = result
+        outputs = outputs_of(result)
+        ahead = with_time(outputs["restored"])
+        of_inputs = None
+        if with_inputs:  # the predictions of the input frames come first
+            of_inputs = ahead[:, : length - 1]
+            ahead = ahead[:, length - 1 :]
 
         window = x
-        predicted: list[Tensor] = []
-        compared: list[Tensor] = []
+        frames: list[Tensor] = []
+        for_losses: list[Tensor] = []
         while True:
-            done = len(predicted)
-            last = window[:, -1]
-            for output in out[:, : count - done].unbind(1):
-                before = predicted[-1] if len(predicted) > done and self.test_type == "opticalflow" else last
-                predicted.append(as_frame(output, before, self.test_type))
-                has_later_base = self.test_type == "subtract" and done > 0
-                compared.append(predicted[-1] - x[:, -1] if has_later_base else output)
-            if len(predicted) == count:
+            done = len(frames)
+            base = window[:, -1]  # the frame to which an output adds its difference, or which it warps
+            for output in ahead[:, : count - done].unbind(1):
+                frame = as_frame(output, base, self.test_type)
+                frames.append(frame)
+                if self.test_type == "opticalflow":  # the next flow starts from this frame
+                    base = frame
+                if self.test_type == "subtract" and done > 0:  # the losses take the difference to the last true frame
+                    for_losses.append(frame - x[:, -1])
+                else:
+                    for_losses.append(output)
+            if len(frames) == count:
                 break
-            read = [feed(i, predicted[i]) if feed else predicted[i] for i in range(done, len(predicted))]
-            extras = {name: _moved_on(entry, window, len(read)) for name, entry in extras.items()}
-            window = torch.cat((window, torch.stack(read, 1)), 1)[:, -x.shape[1] :]
-            result = network(window, **extras, **self._horizon(len(predicted), count, feed))
-            out = with_time(outputs_of(result)["restored"])
-        outputs["restored"] = torch.stack(compared, 1)
-        return Forecast(torch.stack(predicted, 1), outputs, of_inputs, weights)
+
+            # The window moves on by the new frames, and the network predicts again.
+            new_frames = frames[done:]
+            if feed:
+                new_frames = [feed(index, frame) for index, frame in enumerate(new_frames, start=done)]
+            extras = {name: _moved_on(entry, window, len(new_frames)) for name, entry in extras.items()}
+            window = torch.cat((window, torch.stack(new_frames, 1)), 1)[:, -length:]
+            result = network(window, **extras, **self._horizon(len(frames), count, feed))
+            ahead = with_time(outputs_of(result)["restored"])
+        outputs["restored"] = torch.stack(for_losses, 1)
+        return Forecast(torch.stack(frames, 1), outputs, of_inputs, weights)
 
     def _horizon(self, done: int, count: int, feed: Feed | None) -> dict[str, Any]:
         """Return the arguments for a network that asks how far to predict, after ``done`` of ``count`` frames."""
@@ -113,7 +129,9 @@ def as_frame(output: Tensor, last: Tensor, test_type: str) -> Tensor:
     """Convert a network's output (b, c, h, w) to the frame that follows the frame ``last``."""
     if test_type == "opticalflow":
         return flow_warp(last, -output, padding_mode="border")
-    return last + output if test_type == "subtract" else output
+    if test_type == "subtract":
+        return last + output
+    return output
 
 
 def with_time(output: Tensor) -> Tensor:
