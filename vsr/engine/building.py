@@ -21,7 +21,7 @@ def checked_model(options: Options, data: StepBatches, device: torch.device) -> 
     dist.wait_for_all()  # scanning the data may take one process much longer than another
     model = build_model(options, device)
     model.take_added_layers()
-    for phase, sample in data.left:
+    for phase, sample in data.remaining:
         with data.naming(phase):
             if model.frozen_teacher and "lq" in sample:
                 sample["gt"] = model.frozen_teacher.gt_of(sample)
@@ -45,7 +45,7 @@ def plan_memory(
         return checked_model(options, data, device)
 
     if not options.training.fit_batch:
-        try_largest(data.left, build)
+        try_largest(data.remaining, build)
         return None
     if has_own_step(options):
         raise ValueError(

@@ -157,7 +157,7 @@ def _describe(run: StartedRun, folder: RunFolder) -> None:
         return
 
     if len(run.data.phases) > 1:
-        for phase, sample in run.data.left:
+        for phase, sample in run.data.remaining:
             log.info("schedule: %s", phase.describe(sample))
     warn_of_unreached(plan.options)
     warn_of_idle_steps(model, plan.start)
@@ -166,7 +166,7 @@ def _describe(run: StartedRun, folder: RunFolder) -> None:
 
 
 def _describe_data(data: StepBatches, last_step: int) -> None:
-    phase, _ = data.left[0]
+    phase = data.remaining[0].phase
     section = phase.section
     samples = amount(len(data.dataset), "sample")
     if section.dataset_enlarge_ratio != 1:

@@ -6,7 +6,7 @@ from collections.abc import Generator, Iterable, Iterator
 from contextlib import AbstractContextManager, closing, nullcontext
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from vsr.config import Options
 from vsr.data.files.listing import quick_start
@@ -25,6 +25,13 @@ from vsr.utils.memory import empty_cache
 log = logging.getLogger(__name__)
 
 
+class PhaseSample(NamedTuple):
+    """A phase with one of its samples, which shows the sizes of all."""
+
+    phase: Phase
+    sample: dict[str, Any]
+
+
 class StepBatches:
     """Loads the batches of the steps after ``start``, and can load those of an earlier step again.
 
@@ -38,7 +45,7 @@ class StepBatches:
 
     Attributes:
         phases: All of the run.
-        left: The phases after ``start``, each with one of its samples; of a finished run the last one.
+        remaining: The phases after ``start``, each with one of its samples; of a finished run the last one.
         dataset: The training set of the current phase.
         summed_terms: The names of the loss terms that sum over a batch; set with train.fit_batch.
     """
@@ -50,15 +57,20 @@ class StepBatches:
         self._draw = draw
         self._fits_batch = options.training.fit_batch
         self.phases = phases_of(options)
-        left = [phase for phase in self.phases if phase.last > start] or self.phases[-1:]
-        later: list[tuple[Phase, dict[str, Any]]] = []
-        for phase in left[1:]:  # fail now, not after days; one set at a time, as an LMDB cannot be opened twice
+        remaining = [phase for phase in self.phases if phase.last > start]
+        current, *later_phases = remaining or self.phases[-1:]
+
+        # The sets of later phases fail now, not after days. One is open at a time, as an LMDB cannot be opened twice.
+        later: list[PhaseSample] = []
+        for phase in later_phases:
             muted = logging.WARNING if later else logging.NOTSET  # the sets of all phases warn of the same files
             with self.naming(phase), logs.muted(muted):
-                later.append((phase, self._sample(phase, phase.dataset(options, cached=False))))
-        self._phase = left[0]
-        self.dataset = self._phase.dataset(options)
-        self.left = [(self._phase, self._sample(self._phase, self.dataset)), *later]
+                sample = self._sample(phase, phase.dataset(options, cached=False))
+            later.append(PhaseSample(phase, sample))
+
+        self._phase = current
+        self.dataset = current.dataset(options)
+        self.remaining = [PhaseSample(current, self._sample(current, self.dataset)), *later]
 
     def _sample(self, phase: Phase, dataset: Any) -> dict[str, Any]:
         """Return a sample of a phase, and check that the shared memory suffices for its workers."""
@@ -84,7 +96,9 @@ class StepBatches:
         """Divide the samples of each step of a phase into batches of ``size``; return the changed phase."""
         changed = phase.with_batch(size)
         self.phases[self.phases.index(phase)] = changed
-        self.left = [(changed if each is phase else each, sample) for each, sample in self.left]
+        for number, (each, sample) in enumerate(self.remaining):
+            if each is phase:
+                self.remaining[number] = PhaseSample(changed, sample)
         if self._phase is phase:
             self._phase = changed
         return changed
@@ -97,7 +111,11 @@ class StepBatches:
 
     def samples_until(self, step: int) -> int:
         """Return the number of samples that all processes take in the steps 1 to ``step``."""
-        return sum(len(range(phase.first, min(phase.last, step) + 1)) * phase.samples for phase in self.phases)
+        samples = 0
+        for phase in self.phases:
+            steps_done = range(phase.first, min(phase.last, step) + 1)
+            samples += len(steps_done) * phase.samples
+        return samples
 
     def draw_after(self, step: int) -> int:
         """Return the number of the first sample after ``step``."""
@@ -131,21 +149,26 @@ class StepBatches:
 
         ``progress`` measures the time that the loop waits for them, excluding the work after a step.
         """
-        for number, (phase, sample) in enumerate(self.left):
+        for number, (phase, sample) in enumerate(self.remaining):
             if phase is not self._phase:
                 self._enter(phase, sample)
                 progress.pause()
-            terms = model.loss_terms(values_of(sample, "gt") * phase.recipe_batch)
-            progress.begin_phase(phase.last, self._work_after(number), terms, phase.samples)
-            size = batch_bytes(self.dataset, phase.section.batch_size_per_gpu)
-            progress.data_advice = advice_for_slow_data(phase.section, size, on_gpu=model.device.type == "cuda")
+            self._begin_in_log(number, model, progress)
             steps = self._steps(phase)
-            with closing(self._groups(model, phase, steps, bad)) as groups, hangs.in_steps():
-                for step, group in enumerate(groups, steps.start):
+            with closing(self._batches_by_step(model, phase, steps, bad)) as by_step, hangs.in_steps():
+                for step, batches in enumerate(by_step, steps.start):
                     progress.data_ready()
-                    yield step, group
+                    yield step, batches
                     progress.pause()
                     hangs.begin_step()
+
+    def _begin_in_log(self, number: int, model: RestorationModel, progress: TrainLog) -> None:
+        """Give the log the loss terms, the length and the advice for slow loading of ``remaining[number]``."""
+        phase, sample = self.remaining[number]
+        terms = model.loss_terms(values_of(sample, "gt") * phase.recipe_batch)
+        progress.begin_phase(phase.last, self._work_after(number), terms, phase.samples)
+        size = batch_bytes(self.dataset, phase.section.batch_size_per_gpu)
+        progress.data_advice = advice_for_slow_data(phase.section, size, on_gpu=model.device.type == "cuda")
 
     def trial_batches(
         self, model: RestorationModel, phase: Phase, sample: Batch, root: Path, *, period: int | None = None
@@ -157,15 +180,21 @@ class StepBatches:
         if phase is not self._phase:
             self._enter(phase, sample)
         bad = BadSamples(root / BAD_SAMPLES, phase.section.max_bad_samples)
-        return self._groups(model, phase, range(phase.first, phase.first + 10**9), bad, period)
+        endless = range(phase.first, phase.first + 10**9)
+        return self._batches_by_step(model, phase, endless, bad, period)
 
     def _work_after(self, number: int) -> float:
-        """Return the work of the phases after ``left[number]``, in steps of that phase."""
-        work = [phase.samples * values_of(sample, "lq") for phase, sample in self.left]
-        later = sum(len(self._steps(self.left[i][0])) * work[i] for i in range(number + 1, len(work)))
-        return later / work[number]
+        """Return the work of the phases after ``remaining[number]``, in steps of that phase."""
 
-    def _groups(
+        def work_of_step(phase: Phase, sample: Batch) -> int:
+            return phase.samples * values_of(sample, "lq")
+
+        later_work = 0
+        for phase, sample in self.remaining[number + 1 :]:
+            later_work += len(self._steps(phase)) * work_of_step(phase, sample)
+        return later_work / work_of_step(*self.remaining[number])
+
+    def _batches_by_step(
         self, model: RestorationModel, phase: Phase, steps: range, bad: BadSamples, period: int | None = None
     ) -> Generator[list[Batch], None, None]:
         """Yield this process's micro-batches of each step, and set the weight that the model gives them."""

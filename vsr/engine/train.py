@@ -103,7 +103,9 @@ def train(
 
 def _train(run: StartedRun, folder: RunFolder, recorder: RunRecorder, launch: Launch) -> Outcome:
     """Take steps until something ends the loop: train, log, check, save, validate. Return how it has ended."""
-    plan, model, data = run.plan, run.model, run.data
+    plan = run.plan
+    model = run.model
+    data = run.data
     options = plan.options
     step = plan.start
     recorder.begin(has_steps=step < plan.last_step)
@@ -125,11 +127,12 @@ def _train(run: StartedRun, folder: RunFolder, recorder: RunRecorder, launch: La
         while (outcome := ending.after(step)) is None:
             step, batches = next(steps)
             with memory_advice(model, batches, step):
-                terms = model.train_step(batches, step)
+                terms = model.train_step(batches, step)  # in vsr/models/restoration.py
             model.check_step(step, plan.start)
 
             keys = [key for batch in batches for key in batch["key"]]
-            logged = progress.step(step, terms, rate=model.rate(step), keys=keys, groups=model.optimizer.param_groups)
+            rate = model.rate(step)
+            logged = progress.step(step, terms, rate=rate, keys=keys, groups=model.optimizer.param_groups)
             saves = plan.saves_after(step)
             if faults.rolled_back(step, batches, terms, logged=logged, saves=saves):
                 continue  # these weights are neither saved nor validated
@@ -150,7 +153,7 @@ def _train(run: StartedRun, folder: RunFolder, recorder: RunRecorder, launch: La
             stop.leave(folder.root, step)
         if outcome is Outcome.FINISHED:
             validation.conclude(data.dataset)
-            recorder.finish(step, data.left[-1][1], model.device)
+            recorder.finish(step, data.remaining[-1].sample, model.device)
     if outcome is Outcome.FINISHED:  # after the log has closed its progress bar
         _finish(run, folder, step)
     return outcome

@@ -44,10 +44,12 @@ class _PixelLoss(Loss):
             values = values * weight
         if self.reduction == "none":
             return self.loss_weight * values
-        total = values.sum() if self.reduction == "sum" or weight is not None else values.mean()
-        if self.reduction == "mean" and weight is not None:
-            total = total / weight.expand_as(pred).sum(dtype=values.dtype)
-        return self.loss_weight * total
+        if self.reduction == "sum":
+            return self.loss_weight * values.sum()
+        if weight is None:
+            return self.loss_weight * values.mean()
+        weighted_mean = values.sum() / weight.expand_as(pred).sum(dtype=values.dtype)
+        return self.loss_weight * weighted_mean
 
 
 @LOSSES.register
@@ -136,7 +138,8 @@ class PSNRLoss(Loss):
         Raises:
             ValueError: the shapes differ, or ``toY`` is set and the images are neither RGB nor grey.
         """
-        error = torch.sub(*checked_pair(pred, target))
+        pred, target = checked_pair(pred, target)
+        error = pred - target
         if self.to_y and error.shape[-3] > 2:  # a grey image, or a grey stereo pair, is its own luma
             if error.shape[-3] != 3:
                 raise ValueError(f"pred: expected 3 channels (RGB) or grey images for toY, got {tuple(pred.shape)}")

@@ -70,15 +70,33 @@ def build_optimizer(
         raise ValueError(f"lr: expected a finite number >= 0, got {lr}")
     groups: dict[tuple[str, float], dict[str, Any]] = {}
     for name, parameter in parameters.items():
-        part = max((p for p in lr_mul if p in name), key=len, default="")
-        further = math.prod(f for parts, f in slowed if any(part in name for part in parts))
-        factor = (float(lr_mul[part]) if part else 1.0) * further
-        called = (part or "others") + (f" x {further:g}" if further != 1 else "")
-        empty = {"params": [], "param_names": [], "lr": lr * factor, "lr_mul": factor, "name": called}
-        group = groups.setdefault((part, further), empty)
+        matching = [part for part in lr_mul if part in name]
+        part = max(matching, key=len, default="")
+        slowdown = _slowdown_of(name, slowed)
+        if (part, slowdown) not in groups:
+            groups[part, slowdown] = _empty_group(part, lr, lr_mul, slowdown)
+        group = groups[part, slowdown]
         group["params"].append(parameter)
         group["param_names"].append(name)
     return OPTIMIZERS.build(option, params=list(groups.values()))
+
+
+def _slowdown_of(name: str, slowed: Iterable[tuple[Sequence[str], float]]) -> float:
+    """Return the product of the factors of ``slowed`` that apply to the parameter ``name``."""
+    slowdown = 1.0
+    for parts, factor in slowed:
+        if any(part in name for part in parts):
+            slowdown *= factor
+    return slowdown
+
+
+def _empty_group(part: str, lr: float, lr_mul: Mapping[str, float], slowdown: float) -> dict[str, Any]:
+    """Return the settings of the group of a part of ``lr_mul``; the part '' has the parameters that match none."""
+    factor = float(lr_mul.get(part, 1.0)) * slowdown
+    name = part or "others"
+    if slowdown != 1:
+        name += f" x {slowdown:g}"
+    return {"params": [], "param_names": [], "lr": lr * factor, "lr_mul": factor, "name": name}
 
 
 def take_step(optimizer: torch.optim.Optimizer, skipped: Tensor) -> None:
@@ -88,8 +106,9 @@ def take_step(optimizer: torch.optim.Optimizer, skipped: Tensor) -> None:
     ``found_inf`` (pytorch/pytorch#186360).
     """
     optimizer.found_inf = skipped  # type: ignore[attr-defined]  # the fused optimisers' own protocol
-    reads_it = getattr(optimizer, "_step_supports_amp_scaling", False) or isinstance(optimizer, Skipping)
-    if (reads_it and skipped.device.type != "mps") or not skipped:
+    reads_found_inf = getattr(optimizer, "_step_supports_amp_scaling", False) or isinstance(optimizer, Skipping)
+    skips_by_itself = reads_found_inf and skipped.device.type != "mps"
+    if skips_by_itself or not skipped:  # only ``not skipped`` waits for the device
         optimizer.step()
 
 

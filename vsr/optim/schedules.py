@@ -5,7 +5,7 @@ official schedulers after n - 1 updates.
 """
 
 import math
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import accumulate
@@ -40,8 +40,11 @@ def build_schedule(option: Mapping[str, Any] | None, base_lr: float, warmup_iter
     stretch = option.pop(STRETCH, None)
     schedule: Schedule = SCHEDULERS.build(option, base_lr=base_lr)
     if stretch is not None:
-        schedule = _Stretched(schedule=schedule, steps=stretch[0], recipe_steps=stretch[1])
-    return _Warmup(schedule=schedule, base_lr=base_lr, steps=warmup_iter) if warmup_iter > 1 else schedule
+        steps, recipe_steps = stretch
+        schedule = _Stretched(schedule=schedule, steps=steps, recipe_steps=recipe_steps)
+    if warmup_iter > 1:
+        schedule = _Warmup(schedule=schedule, base_lr=base_lr, steps=warmup_iter)
+    return schedule
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -68,7 +71,9 @@ class _Warmup:
     steps: int
 
     def __call__(self, step: int) -> float:
-        return self.base_lr / self.steps * step if step < self.steps else self.schedule(step)
+        if step < self.steps:
+            return self.base_lr / self.steps * step
+        return self.schedule(step)
 
 
 @SCHEDULERS.register
@@ -118,8 +123,8 @@ class MultiStepRestartLR:
         if position >= 0:
             restart = self.restarts[position]
             weight = self.restart_weights[position]
-        drops = sum(restart < milestone <= done for milestone in self.milestones)
-        return self.base_lr * weight * self.gamma**drops
+        passed = [milestone for milestone in self.milestones if restart < milestone <= done]
+        return self.base_lr * weight * self.gamma ** len(passed)
 
 
 @SCHEDULERS.register
@@ -205,9 +210,10 @@ class CosineAnnealingRestartCyclicLR:
 
 def _height(step: int, periods: Sequence[int], ends: Sequence[int]) -> tuple[int, float]:
     """Return the index of the period that contains a step, and 1 + cosine at this step, from 2 to 0."""
-    done = min(max(step - 1, 0), ends[-1])
-    index = next(i for i, end in enumerate(ends) if done <= end)
-    phase = (done - (ends[index] - periods[index])) / periods[index]
+    done = min(max(step - 1, 0), ends[-1])  # after the last period, the rate stays
+    index = bisect_left(ends, done)  # a period includes its end
+    start = ends[index] - periods[index]
+    phase = (done - start) / periods[index]
     return index, 1 + math.cos(math.pi * phase)
 
 

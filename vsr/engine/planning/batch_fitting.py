@@ -53,10 +53,10 @@ def fit_batches(
     if before is not None and before["machine"] == machine:
         known = before["sizes"]
     per_batch = _parts_that_see_the_batch(model)
-    data.summed_terms, other_terms = _probe_losses(model, data.left[0][1])
+    data.summed_terms, other_terms = _probe_losses(model, data.remaining[0].sample)
 
     sizes = {}
-    for phase, sample in list(data.left):
+    for phase, sample in list(data.remaining):
         # A CPU gains little from larger batches, and the system kills a process that takes too much memory.
         may_grow = model.device.type == "cuda" and not (per_batch or other_terms) and _has_one_size(phase)
         candidates = batch_candidates(phase, processes, may_grow=may_grow, is_gan=model.adversary is not None)

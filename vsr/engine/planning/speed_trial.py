@@ -129,7 +129,7 @@ def _time_training(model: RestorationModel, data: StepBatches, root: Path, secon
     total = model.options.training.total_iter
     step = start = cold = 0.0
     cold_steps = 0
-    for phase, sample in data.left:
+    for phase, sample in data.remaining:
         share = (phase.last - phase.first + 1) / total
         with closing(data.trial_batches(model, phase, sample, root)) as batches:
             pace = _time_phase(model, phase, batches, share * seconds)
