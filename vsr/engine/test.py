@@ -91,14 +91,15 @@ def run_test(options: Options, *, named: bool | None = None, overrides: Sequence
         subject = replace(subject_of(model, weights), edits=edits)
         report = _begin(model, test_sets, subject, folder)
 
-        measured = {}
+        by_set = {}
         for test_set in test_sets:
-            results = measured[test_set.key] = _evaluated(network_of(model), test_set, test_sets, report)
+            results = _evaluated(network_of(model), test_set, test_sets, report)
             save_outputs(model, test_set, report.output_writer)
             report.add(test_set, results)
+            by_set[test_set.key] = results
         report.finish()
         _warn_of_lag(options, weights, subject.step)
-        return Tested(folder=folder.root, weights=weights, sets=measured)
+        return Tested(folder=folder.root, weights=weights, sets=by_set)
 
 
 @hangs.watching()
@@ -141,14 +142,13 @@ def measure_restored(options: Options, restored: Path) -> dict[str, list[Record]
                 opened.callback(each.close)
             report = _begin(model, test_sets, subject, folder)
 
-            measured = {}
+            by_set = {}
             for test_set in test_sets:
-                measured[test_set.key] = _evaluated(
-                    Method(NETWORK, model, frames[test_set.key]), test_set, test_sets, report
-                )
-                report.add(test_set, measured[test_set.key])
+                from_files = Method(NETWORK, model, frames[test_set.key])
+                by_set[test_set.key] = _evaluated(from_files, test_set, test_sets, report)
+                report.add(test_set, by_set[test_set.key])
             report.finish()
-        return _records(measured)
+        return _records(by_set)
 
 
 def _records(sets: Mapping[str, Results]) -> dict[str, list[Record]]:

@@ -31,7 +31,7 @@ class FeatureCache:
         """Restore a window (1, t, c, h, w); ``keys`` identify its frames and their extra inputs, else the pixels do."""
         network = self.network
         extras = extras or {}
-        if x.dim() != 5 or x.shape[:3] != (1, network.num_frame, self._channels or x.shape[2]):
+        if not self._is_one_window(x):
             return network(x, **extras)  # several windows, or a shape that it will reject
         if extras:
             check_taken(network, extras, WINDOW_STEPS)
@@ -39,23 +39,48 @@ class FeatureCache:
         if keys is None and for_extract:  # equal pixels may come with other extra inputs
             return network(x, **extras)
 
-        keys = self._recognise(x[0]) if keys is None else keys
-        self._features = {key: self._features[key] for key in keys if key in self._features}
-        for i, key in enumerate(keys):
+        if keys is None:
+            keys = self._recognise(x[0])
+        self._features = {key: self._features[key] for key in keys if key in self._features}  # drops older frames
+        for index, key in enumerate(keys):
             if key not in self._features:
-                per_frame = {
-                    name: entry[:, i] for name, entry in for_extract.items() if has_frames(entry, x, batched=True)
-                }
-                self._features[key] = network.extract(x[:, i], **(for_extract | per_frame))
-        levels = zip(*(self._features[key] for key in keys), strict=True)
-        pyramid = [torch.cat(level)[None] for level in levels]  # keeps channels last
-        return network.reconstruct(pyramid, x[:, self._center], **extras_for(network.reconstruct, extras, after=2))
+                self._features[key] = network.extract(x[:, index], **_of_frame(for_extract, x, index))
+
+        by_frame = [self._features[key] for key in keys]
+        by_level = zip(*by_frame, strict=True)
+        pyramid = [torch.cat(level)[None] for level in by_level]  # keeps channels last
+        for_reconstruct = extras_for(network.reconstruct, extras, after=2)
+        return network.reconstruct(pyramid, x[:, self._center], **for_reconstruct)
+
+    def _is_one_window(self, x: Tensor) -> bool:
+        if x.dim() != 5:
+            return False
+        windows, frames, channels = x.shape[:3]
+        has_channels = not self._channels or channels == self._channels
+        return windows == 1 and frames == self.network.num_frame and has_channels
 
     def _recognise(self, window: Tensor) -> list[Hashable]:
         """Return a key for each frame: that of the first equal one in this or the last window."""
         known = [(key, frame) for key, frame in self._frames if frame.shape == window.shape[1:]]
         known += [(object(), frame) for frame in window]
-        equal = torch.stack([(window == frame).flatten(1).all(1) for _, frame in known], 1).tolist()
-        keys = [known[row.index(True)][0] if True in row else object() for row in equal]  # NaN equals nothing
+        comparisons = [(window == frame).flatten(1).all(1) for _, frame in known]
+        is_equal = torch.stack(comparisons, 1).tolist()  # [frame of the window][known frame]; one wait for the device
+
+        keys: list[Hashable] = []
+        for row in is_equal:
+            if True in row:
+                key, _ = known[row.index(True)]
+            else:  # a frame with NaN does not even equal itself
+                key = object()
+            keys.append(key)
         self._frames = list(zip(keys, window.clone(), strict=True))
         return keys
+
+
+def _of_frame(extras: Extras, window: Tensor, index: int) -> dict[str, Any]:
+    """Return the extra inputs of one frame of a window; those without frames serve all."""
+    of_frame = dict(extras)
+    for name, entry in extras.items():
+        if has_frames(entry, window, batched=True):
+            of_frame[name] = entry[:, index]
+    return of_frame

@@ -103,10 +103,12 @@ class Runner:
             extras: The network's extra inputs, batched like x and on its device.
             watched: Warn if the result of a clip runs away. That waits for a GPU, which a training step must not do.
         """
-        self._check_extras(extras or {})
-        inputs = Inputs.of_batch(x, extras or {}, self.spec.scale)
+        extras = extras or {}
+        self._check_extras(extras)
+        inputs = Inputs.of_batch(x, extras, self.spec.scale)
         restored = self._run(inputs, keys)
-        if watched and (watch := self._new_watch(Warned())):
+        watch = self._new_watch(Warned()) if watched else None
+        if watch:
             watch.clips(restored, inputs)
         return restored
 
@@ -120,6 +122,7 @@ class Runner:
             count: The number of frames, if it is known although they have no length.
             name: The name of the clip, for warnings.
         """
+        extras = extras or {}
         chunk = self.settings.chunk
         overlap = self.settings.chunk_overlap
         if chunk < 0 or overlap < 0 or (chunk and overlap >= chunk):
@@ -127,20 +130,23 @@ class Runner:
                 f"chunk: expected 0 for whole clips, or a number of frames above chunk_overlap, got chunk {chunk} and "
                 f"chunk_overlap {overlap}. Use longer chunks or a smaller overlap."
             )
-        self._start(extras or {}, stabilize=False)
+        self._start(extras, stabilize=False)
         moved = self._moved(frames)
         if isinstance(frames, Sized):
             count = len(frames)
-        inputs = with_extras(moved, extras or {}, self.spec, count)
+        inputs = with_extras(moved, extras, self.spec, count)
         if self.temporal != "clip":
             return _delivered(self._restore_each(inputs), moved)
         if self._loop and chunk:  # only a clip in one chunk restores its last frames with it: they need more memory
             borders = itertools.count(0, chunk - overlap)
-            behind = max(self._loop.loop.context, FLOW in (extras or {}))  # a flow leads to the frame before the chunk
+            behind = self._loop.loop.context
+            if FLOW in extras:  # a flow leads to the frame before the chunk
+                behind = max(behind, 1)
             cuts = cut_clip(inputs, borders, ahead=overlap, behind=behind, ending=1)
         else:
             cuts = overlapping(inputs, chunk, overlap)
-        return _delivered(self._restore_chunks(cuts, self._new_watch(Warned(name=name))), moved)
+        watch = self._new_watch(Warned(name=name))
+        return _delivered(self._restore_chunks(cuts, watch), moved)
 
     def segment(
         self,
@@ -197,18 +203,19 @@ class Runner:
     def _run(self, inputs: Inputs, keys: Sequence[Hashable] | None = None) -> Tensor:
         """Restore a batch; if memory runs out, again with a smaller plan."""
         x = inputs.lq
-        self._planner.fit(inputs, [x.shape[1] if self.temporal == "clip" else 1])
+        frames = x.shape[1] if self.temporal == "clip" else 1
+        self._planner.fit(inputs, [frames])
         while True:
-            partition = self._planner.partition(x)
-            mosaic = self._planner.mosaic(partition, x)
+            partition = self._planner.partition(x)  # without tiles and self-ensemble, the only part is the whole frame
+            mosaic = self._planner.mosaic(partition, x)  # joins the results of the parts
             cache = self._cache if self._planner.is_whole else None  # tiles are for little memory
             try:
                 with self._prepared.computing(x):
-                    for part, own in partition.cut(inputs):
+                    for part, part_inputs in partition.cut(inputs):
                         if cache:
-                            mosaic.add(part, cache(own.lq, keys, own.extras))
+                            mosaic.add(part, cache(part_inputs.lq, keys, part_inputs.extras))
                         else:
-                            mosaic.add(part, self.network(own.lq, **own.extras))
+                            mosaic.add(part, self.network(part_inputs.lq, **part_inputs.extras))
                     return mosaic.result()
             except (RuntimeError, MemoryError) as error:
                 self._planner.shrink_after_oom(error, x)
@@ -219,7 +226,7 @@ class Runner:
 
     def _restore_each(self, frames: Iterable[Inputs], first: int = 0, start: int = 0) -> Iterator[Tensor]:
         """Restore single frames, or each from its window, from number ``first`` on; ``frames`` begin with ``start``."""
-        with_keys = ((object(), frame) for frame in frames)
+        with_keys = ((object(), frame) for frame in frames)  # by its key, the cache finds the features of a frame
         for window in windows(with_keys, self.num_frame, self.settings.padding, first=first, start=start):
             keys, members = zip(*window, strict=True)
             sample = members[0] if self.temporal == "image" else Inputs.stack(members)
@@ -389,8 +396,8 @@ class Runner:
         partition = self._planner.partition(inputs.lq)
         mosaic = self._planner.mosaic(partition, inputs.lq)
         with self._eagerly(), self._prepared.computing(inputs.lq):
-            for part, own in partition.cut(inputs):
-                mosaic.add(part, self.network(own.lq, **own.extras))
+            for part, part_inputs in partition.cut(inputs):
+                mosaic.add(part, self.network(part_inputs.lq, **part_inputs.extras))
             return mosaic.result()
 
     def _eagerly(self) -> contextlib.AbstractContextManager[Any]:

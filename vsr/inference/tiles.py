@@ -1,7 +1,6 @@
 """Cut frames into parts, which are the tiles of each view of the self-ensemble, and join the results of the parts."""
 
 import dataclasses
-import functools
 import itertools
 import math
 from collections.abc import Iterator
@@ -40,7 +39,11 @@ class View(NamedTuple):
         has_both_views = spec.is_stereo and x.dim() >= 4 and x.shape[-3] % 2 == 0  # not one mask for both
         if has_both_views:
             return flip_pairs(x, self.horizontal, self.vertical)
-        axes = [-1] * self.horizontal + [-2] * self.vertical
+        axes = []
+        if self.horizontal:
+            axes.append(-1)
+        if self.vertical:
+            axes.append(-2)
         return x.flip(axes) if axes else x
 
 
@@ -186,19 +189,30 @@ class Partition:
     def cut(self, inputs: Inputs) -> Iterator[tuple[Part, Inputs]]:
         """Yield each part with its inputs, in a size that the network accepts."""
         for view in self.views:
-            padded = self._with_turned_flows(inputs, view).map_images(functools.partial(self._padded_view, view))
+            padded = self._padded_inputs(inputs, view)
             of_view = grid(self.size_of(view), self.spec, self._tiling)
-            for row, column in itertools.product(range(len(of_view.rows.starts)), range(len(of_view.columns.starts))):
+            rows = range(len(of_view.rows.starts))
+            columns = range(len(of_view.columns.starts))
+            for row, column in itertools.product(rows, columns):
                 part = Part(view, of_view, row, column)
-                yield part, padded.map_images(part.crop) if of_view.tiles > 1 else padded
+                if of_view.tiles == 1:
+                    yield part, padded
+                else:
+                    yield part, padded.map_images(part.crop)
+
+    def _padded_inputs(self, inputs: Inputs, view: View) -> Inputs:
+        """Return the inputs as a view shows them, padded to a size that the network accepts."""
+
+        def turn_and_pad(image: Tensor, factor: int) -> Tensor:
+            return pad_for(view.apply(image, self.spec), self.spec, factor)
+
+        return self._with_turned_flows(inputs, view).map_images(turn_and_pad)
 
     def _with_turned_flows(self, inputs: Inputs, view: View) -> Inputs:
-        names = flows_among({name: inputs.extras[name] for name in inputs.factors}, self.spec.flow_inputs)
+        images = {name: inputs.extras[name] for name in inputs.factors}
+        names = flows_among(images, self.spec.flow_inputs)
         turned = {name: turn_vectors(inputs.extras[name], **view._asdict()) for name in names}
         return dataclasses.replace(inputs, extras={**inputs.extras, **turned}) if turned else inputs
-
-    def _padded_view(self, view: View, x: Tensor, factor: int) -> Tensor:
-        return pad_for(view.apply(x, self.spec), self.spec, factor)
 
     def size_of(self, view: View) -> tuple[int, ...]:
         """Return the height and width of a view before padding."""

@@ -66,6 +66,13 @@ class _Task(NamedTuple):
     sample: Mapping[str, Any]
     is_finite: bool
 
+    def suits(self, metric: Metric) -> bool:
+        """Return whether the frame has what a metric needs: most need ground truth, some also the frame before."""
+        _, truth = self.pictures
+        if metric.needs_gt and truth is None:
+            return False
+        return self.before is not None or not metric.follows
+
     def copy(self) -> "_Task":
         return self._replace(pictures=copy.deepcopy(self.pictures), before=copy.deepcopy(self.before))
 
@@ -93,7 +100,7 @@ class Meter:
         bands, pairs: The channels are bands; or the two views of a stereo pair.
         pooled: The totals are means over all frames, not over clips.
         value_of: Returns the value of a metric that needs no other frame.
-        threads: Whether metrics that are ``thread_safe`` may run beside the next frames, and ``value_of`` with them.
+        threads: Whether metrics that are ``thread_safe`` may run in threads, and ``value_of`` with them.
         warns: Whether to warn of frames without a value.
     """
 
@@ -119,12 +126,14 @@ class Meter:
         clips = ClipValues(self.metrics, bands=self.bands)
         records = []
         waiting = deque[_Pending]()
-        threads = max(1, min(MOST_THREADS, processors() // dist.local_world_size() - 1))
+        spare_processors = processors() // dist.local_world_size() - 1  # one runs the network
+        threads = max(1, min(MOST_THREADS, spare_processors))
         pool = ThreadPoolExecutor(threads, "metrics")
         try:
             for frame, task in self._rounded(frames, clips, on_frame, lead):
                 waiting.append(self._begin(frame, task, pool))
-                if len(waiting) > WAITING_FRAMES * threads or not waiting[0].of_thread:
+                is_full = len(waiting) > WAITING_FRAMES * threads
+                if is_full or waiting[0].of_thread is None:
                     records.append(self._complete(waiting.popleft()))
             records += map(self._complete, waiting)
         finally:
@@ -148,11 +157,12 @@ class Meter:
 
             clip = frame.key.rpartition("/")[0]
             starts_anew = frame.is_image or frame.is_after_gap
-            before = None if starts_anew or clip != previous_clip else previous
+            follows_previous = clip == previous_clip and not starts_anew
+            before = previous if follows_previous else None
             previous_clip = clip
             previous = pictures if is_finite and is_counted else None
             clips.add(frame.key, *pictures, first=starts_anew or frame.is_predicted)
-            if number < lead:
+            if number < lead:  # another process saves and measures this frame
                 continue
 
             if on_frame:
@@ -162,24 +172,25 @@ class Meter:
 
     def _begin(self, frame: Frame, task: _Task, pool: ThreadPoolExecutor) -> _Pending:
         """Measure a frame by the metrics that need this thread, and leave the others to the pool."""
-        picture, truth = task.pictures
-        names = [  # most metrics need ground truth, some also the frame before
-            name
-            for name, metric in self.metrics.items()
-            if (task.before or not metric.follows) and (truth is not None or not metric.needs_gt)
-        ]
+        names = [name for name, metric in self.metrics.items() if task.suits(metric)]
         if not task.is_finite:
             self._warn("%s: the restored frame has non-finite values; its metrics are NaN", frame.key)
-            return _Pending(Record(frame.key, dict.fromkeys(names, math.nan), frame.is_image, self.pooled), [])
+            all_nan = dict.fromkeys(names, math.nan)
+            return _Pending(Record(frame.key, all_nan, frame.is_image, self.pooled), names=[])
 
         names = [name for name in names if self.metrics[name].start_clip is None]  # see ``ClipValues``
-        is_worth_a_thread = self.threads and picture.shape[0] * picture.shape[1] >= FEWEST_PIXELS
-        beside = [name for name in names if is_worth_a_thread and self.metrics[name].thread_safe]
-        here = [name for name in names if name not in beside]
+        height, width = frame.restored.shape[-2:]
+        in_thread = []
+        if self.threads and height * width >= FEWEST_PIXELS:
+            in_thread = [name for name in names if self.metrics[name].thread_safe]
+        here = [name for name in names if name not in in_thread]
+
         # A user's metric may change the arrays that it gets, while a thread reads them.
-        values = self._values(here, task.copy() if beside and here else task)
-        of_thread = pool.submit(self._values, beside, task) if beside else None
-        return _Pending(Record(frame.key, values, frame.is_image, self.pooled), names, of_thread)
+        own_task = task.copy() if in_thread and here else task
+        record = Record(frame.key, self._values(here, own_task), frame.is_image, self.pooled)
+        if not in_thread:
+            return _Pending(record, names)
+        return _Pending(record, names, of_thread=pool.submit(self._values, in_thread, task))
 
     def _values(self, names: Iterable[str], task: _Task) -> dict[str, float]:
         values = {}
@@ -187,9 +198,10 @@ class Meter:
             metric = self.metrics[name]
             pictures = task.pictures
             before = task.before
-            if not metric.any_picture:
+            if not metric.any_picture:  # it takes only 8 bits, and no grey
                 pictures = plain(*pictures, bands=self.bands)
-                before = before and plain(*before, bands=self.bands)
+                if before is not None:
+                    before = plain(*before, bands=self.bands)
             if metric.follows:
                 values[name] = float(metric.measure(*pictures, before=before))  # type: ignore[arg-type]
             else:
@@ -201,7 +213,9 @@ class Meter:
         record = pending.record
         if not pending.names:
             return record
-        measured = {**record.metrics, **(pending.of_thread.result() if pending.of_thread else {})}
+        measured = dict(record.metrics)
+        if pending.of_thread is not None:
+            measured.update(pending.of_thread.result())
         values = {}
         for name in pending.names:
             metric = self.metrics[name]
@@ -222,11 +236,12 @@ class Meter:
         totals = {name: metric.total() for name, metric in self.metrics.items() if metric.total is not None}
         of_set = {name: value for name, value in totals.items() if value is not None}
         of_clips = clips.gathered(lead)
-        return [
-            Record(key, {**of_set, **of_clips.get(key, {}), **values}, *rest)
-            for share in shares
-            for key, values, *rest in share
-        ]
+        gathered = []
+        for share in shares:
+            for key, of_frame, *other_fields in share:
+                values = {**of_set, **of_clips.get(key, {}), **of_frame}
+                gathered.append(Record(key, values, *other_fields))
+        return gathered
 
     def _warn(self, text: str, *values: object) -> None:
         if self.warns:

@@ -22,16 +22,13 @@ class PSNR(ImageMetric, OnHost):
 
     def compare(self, restored: Array, target: Array) -> float:
         if self.luma:
-            total, count = 0.0, restored.shape[0] * restored.shape[1]
-            for top in range(0, restored.shape[0], _ROWS):
-                rows = slice(top, top + _ROWS)
-                # luma is linear: the luma of the difference is the difference of the lumas, without the offset
-                difference = luma(np.subtract(restored[rows], target[rows], dtype=np.float64))
-                total += cv2.norm(difference, cv2.NORM_L2SQR)
+            pixels = restored.shape[0] * restored.shape[1]
+            mse = _squared_error_of_luma(restored, target) / pixels
         else:
-            total, count = cv2.norm(restored, target, cv2.NORM_L2SQR), restored.size  # exact for uint8
-        mse = total / count
-        return 10 * math.log10(255.0**2 / mse) if mse else (math.nan if math.isnan(mse) else math.inf)
+            mse = cv2.norm(restored, target, cv2.NORM_L2SQR) / restored.size  # the sum is exact for uint8
+        if mse == 0:
+            return math.inf
+        return 10 * math.log10(255.0**2 / mse)
 
     def compare_bands(self, restored: Array, target: Array) -> float:
         """Return the PSNR of the mean squared error over all bands."""
@@ -40,6 +37,17 @@ class PSNR(ImageMetric, OnHost):
     def compare_tensors(self, restored: Tensor, target: Tensor) -> float:
         mse = (restored - target).square().mean().item()
         return -10 * math.log10(mse + 1e-8)
+
+
+def _squared_error_of_luma(restored: Array, target: Array) -> float:
+    """Return the sum of the squared differences between the lumas of two RGB images."""
+    total = 0.0
+    for top in range(0, len(restored), _ROWS):
+        rows = slice(top, top + _ROWS)
+        # luma is linear: the luma of the difference is the difference of the lumas, without the offset
+        difference = luma(np.subtract(restored[rows], target[rows], dtype=np.float64))
+        total += cv2.norm(difference, cv2.NORM_L2SQR)
+    return total
 
 
 @METRICS.register

@@ -98,9 +98,11 @@ def as_measured(
     """
     if target is None or target.dtype == np.uint8:
         is_grey_pair = len(frame) == 2
-        return to_levels(frame, 8) if bands or is_grey_pair else to_uint8(frame), target
+        if bands or is_grey_pair:
+            return to_levels(frame, 8), target
+        return to_uint8(frame), target
     restored = 255 * frame.detach().cpu().double().clamp(0, 1)
-    truth = 255 * target if target.dtype.kind == "f" else target / 257
+    truth = 255 * target if target.dtype.kind == "f" else target / 257  # uint16: 65535 / 257 = 255
     return restored.permute(1, 2, 0).contiguous().numpy(), truth
 
 
@@ -113,7 +115,9 @@ def plain(
     restored: np.ndarray, target: np.ndarray | None, *, bands: bool = False
 ) -> tuple[np.ndarray, np.ndarray | None]:
     """Convert pictures of ``as_measured`` to uint8, which every metric accepts; grey becomes RGB, but bands stay."""
-    return _plain(restored, bands), None if target is None else _plain(target, bands)
+    if target is None:
+        return _plain(restored, bands), None
+    return _plain(restored, bands), _plain(target, bands)
 
 
 def _plain(picture: np.ndarray, bands: bool) -> np.ndarray:

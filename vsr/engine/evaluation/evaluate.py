@@ -1,4 +1,12 @@
-"""Join sets and methods: ``evaluate`` serves validations and tests, and returns ``Results`` to write."""
+"""Join sets and methods: ``evaluate`` serves validations and tests, and returns ``Results`` to write.
+
+The calls on the way of a frame:
+
+1. ``evaluate`` runs the network and its baselines on one set.
+2. ``Method.validate_on`` loads the set for one of them, and passes the batches to the model's ``validate``.
+3. ``restore_and_measure``, in ``vsr/models/support/inference_parts.py``, lets the model restore each batch.
+4. ``Meter.measure_frames`` rounds each frame, and calls ``measure`` of each metric.
+"""
 
 import time
 from collections.abc import Callable, Sequence
@@ -39,10 +47,13 @@ def evaluate(
     eval_set.progress.begin()
     records = method.validate_on(eval_set, on_frame, stop)
     seconds_of_all_processes = (time.perf_counter() - began) * dist.world_size()
-    baselines = {
-        name: baseline.validate_on(eval_set, stop=stop) for name, baseline in baselines_of(model, eval_set).items()
-    }
-    alone = alone_of(model).validate_on(eval_set, stop=stop) if with_alone and model.options.val.compare_alone else None
+
+    baselines = {}
+    for name, baseline in baselines_of(model, eval_set).items():
+        baselines[name] = baseline.validate_on(eval_set, stop=stop)
+    alone = None
+    if with_alone and model.options.val.compare_alone:
+        alone = alone_of(model).validate_on(eval_set, stop=stop)
     if stop is not None and stop.asked():
         return None
     return Results(

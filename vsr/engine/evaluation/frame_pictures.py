@@ -99,12 +99,13 @@ def output_picture(output: Tensor, views: int = 1) -> np.ndarray:
 def enlarged_input(eval_set: LoadedSet, batch: Batch, scale: int, *, of_pairs: bool) -> Tensor:
     """Upsample the LQ of a prepared batch of a set by antialiased bicubic, to the shape of its restored frames."""
     lq = batch["lq"]
+    baseline_frame = eval_set.facts.baseline_frame  # set if the next frame is predicted
     if "interval" in batch and "frames" in batch:  # several frames are predicted
-        last = -1 if eval_set.facts.baseline_frame is None else eval_set.facts.baseline_frame
+        last = -1 if baseline_frame is None else baseline_frame
         lq = lq[:, last, None].expand(-1, len(batch["frames"]), -1, -1, -1)
     elif lq.dim() == 5 and "frames" not in batch:  # a window
-        shown = eval_set.facts.baseline_frame  # set if the next frame is predicted
-        lq = lq[:, lq.shape[1] // 2 if shown is None else shown]
+        shown = lq.shape[1] // 2 if baseline_frame is None else baseline_frame
+        lq = lq[:, shown]
     views = 2 if of_pairs else 1
     colours = batch["gt"].shape[-3] // views if "gt" in batch else eval_set.colours
     if eval_set.options.color != "bands":

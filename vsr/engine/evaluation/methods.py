@@ -54,7 +54,7 @@ class Method:
         if self.is_fixed and self.name in eval_set.fixed_records:
             return eval_set.fixed_records[self.name]
         model = self.model
-        lead = eval_set.lead(model)
+        lead = eval_set.lead(model)  # frames of the share before, for metrics that compare neighbours
         title = eval_set.name if self.name == NETWORK else f"{eval_set.name}, {self.name}"
         saving = writing_in_thread(on_frame) if on_frame else nullcontext()
         with eval_set.batches(model, title, stop=stop, lead=lead) as batches, saving as hand_over:
@@ -63,7 +63,7 @@ class Method:
             )
         dist.wait_for_all()  # for their last pictures
         eval_set.share_rounding(model)
-        if self.is_fixed and (stop is None or not stop.asked()):
+        if self.is_fixed and (stop is None or not stop.asked()):  # a stopped pass is incomplete
             eval_set.fixed_records[self.name] = records
         return records
 
@@ -157,7 +157,8 @@ def network_of(model: RestorationModel) -> NetworkMethod:
 def baselines_of(model: RestorationModel, eval_set: LoadedSet) -> dict[str, Method]:
     """Return the methods without a network that a model is compared with; ``INPUT`` has a column of the table."""
     baselines = {}
-    if (model.options.val.compare_bicubic or model.compares_input) and (enlarged := input_of(model, eval_set)):
+    enlarged = input_of(model, eval_set)
+    if enlarged and (model.options.val.compare_bicubic or model.compares_input):
         if INPUT in eval_set.fixed_records or eval_set.compares_input(model):
             baselines[INPUT] = enlarged
         elif not eval_set.has_noted_bands:
@@ -173,7 +174,8 @@ def input_of(model: RestorationModel, eval_set: LoadedSet) -> Method | None:
     bicubic = network_of(model).bicubic
     if bicubic is None:
         return None
-    return Method(INPUT, model, takes_batches(partial(bicubic, eval_set, scale=eval_set.scale)), is_fixed=True)
+    enlarge = partial(bicubic, eval_set, scale=eval_set.scale)
+    return Method(INPUT, model, takes_batches(enlarge), is_fixed=True)
 
 
 def alone_of(model: RestorationModel) -> Method:

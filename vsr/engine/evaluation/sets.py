@@ -1,7 +1,7 @@
 """One validation or test set: its batches, the rules by which its frames are measured, and its files."""
 
 import itertools
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from functools import cached_property
 from typing import Any
@@ -75,18 +75,21 @@ class LoadedSet:
             stop: Ends the batches when this process is asked to stop.
         """
         with on_set(model, self.rules(model)), closing(self.loader(model, lead)) as loader:
-            batches = loader if stop is None else stop.until(loader)
-            yield self.progress.of(dist.while_others_answer(batches), title, self.count_frames(loader))
+            batches: Iterable[Batch] = loader if stop is None else stop.until(loader)
+            batches = dist.while_others_answer(batches)
+            yield self.progress.of(batches, title, self.count_frames(loader))
 
     def lead(self, model: RestorationModel) -> int:
         """Return how many frames before this process's share, from the same clip, the metrics need."""
         share = share_of(len(self.dataset), dist.rank(), dist.world_size())
         needed = max(map(_frames_before, model.metrics.values()), default=0)
-        if not needed or not share or share.start == 0 or not self.facts.consecutive:
+        has_samples_before = len(share) > 0 and share.start > 0
+        if not (needed and has_samples_before and self.facts.consecutive):
             return 0
-        keys = self.dataset.keys[max(0, share.start - needed) : share.start + 1]
-        *clips_before, first_clip = [key.rpartition("/")[0] for key in keys]
-        return clips_before.count(first_clip)
+        keys = self.dataset.keys[max(0, share.start - needed) : share.start + 1]  # with the first of the share
+        clips = [key.rpartition("/")[0] for key in keys]
+        own_clip = clips.pop()
+        return clips.count(own_clip)
 
     def check_memory(self, model: RestorationModel) -> None:
         """Raise ValueError if ``batches`` would find too little shared memory for its workers."""

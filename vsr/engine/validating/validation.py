@@ -82,50 +82,61 @@ class Validation:
         """Validate on every set; log, show and save the results. If the run is asked to stop, discard them."""
         state = self._load_state()
         self._best.note_changed_files(state)
-        found = []
+        set_results = []
         for val_set in self.sets:
-            on_frame = self._on_frame(val_set, step)
-            measured = evaluate(network_of(self.model), val_set, on_frame, stop=self.stop, among=self.sets)
-            if measured is None:
+            results = self._run_on(val_set, state, step)
+            if results is None:
                 break
-            note_infinite_values(state, measured)
-            results = self._best.comparable(state, val_set, measured)
-            found.append(results)
-            if val_set is self._best.selecting_set:
-                self._last = (val_set, results)
-            log.info("step %d\n%s", step, results.table())
-            self._show_first_frame(val_set, step)
-            save_outputs(self.model, val_set, functools.partial(self._writer, step=step), stop=self.stop)
-            collect_pictures(self.folder.root, required=False)
-            dist.wait_for_all()  # rank 0 needs minutes for the fingerprint of large sets
+            set_results.append(results)
+        self._warn_of_lag(step)
+        if len(set_results) == len(self.sets):
+            self._record(state, set_results, step)
+
+    def _run_on(self, val_set: LoadedSet, state: ValidationState, step: int) -> Results | None:
+        """Evaluate the network on one set, log its table and save its pictures; None if the run is asked to stop."""
+        on_frame = self._on_frame(val_set, step)
+        results = evaluate(network_of(self.model), val_set, on_frame, stop=self.stop, among=self.sets)
+        if results is None:
+            return None
+        note_infinite_values(state, results)
+        results = self._best.comparable(state, val_set, results)
+        if val_set is self._best.selecting_set:
+            self._last = (val_set, results)
+        log.info("step %d\n%s", step, results.table())
+
+        self._show_first_frame(val_set, step)
+        save_outputs(self.model, val_set, functools.partial(self._writer, step=step), stop=self.stop)
+        collect_pictures(self.folder.root, required=False)
+        dist.wait_for_all()  # rank 0 needs minutes for the fingerprint of large sets
+        return results
+
+    def _warn_of_lag(self, step: int) -> None:
         # A budget chooses the decay for the last step, so the user can do nothing about an earlier one.
         is_midway = self._train.fraction is not None and step < self._train.total_iter
         if self.model.inference_network is self.model.network_ema and not is_midway:
             warn_of_lagging_average(self._train.ema_decay, step, "validation has measured")
-        if len(found) == len(self.sets):
-            self._record(state, found, step)
 
-    def _record(self, state: ValidationState, found: Sequence[Results], step: int) -> None:
+    def _record(self, state: ValidationState, set_results: Sequence[Results], step: int) -> None:
         """Write the results of a complete validation, keep the best weights, and decide whether to stop early."""
-        remeasured = self._best.refresh(state, found)
-        for results in found:
+        remeasured = self._best.refresh(state, set_results)
+        for results in set_results:
             self._log_totals(results, step, remeasured)
         if dist.is_main():
-            self.progress.guarded("the values of each frame", self._write_frame_values, found, step, again=True)
-            self._best.update(state, found, step)
-            self._extend_history(state, found, step)
+            self.progress.guarded("the values of each frame", self._write_frame_values, set_results, step, again=True)
+            self._best.update(state, set_results, step)
+            self._extend_history(state, set_results, step)
             state.step = step
             self._decide_stop(state, step)
             self._store_state(state)
             best = self._best_of_first_metric()
             if best and best.step == step:
                 self.write_more(f"best_{self._best.first_metric}", step)
-        self._ask_callback(state, found, step)
+        self._ask_callback(state, set_results, step)
         self._agree_on_stop()
 
-    def _ask_callback(self, state: ValidationState, found: Sequence[Results], step: int) -> None:
+    def _ask_callback(self, state: ValidationState, set_results: Sequence[Results], step: int) -> None:
         """Call the callback, now that the results are stored, and record if it finishes the run."""
-        metrics = {results.name: dict(results.totals) for results in found}
+        metrics = {results.name: dict(results.totals) for results in set_results}
         if not self.callback.wants_stop(Validated(name=self.options.name, step=step, metrics=metrics)):
             return
         if step == 0:
@@ -182,7 +193,7 @@ class Validation:
 
     # ---------------------------------------------------------------- early stopping
 
-    def _extend_history(self, state: ValidationState, found: Sequence[Results], step: int) -> None:
+    def _extend_history(self, state: ValidationState, set_results: Sequence[Results], step: int) -> None:
         """Record the value that selects the best weights; values of another definition are dropped."""
         set_name, metric = self._best.selection
         history_of = [set_name, metric, state.definitions[set_name].get(str(metric))]
@@ -190,7 +201,7 @@ class Validation:
             state.history = []
         state.history_of = history_of
         state.history = [(earlier, value) for earlier, value in state.history if earlier < step]
-        totals = next(results.totals for results in found if results.name == set_name)
+        totals = next(results.totals for results in set_results if results.name == set_name)
         if metric in totals:
             state.history.append((step, finite(totals[metric])))
 
@@ -227,7 +238,8 @@ class Validation:
 
     def _log_totals(self, results: Results, step: int, remeasured: Remeasured | None) -> None:
         """Write the totals of a set to log.jsonl and the trackers."""
-        values = {**results.totals, **self.model.compare(results.name, results.totals, results.baselines)}
+        of_model_class = self.model.compare(results.name, results.totals, results.baselines)
+        values = {**results.totals, **of_model_class}
         values |= {f"{name}_alone": value for name, value in results.totals_alone.items()}
         self.progress.scalars({f"val/{results.name}/{name}": value for name, value in values.items()}, step)
         entry = {**_log_entry(results, step), **values}
@@ -235,9 +247,9 @@ class Validation:
             entry["best_again"] = _log_entry(remeasured.results, remeasured.step)
         self.progress.write(entry)
 
-    def _write_frame_values(self, found: Sequence[Results], step: int) -> None:
+    def _write_frame_values(self, set_results: Sequence[Results], step: int) -> None:
         device = device_name(self.model.device)
-        write_newest(self.folder.root / VALIDATION, found, device=device, step=step, cost=self._cost)
+        write_newest(self.folder.root / VALIDATION, set_results, device=device, step=step, cost=self._cost)
 
     @functools.cached_property
     def _cost(self) -> Cost:
@@ -246,7 +258,9 @@ class Validation:
     def _on_frame(self, val_set: LoadedSet, step: int) -> OnFrame | None:
         """Return the function to call with each restored frame: it keeps rank 0's first one, and saves all if asked."""
         self._first_frames.pop(val_set.name, None)
-        save = self._writer(val_set.name, step=step, val_set=val_set) if self.options.val.save_img else None
+        save = None
+        if self.options.val.save_img:
+            save = self._writer(val_set.name, step=step, val_set=val_set)
         if not (save or self.progress.shows_pictures):
             return None
 
@@ -327,11 +341,14 @@ def should_validate(options: Options, step: int) -> bool:
     if not validation_keys(options.datasets):
         return False
     val = options.val
-    is_regular = step > 0 and val.val_freq is not None and step % val.val_freq == 0
     last_step = options.training.total_iter
-    if is_regular and options.training.fraction is not None:  # a scaled interval may end just before the last step
-        is_regular = last_step - step > (val.val_freq or 0) / 10
-    return is_regular or step in val.val_at or step == last_step
+    if step == last_step or step in val.val_at:
+        return True
+    if step <= 0 or val.val_freq is None or step % val.val_freq != 0:
+        return False
+    if options.training.fraction is None:
+        return True
+    return last_step - step > val.val_freq / 10  # a scaled interval may end just before the last step
 
 
 def _log_entry(results: Results, step: int) -> dict[str, Any]:
