@@ -76,6 +76,14 @@ def test_other_weights_are_noted_and_get_no_results_if_the_degradation_is_unknow
 
 @pytest.mark.slow
 @pytest.mark.long
+@pytest.mark.parametrize("track", ["deblur", "deblurcomp", "srblur"])
+def test_edvrs_results_on_blurred_frames_are_only_for_basicsrs_padding(track):
+    file = f"test/EDVR/edvr_l_{track}_reds4"
+    assert match_of("datasets.test.padding=replicate", file=file).results
+    other = match_of("datasets.test.padding=reflection_circle", file=file)
+    assert (other.results, other.changed) == ((), ["datasets.test.padding"])
+
+
 def test_every_recipe_finds_its_own_results():
     for recipe, results in published().results.items():
         options = recipes.load(recipes.RECIPES / f"{recipe}.yml")

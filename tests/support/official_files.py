@@ -1,12 +1,21 @@
-"""Option files with the keys and values of the official ones of BasicSR 1.4 and NAFNet, made from what they share."""
+"""Option files with the keys of the official ones of BasicSR 1.4 and NAFNet.
 
+Those from ``real`` have the authors' values. The others are made from what they share, with typical values.
+"""
+
+import copy
+import json
+from pathlib import Path
 from typing import Any
 
 import yaml
 
 Section = dict[str, Any]
 
-DISK, LMDB = {"io_backend": {"type": "disk"}}, {"io_backend": {"type": "lmdb"}}
+# The settings of the real files of EDVR, FMA-Net, NAFNet and NAFSSR, by vsr's recipe; see take_official_recipes.py.
+OFFICIAL = json.loads((Path(__file__).parents[1] / "golden" / "official_recipes.json").read_text(encoding="utf-8"))
+
+DISK = {"io_backend": {"type": "disk"}}
 META = "basicsr/data/meta_info/meta_info_"
 SPYNET = {"spynet_path": "experiments/pretrained_models/flownet/spynet_sintel_final-3d2a1287.pth"}
 BASIC_LOGGER = {
@@ -22,6 +31,11 @@ LOADER = {"num_worker_per_gpu": 3, "batch_size_per_gpu": 4, "dataset_enlarge_rat
 # --- parts -----------------------------------------------------------------------------------------
 
 
+def real(recipe: str) -> Section:
+    """Return the official counterpart of one of vsr's recipes."""
+    return copy.deepcopy(OFFICIAL[recipe]["settings"])
+
+
 def adam(lr: float, kind: str = "Adam", **more: Any) -> Section:
     return {"type": kind, "lr": lr, "weight_decay": 0, "betas": [0.9, 0.99], **more}
 
@@ -35,8 +49,8 @@ def training(lr: float, pixel: Section, scheduler: Section, total: int = 600000,
     return {"optim_g": adam(lr), **common, **more}
 
 
-def cosine(*periods: int, weights: list[float] | None = None) -> Section:
-    weights = weights or [1.0] * len(periods)
+def cosine(*periods: int) -> Section:
+    weights = [1.0] * len(periods)
     kind = "CosineAnnealingRestartLR"
     return {"type": kind, "periods": list(periods), "restart_weights": weights, "eta_min": 1e-7}
 
@@ -78,12 +92,7 @@ def testing_file(model: str, scale: int, sets: Section, network: Section, **val:
 # --- videos ----------------------------------------------------------------------------------------
 
 
-def edvr(num_feat: int = 64, num_reconstruct_block: int = 10, num_frame: int = 5, **flags: bool) -> Section:
-    return {
-        "type": "EDVR", "num_in_ch": 3, "num_out_ch": 3, "num_feat": num_feat, "num_frame": num_frame,
-        "deformable_groups": 8, "num_extract_block": 5, "num_reconstruct_block": num_reconstruct_block,
-        "center_frame_idx": None, "hr_in": False, "with_predeblur": False, "with_tsa": True, **flags,
-    }  # fmt: skip
+EDVR = real("train/EDVR/edvr_m_x4_reds_wotsa")
 
 
 def reds(kind: str, num_frame: int, **more: Any) -> Section:
@@ -112,36 +121,26 @@ VIMEO = {
     key: value for key, value in reds("Vimeo90KRecurrentDataset", -1).items() if key != "val_partition"
 } | {"meta_info_file": f"{META}Vimeo90K_train_GT.txt", "flip_sequence": True}  # fmt: skip
 SEPTUPLETS = windows("Vimeo90K", "VideoTestVimeo90KDataset", num_frame=7)
-SUM = {**CHARBONNIER, "reduction": "sum"}
 RECURRENT = {"fix_flow": 5000, "flow_lr_mul": 0.125, "ema_decay": 0.999}
 UNUSED = {"find_unused_parameters": True}
 VGG = {"type": "VGGStyleDiscriminator", "num_in_ch": 3, "num_feat": 64}
 
-EDVR_SETS = {"train": reds("REDSDataset", 5, dataroot_flow=None), "val": windows(**WINDOWS)}
 CLIP_SETS = {"train": reds("REDSRecurrentDataset", 15, test_mode=False), "val": CLIPS}
 VIDEO = {
-    "EDVR_M_woTSA": training_file(
-        "EDVRModel", 4, EDVR_SETS, edvr(with_tsa=False),
-        training(4e-4, SUM, cosine(150000, 150000, 150000, 150000), dcn_lr_mul=1, ema_decay=0.999),
-    ),
-    "EDVR_L": training_file(
-        "EDVRModel", 4, EDVR_SETS, {**edvr(128, 40), "ema_decay": 0.999},
-        training(4e-4, SUM, cosine(50000, 550000, weights=[1, 0.5]), tsa_iter=50000, dcn_lr_mul=1), **UNUSED,
-    ),
+    "EDVR_M_woTSA": EDVR,
+    "EDVR_L": real("train/EDVR/edvr_l_x4_reds"),
     "EDVR_GAN": training_file(
-        "VideoGANModel", 4, EDVR_SETS, edvr(with_tsa=False), training(1e-4, L1, STEPS, **GAN),
+        "VideoGANModel", 4, EDVR["datasets"], EDVR["network_g"], training(1e-4, L1, STEPS, **GAN),
         network_d={**VGG, "input_size": 256},
     ),
-    "EDVR_Vid4": testing_file("EDVRModel", 4, {"test": windows(None, num_frame=7, **WINDOWS)}, edvr(128, 40, 7)),
-    "EDVR_Vimeo": testing_file("EDVRModel", 4, {"test": {**SEPTUPLETS, **WINDOWS}}, edvr(128, 40, 7)),
+    "EDVR_Vid4": real("test/EDVR/edvr_l_x4_vid4"),
+    "EDVR_Vimeo": real("test/EDVR/edvr_l_x4_vimeo90k"),
     "DUF": testing_file(
         "VideoBaseModel", 4,
         {"test": windows(None, "VideoTestDUFDataset", num_frame=7, use_duf_downsampling=True, **WINDOWS)},
         {"type": "DUF", "scale": 4, "num_layer": 52, "adapt_official_weights": True},
     ),
-    "EDVR_deblur": testing_file(
-        "EDVRModel", 1, {"test": windows(padding="replicate")}, edvr(128, 40, hr_in=True, with_predeblur=True)
-    ),
+    "EDVR_deblur": real("test/EDVR/edvr_l_deblur_reds4"),
     "BasicVSR_REDS": training_file(
         "VideoRecurrentModel", 4, CLIP_SETS, BASICVSR, training(2e-4, CHARBONNIER, cosine(300000), **RECURRENT),
         **UNUSED,
@@ -291,86 +290,16 @@ IMAGE = {
 # --- NAFNet ----------------------------------------------------------------------------------------
 
 
-def nafnet(kind: str, width: int = 32, **more: Any) -> Section:
-    blocks = {"enc_blk_nums": [1, 1, 1, 28], "middle_blk_num": 1, "dec_blk_nums": [1, 1, 1, 1]}
-    return {"type": kind, "width": width, **blocks, **more}
-
-
-BASELINE = nafnet("Baseline", dw_expand=1, ffn_expand=2)
-NAFNET_VAL = {"val_freq": 20000.0, "save_img": False, "use_image": False, "metrics": metrics("psnr", "ssim")}
-NAFNET_TEST = {"save_img": False, "grids": False, "metrics": metrics("psnr", "ssim")}
-PSNR = {"type": "PSNRLoss", "loss_weight": 1, "reduction": "mean"}
-
-
-def nafnet_train(network: Section, **more: Any) -> Section:
-    cropped = {**pairs(1, "GoPro"), **LMDB, "filename_tmpl": "{}", "gt_size": 256, "use_flip": True, "use_rot": True}
-    sets = {"train": {**cropped, "use_shuffle": True, **LOADER}, "val": {**pairs(1, "GoPro"), **LMDB}}
-    schedule = {"type": "TrueCosineAnnealingLR", "T_max": 400000, "eta_min": 1e-7}
-    train = {**training(1e-3, PSNR, schedule, 400000), "optim_g": adam(1e-3, "AdamW", betas=[0.9, 0.9])}
-    return training_file("ImageRestorationModel", 1, sets, network, train) | {"val": NAFNET_VAL} | more
-
-
-SKIMAGE = {"psnr": metrics("psnr")["psnr"], "ssim": {"type": "calculate_skimage_ssim"}}
-NAFSSR_SIZES = {"T": (48, 16, 0.0, 400000), "S": (64, 32, 0.1, 100000), "B": (96, 64, 0.2, 100000),
-                "L": (128, 128, 0.3, 100000)}  # fmt: skip
-STEREO_SETS = ("KITTI2012", "KITTI2015", "Middlebury", "Flickr1024")
-
-
-def stereo(name: str, gt: str, lq: str, **more: Any) -> Section:
-    roots = {"dataroot_gt": f"datasets/StereoSR/{gt}", "dataroot_lq": f"datasets/StereoSR/{lq}"}
-    return {"name": name, "type": "PairedStereoImageDataset", **roots, **DISK, **more}
-
-
-def nafssr_train(size: str, scale: int) -> Section:
-    """The file NAFSSR-SIZE_xSCALE.yml."""
-    width, blocks, drop, total = NAFSSR_SIZES[size]
-    patches, flickr = f"patches_x{scale}/", "test/Flickr1024"
-    loader = {**LOADER, "num_worker_per_gpu": 4, "dataset_enlarge_ratio": 1, "use_shuffle": True}
-    augmented = {"use_hflip": True, "use_vflip": True, "use_rot": False, "flip_RGB": True}
-    crop = {"gt_size_h": 30 * scale, "gt_size_w": 90 * scale}
-    schedule = {"type": "TrueCosineAnnealingLR", "T_max": total, "eta_min": 1e-7}
-    mse = {"type": "MSELoss", "loss_weight": 1.0, "reduction": "mean"}
-    train = training(3e-3, mse, schedule, total, mixup=False)
-    return training_file(
-        "ImageRestorationModel", scale,
-        {"train": stereo("Flickr1024-sr-train", patches, patches, **crop, **augmented, **loader),
-         "val": stereo("Flickr1024-sr-test", f"{flickr}/hr", f"{flickr}/lr_x{scale}")},
-        {"type": "NAFSSR", "up_scale": scale, "width": width, "num_blks": blocks, "drop_path_rate": drop,
-         "train_size": [1, 6, 30, 90], "drop_out_rate": 0.0},
-        {**train, "optim_g": adam(3e-3, "AdamW", betas=[0.9, 0.9])},
-        name=f"NAFNetSR-{size}_x{scale}",
-        val={"val_freq": 20000.0, "save_img": False, "trans_num": 1, "max_minibatch": 1, "metrics": SKIMAGE},
-        logger={**BASIC_LOGGER, "print_freq": 200, "save_checkpoint_freq": 10000.0},
-    )  # fmt: skip
-
-
-def nafssr_test(size: str, scale: int) -> Section:
-    """The file NAFSSR-SIZE_SCALEx.yml."""
-    width, blocks, _, _ = NAFSSR_SIZES[size]
-    sets = {
-        f"test{i}": stereo(name, f"test/{name}/hr", f"test/{name}/lr_x{scale}") for i, name in enumerate(STEREO_SETS)
-    }
-    network = {"type": "NAFSSR", "up_scale": scale, "width": width, "num_blks": blocks}
-    file = testing_file("ImageRestorationModel", scale, sets, network, grids=False, metrics=dict(SKIMAGE))
-    del file["val"]["suffix"]
-    weights = {"pretrain_network_g": f"experiments/pretrained_models/NAFSSR-{size}_{scale}x.pth"}
-    return file | {"name": f"NAFSSR-{size}_{scale}x", "manual_seed": 10, "dist_params": DIST,
-                   "path": {**weights, "strict_load_g": True, "resume_state": None}}  # fmt: skip
-
-
 NAFNET = {
-    "NAFNet": nafnet_train(nafnet("NAFNetLocal")),
-    "Baseline": nafnet_train(BASELINE),
-    "NAFNet_test": testing_file("ImageRestorationModel", 1, {"test": pairs(1)}, nafnet("NAFNetLocal", 64))
-    | {"val": NAFNET_TEST, "dist_params": DIST},
-    "Baseline_SIDD_test": testing_file("ImageRestorationModel", 1, {"val": {**pairs(1), **LMDB}}, BASELINE)
-    | {"val": {**NAFNET_TEST, "use_image": False}},
-    "NAFSSR": nafssr_train("T", 4),
-    "NAFSSR_test": nafssr_test("T", 4),
-}  # fmt: skip
-NAFNET["NAFSSR_test"]["val"]["metrics"] |= {
-    "left": {**SKIMAGE["psnr"], "type": "calculate_psnr_left"}
-}  # a comment there
+    "NAFNet": real("train/NAFNet/nafnet_w32_gopro"),
+    "Baseline": real("train/NAFNet/baseline_w32_sidd"),
+    "NAFNet_test": real("test/NAFNet/nafnet_w64_gopro"),
+    "Baseline_SIDD_test": real("test/NAFNet/baseline_w32_sidd"),
+    "NAFSSR": real("train/NAFSSR/nafssr_t_x4"),
+    "NAFSSR_test": real("test/NAFSSR/nafssr_t_x4"),
+}
+# The authors' file has this metric in a comment.
+NAFNET["NAFSSR_test"]["val"]["metrics"]["left"] = {**metrics("psnr")["psnr"], "type": "calculate_psnr_left"}
 
 FILES = VIDEO | IMAGE | NAFNET
 

@@ -38,7 +38,7 @@ datasets:
     dataroot_lq: datasets/REDS/prepared/train_blur
     clips: [000, 011, 015, 020]
     num_frame: 5
-    padding: reflection_circle
+    padding: reflection_circle # as in the draft; the published results need the test file, which has replicate
 
 network_g:
   type: EDVR

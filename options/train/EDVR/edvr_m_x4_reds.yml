@@ -50,7 +50,7 @@ network_g:
   with_tsa: true
 
 path:
-  pretrain_network_g: {stage: options/train/EDVR/edvr_m_x4_reds_wotsa.yml}
+  pretrain_network_g: {stage: options/train/EDVR/edvr_m_x4_reds_wotsa.yml} # its EMA; BasicSR takes params
   strict_load_g: false # stage 1 has a convolution instead of TSA
 
 train:
