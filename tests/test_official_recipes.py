@@ -51,7 +51,10 @@ def mistakes(recipe: str, found: dict[str, Difference], listed: dict[str, Any], 
             yield f"options/{recipe}.yml: {key} is {ours!r}, but is listed as {listed[key]!r} ({theirs!r} in {other})"
     for key in listed.keys() - found.keys():
         ours = value_at(shipped(recipe), key)
-        yield f"options/{recipe}.yml: {key} is {ours!r} as in {other}, but is listed as {listed[key]!r}"
+        if ours == listed[key]:
+            yield f"options/{recipe}.yml: {key} is {ours!r} as in {other}. Remove the stale entry from the list"
+        else:
+            yield f"options/{recipe}.yml: {key} is {ours!r}, but is listed as {listed[key]!r}"
 
 
 def mistakes_beside_official(recipe: str) -> Iterator[str]:
