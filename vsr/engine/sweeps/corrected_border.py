@@ -1,4 +1,4 @@
-"""Let a sweep of FMA-Net validate stage 1 with the border that it began with, which a later version has corrected."""
+"""Let a sweep validate its first stages with the border that it began with, which a later version has corrected."""
 
 import logging
 from collections.abc import Sequence
@@ -16,9 +16,7 @@ def with_border_as_begun(runs: Sequence[SweepRun]) -> list[SweepRun]:
     if not any(_takes_corrected_border(run) and _has_former_border(run) for run in numbered(runs)):
         return list(runs)
     log.warning(
-        "%s: stays %d in FMA-Net's stage 1, as when the sweep began; new sweeps use 0, as its authors do",
-        BORDER,
-        FORMER_BORDER,
+        "%s: stays %d in stage 1, as when the sweep began; new sweeps use 0, as the authors do", BORDER, FORMER_BORDER
     )
     return [_with_former_border(run) for run in runs]
 
